@@ -28,7 +28,10 @@ export type BrokerProblem = 'unreachable' | 'login_rejected' | 'blocked' | 'no_e
 export class BrokerUnavailableError extends DeliveriesError {
   readonly code = 'BROKER_UNAVAILABLE';
 
-  /** @param options.cause the client's error. Operators see its code or class, never its message */
+  /**
+   * @param problem why the broker accepts no message
+   * @param options.cause the client's error. Operators see its code or class, never its message
+   */
   constructor(
     readonly problem: BrokerProblem = 'unreachable',
     options?: { cause?: unknown },

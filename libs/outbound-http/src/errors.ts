@@ -1,3 +1,4 @@
+/** Says which part of an outgoing HTTP request is invalid. */
 export type InvalidRequestCode =
   | 'INVALID_METHOD'
   | 'INVALID_BODY'
@@ -19,7 +20,10 @@ export class InvalidRequestError extends Error {
   }
 }
 
-/** Invalid options. The message names the option, its rule and the given value, and says what to do. */
+/**
+ * The options of `OutboundHttp` are invalid. The message names the option, its rule and the given value, and says what
+ * to do.
+ */
 export class InvalidOptionsError extends Error {
   override readonly name = 'InvalidOptionsError';
   readonly code = 'INVALID_OPTIONS';

@@ -21,7 +21,7 @@ import { InvalidOptionsError } from './errors';
 import { dnsResolver } from './dns/dns-resolver';
 import type { Resolver } from './resolve';
 
-/** CIDR ranges. */
+/** Validates and parses an option that is a list of CIDR ranges. */
 const ranges: Rule<readonly string[], readonly Range[]> = {
   read(value, at) {
     if (!Array.isArray(value)) return at.refuse(value, 'must be a list of CIDR ranges', "Write ['10.1.2.3/32']");
@@ -32,6 +32,7 @@ const ranges: Rule<readonly string[], readonly Range[]> = {
   },
 };
 
+/** Validates the option `allow`: CIDR ranges that overlap no range that is always refused, such as cloud metadata. */
 const allowed: typeof ranges = {
   read(value, at) {
     const allow = ranges.read(value, at);
@@ -44,8 +45,10 @@ const allowed: typeof ranges = {
   },
 };
 
+/** Validates a time limit of the client: a duration from 1 ms to 1 hour. */
 const wait = duration(1, '1h');
 
+/** The rules and defaults for the option `keepAlive`, which limits the reuse of connections. */
 const keepAlive = {
   /** Maximum number of idle connections in total; 0 disables keep-alive. */
   maxIdle: byDefault(256, count(0, 10_000)),
@@ -55,10 +58,12 @@ const keepAlive = {
   maxAge: byDefault('1m', wait),
 };
 
+/** The rules for the object form of the option `testMode`. */
 const testMode = {
   ca: secretLike<string>(isCertificate, 'must be a certificate in PEM', 'Read the file and pass its text'),
 };
 
+/** The rules and defaults for all options of `OutboundHttp`. */
 export const outboundHttpOptions = {
   /** Which addresses are allowed, unless a request sets its own profile. */
   profile: byDefault<Profile, Profile>('registry', oneOf('registry', 'strict')),
@@ -91,6 +96,7 @@ export const outboundHttpOptions = {
   userAgent: text(/^[\x21-\x7e][\x20-\x7e]*$/, 'must be visible ASCII', "Write, for example, 'example-shop/1.0'"),
 };
 
+/** The options that must be known when the Nest module is defined, before any factory runs. */
 const early = {
   /** Makes `OutboundHttp` available in every module without an import. */
   isGlobal: byDefault(false, flag),
@@ -100,13 +106,14 @@ export interface KeepAliveOptions extends Given<typeof keepAlive> {}
 export interface OutboundHttpOptions extends Given<typeof outboundHttpOptions> {}
 export interface OutboundHttpModuleOptions extends OutboundHttpOptions, Given<typeof early> {}
 
-/** All options, in the order of the documentation. */
+/** The names of all options of `OutboundHttp`, in the order of the documentation. */
 export const optionNames = Object.keys(outboundHttpOptions) as (keyof OutboundHttpOptions)[];
 
+/** Reads the client's options, and throws an `InvalidOptionsError` that names the invalid one. */
 const place = new OptionPath('OutboundHttp cannot start', InvalidOptionsError);
 
 /**
- * Options that must be known when the module is defined.
+ * Validates and returns the option `isGlobal`, which must be known when the module is defined.
  *
  * @throws InvalidOptionsError
  */
@@ -156,6 +163,7 @@ export function readOptions(given: OutboundHttpOptions): Settings {
   };
 }
 
+/** Whether the value is the text of an X.509 certificate that has a subject. */
 function isCertificate(value: unknown): boolean {
   try {
     return typeof value === 'string' && new X509Certificate(value).subject !== '';
@@ -178,5 +186,5 @@ export interface Settings {
   userAgent: string;
 }
 
-/** Limits for reused connections, in ms. */
+/** The parsed option `keepAlive`: how many idle connections are kept, and for how many milliseconds. */
 export interface PoolLimits extends Resolved<typeof keepAlive> {}

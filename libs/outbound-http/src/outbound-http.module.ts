@@ -10,6 +10,7 @@ import {
 import { type OutboundHttpModuleOptions, type OutboundHttpOptions, readIsGlobal } from './options';
 import { OutboundHttp } from './request/outbound-http';
 
+/** The argument of `OutboundHttpModule.forRootAsync`: a factory for the client's options, and its dependencies. */
 export interface OutboundHttpAsyncOptions extends Pick<ModuleMetadata, 'imports'> {
   isGlobal?: boolean;
   inject?: FactoryProvider['inject'];
@@ -21,12 +22,17 @@ export interface OutboundHttpAsyncOptions extends Pick<ModuleMetadata, 'imports'
 export class OutboundHttpModule implements OnApplicationShutdown {
   constructor(@Inject(OutboundHttp) private readonly http: OutboundHttp) {}
 
-  /** @throws InvalidOptionsError at startup */
+  /**
+   * Registers an `OutboundHttp` client with the given options.
+   *
+   * @throws InvalidOptionsError at startup
+   */
   static forRoot(given: OutboundHttpModuleOptions = {}): DynamicModule {
     const { isGlobal: _early, ...options } = given ?? {};
     return wired(readIsGlobal(given), [], { provide: OutboundHttp, useFactory: () => withLog(options) });
   }
 
+  /** Registers an `OutboundHttp` client whose options come from a factory. */
   static forRootAsync({ isGlobal, imports = [], inject = [], useFactory }: OutboundHttpAsyncOptions): DynamicModule {
     return wired(readIsGlobal({ isGlobal }), imports, {
       provide: OutboundHttp,
@@ -35,13 +41,16 @@ export class OutboundHttpModule implements OnApplicationShutdown {
     });
   }
 
+  /** Closes the client's idle connections. */
   onApplicationShutdown(): void {
     this.http.close();
   }
 }
 
+/** Counts the calls of `forRoot` and `forRootAsync`, to give each dynamic module a unique value. */
 let registrations = 0;
 
+/** Builds the dynamic module that provides and exports the given client. */
 function wired(
   global: boolean,
   imports: ModuleMetadata['imports'],
@@ -49,7 +58,8 @@ function wired(
 ): DynamicModule {
   // NestJS 10 merges dynamic modules that serialize alike, and can't see the options in a factory. Their address
   // policies must stay apart.
-  const identity = { provide: 'nest-deliveries: OutboundHttpModule', useValue: ++registrations };
+  registrations += 1;
+  const identity = { provide: 'nest-deliveries: OutboundHttpModule', useValue: registrations };
   return {
     module: OutboundHttpModule,
     global,
@@ -59,6 +69,7 @@ function wired(
   };
 }
 
+/** Creates a client that writes its warnings to Nest's logger. */
 function withLog(options: OutboundHttpOptions): OutboundHttp {
   const logger = new Logger(OutboundHttp.name);
   return new OutboundHttp(options, (message) => logger.warn(message));

@@ -6,19 +6,23 @@ import type { RefusalReason } from './address-policy/address-tables';
 
 /** An address that this attempt may connect to. */
 export interface CheckedAddress {
-  /** As returned by the resolver. This text is used to connect. */
+  /** The address as the resolver returned it. The socket connects to this text. */
   address: string;
-  /** A unique text for each destination, to compare with a socket's remote address. */
+  /** The canonical spelling of the address, to compare with a socket's remote address. */
   canonical: string;
 }
 
+/** The result of resolving a host name: its checked addresses, a refusal, or a DNS failure. */
 export type Resolution =
   | { type: 'resolved'; addresses: readonly CheckedAddress[] }
   | { type: 'refused'; reason: RefusalReason; address?: string }
   /** The resolver failed or found no address. This may be temporary, so a retry makes sense. */
   | { type: 'unresolved'; kind: string };
 
-/** No normal receiver has more addresses than this. A longer list could be used to scan many targets. */
+/**
+ * The maximum number of addresses that a host name may resolve to. No normal receiver has more, and a longer list could
+ * be used to scan many targets.
+ */
 const MAX_ADDRESSES = 16;
 
 /** Resolves a destination once and checks every address. A single refused address refuses the destination. */
@@ -47,14 +51,16 @@ function isTranslatedTwin(address: string, rules: AddressRules): boolean {
   if (!address.includes(':')) return false;
   const verdict = judgeAddress(address, rules);
   if (verdict.allowed || (verdict.reason !== 'nat64' && verdict.reason !== 'nat64-local')) return false;
-  return judgeAddress(new IPv4(readAddress(address)!.toByteArray().slice(12)).toString(), rules).allowed;
+  const embedded = new IPv4(readAddress(address)!.toByteArray().slice(12));
+  return judgeAddress(embedded.toString(), rules).allowed;
 }
 
-/** A literal needs no DNS lookup, and its address was checked with the URL. */
+/** Returns the address of a destination whose host is an IP literal, which was already checked with the URL. */
 export function resolveLiteral(destination: Destination): Resolution {
   return { type: 'resolved', addresses: [checked(destination.hostname)] };
 }
 
+/** Checks the addresses that a resolver returned: there must be at least one, not too many, and all allowed. */
 function judgeAnswers(answers: readonly string[], rules: AddressRules): Resolution {
   if (answers.length === 0) {
     return { type: 'unresolved', kind: 'dns:no-addresses' };
@@ -71,12 +77,14 @@ function judgeAnswers(answers: readonly string[], rules: AddressRules): Resoluti
   return { type: 'resolved', addresses: answers.map(checked) };
 }
 
+/** Pairs an allowed address with its canonical spelling. */
 function checked(address: string): CheckedAddress {
   // Only IPv6 has several valid spellings.
   const parsed = address.includes(':') ? readAddress(address) : undefined;
   return { address, canonical: parsed ? canonicalText(parsed) : address };
 }
 
+/** Returns the code of a resolver's error if it is safe to store, and otherwise `failed`. */
 function codeOf(error: unknown): string {
   const code = typeof error === 'object' && error !== null && 'code' in error ? String(error.code) : 'failed';
   return /^[\w.-]{1,60}$/.test(code) ? code : 'failed';

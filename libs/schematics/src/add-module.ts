@@ -1,21 +1,22 @@
 import { nestSchematics } from './project';
 
-/** The name under which a file imports the package's `DeliveriesModule`. */
+/** Returns the name under which a file imports this package's `DeliveriesModule`, if it does. */
 function importedName(content: string): string | undefined {
   const found =
     /^import\s*\{[^}]*?\bDeliveriesModule\b(?:\s+as\s+(\w+))?[^}]*\}\s*from\s*['"]nest-deliveries['"]/m.exec(content);
   return found ? (found[1] ?? 'DeliveriesModule') : undefined;
 }
 
+/** Whether a source file already calls `forRoot` or `forRootAsync` of this package's `DeliveriesModule`. */
 export function configuresModule(content: string): boolean {
   const name = importedName(content);
   return name !== undefined && new RegExp(`\\b${name}\\s*\\.forRoot`).test(content);
 }
 
 /**
- * Adds `DeliveriesModule.forRoot` to the imports of a module.
+ * Adds `DeliveriesModule.forRoot` to the imports of a module, and imports the class if necessary.
  *
- * @returns undefined if the file has no `@Module`
+ * @returns the changed source text, or undefined if the file has no `@Module`
  */
 export function addModule(content: string, options: string): string | undefined {
   const imported = importedName(content);

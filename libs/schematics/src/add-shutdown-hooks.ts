@@ -21,8 +21,8 @@ export function addShutdownHooks(tree: Tree, { logger }: Context, sourceRoot: st
 }
 
 /**
- * Names the other files that create an application without the hooks. They aren't edited, because some are scripts that
- * run no handlers.
+ * Warns about other files that create an application without shutdown hooks. They aren't edited, because some are
+ * scripts that run no handlers.
  */
 export function mentionOtherEntries(tree: Tree, { logger }: Context, sourceRoot: string, entry: string): void {
   const main = String(tree.read(entry) ?? '');
@@ -33,16 +33,27 @@ export function mentionOtherEntries(tree: Tree, { logger }: Context, sourceRoot:
   }
 }
 
-/** A common recipe for Prisma has a method of this name, which takes the application and handles no signal. */
+/**
+ * Whether a source file calls Nest's `enableShutdownHooks`. A call with `app` as its argument doesn't count: a common
+ * recipe for Prisma has a method of this name, which handles no signal.
+ */
 const enablesHooks = (text: string): boolean => /\.enableShutdownHooks\s*\((?!\s*app\s*\))/.test(onlyCode(text));
 
-/** Replaces comments and strings with spaces, so that positions stay the same. */
+/**
+ * Replaces the comments and strings in source text with spaces, so that searches find only code, at its original
+ * position.
+ */
 const onlyCode = (text: string): string =>
   text.replaceAll(/\/\/.*|\/\*[^]*?\*\/|(['"])(?:\\.|(?!\1)[^\\\n])*\1|`(?:\\[^]|[^\\`])*`/g, (found) =>
     ' '.repeat(found.length),
   );
 
-/** @returns undefined unless exactly one statement creates an application and assigns it to a variable */
+/**
+ * Inserts a call of `enableShutdownHooks()` after the statement that creates the application.
+ *
+ * @returns the changed source text, or undefined unless exactly one statement creates an application and assigns it to
+ *   a variable
+ */
 function withHooks(text: string): string | undefined {
   const code = onlyCode(text);
   const [creation, another] = code.matchAll(
@@ -51,8 +62,10 @@ function withHooks(text: string): string | undefined {
   if (!creation || another) return undefined;
   const [start, indent, app] = creation;
   let end = creation.index + start.length;
+  // Find the parenthesis that closes the call.
   for (let depth = 1; depth > 0 && end < code.length; end += 1) {
-    depth += Number(code[end] === '(') - Number(code[end] === ')');
+    if (code[end] === '(') depth += 1;
+    else if (code[end] === ')') depth -= 1;
   }
   const [lineEnd, semicolon] = /^(;?)[ \t]*\n(?!\s*\.)/.exec(code.slice(end)) ?? [];
   if (!lineEnd) return undefined;

@@ -3,26 +3,28 @@ import { addShutdownHooks, mentionOtherEntries } from './add-shutdown-hooks';
 import { edit, findSource, type Manifest, readManifest, type Rule, type Tree } from './project';
 import { entryPath, rootModulePath } from './root-module';
 
+/** The command-line options of `nest add nest-deliveries`. */
 interface AddOptions {
-  /** Set by the Nest CLI. */
+  /** The application's source folder, which the Nest CLI sets. */
   readonly sourceRoot?: string;
   readonly skipInstall?: boolean;
   /** `-s`, the short form of `--skip-install`, which the Nest CLI passes on as it is. */
   readonly s?: boolean;
 }
 
-/** The packages of database clients, with their names. The first one that is installed counts. */
-const clients: readonly (readonly [packages: RegExp, name: string])[] = [
-  [/^@nestjs\/typeorm$/, 'TypeORM'],
-  [/^@prisma\/client$/, 'Prisma'],
-  [/^drizzle-orm$/, 'Drizzle'],
-  [/^@mikro-orm\//, 'MikroORM'],
-  [/^kysely$/, 'Kysely'],
-  [/^knex$/, 'Knex'],
-  [/^sequelize$/, 'Sequelize'],
-  [/^postgres$/, 'Postgres.js'],
+/** The database clients that `nest add` detects by their packages. The first one that is installed counts. */
+const clients: readonly { readonly packages: RegExp; readonly name: string }[] = [
+  { packages: /^@nestjs\/typeorm$/, name: 'TypeORM' },
+  { packages: /^@prisma\/client$/, name: 'Prisma' },
+  { packages: /^drizzle-orm$/, name: 'Drizzle' },
+  { packages: /^@mikro-orm\//, name: 'MikroORM' },
+  { packages: /^kysely$/, name: 'Kysely' },
+  { packages: /^knex$/, name: 'Knex' },
+  { packages: /^sequelize$/, name: 'Sequelize' },
+  { packages: /^postgres$/, name: 'Postgres.js' },
 ];
 
+/** The hint on enabling the dashboard that `nest add` prints. */
 const aboutDashboard = `For a dashboard that shows payloads and error messages outside production, add these options to forRoot:
   errorDetails: process.env.NODE_ENV !== 'production',
   admin: { guards: [YourAdminGuard], canSeePayload: () => process.env.NODE_ENV !== 'production' },`;
@@ -36,7 +38,7 @@ export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rul
     const { logger } = context;
     const manifest = readManifest(tree);
     const installed = Object.keys({ ...manifest.dependencies, ...manifest.devDependencies });
-    const client = clients.find(([packages]) => installed.some((name) => packages.test(name)))?.[1] ?? 'pg';
+    const client = clients.find(({ packages }) => installed.some((name) => packages.test(name)))?.name ?? 'pg';
     if (addPeers(tree, manifest)) {
       if (skipInstall) logger.info('Install the dependencies that were added to package.json.');
       else context.addTask(install);
@@ -63,13 +65,18 @@ export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rul
   };
 }
 
-/** Adds what is missing to package.json, in versions that fit the application. */
+/**
+ * Adds the missing peer dependencies to package.json, in versions that fit the application.
+ *
+ * @returns whether it added any
+ */
 function addPeers(tree: Tree, manifest: Manifest): boolean {
   const nest = Number(/\d+/.exec(manifest.dependencies?.['@nestjs/core'] ?? '12')?.[0]);
   // Version 12 also runs with NestJS 11, but is an ES module, which the Jest of a NestJS 11 application can't load.
   const peers = { '@nestjs/schedule': nest < 12 ? '^6.0.0' : '^12.0.0', pg: '^8.11.0' };
-  const added = [addMissing('dependencies', peers), addMissing('devDependencies', { '@types/pg': '^8.11.0' })];
-  if (!added.includes(true)) return false;
+  const addedPeers = addMissing('dependencies', peers);
+  const addedTypes = addMissing('devDependencies', { '@types/pg': '^8.11.0' });
+  if (!addedPeers && !addedTypes) return false;
   edit(tree, 'package.json', (text) => `${JSON.stringify(manifest, null, /^[ \t]+/m.exec(text)?.[0] ?? 2)}\n`);
   return true;
 
@@ -82,5 +89,5 @@ function addPeers(tree: Tree, manifest: Manifest): boolean {
   }
 }
 
-/** `NodePackageInstallTask` of `@angular-devkit/schematics`. */
+/** The task that makes the CLI install dependencies, like `NodePackageInstallTask` of `@angular-devkit/schematics`. */
 const install = { toConfiguration: () => ({ name: 'node-package', options: { command: 'install', quiet: true } }) };

@@ -2,23 +2,26 @@ import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { edit, nestSchematics, readManifest, type Rule } from './project';
 
+/** The command-line options of `nest generate` for a channel or a handler. */
 interface GenerateOptions {
   readonly name?: string;
-  /** Folder below the source root. */
+  /** The target folder, relative to the source root. */
   readonly path?: string;
   /** Whether to create the files without a new folder. */
   readonly flat?: boolean;
+  /** Whether to create a test file too. */
   readonly spec?: boolean;
-  /** Set by the Nest CLI. */
+  /** The application's source folder, which the Nest CLI sets. */
   readonly sourceRoot?: string;
 }
 
-/** `nest generate --collection nest-deliveries channel <name>` */
+/** Generates a channel and its test: `nest generate --collection nest-deliveries channel <name>`. */
 export const channel = (options: GenerateOptions): Rule => generate('channel', options);
 
-/** `nest generate --collection nest-deliveries handler <name>` */
+/** Generates a handler and its test: `nest generate --collection nest-deliveries handler <name>`. */
 export const handler = (options: GenerateOptions): Rule => generate('handler', options);
 
+/** Converts a kebab-case name to PascalCase. */
 const pascalCase = (name: string): string =>
   name.replaceAll(/(?:^|-)([a-z0-9])/g, (_, letter: string) => letter.toUpperCase());
 
@@ -28,8 +31,7 @@ function generate(
   { name: given = '', path = '', flat, spec = true, sourceRoot = 'src' }: GenerateOptions,
 ): Rule {
   const name = given
-    .split('/')
-    .at(-1)!
+    .slice(given.lastIndexOf('/') + 1)
     .replaceAll(/(?<=[a-z0-9])(?=[A-Z])|[_\s]+/g, '-')
     .toLowerCase()
     .replace(new RegExp(`[-.]${type}$`), '');
@@ -43,13 +45,7 @@ function generate(
     const isEsm = readManifest(tree).type === 'module';
     const folder = join('/', sourceRoot, path, dirname(given), flat ? '' : name);
     const write = (template: string, file: string): void => {
-      const content = readFileSync(join(templates(type), template), 'utf8')
-        // In one pass, since the name itself may contain the word.
-        .replaceAll(/EXAMPLE|Example|example_|(?<!\.)\bexample(?!\.com)/g, (word, at: number, all: string) => {
-          if (word === 'example' && /[A-Z]/.test(all[at + word.length]!)) return name[0]! + className.slice(1);
-          const snake = name.replaceAll('-', '_');
-          return { EXAMPLE: snake.toUpperCase(), Example: className, example_: `${snake}_` }[word] ?? name;
-        });
+      const content = fillTemplate(readFileSync(join(templates(type), template), 'utf8'), name);
       tree.create(join(folder, file), isEsm ? content.replaceAll(/ from '(\.[^']+)'/g, " from '$1.js'") : content);
     };
     write(`example.${type}.ts`, `${name}.${type}.ts`);
@@ -71,7 +67,27 @@ function generate(
   };
 }
 
-/** The depth differs between sources and the package. */
+/**
+ * Replaces the word "example" in a template with a kebab-case name, in the letter case that each place needs. It makes
+ * one pass, since the name itself may contain the word.
+ */
+function fillTemplate(template: string, name: string): string {
+  const className = pascalCase(name);
+  const camelCaseName = name.charAt(0) + className.slice(1);
+  const snakeCaseName = name.replaceAll('-', '_');
+  return template.replaceAll(/EXAMPLE|Example|example_|(?<!\.)\bexample(?!\.com)/g, (word, index: number) => {
+    if (word === 'EXAMPLE') return snakeCaseName.toUpperCase();
+    if (word === 'Example') return className;
+    if (word === 'example_') return `${snakeCaseName}_`;
+    const startsIdentifier = /[A-Z]/.test(template.charAt(index + word.length));
+    return startsIdentifier ? camelCaseName : name;
+  });
+}
+
+/**
+ * Finds the folder with the templates for a channel or a handler. It searches upwards, because the depth differs
+ * between the sources and the published package.
+ */
 function templates(type: string, from = __dirname): string {
   const folder = join(from, 'templates', type);
   return existsSync(folder) ? folder : templates(type, dirname(from));

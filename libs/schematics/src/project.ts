@@ -13,11 +13,13 @@ export interface Tree {
   getDir(path: string): { visit(visitor: (path: string) => void): void };
 }
 
+/** The services that the Nest CLI gives a schematic: a logger, and tasks that run after the files are written. */
 export interface Context {
   readonly logger: { info(message: string): void; warn(message: string): void };
   addTask(task: { toConfiguration(): object }): void;
 }
 
+/** A step of a schematic, which changes the application's files. */
 export type Rule = (tree: Tree, context: Context) => void;
 
 /** Helpers of `@nestjs/schematics`, which `nest generate` itself uses. */
@@ -27,19 +29,21 @@ interface NestSchematics {
   readonly ModuleFinder: new (tree: Tree) => { find(options: { name: string; path: string }): string | null };
 }
 
-/** Loads the version of the application, or else of the CLI that runs this process. */
+/** Loads `@nestjs/schematics` from the application, or else from the CLI that runs this process. */
 export function nestSchematics(): NestSchematics {
   const require = createRequire(join(process.cwd(), 'package.json'));
   const paths = [process.cwd(), process.argv[1] ?? ''];
   return require(require.resolve('@nestjs/schematics', { paths })) as NestSchematics;
 }
 
+/** The fields of the application's package.json that the schematics use. */
 export interface Manifest {
   readonly type?: string;
   dependencies?: Record<string, string>;
   devDependencies?: Record<string, string>;
 }
 
+/** Reads the application's package.json. A missing file counts as empty. */
 export const readManifest = (tree: Tree): Manifest => JSON.parse(String(tree.read('package.json') ?? '{}')) as Manifest;
 
 /**
@@ -55,11 +59,12 @@ export function edit(tree: Tree, path: string, change: (text: string) => string 
   return true;
 }
 
-/** The first source file, other than a test, whose text matches. */
+/** Returns the path of the first TypeScript file, other than a test, whose text matches. */
 export function findSource(tree: Tree, sourceRoot: string, matches: (text: string) => boolean): string | undefined {
   return findSources(tree, sourceRoot, matches)[0];
 }
 
+/** Returns the paths of all TypeScript files, other than tests, whose text matches. */
 export function findSources(tree: Tree, sourceRoot: string, matches: (text: string) => boolean): string[] {
   const found: string[] = [];
   tree.getDir(sourceRoot).visit((path) => {

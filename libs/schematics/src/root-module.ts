@@ -1,13 +1,13 @@
 import { posix } from 'node:path';
 import type { Tree } from './project';
 
-/** The file that `nest start` runs. */
+/** Returns the path of the source file that `nest start` runs. */
 export function entryPath(tree: Tree, sourceRoot: string): string {
   const entryFile = /"entryFile"\s*:\s*"([^"]+)"/.exec(String(tree.read('nest-cli.json') ?? ''))?.[1] ?? 'main';
   return posix.join(sourceRoot, `${entryFile}.ts`);
 }
 
-/** The file of the module that the application's entry file starts, or else the usual `app.module.ts`. */
+/** Returns the path of the module that the application's entry file starts, or else the usual `app.module.ts`. */
 export function rootModulePath(tree: Tree, sourceRoot: string): string {
   const read = (path: string): string => (tree.exists(path) ? String(tree.read(path)) : '');
   const entry = entryPath(tree, sourceRoot);
@@ -19,14 +19,17 @@ export function rootModulePath(tree: Tree, sourceRoot: string): string {
   return found ?? `${sourceRoot}/app.module.ts`;
 }
 
-/** The path from which a file imports the module that it passes to `NestFactory`. */
+/** Returns the import path of the module that an entry file passes to `NestFactory`. */
 function startedFrom(source: string): string | undefined {
   const code = source.replaceAll(/^\s*(\/\/.*|\/\*[^]*?\*\/)/gm, '');
   const name = /\bNestFactory\s*\.create\w*\s*(?:<[^(]*>)?\(\s*(?:await\s+)?(\w+)/.exec(code)?.[1];
   return name && new RegExp(`\\bimport\\b[^'"]*\\b${name}\\b[^'"]*\\bfrom\\s*['"]([^'"]+)`).exec(code)?.[1];
 }
 
-/** An alias such as `@/`, `src/` or `@modules/` usually stands for the source root, or for its folder of that name. */
+/**
+ * Returns the paths, without an extension, that an import in the entry file may refer to. An alias such as `@/`, `src/`
+ * or `@modules/` usually stands for the source root, or for its folder of that name.
+ */
 function placesOf(from: string, entry: string, sourceRoot: string): string[] {
   if (from.startsWith('.')) return [posix.join(posix.dirname(entry), from)];
   return [from.replace(/^[@~#]/, ''), from.replace(/^[^/]*/, '')].map((rest) => posix.join(sourceRoot, rest));

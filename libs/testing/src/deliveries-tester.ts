@@ -20,21 +20,26 @@ import { emptyTables } from './empty-tables';
 import { EndlessDrainError, NotSettledError } from './errors';
 import { positive, TestClock } from './test-clock';
 
-/** Either an object whose fields must match, or a predicate. Fields that are not given may have any value. */
+/**
+ * A filter for recorded deliveries: either an object whose fields must match, or a predicate. Fields that are not given
+ * may have any value.
+ */
 export type Match<T> = Part<T> | ((found: T) => boolean);
 
+/** A deep `Partial` of `T`. Dates and arrays stay whole. */
 type Part<T> = T extends Date | readonly unknown[] | string | number | boolean | null | undefined
   ? T
   : T extends object
     ? { readonly [K in keyof T]?: Part<T[K]> }
     : T;
 
-/** Whether `found` matches `wanted`. Lists must have the same length, and are compared item by item. */
+/** Whether a value passes a filter, which is a predicate or a partial object. Without a filter, every value passes. */
 function matches<T>(found: T, wanted: Match<T> | undefined): boolean {
   if (wanted === undefined) return true;
   return typeof wanted === 'function' ? (wanted as (found: T) => boolean)(found) : hasPart(found, wanted);
 }
 
+/** Whether `found` has all fields of `wanted`, at any depth. Arrays must match in length and item by item. */
 function hasPart(found: unknown, wanted: unknown): boolean {
   if (wanted instanceof Date) return found instanceof Date && found.getTime() === wanted.getTime();
   if (Array.isArray(wanted)) {
@@ -49,7 +54,7 @@ function hasPart(found: unknown, wanted: unknown): boolean {
   return Object.entries(wanted).every(([name, part]) => hasPart((found as Record<string, unknown>)[name], part));
 }
 
-/** A delivery as stored in the tables. */
+/** A delivery as stored in the tables, with its event, for assertions in tests. */
 export interface TestedDelivery<Payload = unknown, Recipient = unknown> {
   readonly id: string;
   readonly eventId: string;
@@ -77,12 +82,13 @@ export interface TestedDelivery<Payload = unknown, Recipient = unknown> {
   readonly event: { readonly type: string; readonly payload: unknown; readonly actor: string | null } | undefined;
 }
 
+/** A result row of the query that reads deliveries together with their events. */
 type Row = Omit<TestedDelivery, 'event'> & { eventType: string | null; eventPayload: unknown; actor: string | null };
 
 /**
- * Reads deliveries in the order in which they were recorded.
+ * Reads deliveries with their events, in the order in which they were recorded.
  *
- * @param channels default: all channels
+ * @param channels the names of the channels to read. Default: all channels
  */
 async function readDeliveries(
   { database, schema }: QueueSeam,
@@ -103,7 +109,10 @@ async function readDeliveries(
   }));
 }
 
-/** The ms until the next pause ends, which may release a tick. Infinity without such a pause, or without schedules. */
+/**
+ * Returns the time until the next pause ends, which may let a schedule record its next run (tick). Returns Infinity if
+ * there is no such pause, or no schedule.
+ */
 async function untilTicksResume({ database, schema }: QueueSeam): Promise<number> {
   const text = `SELECT ceil(extract(epoch FROM min(until) - now()) * 1000)::float8 AS ms
        FROM ${schema}.delivery_pauses WHERE until > now() AND EXISTS (SELECT FROM ${schema}.stored_schedules())`;
@@ -111,12 +120,13 @@ async function untilTicksResume({ database, schema }: QueueSeam): Promise<number
   return next!.ms ?? Infinity;
 }
 
-// As in the recorder, the type arguments are invariant, so only `any` accepts every channel.
+/** A channel of any type. As in the recorder, the type arguments are invariant, so only `any` accepts them all. */
 type AnyChannel = ChannelHandler<any, any, any>;
 
 /** A delivery with the payload and recipient types of its channel. */
 type TestedOf<C extends AnyChannel> = TestedDelivery<DraftOf<C>['payload'], NonNullable<DraftOf<C>['recipient']>>;
 
+/** Options of `DeliveriesTester.drain`: which deliveries it sends, and when it stops. */
 export interface DrainOptions {
   /**
    * When to stop. Default: when nothing is due now. A duration moves the clock from one due time to the next, until
@@ -133,15 +143,16 @@ export interface DrainOptions {
   readonly atMost?: number;
 }
 
+/** Options of `DeliveriesTester.settled`, which waits until all deliveries have ended. */
 export interface SettledOptions {
   /** How long to wait for workers, in real time. Default `'10s'`. Not used in manual mode. */
   readonly within?: Duration;
 }
 
-/** An attempt made by a drain. */
+/** One attempt to send a delivery that `drain` has made, with its outcome. */
 export interface PlayedAttempt {
   readonly delivery: Delivery;
-  /** `lost`: the claim was lost, or the outcome could not be stored. */
+  /** How the attempt ended. `lost` means that the claim was lost, or that the outcome could not be stored. */
   readonly outcome: 'succeeded' | 'skipped' | 'retried' | 'failed' | 'cancelled' | 'postponed' | 'lost';
   /** A status code, a kind of error, or the reason of a skip. */
   readonly error?: string;
@@ -149,6 +160,7 @@ export interface PlayedAttempt {
 
 /** Sends and inspects the deliveries of an application in tests. */
 export class DeliveriesTester extends DeprecatedTester {
+  /** Simulates the passage of time for the queue, so that retries and delayed deliveries become due. */
   readonly clock: TestClock;
 
   constructor(
@@ -176,18 +188,22 @@ export class DeliveriesTester extends DeprecatedTester {
    */
   async drain({ until, channel, atMost = 5_000 }: DrainOptions = {}): Promise<PlayedAttempt[]> {
     const played: PlayedAttempt[] = [];
-    let left = until === undefined ? 0 : until === 'settled' ? Infinity : positive('until', until);
+    let left = 0;
+    if (until === 'settled') left = Infinity;
+    else if (until !== undefined) left = positive('until', until);
     // Schedules never run out, so only a drain for a duration goes on to later ticks.
     const followsTicks = !channel && until !== 'settled';
     let tickAt = channel ? Infinity : await this.recordTicks(followsTicks && left > 0);
     await this.sendAllDue(channel, played, atMost);
     while (left > 0) {
       const untilDue = (await this.clock.untilNext()) ?? Infinity;
-      // That leaves out what has become due since the last claim, which could expire if the clock moved first.
+      // `untilNext` ignores deliveries that have become due since the last claim. Send those first, because they could
+      // expire if the clock moved.
       const before = played.length;
       await this.sendAllDue(channel, played, atMost);
       if (played.length > before) continue;
-      const next = Math.min(untilDue, followsTicks ? Math.max(1, Math.ceil(tickAt - performance.now())) : Infinity);
+      const untilTickMs = followsTicks ? Math.max(1, Math.ceil(tickAt - performance.now())) : Infinity;
+      const next = Math.min(untilDue, untilTickMs);
       if (!Number.isFinite(next) || next > left) break;
       await this.clock.advance(next);
       left -= next;
@@ -263,14 +279,23 @@ export class DeliveriesTester extends DeprecatedTester {
   }
 
   /**
+   * Records the due runs (ticks) of all schedules.
+   *
    * @param goesOn whether the drain waits for later ticks
    * @returns when the next tick may be due, by `performance.now()`
    */
   private async recordTicks(goesOn: boolean): Promise<number> {
-    const resumeAt = (goesOn ? await untilTicksResume(this.seam) : Infinity) + performance.now();
-    return Math.min(resumeAt, (await this.workers.recordTicks()) + performance.now());
+    const untilResumeMs = goesOn ? await untilTicksResume(this.seam) : Infinity;
+    const resumeAt = untilResumeMs + performance.now();
+    const untilNextTickMs = await this.workers.recordTicks();
+    return Math.min(resumeAt, untilNextTickMs + performance.now());
   }
 
+  /**
+   * Sends deliveries one at a time until none is due, and appends each attempt to `played`.
+   *
+   * @throws EndlessDrainError after more than `atMost` attempts
+   */
   private async sendAllDue(
     channel: Type<AnyChannel> | undefined,
     played: PlayedAttempt[],
@@ -285,6 +310,7 @@ export class DeliveriesTester extends DeprecatedTester {
   }
 }
 
+/** The advice in a `NotSettledError`, for each mode of the tester. */
 const adviceFor = {
   manual:
     'None of them is scheduled: they are paused, blocked by a failed delivery with their ordering key, or of a channel that this application ' +
@@ -292,15 +318,22 @@ const adviceFor = {
   workers: 'Set a longer within, call clock.advance, or check why they are pending.',
 };
 
+/** Describes a pending delivery in one line of a `NotSettledError`, without its payload. */
 const inWords = ({ id, channel, destination, attempts, error, orderingKey }: TestedDelivery): string =>
   `  ${id} of ${channel} to ${destination}: ${attempts} attempts, ${error ?? 'no error'}${orderingKey === null ? '' : `, in order by ${orderingKey}`}`;
 
+/**
+ * Returns the name in a channel's `@DeliveryChannel`.
+ *
+ * @throws UnknownChannelError if the class lacks that decorator
+ */
 function nameOf(channel: Type<AnyChannel>): string {
   const name = channelOptionsOf(channel)?.name;
   if (name !== undefined) return name;
   throw new UnknownChannelError(`${channel?.name ?? String(channel)} is not a channel: it lacks @DeliveryChannel.`);
 }
 
+/** Converts the workers' report of one send to the attempt that `drain` returns. */
 function playedOf({ delivery, settlement, result }: DeliveredByHand): PlayedAttempt {
   if (result === 'postponed') return { delivery, outcome: result };
   if (!settlement || result !== 'settled') return { delivery, outcome: 'lost' };

@@ -12,13 +12,15 @@ import { keepNames } from '../../options/src';
 import { QueueSeam } from '../../queue/src';
 import { DeliveriesTester } from './deliveries-tester';
 
-// Its token is made while this file loads.
+// The injection token of `DeliveriesTester` is derived from its name while this file loads.
 keepNames({ DeliveriesTester });
 
+/** The types of the constructor parameters of `DeliveriesTester`. */
 type Tested = ConstructorParameters<typeof DeliveriesTester>;
 
-/** Whether `app.init()` was called. */
+/** A provider that records whether `app.init()` was called. */
 class Start implements OnModuleInit {
+  /** Whether Nest has initialized the module. */
   hasBegun = false;
 
   onModuleInit(): void {
@@ -26,7 +28,12 @@ class Start implements OnModuleInit {
   }
 }
 
-/** @param name of the `DeliveriesModule`; undefined for the one without a name */
+/**
+ * Returns the providers and exports of a module that offers a `DeliveriesTester`.
+ *
+ * @param mode `manual` keeps the workers from starting
+ * @param name the name of the `DeliveriesModule`; undefined for the one without a name
+ */
 function testing(mode: 'manual' | 'workers', name?: string): Required<Pick<DynamicModule, 'providers' | 'exports'>> {
   const token = deliveriesToken(DeliveriesTester, name);
   const tested = [
@@ -78,7 +85,10 @@ function testing(mode: 'manual' | 'workers', name?: string): Required<Pick<Dynam
  */
 @Module(testing('manual'))
 export class DeliveriesTestingModule {
-  /** The same for a named `DeliveriesModule`. Get its tester with `app.get(deliveriesToken(DeliveriesTester, name))`. */
+  /**
+   * Provides the tester for a named `DeliveriesModule`, and stops its workers from starting. Get the tester with
+   * `app.get(deliveriesToken(DeliveriesTester, name))`.
+   */
   static forModule(name: string): DynamicModule {
     // A separate class, since Nest merges the metadata of this class's decorator into a dynamic module.
     return { module: Testing, ...testing('manual', name) };
@@ -94,5 +104,6 @@ export class DeliveriesTestingModule {
   }
 }
 
+/** The empty module class behind `forModule` and `withWorkers`. */
 @Module({})
 class Testing {}

@@ -6,6 +6,8 @@ export abstract class DeprecatedTester {
   constructor(private readonly channels: RuntimeChannels) {}
 
   /**
+   * The TypeORM data source of the application under test.
+   *
    * @deprecated Use `app.get(DataSource)`.
    * @throws DeliveriesOptionsError if the module doesn't use TypeORM
    */

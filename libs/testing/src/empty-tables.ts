@@ -3,7 +3,7 @@ import { waitForTables } from '../../../migrations/deliveries/locks.sql';
 import { ownTables } from '../../../migrations/deliveries/plan';
 import type { QueueSeam } from '../../queue/src';
 
-/** What an application writes at its start, and needs while it runs. */
+/** The tables that an application fills at startup and needs while it runs, so a later reset keeps them. */
 const writtenAtStart = [
   'database_identity',
   'delivery_channels',
@@ -14,7 +14,7 @@ const writtenAtStart = [
   'webhook_places',
 ];
 
-/** Empties the tables of all libraries, as far as they exist. */
+/** Empties the existing tables of all libraries. If the application has started, it keeps those filled at startup. */
 export function emptyTables({ database, schema }: QueueSeam, isStarted: boolean): Promise<void> {
   return database.transaction(async (run) => {
     const existing = await run<{ name: string }>(

@@ -19,16 +19,19 @@ import { NotReceivedError } from './errors';
  */
 export type Answer = number | AnswerScript | 'hang' | 'cut' | AnswerFunction;
 
+/** An HTTP response that a scripted receiver sends. */
 export interface AnswerScript {
   readonly status: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Buffer;
 }
 
+/** Computes a scripted receiver's response from the request. */
 type AnswerFunction = (
   request: ReceivedRequest,
 ) => Exclude<Answer, AnswerFunction> | Promise<Exclude<Answer, AnswerFunction>>;
 
+/** Responds to a request as scripted, which may also mean hanging or closing the connection. */
 async function play(answer: Answer, request: ReceivedRequest, response: ServerResponse): Promise<void> {
   const decided = typeof answer === 'function' ? await answer(request) : answer;
   if (decided === 'hang') return;
@@ -40,21 +43,26 @@ async function play(answer: Answer, request: ReceivedRequest, response: ServerRe
   response.writeHead(status, headers).end(body);
 }
 
-/** A request as it arrived. */
+/** An HTTP request as a scripted receiver got it. */
 export interface ReceivedRequest {
   readonly method: string;
   /** The path with the query. */
   readonly path: string;
-  /** The names are in lower case. */
+  /** The request's headers, by lower-case name. */
   readonly headers: IncomingHttpHeaders;
-  /** The exact bytes. */
+  /** The exact bytes of the body. */
   readonly body: Buffer;
   /** The body, decoded as UTF-8. */
   readonly text: string;
-  /** @throws SyntaxError when the body is not JSON */
+  /**
+   * Parses the body as JSON.
+   *
+   * @throws SyntaxError when the body is not JSON
+   */
   json(): unknown;
 }
 
+/** Reads an incoming HTTP request with its whole body. */
 async function readRequest(message: IncomingMessage): Promise<ReceivedRequest> {
   const body = await buffer(message);
   const text = body.toString('utf8');
@@ -68,6 +76,7 @@ async function readRequest(message: IncomingMessage): Promise<ReceivedRequest> {
   };
 }
 
+/** Options of `startReceiver`: TLS, and the default response. */
 export interface ReceiverOptions {
   /** Key and certificate in PEM. Default: plain HTTP. */
   readonly tls?: { readonly key: string; readonly cert: string };
@@ -97,19 +106,19 @@ export interface ScriptedReceiver {
   close(): Promise<void>;
 }
 
-/** Starts a scripted receiver. */
+/** Starts an HTTP server for tests on a free loopback port. It responds as scripted and records its requests. */
 export async function startReceiver({ tls, answer = 204 }: ReceiverOptions = {}): Promise<ScriptedReceiver> {
   const requests: ReceivedRequest[] = [];
   const next: Answer[] = [];
   let otherwise = answer;
-  const take = async (message: IncomingMessage): Promise<[Answer, ReceivedRequest]> => {
+  const take = async (message: IncomingMessage): Promise<{ scripted: Answer; request: ReceivedRequest }> => {
     const request = await readRequest(message);
     requests.push(request);
-    return [next.shift() ?? otherwise, request];
+    return { scripted: next.shift() ?? otherwise, request };
   };
   const listener: RequestListener = (message, response) => {
     take(message)
-      .then(([scripted, request]) => play(scripted, request, response))
+      .then(({ scripted, request }) => play(scripted, request, response))
       // The sender has disconnected, or the response function threw. Closing the connection is the only way to report
       // it.
       .catch(() => response.socket?.destroy());
@@ -134,6 +143,11 @@ export async function startReceiver({ tls, answer = 204 }: ReceiverOptions = {})
   };
 }
 
+/**
+ * Waits until `count` requests have arrived, and returns them.
+ *
+ * @throws NotReceivedError after the timeout
+ */
 async function arrived(
   requests: readonly ReceivedRequest[],
   count: number,

@@ -10,7 +10,7 @@ import type {
 } from 'nest-deliveries';
 import { channelOptionsOf, refuseSecondEvent } from '../../queue/src';
 
-/** What a {@link stubRecorder} was given. */
+/** The events and drafts that a {@link stubRecorder} was asked to record, for assertions. */
 export interface StubbedRecords {
   readonly events: DeliveryEvent[];
   readonly enqueued: { readonly channel: Type<unknown>; readonly draft: DeliveryDraft | DraftQuery }[];

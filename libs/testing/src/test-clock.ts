@@ -1,17 +1,23 @@
 import { InvalidRequestError, milliseconds, type Duration } from 'nest-deliveries';
 import { codeOf, type QueueSeam } from '../../queue/src';
 
+/** The queue's database connection, on which the clock runs its transactions. */
 type Database = QueueSeam['database'];
+/** Runs one SQL statement in an open transaction, and returns its rows. */
 type Statement = Parameters<Parameters<Database['transaction']>[0]>[0];
 
+/** The `timestamptz` columns of one table, which the clock moves. */
 interface TimeColumns {
   readonly table: string;
   readonly columns: string[];
-  /** Those that are part of a unique index. */
+  /** The time columns that are part of a unique index. */
   readonly unique: string[];
 }
 
-/** About a thousand years, in hours, because days can be longer or shorter. */
+/**
+ * An SQL interval of about a thousand years, by which unique times are moved temporarily to avoid collisions. It is in
+ * hours, because days can be longer or shorter.
+ */
 const farAway = `interval '9000000 hours'`;
 
 /**
@@ -27,6 +33,8 @@ export class TestClock {
   ) {}
 
   /**
+   * Simulates that the given time has passed, by moving all stored times of the queue into the past.
+   *
    * @param by milliseconds, or a string such as `'1h'`
    * @throws InvalidRequestError unless it is a positive duration
    */
@@ -42,23 +50,24 @@ export class TestClock {
     }
   }
 
+  /** Subtracts `ms` from every timestamp in the queue's tables. */
   private async move(run: Statement, ms: number): Promise<void> {
     // Workers lock the tables in other orders. Giving way before `deadlock_timeout` keeps their statements from
     // failing.
     await run('SET LOCAL lock_timeout = 200');
     for (const { table, columns, unique } of await this.timeColumns(run)) {
       const update = `UPDATE ${this.quotedSchema}."${table}" SET`;
-      // A unique time could meet that of a row that is moved later, so it takes a detour.
+      // A unique time could collide with that of a row that is moved later, so it is first moved far into the past.
       const moved = columns.map(
         (name) => `"${name}" = "${name}" - $1::float8 * interval '1 ms'${unique.includes(name) ? ` - ${farAway}` : ''}`,
       );
-      // An expression names times of the calendar, which can't be moved. So a schedule remembers how far its clock is
+      // A schedule's expression names calendar times, which can't be moved. So the schedule stores how far its clock is
       // ahead.
       if (table === 'delivery_schedules') {
         moved.push(`clock_ahead = clock_ahead + $1::float8 * interval '1 ms'`, 'version = version + 1');
       }
       await run(`${update} ${moved.join(', ')}`, [ms]);
-      // Rows that were inserted meanwhile have not taken it.
+      // Move the unique times back. The condition skips rows that were inserted meanwhile.
       for (const name of unique) {
         await run(`${update} "${name}" = "${name}" + ${farAway} WHERE "${name}" < now() - ${farAway} / 2`, []);
       }
@@ -82,8 +91,8 @@ export class TestClock {
   }
 
   /**
-   * All tables of the schema, including those of other libraries. Uses the system catalog, which takes a tenth of the
-   * time of information_schema. A drain runs this query at each step.
+   * Lists the timestamp columns of all tables in the schema, including those of other libraries. It uses the system
+   * catalog, which takes a tenth of the time of information_schema, because a drain runs this query at each step.
    */
   private timeColumns(run: Statement): Promise<TimeColumns[]> {
     return run<TimeColumns>(
@@ -99,7 +108,11 @@ export class TestClock {
   }
 }
 
-/** @throws InvalidRequestError that names the argument */
+/**
+ * Converts a duration to milliseconds.
+ *
+ * @throws InvalidRequestError that names the argument, unless the duration is above 0
+ */
 export function positive(argument: string, duration: Duration): number {
   const ms = milliseconds(duration);
   if (ms !== undefined && ms > 0) return ms;

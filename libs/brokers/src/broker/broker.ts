@@ -10,8 +10,8 @@ export interface BrokerMessage {
   readonly body: string;
   readonly orderingKey: string | null;
   /**
-   * Those of `messageHeaders`, `ordering-key` if the delivery has one, and `traceparent` if the application uses
-   * OpenTelemetry.
+   * The headers from `messageHeaders`, plus `ordering-key` if the delivery has one, and `traceparent` if the
+   * application uses OpenTelemetry.
    */
   readonly headers: Readonly<Record<string, string>>;
   readonly createdAt: Date;

@@ -1,9 +1,16 @@
+/** The name of the message header that carries a delivery's ordering key. */
 export const orderingKeyHeader = 'ordering-key';
 
-/** Percent-encodes `%` and everything but visible ASCII. NATS trims the value of a header, and rejects line breaks. */
+/**
+ * Encodes an ordering key for a header, by percent-encoding `%` and everything but visible ASCII. NATS would trim the
+ * value of a header, and reject line breaks.
+ */
 export const encodeKey = (key: string): string => key.replaceAll(/[^!-$&-~]+/g, encodeURIComponent);
 
-/** The ordering key in a header; undefined if there is none. Another publisher's key may not be encoded. */
+/**
+ * Decodes the ordering key in a header, or returns undefined if the header is missing or empty. A key that can't be
+ * decoded is returned as it is, since another publisher may not encode its keys.
+ */
 export function decodeKey(value: unknown): string | undefined {
   if (typeof value !== 'string' || value === '') return undefined;
   try {
@@ -13,12 +20,15 @@ export function decodeKey(value: unknown): string | undefined {
   }
 }
 
-/** In lower case. They carry the id, the key and the envelope. */
+/** The lower-case names of the headers that the library sets itself, for the id, ordering key and envelope. */
 const ownHeaders = new Set([orderingKeyHeader, 'envelope', 'nats-msg-id']);
-/** Of all names and values, in bytes. RabbitMQ closes the connection if the headers don't fit into one frame. */
+/**
+ * The maximum size of all names and values of a message's custom headers. RabbitMQ closes the connection if the headers
+ * don't fit into one frame.
+ */
 const headersLimit = 8_192;
 
-/** The headers that a channel adds, as text. Undefined if a broker would refuse or misread one. */
+/** Converts a channel's custom headers to text. Returns undefined if a broker would refuse or misread one. */
 export function checkedHeaders(given: object): Record<string, string> | undefined {
   const entries = Object.entries(given).filter(([, value]) => value !== undefined && value !== null);
   const isValid = ([name, value]: [string, unknown]): boolean =>
@@ -32,7 +42,10 @@ export function checkedHeaders(given: object): Record<string, string> | undefine
   return Object.fromEntries(entries.map(([name, value]) => [name, String(value)]));
 }
 
-/** The headers of a consumed message for handlers. RabbitMQ's tables and lists become JSON. */
+/**
+ * Converts the headers of a consumed message to text for handlers, and leaves out the library's headers. RabbitMQ's
+ * tables and lists become JSON.
+ */
 export function headersForHandlers(all: readonly (readonly [string, unknown])[]): { headers?: Record<string, string> } {
   const entries = all
     .filter(([name, value]) => !ownHeaders.has(name.toLowerCase()) && value !== undefined && value !== null)
@@ -40,5 +53,6 @@ export function headersForHandlers(all: readonly (readonly [string, unknown])[])
   return entries.length > 0 ? { headers: Object.fromEntries(entries) as Record<string, string> } : {};
 }
 
+/** Whether a header value is a primitive that can be sent as text. */
 const isPlain = (value: unknown): value is string | number | boolean | bigint =>
   ['string', 'number', 'boolean', 'bigint'].includes(typeof value);

@@ -1,7 +1,10 @@
 import { installAdvice, OptionPath, type Resolved, type Rule, secretLike, type Shape } from '../../../options/src';
 import { BrokerOptionsError } from '../errors';
 
-/** One URL with one of the protocols, or a list of them. Errors don't show the value, which may contain a password. */
+/**
+ * Creates the rule for a broker's option `url`: one URL with one of the protocols, or a list of them. Errors don't show
+ * the value, which may contain a password.
+ */
 export function urls(protocols: readonly string[], example: string): Rule<string | readonly string[], readonly URL[]> {
   const isUrl = (value: unknown): boolean => {
     const url = typeof value === 'string' && URL.canParse(value) ? new URL(value) : undefined;
@@ -18,10 +21,13 @@ export function urls(protocols: readonly string[], example: string): Rule<string
   return { read: (value, at) => [read(value, at)].flat().map((url) => new URL(url)) };
 }
 
+/** Lists the hosts and ports of a broker's servers without credentials, for logs and the dashboard. */
 export const addressOf = (servers: readonly URL[]): string => servers.map(({ host }) => host).join(', ');
 
 /**
- * @param subject the function that was called
+ * Validates the options of `rabbitMq()` or `jetStream()`, and fills in the defaults.
+ *
+ * @param subject the name of the function that was called, for error messages
  * @throws BrokerOptionsError
  */
 export function readOptions<S extends Shape>(subject: string, shape: S, given: unknown): Resolved<S> {
@@ -29,10 +35,14 @@ export function readOptions<S extends Shape>(subject: string, shape: S, given: u
   return new OptionPath(`${subject}()`, BrokerOptionsError).read(shape, given);
 }
 
-/** Whether it is a `ClientProxy` of Nest, or a connection or channel of a broker's client. */
+/** Whether a value is a `ClientProxy` of Nest, or a connection or channel of a broker's client library. */
 export const isClient = (value: unknown): value is object =>
   ['emit', 'publish'].some((method) => typeof (value as Record<string, unknown> | undefined)?.[method] === 'function');
 
+/**
+ * Creates the error for a client that was passed instead of a broker or its options. The message explains that such a
+ * client doesn't confirm that messages are stored.
+ */
 export const notConfirming = (rule: string, client: object): BrokerOptionsError =>
   new BrokerOptionsError(
     `${rule}; got a client (${client.constructor?.name}). A delivery may only succeed when the broker confirms that it has stored ` +
@@ -41,7 +51,8 @@ export const notConfirming = (rule: string, client: object): BrokerOptionsError 
   );
 
 /**
- * The error for a broker's client that didn't load. An application only needs the packages of the broker that it uses.
+ * Creates the error for a broker's client library that didn't load, with advice on installing it. An application only
+ * needs the packages of the broker that it uses.
  *
  * @throws the cause, unless it says that a package is missing
  */

@@ -2,59 +2,71 @@ import { inOwnContext } from '../../../queue/src';
 import { singleFlight, withTimeout } from '../../../utils/src';
 import { BrokerUnavailableError } from '../errors';
 
-/** How long a server may take to accept a connection, or to answer a check, in ms. */
+/** How long a broker's server may take to accept a connection, or to answer a request. */
 export const patience = 5_000;
 
-/** An open connection to one server. */
+/** An open connection to one server of a broker. */
 export interface Session {
   readonly isOpen: boolean;
-  /** Never rejects, and doesn't wait for a server that is gone. */
+  /** Closes the connection. It never rejects, and doesn't wait for a server that is gone. */
   close(): Promise<void>;
 }
 
 /**
- * Waits for a server's answer.
+ * Waits for a broker's reply, but no longer than the timeout.
  *
  * @throws Error with the code `ETIMEDOUT`
  */
 export async function answerOf<T>(asked: Promise<T>, ms = patience): Promise<T> {
+  // The array tells a reply of `undefined` from a timeout.
   const answer = await withTimeout(ms, Promise.all([asked]));
   if (answer) return answer[0];
   throw Object.assign(new Error(`No answer within ${ms} ms.`), { code: 'ETIMEDOUT' });
 }
 
 /**
- * Keeps one connection, and opens it when it is needed. Nothing is buffered while there is none: the queue is the
- * buffer. After a failure, the next server is tried first.
+ * Keeps one connection to a broker, and opens it on demand. Messages are not buffered while it is disconnected, because
+ * they stay in the delivery queue. After a failure, the next server is tried first.
  */
 export class Sessions<S extends Session> {
+  /** The connection that was opened last, which may have closed since. */
   private session: S | undefined;
+  /** Opens a connection. Concurrent callers share one attempt, which runs outside their async context. */
   private readonly opened = singleFlight(() => inOwnContext(() => this.openAny()));
+  /** The round-robin position in the list of servers. It counts all attempts to connect. */
   private turn = 0;
+  /** Whether `close` was called, after which no connection is opened. */
   private isClosed = false;
 
-  /** @param open rejects with a `BrokerUnavailableError` */
+  /** @param open connects to one server, or rejects with a `BrokerUnavailableError` */
   constructor(
     private readonly servers: readonly URL[],
     private readonly open: (server: URL) => Promise<S>,
   ) {}
 
-  /** @throws BrokerUnavailableError */
+  /**
+   * Returns the open connection, and connects first if necessary.
+   *
+   * @throws BrokerUnavailableError
+   */
   current(): S | Promise<S> {
     return this.session?.isOpen ? this.session : this.opened();
   }
 
-  /** Doesn't wait for a connection that is being opened. It is closed when it is open. */
+  /** Closes the connection permanently. It doesn't wait for one that is being opened, which is closed once it is open. */
   async close(): Promise<void> {
     this.isClosed = true;
     await this.session?.close();
   }
 
+  /** Tries each server once, in round-robin order, and returns the first connection that opens. */
   private async openAny(): Promise<S> {
     let failure: unknown = new BrokerUnavailableError();
     for (let tried = 0; tried < this.servers.length && !this.isClosed; tried += 1) {
       try {
-        this.session = await this.open(this.servers[this.turn++ % this.servers.length]!);
+        const server = this.servers[this.turn % this.servers.length]!;
+        this.turn += 1;
+        this.session = await this.open(server);
         if (!this.isClosed) return this.session;
         await this.session.close();
       } catch (error) {

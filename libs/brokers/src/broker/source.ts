@@ -3,7 +3,10 @@ import type { Broker } from './broker';
 import { describeProblem } from './problems';
 import type { Session, Sessions } from './sessions';
 
-/** The broker answers, but can't be consumed. The message completes "the broker … at …". */
+/**
+ * The broker is reachable, but its queue or stream can't be consumed. The error's message completes the sentence "the
+ * broker … at …", and `action` tells operators what to do.
+ */
 export class NotConsumable extends Error {
   constructor(
     state: string,
@@ -14,7 +17,7 @@ export class NotConsumable extends Error {
 }
 
 /**
- * Lets the inbox consume from a broker, on a separate connection.
+ * Attaches a message source to a broker, so that the inbox can consume from it on a separate connection.
  *
  * @param consume runs until the sink's signal aborts, or throws. It may return earlier, to be called again
  */
@@ -41,7 +44,7 @@ export function withSource<S extends Session>(
   return Object.assign(broker, { [messageSourceKey]: source });
 }
 
-/** Stops waiting for a server, which may never answer. */
+/** Waits for `work`, but rejects as soon as the signal aborts, because a server may never answer. */
 export function unlessAborted<T>(work: T | Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const abort = (): void => reject(signal.reason);

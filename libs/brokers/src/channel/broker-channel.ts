@@ -42,19 +42,24 @@ export abstract class BrokerChannel<Payload = unknown, Recipient = unknown, Even
       deliveries.map(({ destination, orderingKey }) => ({ title: destination, subject: orderingKey })),
   };
 
-  // Injected as a property, so that subclasses needn't pass it on.
+  /** Looks up the queue's providers. It is injected as a property, so that subclasses needn't pass it on. */
   @Inject(ModuleRef) private readonly brokerModuleRef: ModuleRef | undefined;
   readonly #broker: Broker;
+  /** Publishes the channel's deliveries. It is undefined until the module is initialized or the first send. */
   #publisher: Publisher | undefined;
 
-  /** @throws BrokerOptionsError if it is not a broker, for example a `ClientProxy` */
+  /**
+   * Sets the broker that the channel publishes to.
+   *
+   * @throws BrokerOptionsError if the argument is not a broker, for example a `ClientProxy`
+   */
   constructor(broker: Broker) {
     this.#broker = checked(broker, new.target.name);
   }
 
   /**
-   * As in `ChannelHandler`. The `destination` of a draft is the routing key or subject, and its `payload` is the JSON
-   * body.
+   * Returns the messages to publish for a recorded event, as in `ChannelHandler`. The `destination` of a draft is the
+   * routing key or subject, and its `payload` is the JSON body.
    */
   abstract deliveries(
     event: Event,
@@ -69,6 +74,7 @@ export abstract class BrokerChannel<Payload = unknown, Recipient = unknown, Even
     delivery: Delivery<Payload, Recipient>,
   ): Readonly<Record<string, string | number | boolean | undefined>> | undefined;
 
+  /** Publishes one delivery to the broker, with the headers from `messageHeaders`. */
   async send(delivery: Delivery<Payload, Recipient>, attempt: Attempt): Promise<Outcome> {
     // Awaited, since the keys of a promise would silently give no headers.
     const headers = this.messageHeaders && (await Promise.resolve(this.messageHeaders(delivery)));
@@ -76,19 +82,20 @@ export abstract class BrokerChannel<Payload = unknown, Recipient = unknown, Even
   }
 
   /**
-   * Doesn't connect: the application must start while the broker is down, and a process that only records needs no
-   * connection.
+   * Checks how the channel is registered, and sets up its pausing and its metric. It doesn't connect: the application
+   * must start while the broker is down, and a process that only records needs no connection.
    */
   onModuleInit(): void {
     this.#started();
   }
 
-  /** Runs after the hook in which workers finish their sends. */
+  /** Closes the connection to the broker. It runs after the hook in which workers finish their sends. */
   async onApplicationShutdown(): Promise<void> {
     this.#publisher?.stop();
     await this.#broker.close();
   }
 
+  /** Returns the channel's publisher, which the first call creates and adds to the metric. */
   #started(): Publisher {
     if (this.#publisher) return this.#publisher;
     const { brokerModuleRef: providers, constructor } = this;
@@ -106,6 +113,11 @@ export abstract class BrokerChannel<Payload = unknown, Recipient = unknown, Even
   }
 }
 
+/**
+ * Returns the argument of `super()` if it has the methods of a broker and a valid name.
+ *
+ * @throws BrokerOptionsError
+ */
 function checked(broker: Broker, className: string): Broker {
   const rule = `${className} must pass a broker to super()`;
   const given: Partial<Broker> = broker ?? {};

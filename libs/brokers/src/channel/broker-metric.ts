@@ -1,12 +1,16 @@
 import type { DeliveriesMetrics } from 'nest-deliveries';
 import type { Publisher } from './publisher';
 
-/** The broker channels of each `DeliveriesModule`, which share one metric. */
+/** The publishers of each `DeliveriesModule`, which share the gauge `deliveries_broker_down`. */
 const publishersOf = new WeakMap<DeliveriesMetrics, Publisher[]>();
 
+/** Adds a channel's publisher to the gauge `deliveries_broker_down`. The first one registers the gauge. */
 export function addToMetric(metrics: DeliveriesMetrics, publisher: Publisher): void {
   const known = publishersOf.get(metrics);
-  if (known) return void known.push(publisher);
+  if (known) {
+    known.push(publisher);
+    return;
+  }
   const publishers = [publisher];
   publishersOf.set(metrics, publishers);
   metrics.add({

@@ -16,14 +16,16 @@ import { answerOf, patience } from '../broker/sessions';
 import { BrokerUnavailableError } from '../errors';
 import { troubleOf } from './trouble';
 
-/** Time between two checks of a broker that is down, in ms. */
+/** The time between two health checks of a broker that is down. */
 const probeInterval = 1_000;
-/** Time limit of a check, in ms: to connect, and for a round trip. */
+/** The time limit of a broker's health check, which covers connecting and one round trip. */
 const checkLimit = 2 * patience;
 
 /** Publishes the deliveries of one channel, and pauses it while the broker is down. */
 export class Publisher {
+  /** Pauses the channel while the broker is down, and resumes it when a health check passes (a circuit breaker). */
   private readonly pause: ProbedPause;
+  /** Runs a health check of the broker. Concurrent callers share one check. */
   private readonly check = singleFlight(() => this.checkNow());
 
   constructor(
@@ -36,13 +38,15 @@ export class Publisher {
     this.pause = new ProbedPause(pauses, obstacles, { ...probe, check: () => this.check() });
   }
 
+  /** Whether this process has paused the channel because its broker accepts no messages. */
   get isDown(): boolean {
     return this.pause.trouble !== undefined;
   }
 
   /**
-   * If no confirmation has arrived after half the time, the broker is checked. That tells a broker that hangs, which
-   * must not use up attempts, from a single queue that hangs, which must not pause the channel.
+   * Publishes a delivery, and checks the broker's health if no confirmation has arrived after half the time. The check
+   * distinguishes a broker that hangs, which must not use up attempts, from a single queue that hangs, which must not
+   * pause the channel.
    */
   send(delivery: Delivery, attempt: Attempt, ownHeaders: object): Promise<Outcome> {
     const headers = checkedHeaders(ownHeaders);
@@ -65,10 +69,12 @@ export class Publisher {
     });
   }
 
+  /** Stops the health checks of the broker, at shutdown. */
   stop(): void {
     this.pause.stop();
   }
 
+  /** Publishes a message. If the broker is unavailable, it pauses the channel and postpones the delivery. */
   private async publish(message: BrokerMessage, timeLeft: number): Promise<Outcome> {
     try {
       return await this.broker.publish(message, timeLeft);
@@ -78,12 +84,16 @@ export class Publisher {
     }
   }
 
-  /** Doesn't wait for the pause to be written: with a slow database, the attempt would time out and count. */
+  /**
+   * Pauses the channel, and returns the outcome that postpones the delivery. It doesn't wait for the pause to be
+   * written: with a slow database, the attempt would time out and count.
+   */
   private postpone(trouble: Trouble): Outcome {
     if (!this.isDown && !this.pause.isStopped) void this.pause.pause(trouble);
     return postponed(probeInterval);
   }
 
+  /** Makes a round trip to the broker. Returns the reason to pause the channel, or undefined if it is healthy. */
   private async checkNow(): Promise<Trouble | undefined> {
     try {
       await answerOf(this.broker.check(), checkLimit);
@@ -94,6 +104,7 @@ export class Publisher {
   }
 }
 
+/** Builds the message for a delivery, and adds the headers for its ordering key and trace context. */
 function messageOf(
   { id, destination, payload, orderingKey, createdAt }: Delivery,
   own: Record<string, string>,

@@ -2,7 +2,7 @@ import type { Trouble } from '../../../queue/src';
 import type { Broker } from '../broker/broker';
 import { describeProblem } from '../broker/problems';
 
-/** Why a channel is paused, from what its broker threw. */
+/** Converts a broker's error to the reason for pausing the channel, with the texts that operators read. */
 export function troubleOf(channel: string, broker: Broker, thrown: unknown): Trouble {
   const { problem, state, action } = describeProblem(broker, thrown);
   return {

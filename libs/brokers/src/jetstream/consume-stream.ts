@@ -5,18 +5,30 @@ import { NotConsumable, unlessAborted } from '../broker/source';
 import { fromJetStream } from './from-jetstream';
 import type { JetStreamSession } from './jetstream-session';
 
-/** JetStream's error codes. */
-const [consumerNotFound, streamNotFound] = [10014, 10059];
-/** How long a request for a message waits, in ms. The consumer is checked after each that got none. */
+/** JetStream's error code for a consumer that doesn't exist. */
+const consumerNotFound = 10014;
+/** JetStream's error code for a stream that doesn't exist. */
+const streamNotFound = 10059;
+/** How long one pull request waits for a message. After each empty pull, the consumer's settings are checked again. */
 const pullFor = 3_000;
-/** Of a consumer that is created here, in ns. After a crash, the stream waits this long for the pending message. */
+/**
+ * The acknowledgement timeout of a consumer that this library creates. After a crash, the stream waits this long before
+ * it redelivers the pending message.
+ */
 const ackWait = 10e9;
-/** In ms. A deleted consumer may be about to be created again with other settings. */
+/**
+ * How long to wait before recreating a deleted consumer, since an operator may be about to create it with other
+ * settings.
+ */
 const recreateAfter = 5_000;
 
+/** Returns the JetStream API code of an error, if it has one. */
 const apiCodeOf = (error: unknown): unknown => (Object(error) as { code?: unknown }).code;
 
-/** Consumes a stream through a durable pull consumer. With one pending message, any number of processes keep the order. */
+/**
+ * Consumes a JetStream stream through a durable pull consumer. Only one message is pending at a time, so any number of
+ * processes keep the order.
+ */
 export class StreamConsumer {
   /** The time from which a missing consumer is created, by `performance.now()`. Undefined while it exists. */
   private createFrom: number | undefined = 0;
@@ -26,6 +38,7 @@ export class StreamConsumer {
     private readonly name: string,
   ) {}
 
+  /** Passes the stream's messages to the inbox and acknowledges each, until the sink stops or an error occurs. */
   async consume(session: JetStreamSession, sink: MessageSink): Promise<void> {
     const lost = AbortSignal.any([sink.signal, session.closed]);
     try {
@@ -34,13 +47,16 @@ export class StreamConsumer {
         const info = await unlessAborted(this.prepare(manager), lost);
         sink.connected();
         const consumer = session.js.consumers.getConsumerFromInfo(info);
-        for (let message; (message = await this.next(consumer, lost));) {
-          // Keeps the server from delivering it again while PostgreSQL is down.
-          const working = setInterval(stillWorking, (info.config.ack_wait ?? ackWait) / 3e6, message);
+        for (;;) {
+          const message = await this.next(consumer, lost);
+          if (!message) break;
+          // Three progress reports per `ack_wait` keep the server from redelivering while PostgreSQL is down.
+          const progressIntervalMs = (info.config.ack_wait ?? ackWait) / 3e6;
+          const progressTimer = setInterval(stillWorking, progressIntervalMs, message);
           const { source: _, ...sourced } = fromJetStream('', message);
-          const keeping = this.setAside.bind(this, session, manager, message);
-          const setAside = (): Promise<string | SourceProblem> => keeping().catch(() => this.notSetAside());
-          await sink.take(sourced, setAside, lost).finally(() => clearInterval(working));
+          const setAside = (): Promise<string | SourceProblem> =>
+            this.setAside(session, manager, message).catch(() => this.notSetAside());
+          await sink.take(sourced, setAside, lost).finally(() => clearInterval(progressTimer));
           await message.ackAck({ timeout: patience });
         }
       }
@@ -49,16 +65,19 @@ export class StreamConsumer {
     }
   }
 
+  /** Pulls the next message from the stream, or returns null if none arrives in time. */
   private next(consumer: Consumer, lost: AbortSignal): Promise<JsMsg | null> {
     lost.throwIfAborted();
     return unlessAborted(answerOf(consumer.next({ expires: pullFor }), pullFor + patience), lost);
   }
 
+  /** Creates the durable consumer if it is missing, validates it, and limits it to one pending message. */
   private async prepare({ consumers }: JetStreamManager): Promise<ConsumerInfo> {
     const { stream, name } = this;
     const info = await consumers.info(stream, name).catch((error: unknown) => {
       if (apiCodeOf(error) !== consumerNotFound) throw error;
-      if (performance.now() < (this.createFrom ??= performance.now() + recreateAfter)) throw error;
+      this.createFrom ??= performance.now() + recreateAfter;
+      if (performance.now() < this.createFrom) throw error;
       return consumers.add(stream, {
         durable_name: name,
         ack_policy: 'explicit',
@@ -77,7 +96,10 @@ export class StreamConsumer {
     return max_ack_pending === 1 ? info : consumers.update(stream, name, { max_ack_pending: 1 });
   }
 
-  /** Most streams keep a message after it is acknowledged. For the others, it is copied to a separate stream. */
+  /**
+   * Preserves a message that the inbox can't store, and returns where operators find it. Most streams keep a message
+   * after it is acknowledged. For the others, it is copied to a separate dead-letter stream.
+   */
   private async setAside(session: JetStreamSession, { streams }: JetStreamManager, message: JsMsg): Promise<string> {
     const { stream } = this;
     if ((await streams.info(stream)).config.retention === 'limits') {
@@ -88,13 +110,15 @@ export class StreamConsumer {
     const headers = session.client.nats.headers();
     // The server's own headers, such as the expected stream, would make it refuse the copy.
     for (const [key, values] of message.headers ?? []) {
-      if (!/^nats-(?!msg-id$)/i.test(key)) for (const value of values) headers.append(key, value);
+      if (/^nats-(?!msg-id$)/i.test(key)) continue;
+      for (const value of values) headers.append(key, value);
     }
     headers.set('original-subject', message.subject);
     await session.js.publish(name, message.data, { headers, timeout: patience });
     return `in the stream "${name}"`;
   }
 
+  /** Tells operators that a message could neither be stored nor moved to the dead-letter stream. */
   private notSetAside(): SourceProblem {
     return {
       state: `one can't be stored, and the broker doesn't let it move to the stream "${this.stream}-${this.name}-invalid"`,
@@ -102,6 +126,7 @@ export class StreamConsumer {
     };
   }
 
+  /** Converts a known JetStream error to one with advice for operators. Other errors are returned unchanged. */
   private explained(session: JetStreamSession, error: unknown): unknown {
     const { stream, name } = this;
     const { streams } = session.client;
@@ -128,6 +153,7 @@ export class StreamConsumer {
   }
 }
 
+/** Tells the server that a message is still being processed, which restarts its acknowledgement timeout. */
 function stillWorking(message: JsMsg): void {
   try {
     message.working();

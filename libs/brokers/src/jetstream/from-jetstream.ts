@@ -1,7 +1,7 @@
 import type { ConsumedMessage } from '../broker/consumed-message';
 import { decodeKey, headersForHandlers, orderingKeyHeader } from '../broker/headers';
 
-/** The parts of the client's `JsMsg` that are read. */
+/** The parts of the NATS client's `JsMsg` that `fromJetStream` reads. */
 export interface JetStreamMessage {
   readonly subject: string;
   readonly data: Uint8Array;
@@ -17,13 +17,14 @@ export interface JetStreamMessage {
  */
 export function fromJetStream(source: string, { subject, data, headers, info }: JetStreamMessage): ConsumedMessage {
   const orderingKey = decodeKey(headers?.get(orderingKeyHeader));
+  const headerEntries = headers?.keys?.().map((name) => [name, headers.get(name)] as const);
   return {
     source,
-    // With the time, because a stream that is created again counts from 1.
+    // The fallback includes the time, because a stream that is created again counts from 1.
     id: headers?.get('Nats-Msg-Id') || `${info.stream}:${info.streamSequence}:${info.timestampNanos}`,
     kind: subject,
     body: data,
     ...(orderingKey !== undefined && { orderingKey }),
-    ...headersForHandlers((headers?.keys?.() ?? []).map((name) => [name, headers!.get(name)])),
+    ...headersForHandlers(headerEntries ?? []),
   };
 }

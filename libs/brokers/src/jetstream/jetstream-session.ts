@@ -6,27 +6,36 @@ import type { BrokerMessage } from '../broker/broker';
 import { answerOf, patience, type Session } from '../broker/sessions';
 import { BrokerUnavailableError } from '../errors';
 
+/** The two NATS packages, which are loaded only if the application uses JetStream. */
 export interface NatsClient {
   readonly nats: typeof Nats;
   readonly streams: typeof Streams;
 }
 
-/** JetStream's error codes. */
-const [messageExceedsMaximum, storeFailed] = [10054, 10077];
-/** The storage of the account or of the server is used up. */
+/** JetStream's error code for a message that exceeds the stream's size limit. */
+const messageExceedsMaximum = 10054;
+/** JetStream's error code for a message that the stream could not store. */
+const storeFailed = 10077;
+/** JetStream's error codes which mean that the storage of the account or of the server is used up. */
 const storageFull = new Set([10002, 10023, 10028, 10047]);
-/** The longest pause for full storage, in ms. A client can't see the server's limit, or what other accounts use. */
+/**
+ * The longest time for which a channel stays paused because JetStream's storage is full. A limit is needed because a
+ * client can't see the server's limit, or what other accounts use.
+ */
 const fullFor = 30_000;
 
 /** One connection to a NATS server. */
 export class JetStreamSession implements Session {
+  /** The JetStream client of this connection, which publishes and consumes. */
   readonly js: Streams.JetStreamClient;
+  /** Aborts with a `BrokerUnavailableError` when the connection closes. */
   readonly closed: AbortSignal;
-  /** Since when the storage is full, and the bytes that the account used then. */
+  /** When JetStream last reported full storage, and how many bytes the account used then. */
   private full: { readonly since: number; readonly used: number } | undefined;
+  /** Whether `close` was called. The connection may still be open for a moment. */
   private isClosing = false;
   /**
-   * In bytes.
+   * Asks the server how many bytes the account uses. Concurrent callers share one request.
    *
    * @throws BrokerUnavailableError
    */
@@ -42,7 +51,11 @@ export class JetStreamSession implements Session {
     void connection.closed().then((cause) => closing.abort(new BrokerUnavailableError('unreachable', { cause })));
   }
 
-  /** @throws BrokerUnavailableError */
+  /**
+   * Connects to a NATS server.
+   *
+   * @throws BrokerUnavailableError
+   */
   static async open(client: NatsClient, options: Nats.ConnectionOptions): Promise<JetStreamSession> {
     try {
       return new JetStreamSession(client, await client.nats.connect(options));
@@ -57,12 +70,16 @@ export class JetStreamSession implements Session {
     return !this.isClosing && !this.connection.isClosed();
   }
 
-  /** @throws BrokerUnavailableError */
+  /**
+   * Publishes a message, and succeeds once a stream has acknowledged it.
+   *
+   * @throws BrokerUnavailableError
+   */
   async publish({ id, destination, body, headers }: BrokerMessage, timeLeft: number): Promise<Outcome> {
     const all = this.client.nats.headers();
     for (const [name, value] of Object.entries(headers)) all.set(name, value);
     try {
-      // The attempt ends first, and decides what a timeout means. This one only frees the request.
+      // The attempt ends first, and decides what a timeout means. This timeout only frees the request.
       const timeout = Math.ceil(timeLeft) + 500;
       const { stream, seq } = await this.js.publish(destination, body, { msgID: id, headers: all, timeout });
       // An ordinary subscriber can answer too.
@@ -72,7 +89,12 @@ export class JetStreamSession implements Session {
     }
   }
 
-  /** @throws BrokerUnavailableError */
+  /**
+   * Checks that JetStream answers. After the storage was full, the check fails until the account uses less, or the
+   * longest pause is over.
+   *
+   * @throws BrokerUnavailableError
+   */
   async check(): Promise<void> {
     const used = await this.usedStorage();
     const { full } = this;
@@ -81,15 +103,22 @@ export class JetStreamSession implements Session {
     }
   }
 
+  /** Returns a client for JetStream's management API: streams, consumers and the account. */
   manager(): Promise<Streams.JetStreamManager> {
     return this.client.streams.jetstreamManager(this.connection, { checkAPI: false, timeout: patience });
   }
 
+  /** Closes the connection, and waits at most a second for that. */
   async close(): Promise<void> {
     this.isClosing = true;
     await answerOf(this.connection.close(), 1_000).catch(() => undefined);
   }
 
+  /**
+   * Maps the error of a publish to the delivery's outcome.
+   *
+   * @throws BrokerUnavailableError if the error is not specific to this message
+   */
   private async outcomeOf(error: unknown): Promise<Outcome> {
     const { nats, streams } = this.client;
     if (!this.isOpen) throw new BrokerUnavailableError('unreachable');
@@ -110,10 +139,12 @@ export class JetStreamSession implements Session {
     return retry(error instanceof nats.TimeoutError ? 'timeout' : 'no_stream');
   }
 
+  /** Returns the bytes that the account uses on disk and in memory. It closes the connection if JetStream is down. */
   private async askForAccount(): Promise<number> {
     const { nats } = this.client;
     try {
-      const { storage, memory } = await (await this.manager()).getAccountInfo();
+      const manager = await this.manager();
+      const { storage, memory } = await manager.getAccountInfo();
       return storage + memory;
     } catch (cause) {
       // A user that may only publish is refused, which shows that the server answers.
@@ -125,6 +156,7 @@ export class JetStreamSession implements Session {
     }
   }
 
+  /** Whether an error, or its cause, says that the NATS user lacks a permission. */
   isRefusal(error: unknown): boolean {
     return [error, (error as Error).cause].some((each) => each instanceof this.client.nats.PermissionViolationError);
   }

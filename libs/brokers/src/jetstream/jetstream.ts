@@ -10,12 +10,14 @@ import { BrokerOptionsError } from '../errors';
 import { StreamConsumer } from './consume-stream';
 import { JetStreamSession, type NatsClient } from './jetstream-session';
 
+/** Validates the name of a JetStream stream or consumer. */
 const name = text(
   /^[^\s\p{Cc}.*>/\\]+$/u,
   'must be a name without spaces and . * > / \\',
   "Write, for example, 'orders'",
 );
 
+/** The rules for the options of `jetStream()`. */
 export const jetStreamOptions = {
   /**
    * `nats://user:password@host:4222` or `nats://token@host`; `tls://` requires TLS. The URLs of a list are tried in
@@ -32,7 +34,10 @@ export const jetStreamOptions = {
 
 export interface JetStreamOptions extends Given<typeof jetStreamOptions> {}
 
-/** White space would end the subject in the protocol, and the subjects of the server's own APIs run commands. */
+/**
+ * Whether a destination is a NATS subject that is safe to publish to. White space would end the subject in the
+ * protocol, and the subjects of the server's own APIs run commands.
+ */
 const isSubject = (subject: string): boolean =>
   !/[\s\p{Cc}]|^\$(JS|SYS)\./u.test(subject) && subject.split('.').every((token) => !['', '*', '>'].includes(token));
 
@@ -63,12 +68,15 @@ export function jetStream(options: JetStreamOptions): Broker {
     check: async () => (await sessions.current()).check(),
     close: () => sessions.close(),
   };
-  if (stream === undefined) return broker;
-  const reader = new StreamConsumer(stream, consumer!);
+  if (stream === undefined || consumer === undefined) return broker;
+  const reader = new StreamConsumer(stream, consumer);
   return withSource(broker, newSessions, (session, sink) => reader.consume(session, sink));
 }
 
-/** The client ignores the protocol and the credentials of a URL. */
+/**
+ * Builds the NATS client's options for one server. It copies TLS and the credentials from the URL, because the client
+ * ignores them there.
+ */
 function connectOptions(
   { protocol, host, username, password }: URL,
   given: object | undefined,
@@ -87,6 +95,11 @@ function connectOptions(
   };
 }
 
+/**
+ * Loads the two optional NATS packages.
+ *
+ * @throws BrokerOptionsError if one is not installed
+ */
 function loadNats(): NatsClient {
   try {
     return {

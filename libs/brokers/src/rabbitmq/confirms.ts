@@ -1,5 +1,6 @@
 import type { ChannelModel, ConfirmChannel, Message, Options } from 'amqplib';
 
+/** A message for RabbitMQ, as the arguments of amqplib's `publish`. */
 export interface Publication {
   readonly exchange: string;
   readonly routingKey: string;
@@ -7,23 +8,38 @@ export interface Publication {
   readonly properties: Options.Publish & { readonly messageId: string };
 }
 
-/** `closed`: the channel closed first, so the message may or may not be stored. */
+/**
+ * RabbitMQ's verdict on a published message. `closed` means that the channel closed first, so the message may or may
+ * not be stored.
+ */
 export type Answer = 'stored' | 'unroutable' | 'rejected' | 'closed';
 
 /** An AMQP channel in confirm mode. RabbitMQ also confirms a message that no queue takes, after it has returned it. */
 export class Confirms {
+  /** Whether the AMQP channel is still open. */
   isOpen = true;
-  /** The reply code with which the broker closed the channel; undefined if it is open, or closed with its connection. */
+  /**
+   * The reply code with which the broker closed the channel. It is undefined if the channel is open, or has closed with
+   * its connection.
+   */
   closedWith: number | undefined;
-  /** By message id. After a timeout, two copies can be unconfirmed; a return then counts for both. */
+  /**
+   * The messages that await a confirmation, by message id, with a callback for each copy. After a timeout, two copies
+   * can be unconfirmed, and a return then counts for both.
+   */
   private readonly unconfirmed = new Map<string, { copies: Set<(answer: Answer) => void>; isReturned: boolean }>();
 
   private constructor(private readonly channel: ConfirmChannel) {
-    channel.on('error', ({ code }: Error & { code?: number }) => (this.closedWith = code));
-    // Before amqplib's listener, whose errors look like rejections. In older versions it also skips some messages.
+    channel.on('error', ({ code }: Error & { code?: number }) => {
+      this.closedWith = code;
+    });
+    // This listener runs before amqplib's, whose errors look like rejections, and which skips some messages in older
+    // versions.
     channel.prependListener('close', () => {
       this.isOpen = false;
-      for (const { copies } of this.unconfirmed.values()) for (const answer of copies) answer('closed');
+      for (const { copies } of this.unconfirmed.values()) {
+        for (const answer of copies) answer('closed');
+      }
     });
     channel.on('return', ({ properties }: Message) => {
       const message = this.unconfirmed.get(properties.messageId as string);
@@ -31,10 +47,12 @@ export class Confirms {
     });
   }
 
+  /** Opens an AMQP channel in confirm mode on the connection. */
   static async open(connection: ChannelModel): Promise<Confirms> {
     return new Confirms(await connection.createConfirmChannel());
   }
 
+  /** Publishes a message, and resolves with the broker's verdict on it. It never rejects. */
   publish({ exchange, routingKey, content, properties }: Publication): Promise<Answer> {
     const id = properties.messageId;
     const message = this.unconfirmed.get(id) ?? { copies: new Set(), isReturned: false };
@@ -57,11 +75,12 @@ export class Confirms {
     });
   }
 
-  /** Rejects with the code 404 if it doesn't exist, and closes the channel then. */
+  /** Checks that an exchange exists. If it doesn't, this rejects with the code 404, and the broker closes the channel. */
   async checkExchange(exchange: string): Promise<void> {
     await this.channel.checkExchange(exchange);
   }
 
+  /** Closes the AMQP channel, and ignores errors. */
   async close(): Promise<void> {
     await this.channel.close().catch(() => undefined);
   }

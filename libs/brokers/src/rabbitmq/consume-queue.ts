@@ -10,19 +10,21 @@ import { openEnvelope } from './envelope';
 import { fromRabbitMq } from './from-rabbitmq';
 import { accessRefused, notFound, type RabbitMqSession } from './rabbitmq-session';
 
-/** How often a process looks whether the queue's consumer has gone, in ms. */
+/** How often a process on standby checks whether the queue's active consumer has gone. */
 const standbyInterval = 1_000;
 
+/** Returns the AMQP reply code of an error, if it has one. */
 const replyCodeOf = (error: unknown): unknown => (Object(error) as { code?: unknown }).code;
 
+/** The callbacks of a subscription to a queue: one for each message, and one for when the subscription ends. */
 interface ConsumerEvents {
   arrived(message: ConsumeMessage): void;
   ended(reason: Error): void;
 }
 
 /**
- * Passes on the messages of a queue, one at a time. Only one process does, since two would store a key's messages in
- * any order.
+ * Passes the messages of a RabbitMQ queue to the inbox, one at a time. Only one process consumes, since two would store
+ * the messages of an ordering key in any order.
  */
 export async function consumeQueue(session: RabbitMqSession, queue: string, sink: MessageSink): Promise<void> {
   const ended = new AbortController();
@@ -56,7 +58,11 @@ export async function consumeQueue(session: RabbitMqSession, queue: string, sink
   }
 }
 
-/** Waits until the queue has no consumer. Undefined if another process was as quick. */
+/**
+ * Waits until the queue has no consumer, and then subscribes to it.
+ *
+ * @returns the subscribed channel, or undefined if another process subscribed at the same time
+ */
 async function subscribe(
   session: RabbitMqSession,
   queue: string,
@@ -91,7 +97,10 @@ async function subscribe(
   }
 }
 
-/** Unlike `fromRabbitMq`, it takes what Nest's `ClientProxy` emits: an envelope without a header, and no id. */
+/**
+ * Converts a consumed message for the inbox. Unlike `fromRabbitMq`, it accepts what Nest's `ClientProxy` emits: an
+ * envelope without a header, and no id.
+ */
 function sourcedOf({ content, fields, properties }: ConsumeMessage): SourcedMessage {
   // A channel sets the type, and its payload may look like an envelope.
   const envelope = properties.type ? undefined : openEnvelope(content);
@@ -100,7 +109,12 @@ function sourcedOf({ content, fields, properties }: ConsumeMessage): SourcedMess
   return { ...message, ...envelope };
 }
 
-/** Rejecting the message would delete it, unless the queue has a dead-letter exchange, which a client can't find out. */
+/**
+ * Copies a message that the inbox can't store to `<queue>.invalid`, and declares that queue if necessary. Rejecting the
+ * message would delete it, unless the queue has a dead-letter exchange, which a client can't find out.
+ *
+ * @returns where operators find the message, or why it could not be copied
+ */
 async function setAside(
   session: RabbitMqSession,
   queue: string,

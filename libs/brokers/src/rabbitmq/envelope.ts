@@ -1,12 +1,12 @@
 import { isObject } from '../../../options/src';
 
-/** Has the value `nest` if the body is wrapped for `@EventPattern`. */
+/** The name of the message header that has the value `nest` if the body is wrapped for `@EventPattern`. */
 export const envelopeHeader = 'envelope';
 
-/** @param body JSON */
+/** Wraps a JSON body in the `{ pattern, data }` envelope that Nest's `@EventPattern` expects. */
 export const wrap = (pattern: string, body: string): string => `{"pattern":${JSON.stringify(pattern)},"data":${body}}`;
 
-/** The JSON inside an envelope; undefined if it is not one. */
+/** Returns the `data` of a body that a header marks as Nest's envelope, as JSON. Returns undefined if it has none. */
 export function unwrap(content: Uint8Array): Uint8Array | undefined {
   try {
     return Buffer.from(JSON.stringify((JSON.parse(Buffer.from(content).toString()) as { data?: unknown }).data));
@@ -15,9 +15,12 @@ export function unwrap(content: Uint8Array): Uint8Array | undefined {
   }
 }
 
-/** The kind and the data of a body that has exactly the fields that Nest's `emit` writes. Otherwise undefined. */
+/**
+ * Recognizes Nest's envelope by its shape: exactly the fields that `emit` writes. Returns its pattern as the kind and
+ * its data as the body, or undefined for any other body.
+ */
 export function openEnvelope(content: Buffer): { kind: string; body: Uint8Array } | undefined {
-  // Saves parsing all other bodies.
+  // This check saves parsing all other bodies.
   if (!content.includes('"pattern"')) return undefined;
   try {
     const { pattern, data = null, ...others } = JSON.parse(content.toString()) as Record<string, unknown>;
@@ -27,10 +30,10 @@ export function openEnvelope(content: Buffer): { kind: string; body: Uint8Array 
   } catch {
     // With the routing key as its kind, an envelope around invalid JSON would reach no handler, and be dropped.
     const [, kind, data] = /^\{\s*"pattern":\s*"([^"\\]+)",\s*"data":(.*)\}$/s.exec(content.toString().trim()) ?? [];
-    return kind === undefined ? undefined : { kind, body: Buffer.from(data!) };
+    return kind === undefined || data === undefined ? undefined : { kind, body: Buffer.from(data) };
   }
 }
 
-/** As in Nest, the order of a pattern's keys doesn't matter. */
+/** A replacer for `JSON.stringify` that sorts keys, so that their order in a pattern doesn't matter, as in Nest. */
 const withSortedKeys = (_key: string, value: unknown): unknown =>
   isObject(value) ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1))) : value;

@@ -3,7 +3,7 @@ import { decodeKey, headersForHandlers, orderingKeyHeader } from '../broker/head
 import { InvalidBrokerMessageError } from '../errors';
 import { envelopeHeader, unwrap } from './envelope';
 
-/** The parts of amqplib's `ConsumeMessage` that are read. */
+/** The parts of amqplib's `ConsumeMessage` that `fromRabbitMq` reads. */
 export interface RabbitMqMessage {
   readonly content: Uint8Array;
   readonly fields: { readonly routingKey: string };

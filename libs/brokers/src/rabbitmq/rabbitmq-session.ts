@@ -5,14 +5,20 @@ import { answerOf, type Session } from '../broker/sessions';
 import { BrokerUnavailableError } from '../errors';
 import { Confirms, type Publication } from './confirms';
 
-/** Reply codes of AMQP 0-9-1. */
-export const [accessRefused, notFound] = [403, 404];
+/** The AMQP reply code for a missing permission, or a queue that another consumer uses exclusively. */
+export const accessRefused = 403;
+/** The AMQP reply code for an exchange or queue that doesn't exist. */
+export const notFound = 404;
+/** The AMQP reply code with which RabbitMQ refuses a message that is too large. */
 const preconditionFailed = 406;
 
-/** The default of amqplib since 0.10.7. RabbitMQ 4.1 refuses the 4,096 bytes of earlier versions. */
+/**
+ * The URL setting for the maximum AMQP frame size in bytes, which is amqplib's default since 0.10.7. RabbitMQ 4.1
+ * refuses the 4,096 bytes of earlier versions.
+ */
 const frameMax = { frameMax: '131072' };
 
-/** Adds the settings that the URL's query doesn't have. */
+/** Returns a copy of the URL with those query parameters added that it doesn't have yet. */
 export function withDefaults(url: URL, settings: Readonly<Record<string, string>>): URL {
   const changed = new URL(url);
   for (const [name, value] of Object.entries(settings)) {
@@ -24,11 +30,18 @@ export function withDefaults(url: URL, settings: Readonly<Record<string, string>
 /** One connection to RabbitMQ. */
 export class RabbitMqSession implements Session {
   isOpen = true;
+  /** Whether RabbitMQ blocks this connection from publishing, because it is short of memory or disk space. */
   private isBlocked = false;
+  /** The connection's last error, which is reported as the cause when the broker is unreachable. */
   private lastError: unknown;
+  /** The confirm channel that all ordinary publishes share. */
   private confirms: Confirms | undefined;
-  private readonly reopened = singleFlight(async () => (this.confirms = await this.newChannel()));
-  /** The end of the line of messages that are published alone. */
+  /** Opens a new shared confirm channel. Concurrent callers wait for the same one. */
+  private readonly reopened = singleFlight(async () => {
+    this.confirms = await this.newChannel();
+    return this.confirms;
+  });
+  /** The tail of the promise chain that republishes messages one at a time, each on a separate channel. */
   private alone: Promise<unknown> = Promise.resolve();
 
   private constructor(
@@ -41,7 +54,11 @@ export class RabbitMqSession implements Session {
     connection.on('unblocked', () => (this.isBlocked = false));
   }
 
-  /** @throws BrokerUnavailableError */
+  /**
+   * Connects to a RabbitMQ server.
+   *
+   * @throws BrokerUnavailableError
+   */
   static async open(amqplib: typeof Amqplib, url: URL, socketOptions: object | undefined): Promise<RabbitMqSession> {
     const socket = new AbortController();
     const options = {
@@ -52,7 +69,8 @@ export class RabbitMqSession implements Session {
       signal: socket.signal,
     };
     try {
-      return new RabbitMqSession(await answerOf(amqplib.connect(withDefaults(url, frameMax).href, options)), socket);
+      const connection = await answerOf(amqplib.connect(withDefaults(url, frameMax).href, options));
+      return new RabbitMqSession(connection, socket);
     } catch (cause) {
       socket.abort();
       // amqplib's errors of the handshake have no code. The second is the answer to a virtual host that the user can't
@@ -62,13 +80,24 @@ export class RabbitMqSession implements Session {
     }
   }
 
-  /** @throws BrokerUnavailableError */
+  /**
+   * Publishes a message on the shared channel. If the broker closes that channel because of some message, this one is
+   * published again on a separate channel.
+   *
+   * @throws BrokerUnavailableError
+   */
   async publish(publication: Publication): Promise<Outcome> {
     if (this.isBlocked) throw new BrokerUnavailableError('blocked');
-    return (await this.publishOn(await this.channel(), publication)) ?? this.publishAlone(publication);
+    const confirms = await this.channel();
+    const outcome = await this.publishOn(confirms, publication);
+    return outcome ?? this.publishAlone(publication);
   }
 
-  /** @throws BrokerUnavailableError */
+  /**
+   * Checks that the broker answers, doesn't block publishers, and has the exchange.
+   *
+   * @throws BrokerUnavailableError
+   */
   async check(exchange: string): Promise<void> {
     // A blocked connection is kept: a new one would pass the check, since RabbitMQ blocks it only when it publishes.
     if (this.isBlocked) throw new BrokerUnavailableError('blocked');
@@ -85,11 +114,15 @@ export class RabbitMqSession implements Session {
     }
   }
 
-  /** A channel without confirmations. The call that makes the broker close it rejects with the reason. */
+  /**
+   * Opens an AMQP channel without confirmations. Its error events are ignored, because the call that makes the broker
+   * close it rejects with the reason.
+   */
   async plainChannel(): Promise<Amqplib.Channel> {
     return (await this.connection.createChannel()).on('error', () => undefined);
   }
 
+  /** Closes the connection, and destroys its socket after at most a second. */
   async close(): Promise<void> {
     if (!this.isOpen) return;
     this.isOpen = false;
@@ -97,14 +130,18 @@ export class RabbitMqSession implements Session {
     this.socket.abort();
   }
 
-  /** Uses a separate channel, because a refusal closes it. */
+  /** Checks that the exchange exists. It uses a separate channel, because a refusal closes the channel. */
   private async checkExchange(exchange: string): Promise<void> {
     const confirms = await this.newChannel();
     if (exchange !== '') await confirms.checkExchange(exchange);
     await confirms.close();
   }
 
-  /** @returns undefined if the broker has closed the channel because of a message, which may be another one */
+  /**
+   * Publishes a message on the given channel, and maps the broker's verdict to an outcome.
+   *
+   * @returns undefined if the broker has closed the channel because of a message, which may be another one
+   */
   private async publishOn(confirms: Confirms, publication: Publication): Promise<Outcome | undefined> {
     const answer = await confirms.publish(publication);
     if (answer !== 'closed') return answer === 'stored' ? succeeded() : retry(answer);
@@ -113,7 +150,10 @@ export class RabbitMqSession implements Session {
     return undefined;
   }
 
-  /** Finds out whether this message is the one that closed the channel, so that the others don't use up an attempt. */
+  /**
+   * Publishes a message alone on a new channel, to find out whether it is the one that closed the shared channel. That
+   * way, the other messages don't use up an attempt.
+   */
   private publishAlone(publication: Publication): Promise<Outcome> {
     const outcome = this.alone.then(async () => {
       const confirms = await this.newChannel();
@@ -127,10 +167,16 @@ export class RabbitMqSession implements Session {
     return outcome;
   }
 
+  /** Returns the shared confirm channel, and opens a new one if it has closed. */
   private channel(): Confirms | Promise<Confirms> {
     return this.confirms?.isOpen ? this.confirms : this.reopened();
   }
 
+  /**
+   * Opens a confirm channel on this connection.
+   *
+   * @throws BrokerUnavailableError
+   */
   private async newChannel(): Promise<Confirms> {
     try {
       return await Confirms.open(this.connection);

@@ -11,9 +11,10 @@ import { consumeQueue } from './consume-queue';
 import { envelopeHeader, wrap } from './envelope';
 import { RabbitMqSession, withDefaults } from './rabbitmq-session';
 
-/** AMQP limits the names of exchanges and routing keys to 255 bytes. */
+/** Whether a text fits into the 255 bytes that AMQP allows for names of exchanges and for routing keys. */
 const isShort = (text: string): boolean => Buffer.byteLength(text) <= 255;
 
+/** The rules and defaults for the options of `rabbitMq()`. */
 export const rabbitMqOptions = {
   /** `amqp://user:password@host/vhost`, or `amqps://` for TLS. The URLs of a list are tried in turn. */
   url: required(urls(['amqp:', 'amqps:'], 'amqp://user:password@localhost:5672')),
@@ -26,7 +27,7 @@ export const rabbitMqOptions = {
       'Leave it out for the default exchange',
     ),
   ),
-  /** The queue that the inbox consumes. In a channel, every message goes to this queue, as Nest's microservices expect. */
+  /** The queue that the inbox consumes. A channel sends every message to it, as Nest's microservices expect. */
   queue: like<string>(
     // The name of the queue for invalid messages is eight bytes longer.
     (value) => typeof value === 'string' && value !== '' && isShort(`${value}.invalid`),
@@ -92,6 +93,11 @@ export function rabbitMq(options: RabbitMqOptions): Broker {
   );
 }
 
+/**
+ * Loads the optional package `amqplib`.
+ *
+ * @throws BrokerOptionsError if it is not installed
+ */
 function loadAmqplib(): typeof Amqplib {
   try {
     return require('amqplib') as typeof Amqplib;

@@ -2,9 +2,9 @@ import { type Block, reachable, refused, translated, unicast } from './address';
 import type { AddressReason } from './address';
 
 /**
- * IPv4: all rows of the IANA IPv4 Special-Purpose Address Registry as of 2025-10-09, then ranges that the registry
- * lacks (multicast, the host agent of Azure) and the rest. The longest prefix that contains an address decides.
- * ipaddr.js has ranges, too, but doesn't know which of them are globally reachable.
+ * The verdict on each IPv4 block. The table has all rows of the IANA IPv4 Special-Purpose Address Registry as of
+ * 2025-10-09, then ranges that the registry lacks (multicast, the host agent of Azure) and the rest. The longest prefix
+ * that contains an address decides. ipaddr.js has ranges, too, but doesn't know which of them are globally reachable.
  */
 export const ipv4Table: readonly Block[] = [
   refused('0.0.0.0/8', 'This network', 'RFC 791, section 3.2', '1981-09', 'this-network'),
@@ -42,8 +42,9 @@ export const ipv4Table: readonly Block[] = [
 ];
 
 /**
- * IPv6: all rows of the IANA IPv6 Special-Purpose Address Registry as of 2025-10-09, then the IANA IPv6 Address Space,
- * where only 2000::/3 is global unicast. The longest prefix that contains an address decides.
+ * The verdict on each IPv6 block. The table has all rows of the IANA IPv6 Special-Purpose Address Registry as of
+ * 2025-10-09, then the IANA IPv6 Address Space, where only 2000::/3 is global unicast. The longest prefix that contains
+ * an address decides.
  */
 export const ipv6Table: readonly Block[] = [
   refused('::1/128', 'Loopback Address', 'RFC 4291', '2006-02', 'loopback'),
@@ -115,7 +116,7 @@ export type UrlReason =
 /** Why a destination with a valid URL is refused while resolving or connecting. */
 export type SendReason = 'too-many-addresses' | 'unchecked-remote-address';
 
-/** All reasons of a `refused` result or a verdict. */
+/** Every reason for which the address policy can refuse a destination, in a `refused` result or a verdict. */
 export type RefusalReason = AddressReason | UrlReason | SendReason;
 
 /** Whether a destination is allowed, with a reason if not, so that operators and tests can distinguish the rules. */

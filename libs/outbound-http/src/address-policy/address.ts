@@ -17,17 +17,21 @@ export function readAddress(text: string): Address | undefined {
   return isIPv6(text) && !text.includes('%') ? IPv6.parse(text.replace(DOTTED_TAIL, asGroups)) : undefined;
 }
 
-/** ipaddr.js wrongly parses `::8.8.8.8` as `::ffff:8.8.8.8`, so the dotted part is converted to hexadecimal first. */
+/**
+ * Matches the dotted IPv4 part at the end of an IPv6 address. ipaddr.js wrongly parses `::8.8.8.8` as `::ffff:8.8.8.8`,
+ * so that part is converted to hexadecimal first.
+ */
 const DOTTED_TAIL = /(\d+)\.(\d+)\.(\d+)\.(\d+)$/;
 
+/** Converts the four octets of a dotted IPv4 suffix to two hexadecimal IPv6 groups, as a callback of `replace`. */
 function asGroups(_tail: string, a: string, b: string, c: string, d: string): string {
   const group = (high: string, low: string): string => (Number(high) * 256 + Number(low)).toString(16);
   return `${group(a, b)}:${group(c, d)}`;
 }
 
 /**
- * A unique text for each destination. IPv4-mapped addresses are converted to IPv4, since sockets connect to the IPv4
- * address and may report either form.
+ * Returns the canonical spelling of an IP address, so that addresses can be compared as text. IPv4-mapped addresses are
+ * converted to IPv4, since sockets connect to the IPv4 address and may report either form.
  */
 export function canonicalText(address: Address): string {
   const reached = address instanceof IPv6 && address.isIPv4MappedAddress() ? address.toIPv4Address() : address;
@@ -46,8 +50,11 @@ export function embeddedIPv4(address: Address): IPv4 | undefined {
   return address.match(MAPPED, 96) || address.match(NAT64, 96) ? new IPv4(bytes.slice(12)) : undefined;
 }
 
+/** The /96 prefix of IPv4-mapped IPv6 addresses. */
 const MAPPED = IPv6.parse('::ffff:0:0');
+/** The well-known /96 prefix of NAT64 addresses. */
 const NAT64 = IPv6.parse('64:ff9b::');
+/** The /16 prefix of 6to4 addresses. */
 const SIX_TO_FOUR = IPv6.parse('2002::');
 
 /** The "last updated" date of the IANA registries that both tables are based on. */
@@ -56,22 +63,25 @@ export const registriesAsOf = '2025-10-09';
 /** A profile's verdict on a block: reachable, refused with a reason, or decided by the embedded IPv4 address. */
 export type BlockVerdict = 'allowed' | 'embedded-ipv4' | AddressReason;
 
-/** One row of the address table. */
+/** One row of an address table: a range of IP addresses, and each profile's verdict on it. */
 export interface Block {
-  /** In CIDR notation, as written in the registry. */
+  /** The range in CIDR notation, as written in the registry. */
   block: string;
   name: string;
   /** The document that reserves the block. */
   source: string;
   /** The allocation date in the registry, YYYY-MM, or a dash. */
   allocated: string;
-  /** Follows the registry's "Globally Reachable" column. False, N/A and blank are refused. */
+  /**
+   * The verdict of the `registry` profile, which follows the registry's "Globally Reachable" column. False, N/A and
+   * blank are refused.
+   */
   registry: BlockVerdict;
-  /** Also refuses ranges that are globally reachable but not used by webhook receivers. */
+  /** The verdict of the `strict` profile, which also refuses reachable ranges that webhook receivers don't use. */
   strict: BlockVerdict;
 }
 
-/** A block that both profiles refuse. */
+/** Creates the table row for a block that both profiles refuse. */
 export function refused(
   block: string,
   name: string,
@@ -82,7 +92,7 @@ export function refused(
   return { block, name, source, allocated, registry: reason, strict: reason };
 }
 
-/** A block that is globally reachable according to the registry. The strict profile refuses it for the given reason. */
+/** Creates the table row for a globally reachable block, which only the strict profile refuses. */
 export function reachable(
   block: string,
   name: string,
@@ -93,7 +103,10 @@ export function reachable(
   return { block, name, source, allocated, registry: 'allowed', strict: strictReason };
 }
 
-/** A translation range, judged by the embedded IPv4 address. The strict profile refuses it for the given reason. */
+/**
+ * Creates the table row for a translation range. The registry profile judges its addresses by the embedded IPv4
+ * address, and the strict profile refuses them.
+ */
 export function translated(
   block: string,
   name: string,
@@ -104,7 +117,7 @@ export function translated(
   return { block, name, source, allocated, registry: 'embedded-ipv4', strict: strictReason };
 }
 
-/** Ordinary unicast space, allowed by both profiles. */
+/** Creates the table row for ordinary unicast space, which both profiles allow. */
 export function unicast(block: string, name: string, source: string, allocated: string): Readonly<Block> {
   return { block, name, source, allocated, registry: 'allowed', strict: 'allowed' };
 }
@@ -112,6 +125,7 @@ export function unicast(block: string, name: string, source: string, allocated: 
 /** A parsed CIDR range. */
 export interface Range {
   network: Address;
+  /** The length of the prefix. */
   bits: number;
 }
 
@@ -146,13 +160,15 @@ export function overlap(a: Range, b: Range): boolean {
   return a.network.kind() === b.network.kind() && a.network.match(b.network, Math.min(a.bits, b.bits));
 }
 
+/** Whether all bits of the address after the first `bits` are zero, as CIDR notation requires. */
 function hostBitsAreZero(network: Address, bits: number): boolean {
   return network.toByteArray().every((byte, index) => {
-    const kept = Math.min(8, Math.max(0, bits - index * 8));
-    return (byte & (0xff >> kept)) === 0;
+    const prefixBitsInByte = Math.min(8, Math.max(0, bits - index * 8));
+    return (byte & (0xff >> prefixBitsInByte)) === 0;
   });
 }
 
+/** The CIDR blocks that the option `allow` must not overlap, each with its description for the error message. */
 const places = [
   ['0.0.0.0/8', 'this host'],
   ['169.254.0.0/16', 'link-local space, where clouds serve credentials'],

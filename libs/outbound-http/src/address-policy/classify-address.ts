@@ -4,24 +4,28 @@ import { ipv4Table, ipv6Table, type Verdict } from './address-tables';
 import { type AddressReason } from './address';
 
 /**
- * `registry` allows what the IANA registries call globally reachable. `strict` also refuses all translation and
- * transition ranges, anycast services, AS112, AMT, ORCHIDv2, drone identifiers and everything outside 2000::/3.
+ * Selects which IP addresses requests may reach. `registry` allows what the IANA registries call globally reachable.
+ * `strict` also refuses all translation and transition ranges, anycast services, AS112, AMT, ORCHIDv2, drone
+ * identifiers and everything outside 2000::/3.
  */
 export type Profile = 'registry' | 'strict';
 
-/** The rules for addresses. `deny` takes precedence over `allow`, and both over the profile. */
+/**
+ * The rules that decide which IP addresses are allowed. `deny` takes precedence over `allow`, and both over the
+ * profile.
+ */
 export interface AddressRules {
   profile: Profile;
   deny: readonly Range[];
   allow: readonly Range[];
 }
 
-/** Judges an address literal by a profile, without configured ranges or DNS lookups. */
+/** Decides whether a profile allows an IP address. It uses no configured ranges and makes no DNS lookup. */
 export function classifyAddress(address: string, options: { profile: Profile }): Verdict {
   return judgeAddress(address, { profile: options.profile, deny: [], allow: [] });
 }
 
-/** Judges an address literal from a URL or a resolver. */
+/** Decides whether the rules allow an IP address that comes from a URL or a resolver. */
 export function judgeAddress(text: string, rules: AddressRules): { allowed: true } | Refused {
   const address = readAddress(text);
   if (!address) {
@@ -47,21 +51,26 @@ export function judgeAddress(text: string, rules: AddressRules): { allowed: true
   return { allowed: false, reason: decided };
 }
 
+/** The verdict on an IP address that requests must not reach. */
 interface Refused {
   allowed: false;
   reason: AddressReason;
 }
 
+/** A row of an address table with its CIDR range parsed, ready for matching. */
 interface Row extends Range {
   registry: BlockVerdict;
   strict: BlockVerdict;
 }
 
+/** Returns the profile's verdict on the most specific block that contains the address. */
 function lookUp(address: Address, profile: Profile): BlockVerdict {
-  const row = (address instanceof IPv4 ? ipv4Rows : ipv6Rows).find((range) => address.match(range.network, range.bits));
+  const rows = address instanceof IPv4 ? ipv4Rows : ipv6Rows;
+  const row = rows.find((range) => address.match(range.network, range.bits));
   return row?.[profile] ?? /* istanbul ignore next -- both tables end with a row for all addresses */ 'reserved';
 }
 
+/** Parses an address table and sorts it by descending prefix length, so that the first match is the most specific. */
 function longestPrefixFirst(table: readonly Block[]): Row[] {
   const rows = table.map(({ block, registry, strict }) => {
     const [network, bits] = parseCIDR(block);
@@ -70,5 +79,7 @@ function longestPrefixFirst(table: readonly Block[]): Row[] {
   return rows.toSorted((a, b) => b.bits - a.bits);
 }
 
+/** The parsed IPv4 address table, most specific block first. */
 const ipv4Rows = longestPrefixFirst(ipv4Table);
+/** The parsed IPv6 address table, most specific block first. */
 const ipv6Rows = longestPrefixFirst(ipv6Table);

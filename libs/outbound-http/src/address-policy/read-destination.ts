@@ -5,13 +5,15 @@ import type { UrlReason, Verdict } from './address-tables';
 import type { AddressReason } from './address';
 import { type AddressRules, judgeAddress, type Profile } from './classify-address';
 
+/** The host of a URL and whether it is an IP literal, or the reason why it is refused. */
 type Host = { hostname: string; literal: boolean } | { reason: AddressReason | UrlReason };
 
 /** Compares the host in the original text with the parsed host, and checks that names are valid in DNS. */
 function readHost(written: string, parsed: string): Host {
   if (written.startsWith('[')) {
-    const [inside, understood] = [readAddress(written.slice(1, -1)), readAddress(parsed.slice(1, -1))];
-    return inside && inside.toString() === understood?.toString()
+    const writtenAddress = readAddress(written.slice(1, -1));
+    const parsedAddress = readAddress(parsed.slice(1, -1));
+    return writtenAddress && writtenAddress.toString() === parsedAddress?.toString()
       ? { hostname: parsed.slice(1, -1), literal: true }
       : /* istanbul ignore next -- the URL parser and readAddress accept the same addresses today */
         { reason: 'not-an-address' };
@@ -31,12 +33,14 @@ function readHost(written: string, parsed: string): Host {
 }
 
 /**
- * Lengths from RFC 1035 section 2.3.4. Underscores are not allowed in host names, but such names resolve and are in
- * use.
+ * Matches one label of a DNS name, with the length limit of RFC 1035 section 2.3.4. Underscores are not allowed in host
+ * names, but such names resolve and are in use.
  */
 const LABEL = /^[a-z0-9_-]{1,63}$/;
+/** The maximum number of characters in a DNS name (RFC 1035 section 2.3.4). */
 const MAX_NAME = 253;
 
+/** Accepts a valid DNS name with at least two labels, unless it is under `localhost`. */
 function readName(name: string): Host {
   const labels = name.split('.');
   if (labels.at(-1) === 'localhost') {
@@ -51,10 +55,13 @@ function readName(name: string): Host {
   return { hostname: name, literal: false };
 }
 
+/** The maximum number of characters in a destination URL. */
 const MAX_LENGTH = 2048;
-/** Control characters, all spaces and separators, lone surrogates, and the backslash. */
+/** Matches what a URL must not contain: control characters, spaces, separators, lone surrogates and backslashes. */
 const FORBIDDEN = /[\p{Cc}\p{Z}\p{Cs}\\]/u;
+/** Captures the authority of an HTTP or HTTPS URL: the text between `//` and the path or query. */
 const AUTHORITY = /^https?:\/\/([^/?]+)/i;
+/** Splits the authority of a URL into its host and its optional port. */
 const HOST_AND_PORT = /^(\[[^\]]*\]|[^:]+)(?::(\d*))?$/;
 
 /** Checks the text of a URL against a strict grammar and returns the host as written. */
@@ -96,7 +103,7 @@ export interface Destination {
   protocol: 'https:' | 'http:';
   /** Scheme, host and port as serialized by the WHATWG URL standard. Identifies reusable connections. */
   origin: string;
-  /** ASCII in lower case; IPv6 without brackets. */
+  /** The host in lower-case ASCII. An IPv6 address has no brackets. */
   hostname: string;
   port: number;
   /** Path and query, percent-encoded. */
@@ -105,19 +112,21 @@ export interface Destination {
   literal: boolean;
 }
 
+/** The rules that decide which URLs are allowed: the address rules, and the exception for tests. */
 export interface DestinationRules extends AddressRules {
   /** Allows loopback literals, also over HTTP. */
   testMode: boolean;
 }
 
+/** The result of checking a URL: the parsed destination, or the reason why it is refused. */
 export type DestinationVerdict =
   | { allowed: true; destination: Destination }
   /** `address` is set when an address was refused. Only log it for operators; never show it to callers. */
   | { allowed: false; reason: AddressReason | UrlReason; address?: string };
 
 /**
- * Checks a destination without DNS, by a profile only. Use it when a URL is registered. Each request checks the URL
- * again, together with the resolved addresses.
+ * Checks whether a profile allows a URL, without a DNS lookup. Use it when a URL is registered. Each request checks the
+ * URL again, together with the resolved addresses.
  */
 export function checkDestination(url: string, options: { profile: Profile }): Verdict {
   const verdict = readDestination(url, { profile: options.profile, deny: [], allow: [], testMode: false });
@@ -152,20 +161,24 @@ export function readDestination(text: string, rules: DestinationRules): Destinat
       return { ...verdict, address: host.hostname };
     }
   }
+  const defaultPort = url.protocol === 'https:' ? 443 : 80;
   return {
     allowed: true,
     destination: {
       protocol: url.protocol,
       origin: url.origin,
       hostname: host.hostname,
-      port: url.port === '' ? (url.protocol === 'https:' ? 443 : 80) : Number(url.port),
+      port: url.port === '' ? defaultPort : Number(url.port),
       path: url.pathname + url.search,
       literal: host.literal,
     },
   };
 }
 
-/** `URL.canParse` of Node 20 returns false for URLs with Latin-1 letters once V8 has optimized its caller. */
+/**
+ * Parses a URL, or returns undefined if it is invalid. `URL.canParse` is no alternative: in Node 20, it returns false
+ * for URLs with Latin-1 letters once V8 has optimized its caller.
+ */
 function parse(text: string): URL | undefined {
   try {
     return new URL(text);

@@ -1,18 +1,22 @@
 import type { RecordWithTtl } from 'node:dns';
 import { Resolver as DnsClient } from 'node:dns/promises';
+import { withTimeout } from '../../../utils/src';
 import type { Resolver } from '../resolve';
 
+/** The IP addresses of a host name, and how long they may be cached. */
 export interface DnsAnswer {
   readonly addresses: readonly string[];
   /** The shortest TTL of the records, in seconds. */
   readonly ttl: number;
 }
 
+/** Resolves a host name like a `Resolver`, but also reports the TTL, which the DNS cache needs. */
 export type LookUp = (hostname: string, signal?: AbortSignal) => Promise<DnsAnswer>;
 
+/** Maps each resolver that `dnsResolver` has created to its variant that reports the TTL. */
 const lookUps = new WeakMap<Resolver, LookUp>();
 
-/** How long to wait for the slower of the two queries after the other has returned addresses, in ms. */
+/** How long to wait for the slower of the A and AAAA queries after the other one has returned addresses. */
 const GRACE = 500;
 
 /**
@@ -46,12 +50,12 @@ export function dnsResolver(servers?: readonly string[]): Resolver {
   return resolver;
 }
 
-/** The lookup behind a resolver of {@link dnsResolver}. Other resolvers don't report a TTL. */
+/** Returns the variant of a resolver that also reports the TTL. Only those of {@link dnsResolver} have one. */
 export const lookUpOf = (resolver: Resolver): LookUp | undefined => lookUps.get(resolver);
 
 /**
- * Sends both queries in parallel. Some name servers drop AAAA queries. To avoid waiting for the full timeout in every
- * attempt, the second query gets only a short time after the first has returned addresses.
+ * Sends the A and AAAA queries for a host name in parallel. Some name servers drop AAAA queries. To avoid waiting for
+ * the full timeout in every attempt, the second query gets only a short time after the first has returned addresses.
  */
 async function ask(client: DnsClient, hostname: string): Promise<DnsAnswer> {
   const found = { ipv4: new Array<string>(), ipv6: new Array<string>(), errors: new Array<unknown>() };
@@ -71,21 +75,13 @@ async function ask(client: DnsClient, hostname: string): Promise<DnsAnswer> {
   ];
   await Promise.race(questions);
   const both = Promise.all(questions);
-  await (found.ipv4.length + found.ipv6.length > 0 ? atMost(GRACE, both) : both);
+  const hasAddresses = found.ipv4.length + found.ipv6.length > 0;
+  await (hasAddresses ? withTimeout(GRACE, both) : both);
   const addresses = alternate(found.ipv4, found.ipv6);
   if (addresses.length === 0) {
     throw found.errors[0];
   }
   return { addresses, ttl };
-}
-
-async function atMost(milliseconds: number, work: Promise<unknown>): Promise<void> {
-  let timer: NodeJS.Timeout | undefined;
-  const over = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, milliseconds);
-  });
-  await Promise.race([work, over]);
-  clearTimeout(timer);
 }
 
 /**

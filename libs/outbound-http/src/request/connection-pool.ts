@@ -2,15 +2,17 @@ import type { PoolLimits } from '../options';
 import { Connection, type ConnectorContext, type Route } from './connection';
 
 /**
- * Idle connections by origin. Connections in use are not included; the callers' concurrency limits them.
+ * Keeps idle HTTP connections for reuse. It doesn't track connections in use, which the callers' concurrency limits.
  *
- * undici's `Agent` would reuse a connection without comparing its address with those that were checked for this
- * attempt.
+ * undici's `Agent` is no alternative: it would reuse a connection without comparing its address with those that were
+ * checked for this attempt.
  */
 export class ConnectionPool {
+  /** The idle connections to each origin, most recently used last. */
   readonly #byOrigin = new Map<string, Connection[]>();
-  /** Oldest first. */
+  /** All idle connections, in the order in which they became idle. */
   readonly #idle = new Set<Connection>();
+  /** Whether the pool was closed, after which it destroys released connections instead of keeping them. */
   #closed = false;
 
   constructor(
@@ -25,13 +27,14 @@ export class ConnectionPool {
     return idle ?? this.open(route);
   }
 
-  /** Returns a new connection. */
+  /** Creates a connection for the attempt, without looking for an idle one. */
   open(route: Route): Connection {
     const connection = new Connection(route.destination.origin, this.context, this.limits.idleTimeout);
     connection.hold(route);
     return connection;
   }
 
+  /** Removes and returns an idle connection that the route allows. It destroys unusable ones that it passes. */
   #takeIdle({ destination, addresses }: Route): Connection | undefined {
     const siblings = this.#byOrigin.get(destination.origin) ?? [];
     for (let index = siblings.length - 1; index >= 0; index--) {
@@ -80,15 +83,18 @@ export class ConnectionPool {
     }
   }
 
+  /** Whether the connection has been open for longer than `keepAlive.maxAge`. */
   #tooOld(connection: Connection): boolean {
     return performance.now() - connection.openedAt > this.limits.maxAge;
   }
 
+  /** Removes a connection from the pool and closes it. */
   #discard(connection: Connection): void {
     this.#remove(connection);
     connection.destroy();
   }
 
+  /** Removes a connection from the pool without closing it. */
   #remove(connection: Connection): void {
     connection.onClosed = undefined;
     this.#idle.delete(connection);

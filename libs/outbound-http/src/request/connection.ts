@@ -11,11 +11,12 @@ import { ResponseHeads } from './response-head';
 import type { TlsSessions } from './tls-sessions';
 
 /**
- * Milliseconds before trying the next address in parallel: the connection attempt delay of RFC 8305 section 5. The
- * earlier attempt continues, so distant receivers with two addresses are still reached.
+ * How long to wait for a TCP connection before trying the next address in parallel (RFC 8305 section 5). The earlier
+ * attempt continues, so distant receivers with two addresses are still reached.
  */
 const STAGGER = 250;
 
+/** Receives the connected TCP socket, or the first error if no address accepted a connection. */
 type Dialled = (error: NodeJS.ErrnoException | undefined, socket?: Socket) => void;
 
 /**
@@ -75,15 +76,16 @@ function dial(addresses: readonly CheckedAddress[], port: number, done: Dialled)
   return end;
 }
 
-/** The addresses that an attempt may connect to, and its deadline. */
+/** What an attempt needs to connect: its destination, the addresses that it has checked, and its deadline. */
 export interface Route {
   destination: Destination;
   addresses: readonly CheckedAddress[];
   deadline: Deadline;
-  /** Delays the request on an open socket. Never rejects. */
+  /** Is awaited once the socket is open, before the request is written. It never rejects. */
   beforeSend?: (() => Promise<void>) | undefined;
 }
 
+/** An open socket that is ready for HTTP, with its verified remote address. */
 interface Connected {
   socket: Socket;
   /** Canonical text of the address that the socket is connected to. */
@@ -98,11 +100,13 @@ export class UncheckedRemoteError extends Error {
   }
 }
 
+/** The TLS state that all connections of a client share: the trusted certificates and the resumable sessions. */
 export interface ConnectorContext {
   secureContext: SecureContext;
   sessions: TlsSessions;
 }
 
+/** Receives the socket once it is ready for HTTP, or the error of the TCP connection or TLS handshake. */
 type ConnectDone = (error: Error | undefined, connected?: Connected) => void;
 
 /**
@@ -135,6 +139,11 @@ export function openConnection(route: Route, context: ConnectorContext, done: Co
   return () => cancel();
 }
 
+/**
+ * Performs the TLS handshake on a TCP socket, and resumes a cached session if there is one.
+ *
+ * @returns a function that cancels: it destroys the socket, and `done` is no longer called
+ */
 function secure(
   tcp: Socket,
   { hostname, literal, origin }: Destination,
@@ -170,6 +179,7 @@ function secure(
   };
 }
 
+/** Returns the canonical text of the address that a socket is connected to, or `unknown`. */
 function remoteOf(socket: Socket): string {
   const address = readAddress(socket.remoteAddress ?? '');
   return address ? canonicalText(address) : 'unknown';
@@ -187,23 +197,29 @@ const MAX_RESPONSE = 96 * 1024;
  * only ever connects to addresses that this attempt has checked.
  */
 export class Connection {
+  /** The undici client that writes requests to this connection's socket and parses the responses. */
   readonly client: Client;
   /** Canonical text of the open socket's remote address; undefined without a socket. */
   remote: string | undefined;
   /** When the socket was opened, in ms of the monotonic clock. */
   openedAt = 0;
-  /** Called when the socket is closed. */
+  /** The pool's callback for when the socket of an idle connection closes. */
   onClosed: (() => void) | undefined;
   /** Whether the attempt uses a socket that an earlier attempt opened. */
   isReused = false;
   /** Whether the receiver has sent anything during this attempt. */
   hasReceived = false;
+  /** The socket that undici got last. It is undefined until the first one has connected. */
   #socket: Socket | undefined;
   /** The response is cut off when the socket's `bytesRead` exceeds this. */
   #readLimit = 0;
+  /** Repairs malformed response headers on the current socket, before undici parses them. */
   #heads: ResponseHeads | undefined;
+  /** The route of the attempt that uses the connection. It is undefined while the connection is idle. */
   #route: Route | undefined;
+  /** Sets the real URL path that the socket writes into the next request, instead of the placeholder. */
   #expectPath: ((path: string) => void) | undefined;
+  /** Destroys the socket that is still connecting, or waiting for `beforeSend`. */
   #cancel: (() => void) | undefined;
 
   constructor(
@@ -279,9 +295,11 @@ export class Connection {
 
   /** Whether another attempt can use the socket. */
   get reusable(): boolean {
-    return this.remote !== undefined && !this.#socket!.destroyed && !this.#heads!.wasRepaired;
+    if (this.remote === undefined || !this.#socket || !this.#heads) return false;
+    return !this.#socket.destroyed && !this.#heads.wasRepaired;
   }
 
+  /** Closes the connection, including a socket that is still connecting. */
   destroy(): void {
     this.release();
     this.#cancel?.();
@@ -289,7 +307,10 @@ export class Connection {
     void this.client.destroy();
   }
 
-  /** undici writes the request as soon as it has the socket, so the wait comes before that. */
+  /**
+   * Waits for the route's `beforeSend`, if any, and then hands the socket to undici. The wait must come first, because
+   * undici writes the request as soon as it has the socket.
+   */
   #whenDue({ beforeSend }: Route, socket: Socket, handOver: () => void): void {
     if (!beforeSend) {
       handOver();
@@ -303,9 +324,13 @@ export class Connection {
     });
   }
 
-  /** undici gets all data from `read()`. Node calls it with 0 to refill the buffer. */
+  /**
+   * Wraps the socket's `read()`, from which undici gets all data, to repair response heads. Node also calls `read()`
+   * with 0 to refill the buffer.
+   */
   #repairHeads(socket: Socket): void {
-    const heads = (this.#heads = new ResponseHeads());
+    const heads = new ResponseHeads();
+    this.#heads = heads;
     const read = socket.read.bind(socket);
     socket.read = (size?: number): Buffer | null => {
       const chunk = read(size) as Buffer | null;
@@ -314,7 +339,10 @@ export class Connection {
     };
   }
 
-  /** Called before undici adds its listeners, so that this one runs before each parse. */
+  /**
+   * Destroys the socket when a response exceeds the size limit. Call it before undici adds its listeners, so that the
+   * check runs before each parse.
+   */
   #limitReading(socket: Socket): void {
     let parsed = socket.bytesRead;
     this.#socket = socket;

@@ -3,6 +3,7 @@ import { type Phase } from './outcome-of';
 /** The result of an attempt that was stopped by a time limit or a signal. */
 export type Stopped = { type: 'timedOut'; phase: Phase } | { type: 'unreachable'; kind: 'aborted' };
 
+/** The time limits and the abort signal of one HTTP attempt. */
 export interface DeadlineOptions {
   /** Time limit for the whole attempt, in ms. */
   timeout: number;
@@ -18,16 +19,27 @@ export interface DeadlineOptions {
  * AbortController, whose cost reduces the throughput on fast connections.
  */
 export class Deadline {
+  /** The timeout or abort that stopped the attempt. It is undefined while the attempt may continue. */
   stopped: Stopped | undefined;
+  /** The attempt's current phase, which a timeout reports. */
   #phase: Phase = 'resolve';
+  /** The action that ends the attempt's current step on a timeout or an abort. */
   #onStop: ((stopped: Stopped) => void) | undefined;
+  /** The timer for the time limit of the DNS or connect phase. */
   #connect: NodeJS.Timeout | undefined;
+  /** The timer for the time limit of the whole attempt. */
   readonly #total: NodeJS.Timeout;
+  /** When the DNS lookup times out, by `performance.now()`. */
   readonly #resolveBy: number;
-  /** Undefined until connecting starts. */
+  /**
+   * When connecting times out, by `performance.now()`. If DNS has a separate limit, it is undefined until connecting
+   * starts.
+   */
   #connectBy: number | undefined;
   readonly #connectTimeout: number;
+  /** The caller's signal, which aborts the attempt. */
   readonly #signal: AbortSignal | undefined;
+  /** Stops the attempt as `aborted`. It listens to the caller's signal. */
   readonly #abort = (): void => this.#stop({ type: 'unreachable', kind: 'aborted' });
 
   constructor({ timeout, connectTimeout, resolveTimeout, signal }: DeadlineOptions) {
@@ -44,7 +56,7 @@ export class Deadline {
     }
   }
 
-  /** The connect limit only runs while resolving and connecting. */
+  /** Starts a phase of the attempt, with its timer. The `response` phase has only the limit of the whole attempt. */
   enter(phase: Phase): void {
     this.#phase = phase;
     this.pause();
@@ -52,7 +64,11 @@ export class Deadline {
       return;
     }
     const now = performance.now();
-    const by = phase === 'resolve' ? this.#resolveBy : (this.#connectBy ??= now + this.#connectTimeout);
+    let by = this.#resolveBy;
+    if (phase === 'connect') {
+      this.#connectBy ??= now + this.#connectTimeout;
+      by = this.#connectBy;
+    }
     this.#connect = setTimeout(() => this.#stop({ type: 'timedOut', phase: this.#phase }), Math.max(0, by - now));
   }
 
@@ -84,7 +100,7 @@ export class Deadline {
     });
   }
 
-  /** Removes the timer and the listener. */
+  /** Clears the timers and removes the abort listener, once the attempt has ended. */
   release(): void {
     clearTimeout(this.#total);
     clearTimeout(this.#connect);
@@ -92,6 +108,7 @@ export class Deadline {
     this.#onStop = undefined;
   }
 
+  /** Records why the attempt is stopped, and runs the stop action. Later calls do nothing. */
   #stop(stopped: Stopped): void {
     if (!this.stopped) {
       this.stopped = stopped;

@@ -5,12 +5,16 @@ import type { AttemptOptions, CheckedRequest } from './read-request';
 import { Deadline } from './deadline';
 import { hiddenPath } from './hidden-path';
 
-/** Maximum number of body bytes to read. */
+/** The maximum number of bytes that are read from the body of a response. */
 const MAX_BODY = 64 * 1024;
-/** How long to wait for the end of a body that the caller ignores, in ms. Otherwise the connection can't be reused. */
+/**
+ * How long to wait for the end of a response body that the caller ignores. The connection can only be reused if the
+ * body is read to its end.
+ */
 const PATIENCE = 1_000;
 const NO_BODY = Buffer.alloc(0);
 
+/** The options of a request that decide how much of the response body is kept. */
 type BodyOptions = Pick<AttemptOptions, 'ignoreBody' | 'keepOfFailure'>;
 
 /** The result of an exchange, and whether the response was read completely, so that the connection can be reused. */
@@ -24,24 +28,29 @@ interface Exchanged {
  * stream that `client.request` creates for each response.
  */
 class ResponseReader implements Dispatcher.DispatchHandler {
+  /** The status and headers of the final response. It is undefined until they arrive. */
   #head: { status: number; headers: ResponseHeaders } | undefined;
+  /** The parts of the response body that are kept for the caller. */
   readonly #chunks: Buffer[] = [];
+  /** How many more body bytes may be read before the response is cut off. */
   #room = MAX_BODY;
-  /** Bytes that are still to be kept. */
+  /** How many more body bytes are kept for the caller. It is negative once bytes have been dropped. */
   #wanted = MAX_BODY;
+  /** The timer that ends the wait for the rest of an ignored body. */
   #impatience: NodeJS.Timeout | undefined;
-  /** More data can arrive until the connection is closed. */
+  /** Whether the result has been reported. More data can arrive until the connection is closed, and is ignored. */
   #over = false;
 
-  /** @param done called once */
+  /** @param done receives the result, exactly once */
   constructor(
     private readonly options: BodyOptions,
     private readonly done: (exchanged: Exchanged) => void,
   ) {}
 
-  /** Tells undici which of its two interfaces this is. */
+  /** Does nothing. undici checks for this method to tell which of its two handler interfaces the class implements. */
   onRequestStart(): void {}
 
+  /** Stores the status and headers. If the caller ignores the body, it also limits the wait for the body's end. */
   onResponseStart(_controller: unknown, status: number, headers: ResponseHeaders): void {
     // Below 200 are interim responses, such as 103.
     if (this.#over || status < 200) {
@@ -54,10 +63,13 @@ class ResponseReader implements Dispatcher.DispatchHandler {
     }
     this.#wanted = status > 299 ? Math.min(MAX_BODY, this.options.keepOfFailure ?? 0) : 0;
     if (length !== 0) {
-      this.#impatience = setTimeout(() => this.#end(false), length > MAX_BODY && this.#wanted === 0 ? 0 : PATIENCE);
+      // Waiting is pointless if the body is too long to reach its end, and none of it is kept.
+      const waitMs = length > MAX_BODY && this.#wanted === 0 ? 0 : PATIENCE;
+      this.#impatience = setTimeout(() => this.#end(false), waitMs);
     }
   }
 
+  /** Keeps as much of a body chunk as the caller wants, and cuts the response off at the size limit. */
   onResponseData(_controller: unknown, chunk: Buffer): void {
     if (this.#over) {
       return;
@@ -81,7 +93,7 @@ class ResponseReader implements Dispatcher.DispatchHandler {
     this.stop(failure(error));
   }
 
-  /** Ends with the response as far as it was received, or with `otherwise`. */
+  /** Stops reading. It reports the response as far as it was received, or `otherwise` if no status has arrived. */
   stop(otherwise: OutboundResult): void {
     if (this.#head) {
       this.#end(false);
@@ -90,6 +102,7 @@ class ResponseReader implements Dispatcher.DispatchHandler {
     }
   }
 
+  /** Reports the response with the body that has been kept so far. */
   #end(complete: boolean): void {
     if (this.#over) {
       return;
@@ -100,6 +113,7 @@ class ResponseReader implements Dispatcher.DispatchHandler {
     this.#finish({ type: 'responded', status, headers, body, truncated }, complete);
   }
 
+  /** Passes the result to the caller, and ignores all further data. */
   #finish(result: OutboundResult, complete: boolean): void {
     this.#over = true;
     clearTimeout(this.#impatience);
@@ -107,7 +121,7 @@ class ResponseReader implements Dispatcher.DispatchHandler {
   }
 }
 
-/** Sends the request to the destination that holds the connection, and reads the response, until the deadline. */
+/** Sends the request on the connection, and reads the response until it ends or the deadline stops the attempt. */
 export function exchange(
   connection: Connection,
   { method, headers, body }: CheckedRequest,
@@ -121,6 +135,7 @@ export function exchange(
   });
 }
 
+/** Converts an error that came before any response to a `refused` or `unreachable` result. */
 function failure(error: unknown): OutboundResult {
   return error instanceof UncheckedRemoteError
     ? { type: 'refused', reason: 'unchecked-remote-address' }

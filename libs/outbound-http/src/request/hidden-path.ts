@@ -1,11 +1,13 @@
 import type { Socket } from 'node:net';
 
 /**
- * The path that undici gets. It publishes each request on diagnostics channels, from where Sentry and OpenTelemetry
- * copy the URL into breadcrumbs and spans, and the path or query of a webhook's URL often holds a token.
+ * The placeholder that undici gets instead of a URL's path. undici publishes each request on diagnostics channels, from
+ * where Sentry and OpenTelemetry copy the URL into breadcrumbs and spans, and the path or query of a webhook's URL
+ * often holds a token.
  */
 export const hiddenPath = '/redacted';
 
+/** Matches the placeholder path in the first line of an HTTP request. */
 const inRequestLine = new RegExp(`(?<=^[A-Z]+ )${hiddenPath}(?= HTTP/)`);
 
 /**
@@ -32,5 +34,7 @@ export function revealPaths(socket: Socket): (path: string) => void {
     const revealed = head.replace(inRequestLine, () => path);
     return write(typeof chunk === 'string' ? revealed : Buffer.from(revealed, 'latin1'), ...rest);
   };
-  return (path) => void (next = path);
+  return (path) => {
+    next = path;
+  };
 }

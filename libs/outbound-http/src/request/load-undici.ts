@@ -2,6 +2,7 @@ import type * as Undici from 'undici';
 import { undiciProblem } from '../../../options/src';
 import { InvalidOptionsError } from '../errors';
 
+/** undici's `Client` class, once it has been loaded. */
 let client: typeof Undici.Client | undefined;
 
 /**
@@ -15,9 +16,11 @@ export function loadUndiciClient(): typeof Undici.Client {
   if (problem) {
     throw new InvalidOptionsError(problem);
   }
-  return (client ??= require('undici/lib/dispatcher/client.js') as typeof Undici.Client);
+  client ??= require('undici/lib/dispatcher/client.js') as typeof Undici.Client;
+  return client;
 }
 
+/** Whether this process has already warned that its version of undici is too old. */
 let hasWarned = false;
 
 /** Warns once if undici is too old. It is no error yet, because the process may never send a request. */

@@ -28,18 +28,26 @@ import type { Connection, Route } from './connection';
 import { TlsSessions } from './tls-sessions';
 import { DnsCache } from '../dns/dns-cache';
 
-/** Allowed URLs to remember, with at most 2 KB each. */
+/** The maximum number of allowed URLs whose verdict is cached for each profile. A URL has at most 2 KB. */
 const MAX_DESTINATIONS = 10_000;
 
+/** The TLS context that was created last for test mode, with the CA that it trusts. */
 let lastTrusted: { ca: string; context: SecureContext } | undefined;
 
-/** Parsing the root certificates is slow, and a test suite creates many clients with the same CA. */
+/**
+ * Returns a TLS context that trusts a test CA as well as the public roots. The last one is cached, because parsing the
+ * root certificates is slow, and a test suite creates many clients with the same CA.
+ */
 function trusting(ca: string): SecureContext {
   if (lastTrusted?.ca !== ca) lastTrusted = { ca, context: createSecureContext({ ca: [...rootCertificates, ca] }) };
   return lastTrusted.context;
 }
 
-/** Asks the caller's `beforeConnect` whether to continue, after the addresses have been checked. */
+/**
+ * Asks the caller's `beforeConnect` whether to continue, after the addresses have been checked.
+ *
+ * @returns the result that ends the attempt, or undefined to continue
+ */
 async function withdrawn(
   beforeConnect: RequestOptions['beforeConnect'],
   deadline: Deadline,
@@ -55,6 +63,7 @@ async function withdrawn(
   return answer ? undefined : { type: 'unreachable', kind: 'withdrawn' };
 }
 
+/** Wraps the caller's `beforeSend` hook so that it never throws or rejects. */
 const quietly = (beforeSend: RequestOptions['beforeSend']): Route['beforeSend'] =>
   beforeSend &&
   (() =>
@@ -62,6 +71,7 @@ const quietly = (beforeSend: RequestOptions['beforeSend']): Route['beforeSend'] 
       .then(beforeSend)
       .catch(() => undefined));
 
+/** The error kinds which mean that the receiver has closed the connection. */
 const CLOSED = new Set(['connection-closed', 'ECONNRESET', 'EPIPE']);
 
 /**
@@ -79,16 +89,22 @@ function wasStale({ isReused, hasReceived }: Connection, result: OutboundResult)
  * address, connects only to those addresses, and reads a limited response.
  */
 export class OutboundHttp {
+  /** The client's validated options, with their defaults. */
   readonly #settings: Settings;
+  /** The idle connections that later attempts can reuse. */
   readonly #pool: ConnectionPool;
   readonly #dns: DnsCache;
+  /** The parsed URLs that each profile has allowed, so that repeated requests skip the check. */
   readonly #destinations: Readonly<Record<Profile, Map<string, DestinationVerdict>>> = {
     registry: new Map(),
     strict: new Map(),
   };
+  /** Logs a warning for operators about a refused address or an invalid request. */
   readonly #warn: (message: string) => void;
 
   /**
+   * Creates a client with its own address rules, connection pool and DNS cache.
+   *
    * @param warn logs refused addresses for operators; callers never see them
    * @throws InvalidOptionsError
    */
@@ -112,11 +128,12 @@ export class OutboundHttp {
     return this.#attempt('POST', url, options);
   }
 
-  /** Makes one attempt. Errors are returned as results, even for an invalid request. */
+  /** Sends an HTTP request in one attempt. Errors are returned as results, even for an invalid request. */
   async request(url: string, options: RequestOptions): Promise<OutboundResult> {
     return this.#attempt(options.method, url, options);
   }
 
+  /** Validates the request and its URL, and then sends it within its time limits. */
   async #attempt(method: Method, url: string, options: PostOptions): Promise<OutboundResult> {
     let request: CheckedRequest;
     let rules: DestinationRules;
@@ -135,7 +152,7 @@ export class OutboundHttp {
       return this.#refused(verdict.reason, verdict.address);
     }
     const { destination } = verdict;
-    // The time that this takes must not count against the receiver.
+    // Load undici before the deadline starts, so that the loading time doesn't count against the receiver.
     loadUndiciClient();
     const deadline = new Deadline(limits);
     try {
@@ -148,6 +165,7 @@ export class OutboundHttp {
     }
   }
 
+  /** Resolves the host, checks its addresses, and sends the request if all of them are allowed. */
   async #reach(
     destination: Destination,
     rules: DestinationRules,
@@ -173,7 +191,10 @@ export class OutboundHttp {
     }
   }
 
-  /** Like the function `checkDestination`, but with this client's ranges and test mode. */
+  /**
+   * Checks whether this client's ranges and test mode allow a URL, without a DNS lookup. Otherwise it works like the
+   * function `checkDestination`.
+   */
   checkDestination(url: string, options: { profile?: Profile } = {}): Verdict {
     const verdict = readDestination(url, this.#rules(options.profile));
     return verdict.allowed ? { allowed: true } : { allowed: false, reason: verdict.reason };
@@ -184,7 +205,10 @@ export class OutboundHttp {
     this.#pool.close();
   }
 
-  /** Remembers allowed URLs. The result depends only on the URL and the rules, of which only the profile varies. */
+  /**
+   * Parses and checks a URL, and caches the verdict if it is allowed. The verdict depends only on the URL and the
+   * rules, of which only the profile varies.
+   */
   #readDestination(url: string, rules: DestinationRules): DestinationVerdict {
     const recent = this.#destinations[rules.profile];
     const known = recent.get(url);
@@ -201,6 +225,7 @@ export class OutboundHttp {
     return verdict;
   }
 
+  /** Looks up the destination's host name within the deadline, and checks its addresses. */
   async #resolve(
     destination: Destination,
     rules: DestinationRules,
@@ -213,11 +238,15 @@ export class OutboundHttp {
     try {
       return await deadline.race(resolveDestination(destination, rules, resolver, unheard.signal, ignoreDns64));
     } finally {
-      // Only if the resolver is still running, since an abort creates an error with a stack trace.
+      // Abort only if the resolver is still running, since an abort creates an error with a stack trace.
       if (deadline.stopped) unheard.abort();
     }
   }
 
+  /**
+   * Sends the request, and then releases or closes the connection. An idempotent request is repeated on a new
+   * connection if the receiver had closed the reused one.
+   */
   async #send(
     route: Route,
     request: CheckedRequest,
@@ -225,7 +254,7 @@ export class OutboundHttp {
     connection = this.#pool.take(route),
   ): Promise<OutboundResult> {
     const { deadline, beforeSend } = route;
-    // A new connection waits when it is open.
+    // A new connection awaits `beforeSend` itself, once its socket is open.
     if (beforeSend && connection.isReused) {
       const stopped = await deadline.race(beforeSend());
       if (stopped) {
@@ -243,6 +272,7 @@ export class OutboundHttp {
     return again ? this.#send(route, request, options, this.#pool.open(route)) : result;
   }
 
+  /** Returns a `refused` result, and logs the address for operators, since callers must not see it. */
   #refused(reason: RefusalReason, address: string | undefined): OutboundResult {
     if (address !== undefined) {
       this.#warn(`Refused to connect to ${address}: ${reason}.`);
@@ -250,6 +280,7 @@ export class OutboundHttp {
     return { type: 'refused', reason };
   }
 
+  /** Returns the destination rules for a request's profile, or for the client's if the request sets none. */
   #rules(profile: Profile | undefined): DestinationRules {
     const { deny, allow, testMode } = this.#settings;
     return { profile: readProfile(profile, this.#settings), deny, allow, testMode };

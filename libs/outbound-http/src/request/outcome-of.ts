@@ -30,6 +30,7 @@ export function outcomeOf(result: OutboundResult): OutboundOutcome {
   }
 }
 
+/** Maps an HTTP status to an outcome: 2xx succeeds, 408, 429 and 5xx are retried, and all others fail. */
 function ofStatus(status: number, retryAfter: string | string[] | undefined): OutboundOutcome {
   if (status >= 200 && status <= 299) {
     return { type: 'succeeded' };
@@ -41,19 +42,19 @@ function ofStatus(status: number, retryAfter: string | string[] | undefined): Ou
   return { type: 'failed', kind };
 }
 
-/** Names are in lower case. Repeated headers are arrays, in the received order. */
+/** The headers of a response, by lower-case name. Repeated headers are arrays, in the received order. */
 export type ResponseHeaders = Readonly<Record<string, string | string[] | undefined>>;
 
 /** The phase in which an attempt timed out. */
 export type Phase = 'resolve' | 'connect' | 'response';
 
-/** The result of an attempt. Receivers can't cause exceptions. */
+/** The result of one HTTP attempt: a response, or the reason why none came. Receivers can't cause exceptions. */
 export type OutboundResult =
   | {
       type: 'responded';
       status: number;
       headers: ResponseHeaders;
-      /** At most the first 64 KiB, not decompressed. */
+      /** The first 64 KiB of the body at most. It is not decompressed. */
       body: Buffer;
       /** The body is incomplete: too long, cut off, or out of time. */
       truncated: boolean;

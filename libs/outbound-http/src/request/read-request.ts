@@ -1,4 +1,5 @@
 import { type Duration, milliseconds } from '../../../options/src';
+import { hourMs } from '../../../utils/src';
 import { InvalidRequestError } from '../errors';
 import type { Profile } from '../address-policy/classify-address';
 import type { Settings } from '../options';
@@ -23,9 +24,12 @@ const OURS = new Set([
   'trailer',
 ]);
 
-/** RFC 9110 section 5.6.2. */
+/** Matches a valid HTTP header name, which is a token as in RFC 9110 section 5.6.2. */
 const TOKEN = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
-/** Visible ASCII, spaces and tabs: RFC 9110 section 5.5 without the obsolete non-ASCII bytes. */
+/**
+ * Matches a valid HTTP header value: visible ASCII, spaces and tabs. That is RFC 9110 section 5.5 without the obsolete
+ * non-ASCII bytes.
+ */
 const VALUE = /^[\t\x20-\x7e]*$/;
 
 /**
@@ -38,7 +42,7 @@ export function checkHeaders(headers: Readonly<Record<string, string>>): void {
   readHeaders(headers, '');
 }
 
-/** Checks headers, and returns their names and values in turn. Adds User-Agent unless it is set. */
+/** Validates headers, and returns them as undici's flat list of names and values. Adds User-Agent unless it is set. */
 function readHeaders(headers: Readonly<Record<string, string>>, userAgent: string): string[] {
   const seen: string[] = [];
   const list: string[] = [];
@@ -72,6 +76,7 @@ function readHeaders(headers: Readonly<Record<string, string>>, userAgent: strin
 
 const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE'] as const;
 
+/** An HTTP method that the client can send. */
 export type Method = (typeof METHODS)[number];
 
 /** The request to send. */
@@ -89,7 +94,11 @@ export interface CheckedRequest {
   body: string | Uint8Array | null;
 }
 
-/** @throws InvalidRequestError */
+/**
+ * Validates the method, headers and body of a request, and converts them for undici.
+ *
+ * @throws InvalidRequestError
+ */
 export function readRequest(method: Method, { headers = {}, body }: PostOptions, userAgent: string): CheckedRequest {
   if (!METHODS.includes(method)) {
     throw new InvalidRequestError(
@@ -125,10 +134,7 @@ export interface AttemptOptions {
   beforeSend?: (() => Promise<void>) | undefined;
   /** Discard the response's body; `body` is then empty. Default false. */
   ignoreBody?: boolean | undefined;
-  /**
-   * With `ignoreBody`: keep up to this many bytes of a response that is no 2xx, as far as they arrive within a second.
-   * Default 0.
-   */
+  /** How many bytes of a non-2xx response to keep despite `ignoreBody`, as far as they arrive within a second. Default 0. */
   keepOfFailure?: number | undefined;
   /**
    * The receiver may get the request twice. If it closes a reused connection without a response, or with a 408, the
@@ -143,10 +149,12 @@ export interface AttemptOptions {
   signal?: AbortSignal | undefined;
 }
 
+/** The options of `OutboundHttp.post`: headers, body and the settings of the attempt. */
 export type PostOptions = Omit<OutboundRequest, 'method'> & AttemptOptions;
+/** The options of `OutboundHttp.request`: method, headers, body and the settings of the attempt. */
 export type RequestOptions = OutboundRequest & AttemptOptions;
 
-/** The request's profile, or the client's. */
+/** Validates and returns the request's address profile, or the client's if the request sets none. */
 export function readProfile(given: Profile | undefined, settings: Settings): Profile {
   if (given !== undefined && given !== 'registry' && given !== 'strict') {
     throw new InvalidRequestError('INVALID_PROFILE', `profile must be 'registry' or 'strict'; got ${String(given)}.`);
@@ -154,7 +162,7 @@ export function readProfile(given: Profile | undefined, settings: Settings): Pro
   return given ?? settings.profile;
 }
 
-/** The request's time limits, or the client's. */
+/** Validates and returns the request's time limits. The client's limits apply where the request sets none. */
 export function readLimits(options: AttemptOptions, settings: Settings): DeadlineOptions {
   return {
     timeout: limit('timeout', options.timeout) ?? settings.timeout,
@@ -164,12 +172,17 @@ export function readLimits(options: AttemptOptions, settings: Settings): Deadlin
   };
 }
 
+/**
+ * Converts a time limit of a request to milliseconds.
+ *
+ * @throws InvalidRequestError unless it is above 0 and at most an hour
+ */
 function limit(name: string, given: Duration | undefined): number | undefined {
   if (given === undefined) {
     return undefined;
   }
   const value = milliseconds(given);
-  if (value === undefined || value <= 0 || value > 3_600_000) {
+  if (value === undefined || value <= 0 || value > hourMs) {
     throw new InvalidRequestError('INVALID_TIMEOUT', `${name} must be above 0 and at most 1 h; got ${String(given)}.`);
   }
   return value;

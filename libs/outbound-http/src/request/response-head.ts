@@ -1,16 +1,27 @@
 /*
- * undici refuses a whole response for one malformed header, which curl and browsers accept. The sender would then repeat a request that
- * the receiver has processed. undici has no lenient mode, so the head is repaired before undici parses it.
+ * undici refuses a whole response for one malformed header, which curl and browsers accept. The sender would then
+ * repeat a request that the receiver has processed. undici has no lenient mode, so the head (the status line and the
+ * headers) is repaired before undici parses it.
  */
 
+/** Matches the empty line that ends the headers of a response. */
 const headEnd = /\n\r?\n/;
+/** Matches the status line of an interim (1xx) response, which another response follows. */
 const interim = /^HTTP\/\d\.\d 1\d\d/;
-/** undici takes it for an error, although a client must accept it (RFC 9110, section 15.2). */
+/**
+ * Matches the status line of `100 Continue`. Such a response is dropped, because undici takes it for an error, although
+ * a client must accept it (RFC 9110, section 15.2).
+ */
 const unasked = /^HTTP\/\d\.\d 100\b/;
+/** Captures the name and value of a header line, and tolerates white space before the colon. */
 const field = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+)[ \t]*:(.*)$/s;
+/** Matches the characters that a status line or header value must not contain. */
 const controlCharacters = /[^\t\x20-\x7e\x80-\xff]/g;
+/** The text with which every HTTP response begins. */
 const start = 'HTTP/';
+/** Matches the complete status line and headers of a final response, if their syntax is strictly valid. */
 const wellFormed = /^HTTP\/1\.[01] [2-5][\t\x20-\x7e]*\r\n(?:[\w-]+:[\t\x20-\x7e]*\r\n)*\r\n/;
+/** Matches response headers that contain `Content-Length` more than once. */
 const twoLengths = /\ncontent-length:.*\ncontent-length:/is;
 
 /** Whether the text starts with a whole final head that needs no repair, as nearly every response does. */
@@ -20,19 +31,24 @@ function isFlawless(text: string): boolean {
 }
 
 /**
- * Removes what a strict parser refuses: white space before a colon, control characters, lines that are no headers, bare
- * line feeds, and a repeated `Content-Length`. Lengths that contradict each other remain an error.
+ * Returns a response head without what a strict parser refuses: white space before a colon, control characters, lines
+ * that are not headers, bare line feeds, and a repeated `Content-Length`. Lengths that contradict each other remain an
+ * error.
  *
- * @param head Latin-1, including the empty line
+ * @param head the status line and headers in Latin-1, including the empty line
  */
 function repaired(head: string): string {
   const [statusLine, ...lines] = head.split(/\r?\n/);
   const fields: { readonly name: string; value: string }[] = [];
   for (const line of lines) {
     const [, name, value] = field.exec(line) ?? [];
-    if (name !== undefined) fields.push({ name, value: value! });
-    // RFC 9112, section 5.2: a folded line continues the previous one.
-    else if (/^[ \t]/.test(line) && fields.length > 0) fields.at(-1)!.value += line;
+    const previous = fields.at(-1);
+    if (name !== undefined && value !== undefined) {
+      fields.push({ name, value });
+    } else if (previous && /^[ \t]/.test(line)) {
+      // RFC 9112, section 5.2: a folded line continues the previous one.
+      previous.value += line;
+    }
   }
   const lengths = new Set<string>();
   let text = `${statusLine!.replace(controlCharacters, ' ')}\r\n`;
@@ -47,27 +63,34 @@ function repaired(head: string): string {
 }
 
 /**
- * Holds back the head of a socket's response until it is complete, and repairs it. The connection limits how much is
- * read.
+ * Buffers the head (status line and headers) of each response on a socket until it is complete, and repairs it. The
+ * connection limits how much is read.
  */
 export class ResponseHeads {
   /** Whether a head was changed. The end of such a response is uncertain, so the socket must not be reused. */
   wasRepaired = false;
+  /** Whether the next bytes belong to the head of a response, as opposed to its body. */
   #inHead = true;
   /**
-   * The incomplete head, and its first and last characters. Reading them from the whole would copy it for each byte
-   * that trickles in.
+   * The part of the response head that has arrived so far. Its first and last characters are also stored separately,
+   * because reading them from this string would copy it for each byte that trickles in.
    */
   #held = '';
+  /** The first five characters of the buffered head, to check that it begins with `HTTP/`. */
   #first = '';
+  /** The last two characters of the buffered head, to find an empty line that spans two chunks. */
   #last = '';
 
-  /** Call before each further request. */
+  /** Treats the next bytes as the head of a new response. Call it before each further request on the socket. */
   expect(): void {
     this.#inHead = true;
   }
 
-  /** @returns the bytes to parse; null if all are held back */
+  /**
+   * Takes a chunk from the socket, and repairs the response head in it.
+   *
+   * @returns the bytes for undici to parse, or null if all of them are buffered
+   */
   pass(chunk: Buffer): Buffer | null {
     if (!this.#inHead) return chunk;
     let rest = chunk.toString('latin1');
@@ -78,7 +101,7 @@ export class ResponseHeads {
     let passed = '';
     while (this.#inHead) {
       this.#first += rest.slice(0, start.length - this.#first.length);
-      // The parser reports at once what isn't HTTP.
+      // Pass on what isn't HTTP, so that the parser reports it at once.
       if (!start.startsWith(this.#first)) {
         passed += this.#take();
         this.#inHead = false;
@@ -102,9 +125,12 @@ export class ResponseHeads {
     return Buffer.from(passed + rest, 'latin1');
   }
 
+  /** Returns the buffered part of the head, and empties the buffer. */
   #take(): string {
     const held = this.#held;
-    this.#held = this.#first = this.#last = '';
+    this.#held = '';
+    this.#first = '';
+    this.#last = '';
     return held;
   }
 }

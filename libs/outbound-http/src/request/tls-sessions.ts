@@ -1,19 +1,26 @@
-/** A limit in bytes, because receivers decide the size of a session. A usual one has about 2 KB. */
+import { minuteMs } from '../../../utils/src';
+
+/**
+ * The maximum size of all cached TLS sessions. The limit is in bytes, because receivers decide the size of a session. A
+ * usual one has about 2 KB.
+ */
 const MAX_BYTES = 16 * 1024 * 1024;
-/** Bytes that count for the origin and the entry itself. */
+/** The bytes that each cached TLS session counts in addition to its size, for the origin and the map's entry. */
 const OVERHEAD = 512;
 /**
- * In ms. Resumed sessions skip the check of the certificate's dates and names, so they are only trusted for a short
- * time.
+ * How long after a full handshake its TLS session may be resumed. Resuming skips the check of the certificate's dates
+ * and names, so the time is short.
  */
-const MAX_AGE = 10 * 60_000;
+const MAX_AGE = 10 * minuteMs;
 
-/** TLS sessions by origin. Resuming one saves the cryptographic work of a full handshake. */
+/** Caches one TLS session for each origin. Resuming one saves the cryptographic work of a full handshake. */
 export class TlsSessions {
-  /** Least recently renewed first. */
+  /** Each origin's TLS session and the time of its full handshake, least recently renewed first. */
   readonly #sessions = new Map<string, { session: Buffer; since: number }>();
+  /** The size of all cached sessions, including their overhead. */
   #bytes = 0;
 
+  /** Returns the TLS session to resume for an origin, unless it is too old. */
   get(origin: string): Buffer | undefined {
     const known = this.#sessions.get(origin);
     if (known && performance.now() - known.since > MAX_AGE) {
@@ -23,15 +30,22 @@ export class TlsSessions {
     return known?.session;
   }
 
-  /** The age counts from the full handshake. Tickets from resumed sessions don't extend it. */
+  /**
+   * Stores an origin's TLS session, and evicts the oldest ones if the cache is too large. The age counts from the full
+   * handshake, so tickets from resumed sessions don't extend it.
+   */
   keep(origin: string, session: Buffer, resumed: boolean): void {
     const since = (resumed ? this.#sessions.get(origin)?.since : undefined) ?? performance.now();
     this.forget(origin);
     this.#sessions.set(origin, { session, since });
     this.#bytes += session.length + OVERHEAD;
-    while (this.#bytes > MAX_BYTES) this.forget(this.#sessions.keys().next().value!);
+    for (const oldest of this.#sessions.keys()) {
+      if (this.#bytes <= MAX_BYTES) break;
+      this.forget(oldest);
+    }
   }
 
+  /** Drops an origin's TLS session, so that its next connection makes a full handshake. */
   forget(origin: string): void {
     const known = this.#sessions.get(origin);
     if (!known) return;

@@ -1,8 +1,12 @@
 import type { Resolver } from '../resolve';
 
-/** The response for a name: its addresses, an error, or a function that is called for each query. */
+/**
+ * What a scripted resolver answers for a host name: its addresses, an error, or a function that is called with the
+ * number of each query.
+ */
 export type ScriptedAnswer = readonly string[] | Error | ((question: number) => Promise<readonly string[]>);
 
+/** A fake DNS resolver for tests, which records its queries and whose answers can be changed. */
 export interface ScriptedResolver extends Resolver {
   /** The names that were queried, in order. */
   readonly asked: string[];

@@ -3,15 +3,20 @@ import { type ChannelSubject, ContractStage } from './contract-stage';
 import * as record from './record-rules';
 import * as send from './send-rules';
 
-/** A test case for one rule. Pass it to your test runner: `test(name, run)`. */
+/** A test case for one rule of the channel contract. Pass it to your test runner: `test(name, run)`. */
 export interface ContractCase {
   readonly rule: ContractRule;
   /** The rule, with the name of the channel's class. */
   readonly name: string;
-  /** @throws ChannelContractError that describes what the channel did */
+  /**
+   * Tests the channel against the rule.
+   *
+   * @throws ChannelContractError that describes what the channel did
+   */
   readonly run: () => Promise<void>;
 }
 
+/** The function that tests a channel against each rule of the contract. */
 const cases = {
   'other-events': record.otherEvents,
   records: record.records,

@@ -1,4 +1,4 @@
-/** The rules of the contract, by name. */
+/** The rules that every channel must follow, by name, each with the description for its test case. */
 export const contractRules = {
   'other-events': 'ignores events that it does not handle',
   records: 'creates a delivery in the transaction that records its event',
@@ -14,4 +14,5 @@ export const contractRules = {
   'leaves-it-alone': 'does not change the delivery',
 } as const;
 
+/** The name of a rule of the channel contract. */
 export type ContractRule = keyof typeof contractRules;

@@ -14,10 +14,9 @@ import type { DeliveriesTester, TestedDelivery } from '../deliveries-tester';
 import type { ReceivedRequest, ScriptedReceiver } from '../scripted-receiver';
 
 /**
- * Creates an attempt like a worker's, whose claim is never lost.
+ * Creates an attempt like a worker's, whose claim is never lost. Call `end` afterwards to clear its timer.
  *
- * @param deadline in ms
- * @param abort ends the attempt; it aborts automatically at the deadline
+ * @param abort ends the attempt; it aborts automatically after the timeout
  */
 function contractAttempt(
   number: number,
@@ -40,16 +39,20 @@ function contractAttempt(
 /** The result of a call to `send`: the returned outcome or the thrown error. */
 type Answered = { readonly returned: unknown } | { readonly threw: unknown };
 
-/** How long a channel may take after its signal aborts, in ms. The same as for workers. */
+/** How long a channel's `send` may continue after its signal aborts. Workers allow the same time. */
 const abortGrace = 1_000;
+/** The time limit of a send in a contract test, if the channel sets no `sendTimeout`. */
 const defaultSendTimeout = 10_000;
 
-/** The channel, its deliveries and its receiver, as used by the rules. */
+/** The fixture of one contract test. It records deliveries for the channel and sends them as a worker would. */
 export class ContractStage {
-  /** True if a send modified its delivery. */
+  /** Whether the channel's `send` has modified a delivery that it was given. */
   changed = false;
+  /** The application's instance of the channel under test. */
   private readonly handler: ChannelHandler;
+  /** The ids of the deliveries that this test has recorded, which are cancelled at its end. */
   private readonly made: string[] = [];
+  /** The time limit of each call of the channel's `send`. */
   private readonly sendTimeout: number;
 
   constructor(
@@ -61,12 +64,16 @@ export class ContractStage {
     this.sendTimeout = milliseconds(channelOptionsOf(subject.channel)?.sendTimeout) ?? defaultSendTimeout;
   }
 
-  /** @throws ChannelContractError always */
+  /**
+   * Fails the test with a description of how the channel violates the rule.
+   *
+   * @throws ChannelContractError always
+   */
   broken(found: string): never {
     throw new ChannelContractError(this.rule, `${this.subject.channel.name} ${found}`);
   }
 
-  /** Returns the channel's deliveries that `work` recorded. */
+  /** Runs `work`, and returns the deliveries that it recorded for the channel. */
   async causedBy(work: () => Promise<unknown>): Promise<TestedDelivery[]> {
     const before = new Set((await this.tester.recorded(this.subject.channel)).map(({ id }) => id));
     await work();
@@ -75,7 +82,7 @@ export class ContractStage {
     return caused;
   }
 
-  /** Records like the application, and returns the first delivery. */
+  /** Records an event as the application would, and returns the first delivery that the channel created for it. */
   async delivery(): Promise<Delivery> {
     const { tester, subject } = this;
     const [first] = await this.causedBy(() => tester.recorder.transaction((tx) => subject.record(tx, tester)));
@@ -86,9 +93,9 @@ export class ContractStage {
   }
 
   /**
-   * Calls the channel like a worker, with a deadline, a signal, and one second to finish after an abort.
+   * Calls the channel's `send` like a worker, with a deadline, a signal, and one second to finish after an abort.
    *
-   * @param number of the attempt
+   * @param number the number of the attempt, from 1
    */
   async send(delivery: Delivery, number = 1, abort = new AbortController()): Promise<Answered> {
     const { attempt, end } = contractAttempt(number, this.sendTimeout, abort);
@@ -113,7 +120,7 @@ export class ContractStage {
     }
   }
 
-  /** The outcome in its stored form. */
+  /** Converts the result of a send to an outcome, as a worker would. The test fails if `send` returned no outcome. */
   outcome(answered: Answered): Outcome {
     if ('threw' in answered) return { type: 'retry', kind: classOf(answered.threw) };
     const { type } = (answered.returned ?? {}) as { type?: unknown };
@@ -125,10 +132,12 @@ export class ContractStage {
     );
   }
 
-  /** Waits up to 5 s for `count` more messages than `before` to arrive. */
+  /** Waits up to 5 s until the receiver has `count` more messages than `before`, and returns the new ids. */
   async arrived(before: number, count: number): Promise<readonly string[]> {
     const { receiver } = this.subject;
-    for (let waited = 0; waited < 5_000 && receiver.received().length < before + count; waited += 5) await delay(5);
+    for (let waitedMs = 0; waitedMs < 5_000 && receiver.received().length < before + count; waitedMs += 5) {
+      await delay(5);
+    }
     return receiver.received().slice(before);
   }
 
@@ -137,6 +146,7 @@ export class ContractStage {
     for (const id of this.made) await this.tester.operations.cancel(id, { actor: 'channel contract' });
   }
 
+  /** Calls the channel's `send` with a copy of the delivery, and records whether it modifies the copy. */
   private async call(delivery: Delivery, attempt: Parameters<ChannelHandler['send']>[1]): Promise<Answered> {
     // Don't use structuredClone(): under Jest, its result belongs to another realm, and is never equal to objects of a
     // test.
@@ -152,6 +162,7 @@ export class ContractStage {
   }
 }
 
+/** Converts a stored delivery to the form that a channel's `send` gets. */
 function asSent(recorded: TestedDelivery): Delivery {
   const { id, eventId, channel, destination, payload, recipient, orderingKey, lane, tenant, createdAt, deadline } =
     recorded;
@@ -171,10 +182,13 @@ function asSent(recorded: TestedDelivery): Delivery {
   };
 }
 
+/** Makes a deep copy of a JSON value. */
 const copyOf = (json: unknown): unknown => JSON.parse(JSON.stringify(json)) as unknown;
 
-const classOf = (thrown: unknown): string => (thrown instanceof Error ? thrown.constructor.name : typeof thrown);
+/** Returns the class name of a thrown error, or the type of any other thrown value. */
+export const classOf = (thrown: unknown): string => (thrown instanceof Error ? thrown.constructor.name : typeof thrown);
 
+/** Resolves when `signal` aborts, or rejects if `sendFinished` aborts first. */
 const aborted = (signal: AbortSignal, late: AbortSignal): Promise<void> =>
   new Promise((resolve, reject) => {
     if (signal.aborted) return resolve();
@@ -182,7 +196,7 @@ const aborted = (signal: AbortSignal, late: AbortSignal): Promise<void> =>
     late.addEventListener('abort', () => reject(new Error('it returned')), { once: true });
   });
 
-/** A receiver that the contract controls. Each method sets its behaviour for the following messages. */
+/** A receiver that the contract tests control. Each method sets its behaviour for the following messages. */
 export interface ContractReceiver {
   /** Accepts every message. */
   readonly accept: () => void;
@@ -199,7 +213,7 @@ export interface ContractReceiver {
   readonly received: () => readonly string[];
 }
 
-/** Responses may contain personal data, so channels must not store them. */
+/** The body of the receiver's error responses. It has personal data, which a channel must not store. */
 const explanation = 'We are sorry: please do ask again, <ada@example.org>.';
 
 /**
@@ -219,7 +233,7 @@ export const httpReceiver = (
   received: () => receiver().requests.map((request) => idOf(request) ?? ''),
 });
 
-/** The channel to test. */
+/** The channel that `channelContract` tests, with the means to record its deliveries and to control its receiver. */
 export interface ChannelSubject {
   /**
    * Returns the tester of an application that has the channel, in manual mode and with its own database. Called in each

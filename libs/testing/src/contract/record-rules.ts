@@ -1,15 +1,16 @@
-import type { ContractStage } from './contract-stage';
+import { classOf, type ContractStage } from './contract-stage';
 
+/** Checks that the channel neither throws nor creates deliveries for an unknown event type. */
 export async function otherEvents(stage: ContractStage): Promise<void> {
   const { recorder } = stage.tester;
   const type = 'contract_something_else';
   const caused = await stage.causedBy(() =>
-    // Without a payload: a channel must check the event's type before reading anything else.
+    // The event has no payload, because a channel must check the event's type before reading anything else.
     recorder
       .transaction((tx) => recorder.record(tx, { type }))
       .catch((error: unknown) => {
         stage.broken(
-          `threw from deliveries() for an event of another type (${nameOf(error)}), so such events cannot be recorded. Return [].`,
+          `threw from deliveries() for an event of another type (${classOf(error)}), so such events cannot be recorded. Return [].`,
         );
       }),
   );
@@ -20,10 +21,12 @@ export async function otherEvents(stage: ContractStage): Promise<void> {
   }
 }
 
+/** Checks that the channel creates a delivery when its event is recorded. */
 export async function records(stage: ContractStage): Promise<void> {
   await stage.delivery();
 }
 
+/** Checks that no delivery remains when the transaction that recorded the event rolls back. */
 export async function rollsBack(stage: ContractStage): Promise<void> {
   const { subject, tester } = stage;
   const caused = await stage.causedBy(async () => {
@@ -44,6 +47,7 @@ export async function rollsBack(stage: ContractStage): Promise<void> {
   }
 }
 
+/** Checks that neither a stored delivery nor its event contains one of the subject's secrets. */
 export async function noSecrets(stage: ContractStage): Promise<void> {
   const { id } = await stage.delivery();
   const all = await stage.tester.recorded(stage.subject.channel, { id });
@@ -56,5 +60,3 @@ export async function noSecrets(stage: ContractStage): Promise<void> {
     );
   }
 }
-
-const nameOf = (error: unknown): string => (error instanceof Error ? error.constructor.name : typeof error);

@@ -2,6 +2,7 @@ import { AttemptAbortedError, type Outcome } from 'nest-deliveries';
 import { kindPattern, unnamedKind } from '../../../queue/src';
 import type { ContractStage } from './contract-stage';
 
+/** Checks that the channel sends exactly one message, and succeeds when the receiver accepts it. */
 export async function succeeds(stage: ContractStage): Promise<void> {
   const { receiver } = stage.subject;
   receiver.accept();
@@ -16,10 +17,12 @@ export async function succeeds(stage: ContractStage): Promise<void> {
   }
 }
 
+/** Checks that all attempts of a delivery send the same id, and that another delivery sends a different one. */
 export async function sameId(stage: ContractStage): Promise<void> {
   const { receiver } = stage.subject;
   const before = receiver.received().length;
-  const [one, other] = [await stage.delivery(), await stage.delivery()];
+  const one = await stage.delivery();
+  const other = await stage.delivery();
   receiver.failForNow();
   await stage.send(one, 1);
   receiver.accept();
@@ -37,6 +40,7 @@ export async function sameId(stage: ContractStage): Promise<void> {
   }
 }
 
+/** Checks that the channel asks for a retry when the receiver fails temporarily. */
 export async function triesAgain(stage: ContractStage): Promise<void> {
   const outcome = await outcomeOf(stage, 'failForNow');
   if (outcome.type !== 'retry') {
@@ -44,6 +48,7 @@ export async function triesAgain(stage: ContractStage): Promise<void> {
   }
 }
 
+/** Checks that the channel fails the delivery when the receiver refuses it permanently. */
 export async function givesUp(stage: ContractStage): Promise<void> {
   const outcome = await outcomeOf(stage, 'refuse');
   if (outcome.type !== 'failed') {
@@ -51,17 +56,19 @@ export async function givesUp(stage: ContractStage): Promise<void> {
   }
 }
 
+/** Checks that the channel reports failures by a status or error code, never by the receiver's text. */
 export async function kindsOnly(stage: ContractStage): Promise<void> {
   for (const how of ['failForNow', 'refuse'] as const) {
     if (how === 'refuse' && !stage.subject.receiver.refuse) continue;
     const outcome = await outcomeOf(stage, how);
-    const kind = 'kind' in outcome ? outcome.kind : outcome.type === 'skipped' ? outcome.reason : outcome.type;
+    const kind = reportedKind(outcome);
     if (typeof kind !== 'string' || !kindPattern.test(kind) || kind === unnamedKind) {
       stage.broken('returned free text as the kind of its outcome. Use a status code or an error code.');
     }
   }
 }
 
+/** Checks that a send waits for the response, ends when its signal aborts, and then asks for a retry. */
 export async function heedsSignal(stage: ContractStage): Promise<void> {
   const { receiver } = stage.subject;
   receiver.hang();
@@ -79,6 +86,7 @@ export async function heedsSignal(stage: ContractStage): Promise<void> {
   }
 }
 
+/** Checks that two concurrent sends arrive with different ids. */
 export async function sideBySide(stage: ContractStage): Promise<void> {
   const { receiver } = stage.subject;
   const deliveries = [await stage.delivery(), await stage.delivery()];
@@ -91,15 +99,24 @@ export async function sideBySide(stage: ContractStage): Promise<void> {
   }
 }
 
+/** Checks that the channel's `send` doesn't modify the delivery that it gets. */
 export async function leavesItAlone(stage: ContractStage): Promise<void> {
   stage.subject.receiver.accept();
   await stage.send(await stage.delivery());
   if (stage.changed) stage.broken('changed the delivery that was passed to send(). Copy it before you change it.');
 }
 
+/** Makes the receiver fail in the given way, sends a new delivery, and returns the channel's outcome. */
 async function outcomeOf(stage: ContractStage, how: 'failForNow' | 'refuse'): Promise<Outcome> {
   stage.subject.receiver[how]?.();
   return stage.outcome(await stage.send(await stage.delivery()));
 }
 
+/** Returns the text that an outcome reports: its kind, the reason of a skip, or else its type. */
+function reportedKind(outcome: Outcome): unknown {
+  if ('kind' in outcome) return outcome.kind;
+  return outcome.type === 'skipped' ? outcome.reason : outcome.type;
+}
+
+/** Returns the type of an outcome in quotes, for error messages. */
 const inWords = (outcome: Outcome): string => `"${outcome.type}"`;
