@@ -15,29 +15,29 @@ import {
   secretLike,
   text,
 } from '../../options/src';
-import { neverAllowed, overlap, type Range, readRange } from './address-policy/address';
+import { neverAllowedRanges, rangesOverlap, type Range, readRange } from './address-policy/address';
 import type { Profile } from './address-policy/classify-address';
 import { InvalidOptionsError } from './errors';
 import { dnsResolver } from './dns/dns-resolver';
 import type { Resolver } from './resolve';
 
 /** Validates and parses an option that is a list of CIDR ranges. */
-const ranges: Rule<readonly string[], readonly Range[]> = {
+const cidrRangesRule: Rule<readonly string[], readonly Range[]> = {
   read(value, at) {
     if (!Array.isArray(value)) return at.refuse(value, 'must be a list of CIDR ranges', "Write ['10.1.2.3/32']");
-    return value.map((each: unknown) => {
-      const range = typeof each === 'string' ? readRange(each) : undefined;
-      return range ?? at.refuse(each, 'must contain CIDR ranges without host bits', "Write '10.1.2.0/24'");
+    return value.map((entry: unknown) => {
+      const range = typeof entry === 'string' ? readRange(entry) : undefined;
+      return range ?? at.refuse(entry, 'must contain CIDR ranges without host bits', "Write '10.1.2.0/24'");
     });
   },
 };
 
 /** Validates the option `allow`: CIDR ranges that overlap no range that is always refused, such as cloud metadata. */
-const allowed: typeof ranges = {
+const allowedRangesRule: typeof cidrRangesRule = {
   read(value, at) {
-    const allow = ranges.read(value, at);
+    const allow = cidrRangesRule.read(value, at);
     for (const [index, range] of allow.entries()) {
-      const forbidden = neverAllowed.find((never) => overlap(never.range, range));
+      const forbidden = neverAllowedRanges.find((never) => rangesOverlap(never.range, range));
       if (forbidden === undefined) continue;
       at.refuse((value as unknown[])[index], `must not overlap with ${forbidden.what}`, 'Use a narrower range');
     }
@@ -46,16 +46,16 @@ const allowed: typeof ranges = {
 };
 
 /** Validates a time limit of the client: a duration from 1 ms to 1 hour. */
-const wait = duration(1, '1h');
+const timeLimitRule = duration(1, '1h');
 
 /** The rules and defaults for the option `keepAlive`, which limits the reuse of connections. */
 const keepAlive = {
   /** Maximum number of idle connections in total; 0 disables keep-alive. */
   maxIdle: byDefault(256, count(0, 10_000)),
   /** How long a connection may stay idle. A shorter time in the receiver's Keep-Alive header applies. */
-  idleTimeout: byDefault('4s', wait),
+  idleTimeout: byDefault('4s', timeLimitRule),
   /** Maximum age of a reused connection. */
-  maxAge: byDefault('1m', wait),
+  maxAge: byDefault('1m', timeLimitRule),
 };
 
 /** The rules for the object form of the option `testMode`. */
@@ -68,13 +68,13 @@ export const outboundHttpOptions = {
   /** Which addresses are allowed, unless a request sets its own profile. */
   profile: byDefault<Profile, Profile>('registry', oneOf('registry', 'strict')),
   /** Time limit for a whole attempt, including the body. */
-  timeout: byDefault('10s', wait),
+  timeout: byDefault('10s', timeLimitRule),
   /** Time limit for DNS, TCP and TLS together; at most `timeout`. Default: `'5s'`, or `timeout` if shorter. */
-  connectTimeout: wait,
+  connectTimeout: timeLimitRule,
   /** CIDR ranges to refuse in addition to the profile. */
-  deny: byDefault([], ranges),
+  deny: byDefault([], cidrRangesRule),
   /** CIDR ranges of internal receivers to allow despite the profile. Refused with `requireProduction`. */
-  allow: byDefault([], allowed),
+  allow: byDefault([], allowedRangesRule),
   /**
    * `true` or `{ ca }`: allows literal loopback addresses, over HTTPS or HTTP. `ca` (PEM) is trusted in addition to the
    * public roots. Refused in production.
@@ -110,7 +110,7 @@ export interface OutboundHttpModuleOptions extends OutboundHttpOptions, Given<ty
 export const optionNames = Object.keys(outboundHttpOptions) as (keyof OutboundHttpOptions)[];
 
 /** Reads the client's options, and throws an `InvalidOptionsError` that names the invalid one. */
-const place = new OptionPath('OutboundHttp cannot start', InvalidOptionsError);
+const optionsPath = new OptionPath('OutboundHttp cannot start', InvalidOptionsError);
 
 /**
  * Validates and returns the option `isGlobal`, which must be known when the module is defined.
@@ -118,7 +118,7 @@ const place = new OptionPath('OutboundHttp cannot start', InvalidOptionsError);
  * @throws InvalidOptionsError
  */
 export const readIsGlobal = (given: OutboundHttpModuleOptions): boolean =>
-  place.read(early, given, undefined, optionNames).isGlobal;
+  optionsPath.read(early, given, undefined, optionNames).isGlobal;
 
 /**
  * Checks the options and fills in the defaults.
@@ -133,33 +133,37 @@ export function readOptions(given: OutboundHttpOptions): Settings {
         'rely on. Run the application with Node.js.',
     );
   }
-  const read = place.read(outboundHttpOptions, given);
-  const { timeout, connectTimeout = Math.min(5_000, timeout), allow, requireProduction } = read;
+  const options = optionsPath.read(outboundHttpOptions, given);
+  const { timeout, connectTimeout = Math.min(5_000, timeout), allow, requireProduction } = options;
   if (connectTimeout > timeout) {
-    place.at('connectTimeout').refuse(given.connectTimeout, `must be at most timeout (${timeout} ms)`, 'Lower it');
+    optionsPath
+      .at('connectTimeout')
+      .refuse(given.connectTimeout, `must be at most timeout (${timeout} ms)`, 'Lower it');
   }
-  if (requireProduction && read.production === false) {
-    place.at('production').refuse(false, 'must not be off under requireProduction', 'Remove one of the two');
+  if (requireProduction && options.production === false) {
+    optionsPath.at('production').refuse(false, 'must not be off under requireProduction', 'Remove one of the two');
   }
   if (requireProduction && allow.length > 0) {
-    place.at('allow').refuse(given.allow, 'must be empty under requireProduction', 'Remove one of the two');
+    optionsPath.at('allow').refuse(given.allow, 'must be empty under requireProduction', 'Remove one of the two');
   }
-  const production = requireProduction || (read.production ?? process.env.NODE_ENV === 'production');
-  if (production && read.testMode !== false) {
-    place.at('testMode').refuse(given.testMode, 'must be off in production', 'Remove it, or set production to false');
+  const production = requireProduction || (options.production ?? process.env.NODE_ENV === 'production');
+  if (production && options.testMode !== false) {
+    optionsPath
+      .at('testMode')
+      .refuse(given.testMode, 'must be off in production', 'Remove it, or set production to false');
   }
   return {
-    profile: read.profile,
+    profile: options.profile,
     timeout,
     connectTimeout,
-    deny: read.deny,
+    deny: options.deny,
     allow,
-    testMode: read.testMode !== false,
-    testCa: typeof read.testMode === 'object' ? read.testMode.ca : undefined,
-    resolver: read.resolver ?? dnsResolver(),
-    keepAlive: read.keepAlive,
+    testMode: options.testMode !== false,
+    testCa: typeof options.testMode === 'object' ? options.testMode.ca : undefined,
+    resolver: options.resolver ?? dnsResolver(),
+    keepAlive: options.keepAlive,
     // Many firewalls answer 403 to requests without one. A test compares the version with package.json.
-    userAgent: read.userAgent ?? 'nest-deliveries/1.3.0',
+    userAgent: options.userAgent ?? 'nest-deliveries/1.3.0',
   };
 }
 

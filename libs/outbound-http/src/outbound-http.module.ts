@@ -29,15 +29,18 @@ export class OutboundHttpModule implements OnApplicationShutdown {
    */
   static forRoot(given: OutboundHttpModuleOptions = {}): DynamicModule {
     const { isGlobal: _early, ...options } = given ?? {};
-    return wired(readIsGlobal(given), [], { provide: OutboundHttp, useFactory: () => withLog(options) });
+    return createDynamicModule(readIsGlobal(given), [], {
+      provide: OutboundHttp,
+      useFactory: () => createLoggingClient(options),
+    });
   }
 
   /** Registers an `OutboundHttp` client whose options come from a factory. */
   static forRootAsync({ isGlobal, imports = [], inject = [], useFactory }: OutboundHttpAsyncOptions): DynamicModule {
-    return wired(readIsGlobal({ isGlobal }), imports, {
+    return createDynamicModule(readIsGlobal({ isGlobal }), imports, {
       provide: OutboundHttp,
       inject,
-      useFactory: async (...dependencies: unknown[]) => withLog(await useFactory(...dependencies)),
+      useFactory: async (...dependencies: unknown[]) => createLoggingClient(await useFactory(...dependencies)),
     });
   }
 
@@ -48,18 +51,18 @@ export class OutboundHttpModule implements OnApplicationShutdown {
 }
 
 /** Counts the calls of `forRoot` and `forRootAsync`, to give each dynamic module a unique value. */
-let registrations = 0;
+let registrationCount = 0;
 
 /** Builds the dynamic module that provides and exports the given client. */
-function wired(
+function createDynamicModule(
   global: boolean,
   imports: ModuleMetadata['imports'],
   client: FactoryProvider<OutboundHttp>,
 ): DynamicModule {
   // NestJS 10 merges dynamic modules that serialize alike, and can't see the options in a factory. Their address
   // policies must stay apart.
-  registrations += 1;
-  const identity = { provide: 'nest-deliveries: OutboundHttpModule', useValue: registrations };
+  registrationCount += 1;
+  const identity = { provide: 'nest-deliveries: OutboundHttpModule', useValue: registrationCount };
   return {
     module: OutboundHttpModule,
     global,
@@ -70,7 +73,7 @@ function wired(
 }
 
 /** Creates a client that writes its warnings to Nest's logger. */
-function withLog(options: OutboundHttpOptions): OutboundHttp {
+function createLoggingClient(options: OutboundHttpOptions): OutboundHttp {
   const logger = new Logger(OutboundHttp.name);
   return new OutboundHttp(options, (message) => logger.warn(message));
 }

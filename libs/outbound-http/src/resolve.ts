@@ -23,7 +23,7 @@ export type Resolution =
  * The maximum number of addresses that a host name may resolve to. No normal receiver has more, and a longer list could
  * be used to scan many targets.
  */
-const MAX_ADDRESSES = 16;
+const maxAddressesPerHost = 16;
 
 /** Resolves a destination once and checks every address. A single refused address refuses the destination. */
 export async function resolveDestination(
@@ -37,9 +37,9 @@ export async function resolveDestination(
   try {
     answers = await resolver(destination.hostname, signal);
   } catch (error) {
-    return { type: 'unresolved', kind: `dns:${codeOf(error)}` };
+    return { type: 'unresolved', kind: `dns:${dnsErrorCode(error)}` };
   }
-  const native = ignoreDns64 ? answers.filter((address) => !isTranslatedTwin(address, rules)) : [];
+  const native = ignoreDns64 ? answers.filter((address) => !isDns64OfAllowedAddress(address, rules)) : [];
   return judgeAnswers(native.length > 0 ? native : answers, rules);
 }
 
@@ -47,7 +47,7 @@ export async function resolveDestination(
  * Whether DNS64 (RFC 6147) made this refused address from an allowed IPv4 address. That address need not be in the same
  * answer, since name servers rotate their records between two queries.
  */
-function isTranslatedTwin(address: string, rules: AddressRules): boolean {
+function isDns64OfAllowedAddress(address: string, rules: AddressRules): boolean {
   if (!address.includes(':')) return false;
   const verdict = judgeAddress(address, rules);
   if (verdict.allowed || (verdict.reason !== 'nat64' && verdict.reason !== 'nat64-local')) return false;
@@ -57,7 +57,7 @@ function isTranslatedTwin(address: string, rules: AddressRules): boolean {
 
 /** Returns the address of a destination whose host is an IP literal, which was already checked with the URL. */
 export function resolveLiteral(destination: Destination): Resolution {
-  return { type: 'resolved', addresses: [checked(destination.hostname)] };
+  return { type: 'resolved', addresses: [toCheckedAddress(destination.hostname)] };
 }
 
 /** Checks the addresses that a resolver returned: there must be at least one, not too many, and all allowed. */
@@ -65,7 +65,7 @@ function judgeAnswers(answers: readonly string[], rules: AddressRules): Resoluti
   if (answers.length === 0) {
     return { type: 'unresolved', kind: 'dns:no-addresses' };
   }
-  if (answers.length > MAX_ADDRESSES) {
+  if (answers.length > maxAddressesPerHost) {
     return { type: 'refused', reason: 'too-many-addresses' };
   }
   for (const address of answers) {
@@ -74,18 +74,18 @@ function judgeAnswers(answers: readonly string[], rules: AddressRules): Resoluti
       return { type: 'refused', reason: verdict.reason, address };
     }
   }
-  return { type: 'resolved', addresses: answers.map(checked) };
+  return { type: 'resolved', addresses: answers.map(toCheckedAddress) };
 }
 
 /** Pairs an allowed address with its canonical spelling. */
-function checked(address: string): CheckedAddress {
+function toCheckedAddress(address: string): CheckedAddress {
   // Only IPv6 has several valid spellings.
   const parsed = address.includes(':') ? readAddress(address) : undefined;
   return { address, canonical: parsed ? canonicalText(parsed) : address };
 }
 
 /** Returns the code of a resolver's error if it is safe to store, and otherwise `failed`. */
-function codeOf(error: unknown): string {
+function dnsErrorCode(error: unknown): string {
   const code = typeof error === 'object' && error !== null && 'code' in error ? String(error.code) : 'failed';
   return /^[\w.-]{1,60}$/.test(code) ? code : 'failed';
 }

@@ -1,4 +1,4 @@
-import { nestSchematics } from './project';
+import { loadNestSchematics } from './project';
 
 /** Returns the name under which a file imports this package's `DeliveriesModule`, if it does. */
 function importedName(content: string): string | undefined {
@@ -23,7 +23,7 @@ export function addModule(content: string, options: string): string | undefined 
   // An application that delivers goods may have its own module of this name.
   const isTaken = /\bDeliveriesModule\b/.test(content);
   const name = imported ?? (isTaken ? 'NestDeliveriesModule' : 'DeliveriesModule');
-  const { MetadataManager } = nestSchematics();
+  const { MetadataManager } = loadNestSchematics();
   const changed = new MetadataManager(content).insert('imports', `${name}.forRoot(${options})`);
   if (!changed || changed === content) return undefined;
   if (imported) return changed;

@@ -1,17 +1,19 @@
-import { type Context, edit, findSource, findSources, type Tree } from './project';
+import { type Context, editFile, findSource, findSources, type Tree } from './project';
 
 /** Adds `enableShutdownHooks` to the entry file, or says what to add. Without it, every restart acts like a crash. */
 export function addShutdownHooks(tree: Tree, { logger }: Context, sourceRoot: string, entry: string): void {
   const main = String(tree.read(entry) ?? '');
   // Another file that creates an application is the entry of another process.
-  const fileThat = (does: (text: string) => boolean): string | undefined =>
+  const findInThisProcess = (does: (text: string) => boolean): string | undefined =>
     findSource(tree, sourceRoot, (text) => (text === main || !text.includes('NestFactory.create')) && does(text));
-  if (fileThat(enablesHooks) !== undefined) return;
+  if (findInThisProcess(enablesShutdownHooks) !== undefined) return;
 
-  const listener = fileThat((text) => /\bprocess\s*\.on(ce)?\(/.test(onlyCode(text)) && text.includes('SIGTERM'));
+  const listener = findInThisProcess(
+    (text) => /\bprocess\s*\.on(ce)?\(/.test(blankCommentsAndStrings(text)) && text.includes('SIGTERM'),
+  );
   if (listener !== undefined) {
     logger.warn(`${listener} handles SIGTERM. Check that it awaits app.close(), so that running handlers can finish.`);
-  } else if (tree.exists(entry) && edit(tree, entry, withHooks)) {
+  } else if (tree.exists(entry) && editFile(tree, entry, insertShutdownHooks)) {
     logger.info(`Enabled shutdown hooks in ${entry}, so that running handlers can finish before a restart.`);
   } else {
     logger.warn(
@@ -24,9 +26,10 @@ export function addShutdownHooks(tree: Tree, { logger }: Context, sourceRoot: st
  * Warns about other files that create an application without shutdown hooks. They aren't edited, because some are
  * scripts that run no handlers.
  */
-export function mentionOtherEntries(tree: Tree, { logger }: Context, sourceRoot: string, entry: string): void {
+export function warnOfOtherEntries(tree: Tree, { logger }: Context, sourceRoot: string, entry: string): void {
   const main = String(tree.read(entry) ?? '');
-  const lacksHooks = (text: string): boolean => /\bNestFactory\s*\.create/.test(onlyCode(text)) && !enablesHooks(text);
+  const lacksHooks = (text: string): boolean =>
+    /\bNestFactory\s*\.create/.test(blankCommentsAndStrings(text)) && !enablesShutdownHooks(text);
   const others = findSources(tree, sourceRoot, (text) => text !== main && lacksHooks(text));
   if (others.length > 0) {
     logger.warn(`Every entry point that runs handlers needs app.enableShutdownHooks(). Check ${others.join(', ')}.`);
@@ -37,13 +40,14 @@ export function mentionOtherEntries(tree: Tree, { logger }: Context, sourceRoot:
  * Whether a source file calls Nest's `enableShutdownHooks`. A call with `app` as its argument doesn't count: a common
  * recipe for Prisma has a method of this name, which handles no signal.
  */
-const enablesHooks = (text: string): boolean => /\.enableShutdownHooks\s*\((?!\s*app\s*\))/.test(onlyCode(text));
+const enablesShutdownHooks = (text: string): boolean =>
+  /\.enableShutdownHooks\s*\((?!\s*app\s*\))/.test(blankCommentsAndStrings(text));
 
 /**
  * Replaces the comments and strings in source text with spaces, so that searches find only code, at its original
  * position.
  */
-const onlyCode = (text: string): string =>
+const blankCommentsAndStrings = (text: string): string =>
   text.replaceAll(/\/\/.*|\/\*[^]*?\*\/|(['"])(?:\\.|(?!\1)[^\\\n])*\1|`(?:\\[^]|[^\\`])*`/g, (found) =>
     ' '.repeat(found.length),
   );
@@ -54,8 +58,8 @@ const onlyCode = (text: string): string =>
  * @returns the changed source text, or undefined unless exactly one statement creates an application and assigns it to
  *   a variable
  */
-function withHooks(text: string): string | undefined {
-  const code = onlyCode(text);
+function insertShutdownHooks(text: string): string | undefined {
+  const code = blankCommentsAndStrings(text);
   const [creation, another] = code.matchAll(
     /^([ \t]*)(?:const|let)\s+(\w+)[^=;\n]*=\s*await\s+NestFactory\s*\.create\w*\s*(?:<[^(]*>)?\(/gm,
   );

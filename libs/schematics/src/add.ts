@@ -1,6 +1,6 @@
 import { addModule, configuresModule } from './add-module';
-import { addShutdownHooks, mentionOtherEntries } from './add-shutdown-hooks';
-import { edit, findSource, type Manifest, readManifest, type Rule, type Tree } from './project';
+import { addShutdownHooks, warnOfOtherEntries } from './add-shutdown-hooks';
+import { editFile, findSource, type Manifest, readManifest, type Rule, type Tree } from './project';
 import { entryPath, rootModulePath } from './root-module';
 
 /** The command-line options of `nest add nest-deliveries`. */
@@ -13,7 +13,7 @@ interface AddOptions {
 }
 
 /** The database clients that `nest add` detects by their packages. The first one that is installed counts. */
-const clients: readonly { readonly packages: RegExp; readonly name: string }[] = [
+const databaseClients: readonly { readonly packages: RegExp; readonly name: string }[] = [
   { packages: /^@nestjs\/typeorm$/, name: 'TypeORM' },
   { packages: /^@prisma\/client$/, name: 'Prisma' },
   { packages: /^drizzle-orm$/, name: 'Drizzle' },
@@ -25,7 +25,7 @@ const clients: readonly { readonly packages: RegExp; readonly name: string }[] =
 ];
 
 /** The hint on enabling the dashboard that `nest add` prints. */
-const aboutDashboard = `For a dashboard that shows payloads and error messages outside production, add these options to forRoot:
+const dashboardHint = `For a dashboard that shows payloads and error messages outside production, add these options to forRoot:
   errorDetails: process.env.NODE_ENV !== 'production',
   admin: { guards: [YourAdminGuard], canSeePayload: () => process.env.NODE_ENV !== 'production' },`;
 
@@ -38,17 +38,17 @@ export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rul
     const { logger } = context;
     const manifest = readManifest(tree);
     const installed = Object.keys({ ...manifest.dependencies, ...manifest.devDependencies });
-    const client = clients.find(({ packages }) => installed.some((name) => packages.test(name)))?.name ?? 'pg';
+    const client = databaseClients.find(({ packages }) => installed.some((name) => packages.test(name)))?.name ?? 'pg';
     if (addPeers(tree, manifest)) {
       if (skipInstall) logger.info('Install the dependencies that were added to package.json.');
-      else context.addTask(install);
+      else context.addTask(installTask);
     }
 
     const path = rootModulePath(tree, sourceRoot);
     const options = client === 'TypeORM' ? '' : '{ connection: process.env.DATABASE_URL }';
     const configured = findSource(tree, sourceRoot, configuresModule);
     const isAdded =
-      configured === undefined && tree.exists(path) && edit(tree, path, (text) => addModule(text, options));
+      configured === undefined && tree.exists(path) && editFile(tree, path, (text) => addModule(text, options));
     if (configured !== undefined) logger.info(`DeliveriesModule is already set up in ${configured}.`);
     else if (!isAdded) {
       logger.warn(
@@ -57,10 +57,10 @@ export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rul
     }
     const entry = entryPath(tree, sourceRoot);
     addShutdownHooks(tree, context, sourceRoot, entry);
-    mentionOtherEntries(tree, context, sourceRoot, entry);
+    warnOfOtherEntries(tree, context, sourceRoot, entry);
     if (options && configured === undefined) logger.info('Set DATABASE_URL to the URL of your PostgreSQL database.');
     logger.info(`Record events in your ${client} transactions with DeliveryRecorder.`);
-    if (configured === undefined) logger.info(aboutDashboard);
+    if (configured === undefined) logger.info(dashboardHint);
     logger.info('Create your first handler: npx nest generate --collection nest-deliveries handler <name>');
   };
 }
@@ -77,7 +77,7 @@ function addPeers(tree: Tree, manifest: Manifest): boolean {
   const addedPeers = addMissing('dependencies', peers);
   const addedTypes = addMissing('devDependencies', { '@types/pg': '^8.11.0' });
   if (!addedPeers && !addedTypes) return false;
-  edit(tree, 'package.json', (text) => `${JSON.stringify(manifest, null, /^[ \t]+/m.exec(text)?.[0] ?? 2)}\n`);
+  editFile(tree, 'package.json', (text) => `${JSON.stringify(manifest, null, /^[ \t]+/m.exec(text)?.[0] ?? 2)}\n`);
   return true;
 
   function addMissing(kind: 'dependencies' | 'devDependencies', packages: Record<string, string>): boolean {
@@ -90,4 +90,4 @@ function addPeers(tree: Tree, manifest: Manifest): boolean {
 }
 
 /** The task that makes the CLI install dependencies, like `NodePackageInstallTask` of `@angular-devkit/schematics`. */
-const install = { toConfiguration: () => ({ name: 'node-package', options: { command: 'install', quiet: true } }) };
+const installTask = { toConfiguration: () => ({ name: 'node-package', options: { command: 'install', quiet: true } }) };

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { edit, nestSchematics, readManifest, type Rule } from './project';
+import { editFile, loadNestSchematics, readManifest, type Rule } from './project';
 
 /** The command-line options of `nest generate` for a channel or a handler. */
 interface GenerateOptions {
@@ -45,7 +45,7 @@ function generate(
     const isEsm = readManifest(tree).type === 'module';
     const folder = join('/', sourceRoot, path, dirname(given), flat ? '' : name);
     const write = (template: string, file: string): void => {
-      const content = fillTemplate(readFileSync(join(templates(type), template), 'utf8'), name);
+      const content = fillTemplate(readFileSync(join(findTemplateFolder(type), template), 'utf8'), name);
       tree.create(join(folder, file), isEsm ? content.replaceAll(/ from '(\.[^']+)'/g, " from '$1.js'") : content);
     };
     write(`example.${type}.ts`, `${name}.${type}.ts`);
@@ -56,14 +56,14 @@ function generate(
       );
     }
 
-    const { ModuleDeclarator, ModuleFinder } = nestSchematics();
+    const { ModuleDeclarator, ModuleFinder } = loadNestSchematics();
     const module = new ModuleFinder(tree).find({ name, path: folder });
     if (!module) {
       context.logger.warn(`No module found. Add ${className}${pascalCase(type)} to the providers of a module.`);
       return;
     }
     const options = { name, type, metadata: 'providers', path: folder, module, isEsm };
-    edit(tree, module, (text) => new ModuleDeclarator().declare(text, options));
+    editFile(tree, module, (text) => new ModuleDeclarator().declare(text, options));
   };
 }
 
@@ -88,7 +88,7 @@ function fillTemplate(template: string, name: string): string {
  * Finds the folder with the templates for a channel or a handler. It searches upwards, because the depth differs
  * between the sources and the published package.
  */
-function templates(type: string, from = __dirname): string {
+function findTemplateFolder(type: string, from = __dirname): string {
   const folder = join(from, 'templates', type);
-  return existsSync(folder) ? folder : templates(type, dirname(from));
+  return existsSync(folder) ? folder : findTemplateFolder(type, dirname(from));
 }

@@ -30,7 +30,7 @@ interface NestSchematics {
 }
 
 /** Loads `@nestjs/schematics` from the application, or else from the CLI that runs this process. */
-export function nestSchematics(): NestSchematics {
+export function loadNestSchematics(): NestSchematics {
   const require = createRequire(join(process.cwd(), 'package.json'));
   const paths = [process.cwd(), process.argv[1] ?? ''];
   return require(require.resolve('@nestjs/schematics', { paths })) as NestSchematics;
@@ -51,7 +51,7 @@ export const readManifest = (tree: Tree): Manifest => JSON.parse(String(tree.rea
  *
  * @returns false if `change` returned nothing
  */
-export function edit(tree: Tree, path: string, change: (text: string) => string | undefined): boolean {
+export function editFile(tree: Tree, path: string, change: (text: string) => string | undefined): boolean {
   const text = String(tree.read(path));
   const changed = change(text.replaceAll('\r\n', '\n'));
   if (changed === undefined) return false;

@@ -11,8 +11,8 @@ export function entryPath(tree: Tree, sourceRoot: string): string {
 export function rootModulePath(tree: Tree, sourceRoot: string): string {
   const read = (path: string): string => (tree.exists(path) ? String(tree.read(path)) : '');
   const entry = entryPath(tree, sourceRoot);
-  const from = startedFrom(read(entry))?.replace(/\.[jt]s$/, '');
-  const files = from === undefined ? [] : placesOf(from, entry, sourceRoot);
+  const from = findRootModuleImport(read(entry))?.replace(/\.[jt]s$/, '');
+  const files = from === undefined ? [] : candidatePaths(from, entry, sourceRoot);
   const found = files
     .flatMap((file) => [`${file}.ts`, `${file}/index.ts`])
     .find((file) => read(file).includes('@Module('));
@@ -20,7 +20,7 @@ export function rootModulePath(tree: Tree, sourceRoot: string): string {
 }
 
 /** Returns the import path of the module that an entry file passes to `NestFactory`. */
-function startedFrom(source: string): string | undefined {
+function findRootModuleImport(source: string): string | undefined {
   const code = source.replaceAll(/^\s*(\/\/.*|\/\*[^]*?\*\/)/gm, '');
   const name = /\bNestFactory\s*\.create\w*\s*(?:<[^(]*>)?\(\s*(?:await\s+)?(\w+)/.exec(code)?.[1];
   return name && new RegExp(`\\bimport\\b[^'"]*\\b${name}\\b[^'"]*\\bfrom\\s*['"]([^'"]+)`).exec(code)?.[1];
@@ -30,7 +30,7 @@ function startedFrom(source: string): string | undefined {
  * Returns the paths, without an extension, that an import in the entry file may refer to. An alias such as `@/`, `src/`
  * or `@modules/` usually stands for the source root, or for its folder of that name.
  */
-function placesOf(from: string, entry: string, sourceRoot: string): string[] {
+function candidatePaths(from: string, entry: string, sourceRoot: string): string[] {
   if (from.startsWith('.')) return [posix.join(posix.dirname(entry), from)];
   return [from.replace(/^[@~#]/, ''), from.replace(/^[^/]*/, '')].map((rest) => posix.join(sourceRoot, rest));
 }

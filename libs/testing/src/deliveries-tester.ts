@@ -18,7 +18,7 @@ import type { ModuleRef } from '@nestjs/core';
 import { DeprecatedTester } from './deprecated';
 import { emptyTables } from './empty-tables';
 import { EndlessDrainError, NotSettledError } from './errors';
-import { positive, TestClock } from './test-clock';
+import { readPositiveMs, TestClock } from './test-clock';
 
 /**
  * A filter for recorded deliveries: either an object whose fields must match, or a predicate. Fields that are not given
@@ -36,22 +36,24 @@ type Part<T> = T extends Date | readonly unknown[] | string | number | boolean |
 /** Whether a value passes a filter, which is a predicate or a partial object. Without a filter, every value passes. */
 function matches<T>(found: T, wanted: Match<T> | undefined): boolean {
   if (wanted === undefined) return true;
-  return typeof wanted === 'function' ? (wanted as (found: T) => boolean)(found) : hasPart(found, wanted);
+  return typeof wanted === 'function' ? (wanted as (found: T) => boolean)(found) : matchesPartially(found, wanted);
 }
 
 /** Whether `found` has all fields of `wanted`, at any depth. Arrays must match in length and item by item. */
-function hasPart(found: unknown, wanted: unknown): boolean {
+function matchesPartially(found: unknown, wanted: unknown): boolean {
   if (wanted instanceof Date) return found instanceof Date && found.getTime() === wanted.getTime();
   if (Array.isArray(wanted)) {
     return (
       Array.isArray(found) &&
       found.length === wanted.length &&
-      wanted.every((item, index) => hasPart(found[index], item))
+      wanted.every((item, index) => matchesPartially(found[index], item))
     );
   }
   if (typeof wanted !== 'object' || wanted === null) return Object.is(found, wanted);
   if (typeof found !== 'object' || found === null) return false;
-  return Object.entries(wanted).every(([name, part]) => hasPart((found as Record<string, unknown>)[name], part));
+  return Object.entries(wanted).every(([name, part]) =>
+    matchesPartially((found as Record<string, unknown>)[name], part),
+  );
 }
 
 /** A delivery as stored in the tables, with its event, for assertions in tests. */
@@ -83,7 +85,11 @@ export interface TestedDelivery<Payload = unknown, Recipient = unknown> {
 }
 
 /** A result row of the query that reads deliveries together with their events. */
-type Row = Omit<TestedDelivery, 'event'> & { eventType: string | null; eventPayload: unknown; actor: string | null };
+type DeliveryRow = Omit<TestedDelivery, 'event'> & {
+  eventType: string | null;
+  eventPayload: unknown;
+  actor: string | null;
+};
 
 /**
  * Reads deliveries with their events, in the order in which they were recorded.
@@ -100,7 +106,7 @@ async function readDeliveries(
        FROM ${schema}.deliveries d LEFT JOIN ${schema}.events e ON e.id = d.event_id
       WHERE $1::text[] IS NULL OR d.channel = ANY ($1)
       ORDER BY d.created_at, d.id`;
-  const rows = await database.transaction((run) => run<Row>(text, [channels ?? null]));
+  const rows = await database.transaction((run) => run<DeliveryRow>(text, [channels ?? null]));
   return rows.map(({ eventType, eventPayload, actor, output, ...delivery }) => ({
     ...delivery,
     ...(output !== null && { output }),
@@ -113,7 +119,7 @@ async function readDeliveries(
  * Returns the time until the next pause ends, which may let a schedule record its next run (tick). Returns Infinity if
  * there is no such pause, or no schedule.
  */
-async function untilTicksResume({ database, schema }: QueueSeam): Promise<number> {
+async function msUntilTicksResume({ database, schema }: QueueSeam): Promise<number> {
   const text = `SELECT ceil(extract(epoch FROM min(until) - now()) * 1000)::float8 AS ms
        FROM ${schema}.delivery_pauses WHERE until > now() AND EXISTS (SELECT FROM ${schema}.stored_schedules())`;
   const [next] = await database.transaction((run) => run<{ ms: number | null }>(text));
@@ -188,29 +194,29 @@ export class DeliveriesTester extends DeprecatedTester {
    */
   async drain({ until, channel, atMost = 5_000 }: DrainOptions = {}): Promise<PlayedAttempt[]> {
     const played: PlayedAttempt[] = [];
-    let left = 0;
-    if (until === 'settled') left = Infinity;
-    else if (until !== undefined) left = positive('until', until);
+    let remainingMs = 0;
+    if (until === 'settled') remainingMs = Infinity;
+    else if (until !== undefined) remainingMs = readPositiveMs('until', until);
     // Schedules never run out, so only a drain for a duration goes on to later ticks.
     const followsTicks = !channel && until !== 'settled';
-    let tickAt = channel ? Infinity : await this.recordTicks(followsTicks && left > 0);
+    let nextTickAt = channel ? Infinity : await this.recordTicks(followsTicks && remainingMs > 0);
     await this.sendAllDue(channel, played, atMost);
-    while (left > 0) {
-      const untilDue = (await this.clock.untilNext()) ?? Infinity;
+    while (remainingMs > 0) {
+      const untilDueMs = (await this.clock.untilNext()) ?? Infinity;
       // `untilNext` ignores deliveries that have become due since the last claim. Send those first, because they could
       // expire if the clock moved.
       const before = played.length;
       await this.sendAllDue(channel, played, atMost);
       if (played.length > before) continue;
-      const untilTickMs = followsTicks ? Math.max(1, Math.ceil(tickAt - performance.now())) : Infinity;
-      const next = Math.min(untilDue, untilTickMs);
-      if (!Number.isFinite(next) || next > left) break;
+      const untilTickMs = followsTicks ? Math.max(1, Math.ceil(nextTickAt - performance.now())) : Infinity;
+      const next = Math.min(untilDueMs, untilTickMs);
+      if (!Number.isFinite(next) || next > remainingMs) break;
       await this.clock.advance(next);
-      left -= next;
-      if (followsTicks) tickAt = await this.recordTicks(true);
+      remainingMs -= next;
+      if (followsTicks) nextTickAt = await this.recordTicks(true);
       await this.sendAllDue(channel, played, atMost);
     }
-    if (Number.isFinite(left) && left > 0) await this.clock.advance(left);
+    if (Number.isFinite(remainingMs) && remainingMs > 0) await this.clock.advance(remainingMs);
     return played;
   }
 
@@ -221,7 +227,7 @@ export class DeliveriesTester extends DeprecatedTester {
    * @throws UnknownChannelError for a class without `@DeliveryChannel`
    */
   async recorded<C extends AnyChannel>(channel: Type<C>, match?: Match<TestedOf<C>>): Promise<TestedOf<C>[]> {
-    const found = await readDeliveries(this.seam, [nameOf(channel)]);
+    const found = await readDeliveries(this.seam, [channelName(channel)]);
     return (found as TestedOf<C>[]).filter((delivery) => matches(delivery, match));
   }
 
@@ -250,13 +256,13 @@ export class DeliveriesTester extends DeprecatedTester {
   async settled({ within = '10s' }: SettledOptions = {}): Promise<TestedDelivery[]> {
     if (this.mode === 'manual') await this.drain({ until: 'settled' });
     else await this.workers.recordTicks();
-    const deadline = performance.now() + positive('within', within);
+    const deadline = performance.now() + readPositiveMs('within', within);
     for (;;) {
       const all = await readDeliveries(this.seam);
       const pending = all.filter(({ status }) => status === 'pending');
       if (pending.length === 0) return all;
       if (this.mode === 'manual' || performance.now() > deadline) {
-        throw new NotSettledError(pending.map(inWords), adviceFor[this.mode]);
+        throw new NotSettledError(pending.map(describePendingDelivery), notSettledAdvice[this.mode]);
       }
       await delay(10);
     }
@@ -281,11 +287,11 @@ export class DeliveriesTester extends DeprecatedTester {
   /**
    * Records the due runs (ticks) of all schedules.
    *
-   * @param goesOn whether the drain waits for later ticks
+   * @param waitsForTicks whether the drain waits for later ticks
    * @returns when the next tick may be due, by `performance.now()`
    */
-  private async recordTicks(goesOn: boolean): Promise<number> {
-    const untilResumeMs = goesOn ? await untilTicksResume(this.seam) : Infinity;
+  private async recordTicks(waitsForTicks: boolean): Promise<number> {
+    const untilResumeMs = waitsForTicks ? await msUntilTicksResume(this.seam) : Infinity;
     const resumeAt = untilResumeMs + performance.now();
     const untilNextTickMs = await this.workers.recordTicks();
     return Math.min(resumeAt, untilNextTickMs + performance.now());
@@ -305,13 +311,13 @@ export class DeliveriesTester extends DeprecatedTester {
       const delivered = await this.workers.sendDue(channel);
       if (!delivered) return;
       if (played.length >= atMost) throw new EndlessDrainError(played.length);
-      played.push(playedOf(delivered));
+      played.push(toPlayedAttempt(delivered));
     }
   }
 }
 
 /** The advice in a `NotSettledError`, for each mode of the tester. */
-const adviceFor = {
+const notSettledAdvice = {
   manual:
     'None of them is scheduled: they are paused, blocked by a failed delivery with their ordering key, or of a channel that this application ' +
     'does not have. Retry or cancel failed deliveries, and resume what is paused.',
@@ -319,7 +325,7 @@ const adviceFor = {
 };
 
 /** Describes a pending delivery in one line of a `NotSettledError`, without its payload. */
-const inWords = ({ id, channel, destination, attempts, error, orderingKey }: TestedDelivery): string =>
+const describePendingDelivery = ({ id, channel, destination, attempts, error, orderingKey }: TestedDelivery): string =>
   `  ${id} of ${channel} to ${destination}: ${attempts} attempts, ${error ?? 'no error'}${orderingKey === null ? '' : `, in order by ${orderingKey}`}`;
 
 /**
@@ -327,14 +333,14 @@ const inWords = ({ id, channel, destination, attempts, error, orderingKey }: Tes
  *
  * @throws UnknownChannelError if the class lacks that decorator
  */
-function nameOf(channel: Type<AnyChannel>): string {
+function channelName(channel: Type<AnyChannel>): string {
   const name = channelOptionsOf(channel)?.name;
   if (name !== undefined) return name;
   throw new UnknownChannelError(`${channel?.name ?? String(channel)} is not a channel: it lacks @DeliveryChannel.`);
 }
 
 /** Converts the workers' report of one send to the attempt that `drain` returns. */
-function playedOf({ delivery, settlement, result }: DeliveredByHand): PlayedAttempt {
+function toPlayedAttempt({ delivery, settlement, result }: DeliveredByHand): PlayedAttempt {
   if (result === 'postponed') return { delivery, outcome: result };
   if (!settlement || result !== 'settled') return { delivery, outcome: 'lost' };
   const { status, attempt } = settlement;

@@ -16,15 +16,15 @@ import { DeliveriesTester } from './deliveries-tester';
 keepNames({ DeliveriesTester });
 
 /** The types of the constructor parameters of `DeliveriesTester`. */
-type Tested = ConstructorParameters<typeof DeliveriesTester>;
+type TesterParameters = ConstructorParameters<typeof DeliveriesTester>;
 
 /** A provider that records whether `app.init()` was called. */
 class Start implements OnModuleInit {
   /** Whether Nest has initialized the module. */
-  hasBegun = false;
+  isInitialized = false;
 
   onModuleInit(): void {
-    this.hasBegun = true;
+    this.isInitialized = true;
   }
 }
 
@@ -34,9 +34,12 @@ class Start implements OnModuleInit {
  * @param mode `manual` keeps the workers from starting
  * @param name the name of the `DeliveriesModule`; undefined for the one without a name
  */
-function testing(mode: 'manual' | 'workers', name?: string): Required<Pick<DynamicModule, 'providers' | 'exports'>> {
+function testerModuleMetadata(
+  mode: 'manual' | 'workers',
+  name?: string,
+): Required<Pick<DynamicModule, 'providers' | 'exports'>> {
   const token = deliveriesToken(DeliveriesTester, name);
-  const tested = [
+  const dependencyTokens = [
     DeliveryWorkers,
     DeliveryRecorder,
     DeliveryOperations,
@@ -46,15 +49,15 @@ function testing(mode: 'manual' | 'workers', name?: string): Required<Pick<Dynam
   ].map((each) => deliveriesToken(each, name));
   const tester: Provider = {
     provide: token,
-    inject: [...tested, ModuleRef, Start],
+    inject: [...dependencyTokens, ModuleRef, Start],
     useFactory: (
-      workers: Tested[0],
-      recorder: Tested[1],
-      operations: Tested[2],
-      seam: Tested[3],
+      workers: TesterParameters[0],
+      recorder: TesterParameters[1],
+      operations: TesterParameters[2],
+      seam: TesterParameters[3],
       channels: RuntimeChannels,
       handlers: DeliveryHandlers,
-      ref: Tested[4],
+      ref: TesterParameters[4],
       start: Start,
     ) => {
       // Providers are created before the workers start, which happens when the application is bootstrapped.
@@ -70,7 +73,7 @@ function testing(mode: 'manual' | 'workers', name?: string): Required<Pick<Dynam
         mode,
         channels,
         handlerNames,
-        () => start.hasBegun,
+        () => start.isInitialized,
       );
     },
   };
@@ -83,7 +86,7 @@ function testing(mode: 'manual' | 'workers', name?: string): Required<Pick<Dynam
  * DeliveriesTestingModule] })`. It stops the workers of `DeliveriesModule` from starting, so nothing is sent until the
  * test calls `drain()`. `app.get(DeliveriesTester)` sends and inspects deliveries and moves the clock.
  */
-@Module(testing('manual'))
+@Module(testerModuleMetadata('manual'))
 export class DeliveriesTestingModule {
   /**
    * Provides the tester for a named `DeliveriesModule`, and stops its workers from starting. Get the tester with
@@ -91,7 +94,7 @@ export class DeliveriesTestingModule {
    */
   static forModule(name: string): DynamicModule {
     // A separate class, since Nest merges the metadata of this class's decorator into a dynamic module.
-    return { module: Testing, ...testing('manual', name) };
+    return { module: Testing, ...testerModuleMetadata('manual', name) };
   }
 
   /**
@@ -100,7 +103,7 @@ export class DeliveriesTestingModule {
    * @param name as in {@link forModule}. Default: the module without a name
    */
   static withWorkers(name?: string): DynamicModule {
-    return { module: Testing, ...testing('workers', name) };
+    return { module: Testing, ...testerModuleMetadata('workers', name) };
   }
 }
 

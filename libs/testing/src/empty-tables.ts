@@ -4,7 +4,7 @@ import { ownTables } from '../../../migrations/deliveries/plan';
 import type { QueueSeam } from '../../queue/src';
 
 /** The tables that an application fills at startup and needs while it runs, so a later reset keeps them. */
-const writtenAtStart = [
+const startupTables = [
   'database_identity',
   'delivery_channels',
   'delivery_handlers',
@@ -21,7 +21,7 @@ export function emptyTables({ database, schema }: QueueSeam, isStarted: boolean)
       `SELECT name FROM unnest($1::text[]) name WHERE to_regclass($2 || '.' || name) IS NOT NULL`,
       [ownTables(), schema],
     );
-    const tables = existing.map(({ name }) => name).filter((name) => !isStarted || !writtenAtStart.includes(name));
+    const tables = existing.map(({ name }) => name).filter((name) => !isStarted || !startupTables.includes(name));
     if (tables.length === 0) return;
     // TRUNCATE alone could deadlock with workers, and would wait for ever for a transaction that a test left open.
     await run(`SET LOCAL lock_timeout = '10s'`);

@@ -32,7 +32,7 @@ type AnswerFunction = (
 ) => Exclude<Answer, AnswerFunction> | Promise<Exclude<Answer, AnswerFunction>>;
 
 /** Responds to a request as scripted, which may also mean hanging or closing the connection. */
-async function play(answer: Answer, request: ReceivedRequest, response: ServerResponse): Promise<void> {
+async function sendAnswer(answer: Answer, request: ReceivedRequest, response: ServerResponse): Promise<void> {
   const decided = typeof answer === 'function' ? await answer(request) : answer;
   if (decided === 'hang') return;
   if (decided === 'cut') {
@@ -109,16 +109,16 @@ export interface ScriptedReceiver {
 /** Starts an HTTP server for tests on a free loopback port. It responds as scripted and records its requests. */
 export async function startReceiver({ tls, answer = 204 }: ReceiverOptions = {}): Promise<ScriptedReceiver> {
   const requests: ReceivedRequest[] = [];
-  const next: Answer[] = [];
-  let otherwise = answer;
-  const take = async (message: IncomingMessage): Promise<{ scripted: Answer; request: ReceivedRequest }> => {
+  const queuedAnswers: Answer[] = [];
+  let defaultAnswer = answer;
+  const recordRequest = async (message: IncomingMessage): Promise<{ scripted: Answer; request: ReceivedRequest }> => {
     const request = await readRequest(message);
     requests.push(request);
-    return { scripted: next.shift() ?? otherwise, request };
+    return { scripted: queuedAnswers.shift() ?? defaultAnswer, request };
   };
   const listener: RequestListener = (message, response) => {
-    take(message)
-      .then(({ scripted, request }) => play(scripted, request, response))
+    recordRequest(message)
+      .then(({ scripted, request }) => sendAnswer(scripted, request, response))
       // The sender has disconnected, or the response function threw. Closing the connection is the only way to report
       // it.
       .catch(() => response.socket?.destroy());
@@ -129,11 +129,11 @@ export async function startReceiver({ tls, answer = 204 }: ReceiverOptions = {})
   return {
     url: `${tls ? 'https' : 'http'}://127.0.0.1:${(server.address() as AddressInfo).port}`,
     requests,
-    answer: (...answers) => void next.push(...answers),
+    answer: (...answers) => void queuedAnswers.push(...answers),
     always: (scripted) => {
-      otherwise = scripted;
+      defaultAnswer = scripted;
     },
-    received: (count, within = '5s') => arrived(requests, count, milliseconds(within) ?? 0),
+    received: (count, within = '5s') => waitForRequests(requests, count, milliseconds(within) ?? 0),
     close: async () => {
       const closed = once(server, 'close');
       server.close();
@@ -148,14 +148,14 @@ export async function startReceiver({ tls, answer = 204 }: ReceiverOptions = {})
  *
  * @throws NotReceivedError after the timeout
  */
-async function arrived(
+async function waitForRequests(
   requests: readonly ReceivedRequest[],
   count: number,
-  within: number,
+  timeoutMs: number,
 ): Promise<readonly ReceivedRequest[]> {
-  const deadline = performance.now() + within;
+  const deadline = performance.now() + timeoutMs;
   while (requests.length < count) {
-    if (performance.now() > deadline) throw new NotReceivedError(count, requests.length, within);
+    if (performance.now() > deadline) throw new NotReceivedError(count, requests.length, timeoutMs);
     await delay(5);
   }
   return requests.slice(0, count);

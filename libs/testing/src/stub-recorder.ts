@@ -28,14 +28,16 @@ export interface StubbedRecords {
  */
 export function stubRecorder(tx: object = {}): DeliveryRecorder & StubbedRecords {
   const records: StubbedRecords = { events: [], enqueued: [] };
-  const eachOrOne = <Given, Result>(given: Given | readonly Given[], one: (item: Given) => Result): Result | Result[] =>
-    Array.isArray(given) ? given.map(one) : one(given as Given);
+  const mapOneOrMany = <Given, Result>(
+    given: Given | readonly Given[],
+    one: (item: Given) => Result,
+  ): Result | Result[] => (Array.isArray(given) ? given.map(one) : one(given as Given));
   const emit = async (
     given: DeliveryEvent | readonly DeliveryEvent[],
     surplus?: unknown,
   ): Promise<RecordedEvent | RecordedEvent[]> =>
     refuseSecondEvent(surplus) ??
-    eachOrOne(given, (event): RecordedEvent => {
+    mapOneOrMany(given, (event): RecordedEvent => {
       records.events.push(event);
       return { eventId: randomUUID(), deliveries: [], queried: 0 };
     });
@@ -44,7 +46,7 @@ export function stubRecorder(tx: object = {}): DeliveryRecorder & StubbedRecords
     record: (_: object, given: DeliveryEvent | readonly DeliveryEvent[], surplus?: unknown) => emit(given, surplus),
     outside: (work: () => unknown) => work(),
     enqueue: async (_: object, channel: Type<unknown>, given: DeliveryDraft | readonly DeliveryDraft[] | DraftQuery) =>
-      eachOrOne<DeliveryDraft | DraftQuery, RecordedDelivery | number>(given, (draft) => {
+      mapOneOrMany<DeliveryDraft | DraftQuery, RecordedDelivery | number>(given, (draft) => {
         records.enqueued.push({ channel, draft });
         // Queries are answered with a count.
         if (!('destination' in draft)) return 0;

@@ -4,7 +4,7 @@ import { codeOf, type QueueSeam } from '../../queue/src';
 /** The queue's database connection, on which the clock runs its transactions. */
 type Database = QueueSeam['database'];
 /** Runs one SQL statement in an open transaction, and returns its rows. */
-type Statement = Parameters<Parameters<Database['transaction']>[0]>[0];
+type RunStatement = Parameters<Parameters<Database['transaction']>[0]>[0];
 
 /** The `timestamptz` columns of one table, which the clock moves. */
 interface TimeColumns {
@@ -18,7 +18,7 @@ interface TimeColumns {
  * An SQL interval of about a thousand years, by which unique times are moved temporarily to avoid collisions. It is in
  * hours, because days can be longer or shorter.
  */
-const farAway = `interval '9000000 hours'`;
+const thousandYearsSql = `interval '9000000 hours'`;
 
 /**
  * Simulates the passage of time by moving all times in the queue's tables into the past: when deliveries were recorded,
@@ -39,10 +39,10 @@ export class TestClock {
    * @throws InvalidRequestError unless it is a positive duration
    */
   async advance(by: Duration): Promise<void> {
-    const ms = positive('by', by);
+    const ms = readPositiveMs('by', by);
     for (;;) {
       try {
-        return await this.database.transaction((run) => this.move(run, ms));
+        return await this.database.transaction((run) => this.shiftTimestamps(run, ms));
       } catch (error) {
         // lock_not_available, deadlock_detected
         if (!['55P03', '40P01'].includes(codeOf(error))) throw error;
@@ -51,7 +51,7 @@ export class TestClock {
   }
 
   /** Subtracts `ms` from every timestamp in the queue's tables. */
-  private async move(run: Statement, ms: number): Promise<void> {
+  private async shiftTimestamps(run: RunStatement, ms: number): Promise<void> {
     // Workers lock the tables in other orders. Giving way before `deadlock_timeout` keeps their statements from
     // failing.
     await run('SET LOCAL lock_timeout = 200');
@@ -59,7 +59,8 @@ export class TestClock {
       const update = `UPDATE ${this.quotedSchema}."${table}" SET`;
       // A unique time could collide with that of a row that is moved later, so it is first moved far into the past.
       const moved = columns.map(
-        (name) => `"${name}" = "${name}" - $1::float8 * interval '1 ms'${unique.includes(name) ? ` - ${farAway}` : ''}`,
+        (name) =>
+          `"${name}" = "${name}" - $1::float8 * interval '1 ms'${unique.includes(name) ? ` - ${thousandYearsSql}` : ''}`,
       );
       // A schedule's expression names calendar times, which can't be moved. So the schedule stores how far its clock is
       // ahead.
@@ -69,7 +70,10 @@ export class TestClock {
       await run(`${update} ${moved.join(', ')}`, [ms]);
       // Move the unique times back. The condition skips rows that were inserted meanwhile.
       for (const name of unique) {
-        await run(`${update} "${name}" = "${name}" + ${farAway} WHERE "${name}" < now() - ${farAway} / 2`, []);
+        await run(
+          `${update} "${name}" = "${name}" + ${thousandYearsSql} WHERE "${name}" < now() - ${thousandYearsSql} / 2`,
+          [],
+        );
       }
     }
   }
@@ -94,7 +98,7 @@ export class TestClock {
    * Lists the timestamp columns of all tables in the schema, including those of other libraries. It uses the system
    * catalog, which takes a tenth of the time of information_schema, because a drain runs this query at each step.
    */
-  private timeColumns(run: Statement): Promise<TimeColumns[]> {
+  private timeColumns(run: RunStatement): Promise<TimeColumns[]> {
     return run<TimeColumns>(
       `SELECT t.relname AS "table", jsonb_agg(c.attname) AS columns,
               coalesce(jsonb_agg(c.attname) FILTER (WHERE EXISTS (
@@ -113,7 +117,7 @@ export class TestClock {
  *
  * @throws InvalidRequestError that names the argument, unless the duration is above 0
  */
-export function positive(argument: string, duration: Duration): number {
+export function readPositiveMs(argument: string, duration: Duration): number {
   const ms = milliseconds(duration);
   if (ms !== undefined && ms > 0) return ms;
   const got = typeof duration === 'string' ? JSON.stringify(duration) : String(duration);

@@ -5,7 +5,10 @@ import { BrokerOptionsError } from '../errors';
  * Creates the rule for a broker's option `url`: one URL with one of the protocols, or a list of them. Errors don't show
  * the value, which may contain a password.
  */
-export function urls(protocols: readonly string[], example: string): Rule<string | readonly string[], readonly URL[]> {
+export function serverUrlsRule(
+  protocols: readonly string[],
+  example: string,
+): Rule<string | readonly string[], readonly URL[]> {
   const isUrl = (value: unknown): boolean => {
     const url = typeof value === 'string' && URL.canParse(value) ? new URL(value) : undefined;
     // With an unencoded `/`, `?` or `#` in the password, a part of the credentials would be taken for the host, and
@@ -22,7 +25,7 @@ export function urls(protocols: readonly string[], example: string): Rule<string
 }
 
 /** Lists the hosts and ports of a broker's servers without credentials, for logs and the dashboard. */
-export const addressOf = (servers: readonly URL[]): string => servers.map(({ host }) => host).join(', ');
+export const formatServerAddresses = (servers: readonly URL[]): string => servers.map(({ host }) => host).join(', ');
 
 /**
  * Validates the options of `rabbitMq()` or `jetStream()`, and fills in the defaults.
@@ -31,19 +34,19 @@ export const addressOf = (servers: readonly URL[]): string => servers.map(({ hos
  * @throws BrokerOptionsError
  */
 export function readOptions<S extends Shape>(subject: string, shape: S, given: unknown): Resolved<S> {
-  if (isClient(given)) throw notConfirming(`${subject}() takes options, such as { url }`, given);
+  if (isBrokerClient(given)) throw unconfirmedClientError(`${subject}() takes options, such as { url }`, given);
   return new OptionPath(`${subject}()`, BrokerOptionsError).read(shape, given);
 }
 
 /** Whether a value is a `ClientProxy` of Nest, or a connection or channel of a broker's client library. */
-export const isClient = (value: unknown): value is object =>
+export const isBrokerClient = (value: unknown): value is object =>
   ['emit', 'publish'].some((method) => typeof (value as Record<string, unknown> | undefined)?.[method] === 'function');
 
 /**
  * Creates the error for a client that was passed instead of a broker or its options. The message explains that such a
  * client doesn't confirm that messages are stored.
  */
-export const notConfirming = (rule: string, client: object): BrokerOptionsError =>
+export const unconfirmedClientError = (rule: string, client: object): BrokerOptionsError =>
   new BrokerOptionsError(
     `${rule}; got a client (${client.constructor?.name}). A delivery may only succeed when the broker confirms that it has stored ` +
       "the message. Nest's ClientProxy, core NATS and Redis report success for messages that no queue takes. " +
@@ -56,5 +59,5 @@ export const notConfirming = (rule: string, client: object): BrokerOptionsError 
  *
  * @throws the cause, unless it says that a package is missing
  */
-export const missingClient = (subject: string, packages: string, cause: unknown): BrokerOptionsError =>
+export const missingClientError = (subject: string, packages: string, cause: unknown): BrokerOptionsError =>
   new BrokerOptionsError(`${subject}() needs its client. ${installAdvice(packages, cause)}.`, { cause });

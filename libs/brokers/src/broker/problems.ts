@@ -3,7 +3,7 @@ import { type BrokerProblem, BrokerUnavailableError } from '../errors';
 import type { Broker } from './broker';
 
 /** The text that operators read for each problem of a broker: its state, and what to do about it. */
-const inWords: Readonly<Record<BrokerProblem, { readonly state: string; readonly action: string }>> = {
+const problemTexts: Readonly<Record<BrokerProblem, { readonly state: string; readonly action: string }>> = {
   unreachable: { state: 'is unreachable', action: 'Check that it runs, and that the url is correct.' },
   login_rejected: { state: 'rejects the login', action: 'Correct the credentials, or grant the user access.' },
   blocked: {
@@ -23,8 +23,8 @@ export function describeProblem(
   thrown: unknown,
 ): SourceProblem & { readonly problem: BrokerProblem } {
   const error = thrown instanceof BrokerUnavailableError ? thrown : { problem: 'unreachable' as const, cause: thrown };
-  const problem = Object.hasOwn(inWords, error.problem) ? error.problem : 'unreachable';
-  const { state, action } = inWords[problem];
+  const problem = Object.hasOwn(problemTexts, error.problem) ? error.problem : 'unreachable';
+  const { state, action } = problemTexts[problem];
   const kind = problem === 'unreachable' && error.cause !== undefined ? kindOfThrown(error.cause) : 'Error';
   return {
     problem,

@@ -3,7 +3,7 @@ import { singleFlight, withTimeout } from '../../../utils/src';
 import { BrokerUnavailableError } from '../errors';
 
 /** How long a broker's server may take to accept a connection, or to answer a request. */
-export const patience = 5_000;
+export const replyTimeoutMs = 5_000;
 
 /** An open connection to one server of a broker. */
 export interface Session {
@@ -17,24 +17,24 @@ export interface Session {
  *
  * @throws Error with the code `ETIMEDOUT`
  */
-export async function answerOf<T>(asked: Promise<T>, ms = patience): Promise<T> {
+export async function awaitReply<T>(reply: Promise<T>, timeoutMs = replyTimeoutMs): Promise<T> {
   // The array tells a reply of `undefined` from a timeout.
-  const answer = await withTimeout(ms, Promise.all([asked]));
+  const answer = await withTimeout(timeoutMs, Promise.all([reply]));
   if (answer) return answer[0];
-  throw Object.assign(new Error(`No answer within ${ms} ms.`), { code: 'ETIMEDOUT' });
+  throw Object.assign(new Error(`No answer within ${timeoutMs} ms.`), { code: 'ETIMEDOUT' });
 }
 
 /**
  * Keeps one connection to a broker, and opens it on demand. Messages are not buffered while it is disconnected, because
  * they stay in the delivery queue. After a failure, the next server is tried first.
  */
-export class Sessions<S extends Session> {
+export class SessionKeeper<S extends Session> {
   /** The connection that was opened last, which may have closed since. */
   private session: S | undefined;
   /** Opens a connection. Concurrent callers share one attempt, which runs outside their async context. */
-  private readonly opened = singleFlight(() => inOwnContext(() => this.openAny()));
+  private readonly connectOnce = singleFlight(() => inOwnContext(() => this.connectToAnyServer()));
   /** The round-robin position in the list of servers. It counts all attempts to connect. */
-  private turn = 0;
+  private nextServerIndex = 0;
   /** Whether `close` was called, after which no connection is opened. */
   private isClosed = false;
 
@@ -50,7 +50,7 @@ export class Sessions<S extends Session> {
    * @throws BrokerUnavailableError
    */
   current(): S | Promise<S> {
-    return this.session?.isOpen ? this.session : this.opened();
+    return this.session?.isOpen ? this.session : this.connectOnce();
   }
 
   /** Closes the connection permanently. It doesn't wait for one that is being opened, which is closed once it is open. */
@@ -60,12 +60,12 @@ export class Sessions<S extends Session> {
   }
 
   /** Tries each server once, in round-robin order, and returns the first connection that opens. */
-  private async openAny(): Promise<S> {
+  private async connectToAnyServer(): Promise<S> {
     let failure: unknown = new BrokerUnavailableError();
     for (let tried = 0; tried < this.servers.length && !this.isClosed; tried += 1) {
       try {
-        const server = this.servers[this.turn % this.servers.length]!;
-        this.turn += 1;
+        const server = this.servers[this.nextServerIndex % this.servers.length]!;
+        this.nextServerIndex += 1;
         this.session = await this.open(server);
         if (!this.isClosed) return this.session;
         await this.session.close();

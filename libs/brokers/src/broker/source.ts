@@ -1,7 +1,7 @@
 import { type MessageSink, type MessageSource, messageSourceKey } from '../../../queue/src';
 import type { Broker } from './broker';
 import { describeProblem } from './problems';
-import type { Session, Sessions } from './sessions';
+import type { Session, SessionKeeper } from './sessions';
 
 /**
  * The broker is reachable, but its queue or stream can't be consumed. The error's message completes the sentence "the
@@ -21,9 +21,9 @@ export class NotConsumable extends Error {
  *
  * @param consume runs until the sink's signal aborts, or throws. It may return earlier, to be called again
  */
-export function withSource<S extends Session>(
+export function withMessageSource<S extends Session>(
   broker: Broker,
-  newSessions: () => Sessions<S>,
+  newSessions: () => SessionKeeper<S>,
   consume: (session: S, sink: MessageSink) => Promise<void>,
 ): Broker {
   const source: MessageSource = async (sink) => {

@@ -17,9 +17,9 @@ import {
 } from 'nest-deliveries';
 import { shown } from '../../../options/src';
 import type { Broker } from '../broker/broker';
-import { isClient, notConfirming } from '../broker/options';
+import { isBrokerClient, unconfirmedClientError } from '../broker/options';
 import { BrokerOptionsError } from '../errors';
-import { addToMetric } from './broker-metric';
+import { addToBrokerDownGauge } from './broker-metric';
 import { Publisher } from './publisher';
 
 /**
@@ -54,7 +54,7 @@ export abstract class BrokerChannel<Payload = unknown, Recipient = unknown, Even
    * @throws BrokerOptionsError if the argument is not a broker, for example a `ClientProxy`
    */
   constructor(broker: Broker) {
-    this.#broker = checked(broker, new.target.name);
+    this.#broker = validateBroker(broker, new.target.name);
   }
 
   /**
@@ -78,7 +78,7 @@ export abstract class BrokerChannel<Payload = unknown, Recipient = unknown, Even
   async send(delivery: Delivery<Payload, Recipient>, attempt: Attempt): Promise<Outcome> {
     // Awaited, since the keys of a promise would silently give no headers.
     const headers = this.messageHeaders && (await Promise.resolve(this.messageHeaders(delivery)));
-    return this.#started().send(delivery, attempt, headers ?? {});
+    return this.#ensurePublisher().send(delivery, attempt, headers ?? {});
   }
 
   /**
@@ -86,7 +86,7 @@ export abstract class BrokerChannel<Payload = unknown, Recipient = unknown, Even
    * must start while the broker is down, and a process that only records needs no connection.
    */
   onModuleInit(): void {
-    this.#started();
+    this.#ensurePublisher();
   }
 
   /** Closes the connection to the broker. It runs after the hook in which workers finish their sends. */
@@ -96,7 +96,7 @@ export abstract class BrokerChannel<Payload = unknown, Recipient = unknown, Even
   }
 
   /** Returns the channel's publisher, which the first call creates and adds to the metric. */
-  #started(): Publisher {
+  #ensurePublisher(): Publisher {
     if (this.#publisher) return this.#publisher;
     const { brokerModuleRef: providers, constructor } = this;
     const options = channelOptionsOf(constructor);
@@ -108,7 +108,7 @@ export abstract class BrokerChannel<Payload = unknown, Recipient = unknown, Even
     }
     const get = <T>(type: Type<T>): T => providers.get<T>(deliveriesToken(type, options.module), { strict: false });
     this.#publisher = new Publisher(options.name, this.#broker, get(ChannelPauses), get(Obstacles));
-    addToMetric(get(DeliveriesMetrics), this.#publisher);
+    addToBrokerDownGauge(get(DeliveriesMetrics), this.#publisher);
     return this.#publisher;
   }
 }
@@ -118,11 +118,11 @@ export abstract class BrokerChannel<Payload = unknown, Recipient = unknown, Even
  *
  * @throws BrokerOptionsError
  */
-function checked(broker: Broker, className: string): Broker {
+function validateBroker(broker: Broker, className: string): Broker {
   const rule = `${className} must pass a broker to super()`;
   const given: Partial<Broker> = broker ?? {};
   if (!(['publish', 'check', 'close'] as const).every((method) => typeof given[method] === 'function')) {
-    if (isClient(broker)) throw notConfirming(rule, broker);
+    if (isBrokerClient(broker)) throw unconfirmedClientError(rule, broker);
     throw new BrokerOptionsError(
       `${rule}: an object with the methods publish, check and close. Write super(rabbitMq({ url })) or super(jetStream({ url })).`,
     );

@@ -2,17 +2,17 @@ import type { DeliveriesMetrics } from 'nest-deliveries';
 import type { Publisher } from './publisher';
 
 /** The publishers of each `DeliveriesModule`, which share the gauge `deliveries_broker_down`. */
-const publishersOf = new WeakMap<DeliveriesMetrics, Publisher[]>();
+const publishersByMetrics = new WeakMap<DeliveriesMetrics, Publisher[]>();
 
 /** Adds a channel's publisher to the gauge `deliveries_broker_down`. The first one registers the gauge. */
-export function addToMetric(metrics: DeliveriesMetrics, publisher: Publisher): void {
-  const known = publishersOf.get(metrics);
+export function addToBrokerDownGauge(metrics: DeliveriesMetrics, publisher: Publisher): void {
+  const known = publishersByMetrics.get(metrics);
   if (known) {
     known.push(publisher);
     return;
   }
   const publishers = [publisher];
-  publishersOf.set(metrics, publishers);
+  publishersByMetrics.set(metrics, publishers);
   metrics.add({
     name: 'deliveries_broker_down',
     help: '1 while this process has paused the channel because its broker accepts no messages.',

@@ -11,22 +11,22 @@ import {
 import { currentTraceparent, ProbedPause, type Trouble } from '../../../queue/src';
 import { singleFlight } from '../../../utils/src';
 import type { Broker, BrokerMessage } from '../broker/broker';
-import { checkedHeaders, encodeKey, orderingKeyHeader } from '../broker/headers';
-import { answerOf, patience } from '../broker/sessions';
+import { validateCustomHeaders, encodeOrderingKey, orderingKeyHeader } from '../broker/headers';
+import { awaitReply, replyTimeoutMs } from '../broker/sessions';
 import { BrokerUnavailableError } from '../errors';
-import { troubleOf } from './trouble';
+import { toPauseReason } from './trouble';
 
 /** The time between two health checks of a broker that is down. */
-const probeInterval = 1_000;
+const probeIntervalMs = 1_000;
 /** The time limit of a broker's health check, which covers connecting and one round trip. */
-const checkLimit = 2 * patience;
+const healthCheckTimeoutMs = 2 * replyTimeoutMs;
 
 /** Publishes the deliveries of one channel, and pauses it while the broker is down. */
 export class Publisher {
   /** Pauses the channel while the broker is down, and resumes it when a health check passes (a circuit breaker). */
   private readonly pause: ProbedPause;
   /** Runs a health check of the broker. Concurrent callers share one check. */
-  private readonly check = singleFlight(() => this.checkNow());
+  private readonly checkHealth = singleFlight(() => this.runHealthCheck());
 
   constructor(
     readonly channel: string,
@@ -34,8 +34,13 @@ export class Publisher {
     pauses: ChannelPauses,
     obstacles: Obstacles,
   ) {
-    const probe = { key: `broker:${channel}`, channels: [channel], interval: probeInterval, patience: checkLimit };
-    this.pause = new ProbedPause(pauses, obstacles, { ...probe, check: () => this.check() });
+    const probe = {
+      key: `broker:${channel}`,
+      channels: [channel],
+      interval: probeIntervalMs,
+      patience: healthCheckTimeoutMs,
+    };
+    this.pause = new ProbedPause(pauses, obstacles, { ...probe, check: () => this.checkHealth() });
   }
 
   /** Whether this process has paused the channel because its broker accepts no messages. */
@@ -48,22 +53,22 @@ export class Publisher {
    * distinguishes a broker that hangs, which must not use up attempts, from a single queue that hangs, which must not
    * pause the channel.
    */
-  send(delivery: Delivery, attempt: Attempt, ownHeaders: object): Promise<Outcome> {
-    const headers = checkedHeaders(ownHeaders);
+  send(delivery: Delivery, attempt: Attempt, customHeaders: object): Promise<Outcome> {
+    const headers = validateCustomHeaders(customHeaders);
     if (!headers) return Promise.resolve(failed('invalid_header'));
     return new Promise((resolve, reject) => {
       const timeLeft = attempt.remaining();
-      const suspect = async (): Promise<void> => {
+      const checkSlowBroker = async (): Promise<void> => {
         let isUp = false;
-        const giveUp = (): void => resolve(isUp ? retry('timeout') : postponed(probeInterval));
+        const giveUp = (): void => resolve(isUp ? retry('timeout') : postponed(probeIntervalMs));
         if (attempt.signal.aborted) return giveUp();
         attempt.signal.addEventListener('abort', giveUp, { once: true });
-        const trouble = await this.check();
+        const trouble = await this.checkHealth();
         if (trouble) resolve(this.postpone(trouble));
         else isUp = true;
       };
-      const timer = setTimeout(() => void suspect(), timeLeft / 2);
-      void this.publish(messageOf(delivery, headers), timeLeft)
+      const timer = setTimeout(() => void checkSlowBroker(), timeLeft / 2);
+      void this.publish(toBrokerMessage(delivery, headers), timeLeft)
         .then(resolve, reject)
         .finally(() => clearTimeout(timer));
     });
@@ -80,7 +85,7 @@ export class Publisher {
       return await this.broker.publish(message, timeLeft);
     } catch (error) {
       if (!(error instanceof BrokerUnavailableError)) throw error;
-      return this.postpone(troubleOf(this.channel, this.broker, error));
+      return this.postpone(toPauseReason(this.channel, this.broker, error));
     }
   }
 
@@ -90,27 +95,27 @@ export class Publisher {
    */
   private postpone(trouble: Trouble): Outcome {
     if (!this.isDown && !this.pause.isStopped) void this.pause.pause(trouble);
-    return postponed(probeInterval);
+    return postponed(probeIntervalMs);
   }
 
   /** Makes a round trip to the broker. Returns the reason to pause the channel, or undefined if it is healthy. */
-  private async checkNow(): Promise<Trouble | undefined> {
+  private async runHealthCheck(): Promise<Trouble | undefined> {
     try {
-      await answerOf(this.broker.check(), checkLimit);
+      await awaitReply(this.broker.check(), healthCheckTimeoutMs);
       return undefined;
     } catch (error) {
-      return troubleOf(this.channel, this.broker, error);
+      return toPauseReason(this.channel, this.broker, error);
     }
   }
 }
 
 /** Builds the message for a delivery, and adds the headers for its ordering key and trace context. */
-function messageOf(
+function toBrokerMessage(
   { id, destination, payload, orderingKey, createdAt }: Delivery,
-  own: Record<string, string>,
+  customHeaders: Record<string, string>,
 ): BrokerMessage {
-  const headers = { ...own };
-  if (orderingKey !== null) headers[orderingKeyHeader] = encodeKey(orderingKey);
+  const headers = { ...customHeaders };
+  if (orderingKey !== null) headers[orderingKeyHeader] = encodeOrderingKey(orderingKey);
   const traceparent = currentTraceparent();
   if (traceparent !== null) headers['traceparent'] ??= traceparent;
   return { id, destination, body: JSON.stringify(payload), orderingKey, headers, createdAt };

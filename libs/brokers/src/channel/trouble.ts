@@ -3,7 +3,7 @@ import type { Broker } from '../broker/broker';
 import { describeProblem } from '../broker/problems';
 
 /** Converts a broker's error to the reason for pausing the channel, with the texts that operators read. */
-export function troubleOf(channel: string, broker: Broker, thrown: unknown): Trouble {
+export function toPauseReason(channel: string, broker: Broker, thrown: unknown): Trouble {
   const { problem, state, action } = describeProblem(broker, thrown);
   return {
     reason: `${broker.name}_${problem}`,

@@ -1,29 +1,29 @@
 import type { Consumer, ConsumerInfo, JetStreamManager, JsMsg } from '@nats-io/jetstream';
 import type { MessageSink, SourceProblem } from '../../../queue/src';
-import { answerOf, patience } from '../broker/sessions';
+import { awaitReply, replyTimeoutMs } from '../broker/sessions';
 import { NotConsumable, unlessAborted } from '../broker/source';
 import { fromJetStream } from './from-jetstream';
 import type { JetStreamSession } from './jetstream-session';
 
 /** JetStream's error code for a consumer that doesn't exist. */
-const consumerNotFound = 10014;
+const consumerNotFoundCode = 10014;
 /** JetStream's error code for a stream that doesn't exist. */
-const streamNotFound = 10059;
+const streamNotFoundCode = 10059;
 /** How long one pull request waits for a message. After each empty pull, the consumer's settings are checked again. */
-const pullFor = 3_000;
+const pullTimeoutMs = 3_000;
 /**
  * The acknowledgement timeout of a consumer that this library creates. After a crash, the stream waits this long before
  * it redelivers the pending message.
  */
-const ackWait = 10e9;
+const ackWaitNs = 10e9;
 /**
  * How long to wait before recreating a deleted consumer, since an operator may be about to create it with other
  * settings.
  */
-const recreateAfter = 5_000;
+const recreateDelayMs = 5_000;
 
 /** Returns the JetStream API code of an error, if it has one. */
-const apiCodeOf = (error: unknown): unknown => (Object(error) as { code?: unknown }).code;
+const apiErrorCode = (error: unknown): unknown => (Object(error) as { code?: unknown }).code;
 
 /**
  * Consumes a JetStream stream through a durable pull consumer. Only one message is pending at a time, so any number of
@@ -31,7 +31,7 @@ const apiCodeOf = (error: unknown): unknown => (Object(error) as { code?: unknow
  */
 export class StreamConsumer {
   /** The time from which a missing consumer is created, by `performance.now()`. Undefined while it exists. */
-  private createFrom: number | undefined = 0;
+  private createConsumerAt: number | undefined = 0;
 
   constructor(
     private readonly stream: string,
@@ -40,52 +40,55 @@ export class StreamConsumer {
 
   /** Passes the stream's messages to the inbox and acknowledges each, until the sink stops or an error occurs. */
   async consume(session: JetStreamSession, sink: MessageSink): Promise<void> {
-    const lost = AbortSignal.any([sink.signal, session.closed]);
+    const stopSignal = AbortSignal.any([sink.signal, session.closed]);
     try {
       const manager = await session.manager();
       for (;;) {
-        const info = await unlessAborted(this.prepare(manager), lost);
+        const info = await unlessAborted(this.ensureConsumer(manager), stopSignal);
         sink.connected();
         const consumer = session.js.consumers.getConsumerFromInfo(info);
         for (;;) {
-          const message = await this.next(consumer, lost);
+          const message = await this.pullMessage(consumer, stopSignal);
           if (!message) break;
           // Three progress reports per `ack_wait` keep the server from redelivering while PostgreSQL is down.
-          const progressIntervalMs = (info.config.ack_wait ?? ackWait) / 3e6;
-          const progressTimer = setInterval(stillWorking, progressIntervalMs, message);
+          const progressIntervalMs = (info.config.ack_wait ?? ackWaitNs) / 3e6;
+          const progressTimer = setInterval(reportProgress, progressIntervalMs, message);
           const { source: _, ...sourced } = fromJetStream('', message);
           const setAside = (): Promise<string | SourceProblem> =>
-            this.setAside(session, manager, message).catch(() => this.notSetAside());
-          await sink.take(sourced, setAside, lost).finally(() => clearInterval(progressTimer));
-          await message.ackAck({ timeout: patience });
+            this.setAside(session, manager, message).catch(() => this.describeSetAsideFailure());
+          await sink.take(sourced, setAside, stopSignal).finally(() => clearInterval(progressTimer));
+          await message.ackAck({ timeout: replyTimeoutMs });
         }
       }
     } catch (error) {
-      throw this.explained(session, error);
+      throw this.explainError(session, error);
     }
   }
 
   /** Pulls the next message from the stream, or returns null if none arrives in time. */
-  private next(consumer: Consumer, lost: AbortSignal): Promise<JsMsg | null> {
-    lost.throwIfAborted();
-    return unlessAborted(answerOf(consumer.next({ expires: pullFor }), pullFor + patience), lost);
+  private pullMessage(consumer: Consumer, stopSignal: AbortSignal): Promise<JsMsg | null> {
+    stopSignal.throwIfAborted();
+    return unlessAborted(
+      awaitReply(consumer.next({ expires: pullTimeoutMs }), pullTimeoutMs + replyTimeoutMs),
+      stopSignal,
+    );
   }
 
   /** Creates the durable consumer if it is missing, validates it, and limits it to one pending message. */
-  private async prepare({ consumers }: JetStreamManager): Promise<ConsumerInfo> {
+  private async ensureConsumer({ consumers }: JetStreamManager): Promise<ConsumerInfo> {
     const { stream, name } = this;
     const info = await consumers.info(stream, name).catch((error: unknown) => {
-      if (apiCodeOf(error) !== consumerNotFound) throw error;
-      this.createFrom ??= performance.now() + recreateAfter;
-      if (performance.now() < this.createFrom) throw error;
+      if (apiErrorCode(error) !== consumerNotFoundCode) throw error;
+      this.createConsumerAt ??= performance.now() + recreateDelayMs;
+      if (performance.now() < this.createConsumerAt) throw error;
       return consumers.add(stream, {
         durable_name: name,
         ack_policy: 'explicit',
         max_ack_pending: 1,
-        ack_wait: ackWait,
+        ack_wait: ackWaitNs,
       });
     });
-    this.createFrom = undefined;
+    this.createConsumerAt = undefined;
     const { ack_policy, deliver_subject, max_ack_pending } = info.config;
     if (ack_policy === 'none' || deliver_subject) {
       throw new NotConsumable(
@@ -114,12 +117,12 @@ export class StreamConsumer {
       for (const value of values) headers.append(key, value);
     }
     headers.set('original-subject', message.subject);
-    await session.js.publish(name, message.data, { headers, timeout: patience });
+    await session.js.publish(name, message.data, { headers, timeout: replyTimeoutMs });
     return `in the stream "${name}"`;
   }
 
   /** Tells operators that a message could neither be stored nor moved to the dead-letter stream. */
-  private notSetAside(): SourceProblem {
+  private describeSetAsideFailure(): SourceProblem {
     return {
       state: `one can't be stored, and the broker doesn't let it move to the stream "${this.stream}-${this.name}-invalid"`,
       action: "Let the user read and create streams, or raise the sender's limit.",
@@ -127,13 +130,13 @@ export class StreamConsumer {
   }
 
   /** Converts a known JetStream error to one with advice for operators. Other errors are returned unchanged. */
-  private explained(session: JetStreamSession, error: unknown): unknown {
+  private explainError(session: JetStreamSession, error: unknown): unknown {
     const { stream, name } = this;
     const { streams } = session.client;
-    if (apiCodeOf(error) === streamNotFound) {
+    if (apiErrorCode(error) === streamNotFoundCode) {
       return new NotConsumable(`has no stream "${stream}"`, 'Create it, or correct the option stream.');
     }
-    if (apiCodeOf(error) === consumerNotFound || /consumer deleted/i.test(String(error))) {
+    if (apiErrorCode(error) === consumerNotFoundCode || /consumer deleted/i.test(String(error))) {
       return new NotConsumable(
         `no longer has the consumer "${name}" of "${stream}"`,
         'Unless you create it now, a new one starts at the first message of the stream.',
@@ -145,7 +148,7 @@ export class StreamConsumer {
         "Look the code up in JetStream's list of errors.",
       );
     }
-    if (!session.isRefusal(error)) return error;
+    if (!session.isPermissionError(error)) return error;
     return new NotConsumable(
       `refuses access to the consumer "${name}" of "${stream}"`,
       'Let the user publish to $JS.API.> and $JS.ACK.>.',
@@ -154,7 +157,7 @@ export class StreamConsumer {
 }
 
 /** Tells the server that a message is still being processed, which restarts its acknowledgement timeout. */
-function stillWorking(message: JsMsg): void {
+function reportProgress(message: JsMsg): void {
   try {
     message.working();
   } catch {

@@ -1,5 +1,5 @@
 import type { ConsumedMessage } from '../broker/consumed-message';
-import { decodeKey, headersForHandlers, orderingKeyHeader } from '../broker/headers';
+import { decodeOrderingKey, headersForHandlers, orderingKeyHeader } from '../broker/headers';
 
 /** The parts of the NATS client's `JsMsg` that `fromJetStream` reads. */
 export interface JetStreamMessage {
@@ -16,7 +16,7 @@ export interface JetStreamMessage {
  * @param source the name of the sender in the option `receive` of `WebhooksModule`
  */
 export function fromJetStream(source: string, { subject, data, headers, info }: JetStreamMessage): ConsumedMessage {
-  const orderingKey = decodeKey(headers?.get(orderingKeyHeader));
+  const orderingKey = decodeOrderingKey(headers?.get(orderingKeyHeader));
   const headerEntries = headers?.keys?.().map((name) => [name, headers.get(name)] as const);
   return {
     source,

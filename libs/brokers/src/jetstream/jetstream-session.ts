@@ -3,7 +3,7 @@ import type * as Nats from '@nats-io/transport-node';
 import { failed, type Outcome, retry, succeeded } from 'nest-deliveries';
 import { singleFlight } from '../../../utils/src';
 import type { BrokerMessage } from '../broker/broker';
-import { answerOf, patience, type Session } from '../broker/sessions';
+import { awaitReply, replyTimeoutMs, type Session } from '../broker/sessions';
 import { BrokerUnavailableError } from '../errors';
 
 /** The two NATS packages, which are loaded only if the application uses JetStream. */
@@ -13,16 +13,16 @@ export interface NatsClient {
 }
 
 /** JetStream's error code for a message that exceeds the stream's size limit. */
-const messageExceedsMaximum = 10054;
+const messageTooLargeCode = 10054;
 /** JetStream's error code for a message that the stream could not store. */
-const storeFailed = 10077;
+const storeFailedCode = 10077;
 /** JetStream's error codes which mean that the storage of the account or of the server is used up. */
-const storageFull = new Set([10002, 10023, 10028, 10047]);
+const storageFullCodes = new Set([10002, 10023, 10028, 10047]);
 /**
  * The longest time for which a channel stays paused because JetStream's storage is full. A limit is needed because a
  * client can't see the server's limit, or what other accounts use.
  */
-const fullFor = 30_000;
+const maxStorageFullPauseMs = 30_000;
 
 /** One connection to a NATS server. */
 export class JetStreamSession implements Session {
@@ -31,7 +31,7 @@ export class JetStreamSession implements Session {
   /** Aborts with a `BrokerUnavailableError` when the connection closes. */
   readonly closed: AbortSignal;
   /** When JetStream last reported full storage, and how many bytes the account used then. */
-  private full: { readonly since: number; readonly used: number } | undefined;
+  private lastStorageFull: { readonly since: number; readonly used: number } | undefined;
   /** Whether `close` was called. The connection may still be open for a moment. */
   private isClosing = false;
   /**
@@ -39,7 +39,7 @@ export class JetStreamSession implements Session {
    *
    * @throws BrokerUnavailableError
    */
-  private readonly usedStorage = singleFlight(() => this.askForAccount());
+  private readonly usedStorageBytes = singleFlight(() => this.fetchUsedStorageBytes());
 
   private constructor(
     readonly client: NatsClient,
@@ -76,16 +76,16 @@ export class JetStreamSession implements Session {
    * @throws BrokerUnavailableError
    */
   async publish({ id, destination, body, headers }: BrokerMessage, timeLeft: number): Promise<Outcome> {
-    const all = this.client.nats.headers();
-    for (const [name, value] of Object.entries(headers)) all.set(name, value);
+    const natsHeaders = this.client.nats.headers();
+    for (const [name, value] of Object.entries(headers)) natsHeaders.set(name, value);
     try {
       // The attempt ends first, and decides what a timeout means. This timeout only frees the request.
       const timeout = Math.ceil(timeLeft) + 500;
-      const { stream, seq } = await this.js.publish(destination, body, { msgID: id, headers: all, timeout });
+      const { stream, seq } = await this.js.publish(destination, body, { msgID: id, headers: natsHeaders, timeout });
       // An ordinary subscriber can answer too.
       return stream && seq > 0 ? succeeded() : retry('no_stream');
     } catch (error) {
-      return this.outcomeOf(error);
+      return this.errorToOutcome(error);
     }
   }
 
@@ -96,22 +96,26 @@ export class JetStreamSession implements Session {
    * @throws BrokerUnavailableError
    */
   async check(): Promise<void> {
-    const used = await this.usedStorage();
-    const { full } = this;
-    if (full && used >= full.used && performance.now() - full.since < fullFor) {
+    const used = await this.usedStorageBytes();
+    const { lastStorageFull } = this;
+    if (
+      lastStorageFull &&
+      used >= lastStorageFull.used &&
+      performance.now() - lastStorageFull.since < maxStorageFullPauseMs
+    ) {
       throw new BrokerUnavailableError('blocked');
     }
   }
 
   /** Returns a client for JetStream's management API: streams, consumers and the account. */
   manager(): Promise<Streams.JetStreamManager> {
-    return this.client.streams.jetstreamManager(this.connection, { checkAPI: false, timeout: patience });
+    return this.client.streams.jetstreamManager(this.connection, { checkAPI: false, timeout: replyTimeoutMs });
   }
 
   /** Closes the connection, and waits at most a second for that. */
   async close(): Promise<void> {
     this.isClosing = true;
-    await answerOf(this.connection.close(), 1_000).catch(() => undefined);
+    await awaitReply(this.connection.close(), 1_000).catch(() => undefined);
   }
 
   /**
@@ -119,28 +123,28 @@ export class JetStreamSession implements Session {
    *
    * @throws BrokerUnavailableError if the error is not specific to this message
    */
-  private async outcomeOf(error: unknown): Promise<Outcome> {
+  private async errorToOutcome(error: unknown): Promise<Outcome> {
     const { nats, streams } = this.client;
     if (!this.isOpen) throw new BrokerUnavailableError('unreachable');
     if (error instanceof nats.InvalidArgumentError && error.message.includes('max_payload')) return failed('too_large');
-    if (this.isRefusal(error)) return retry('access_refused');
+    if (this.isPermissionError(error)) return retry('access_refused');
     if (error instanceof streams.JetStreamApiError) {
-      if (error.code === messageExceedsMaximum) return failed('too_large');
-      if (error.code === storeFailed) return retry('rejected');
-      if (storageFull.has(error.code)) {
-        this.full = { since: performance.now(), used: await this.usedStorage() };
+      if (error.code === messageTooLargeCode) return failed('too_large');
+      if (error.code === storeFailedCode) return retry('rejected');
+      if (storageFullCodes.has(error.code)) {
+        this.lastStorageFull = { since: performance.now(), used: await this.usedStorageBytes() };
         throw new BrokerUnavailableError('blocked');
       }
     }
     // The answer is the same if no stream has the subject and if JetStream is down, for example while the server shuts
     // down.
-    await this.usedStorage();
+    await this.usedStorageBytes();
     if (error instanceof streams.JetStreamApiError) return retry(error.code);
     return retry(error instanceof nats.TimeoutError ? 'timeout' : 'no_stream');
   }
 
   /** Returns the bytes that the account uses on disk and in memory. It closes the connection if JetStream is down. */
-  private async askForAccount(): Promise<number> {
+  private async fetchUsedStorageBytes(): Promise<number> {
     const { nats } = this.client;
     try {
       const manager = await this.manager();
@@ -148,7 +152,7 @@ export class JetStreamSession implements Session {
       return storage + memory;
     } catch (cause) {
       // A user that may only publish is refused, which shows that the server answers.
-      if (this.isRefusal(cause)) return 0;
+      if (this.isPermissionError(cause)) return 0;
       const hasAnswered = this.isOpen && !(cause instanceof nats.TimeoutError);
       // The next connection may go to another server.
       void this.close();
@@ -157,7 +161,9 @@ export class JetStreamSession implements Session {
   }
 
   /** Whether an error, or its cause, says that the NATS user lacks a permission. */
-  isRefusal(error: unknown): boolean {
-    return [error, (error as Error).cause].some((each) => each instanceof this.client.nats.PermissionViolationError);
+  isPermissionError(error: unknown): boolean {
+    return [error, (error as Error).cause].some(
+      (candidate) => candidate instanceof this.client.nats.PermissionViolationError,
+    );
   }
 }

@@ -3,15 +3,15 @@ import type * as Nats from '@nats-io/transport-node';
 import { failed } from 'nest-deliveries';
 import { type Given, object, required, text } from '../../../options/src';
 import type { Broker } from '../broker/broker';
-import { addressOf, missingClient, readOptions, urls } from '../broker/options';
-import { patience, Sessions } from '../broker/sessions';
-import { withSource } from '../broker/source';
+import { formatServerAddresses, missingClientError, readOptions, serverUrlsRule } from '../broker/options';
+import { replyTimeoutMs, SessionKeeper } from '../broker/sessions';
+import { withMessageSource } from '../broker/source';
 import { BrokerOptionsError } from '../errors';
 import { StreamConsumer } from './consume-stream';
 import { JetStreamSession, type NatsClient } from './jetstream-session';
 
 /** Validates the name of a JetStream stream or consumer. */
-const name = text(
+const jetStreamNameRule = text(
   /^[^\s\p{Cc}.*>/\\]+$/u,
   'must be a name without spaces and . * > / \\',
   "Write, for example, 'orders'",
@@ -23,11 +23,11 @@ export const jetStreamOptions = {
    * `nats://user:password@host:4222` or `nats://token@host`; `tls://` requires TLS. The URLs of a list are tried in
    * turn.
    */
-  url: required(urls(['nats:', 'tls:'], 'nats://localhost:4222')),
+  url: required(serverUrlsRule(['nats:', 'tls:'], 'nats://localhost:4222')),
   /** The stream that the inbox consumes. A channel doesn't need it. */
-  stream: name,
+  stream: jetStreamNameRule,
   /** The durable pull consumer of that stream. It is created if it is missing, and limited to one pending message. */
-  consumer: name,
+  consumer: jetStreamNameRule,
   /** Options for the client's `connect`, such as `authenticator` and `tls`. Default: none. */
   connection: object<object>('Write { authenticator: … }'),
 };
@@ -38,7 +38,7 @@ export interface JetStreamOptions extends Given<typeof jetStreamOptions> {}
  * Whether a destination is a NATS subject that is safe to publish to. White space would end the subject in the
  * protocol, and the subjects of the server's own APIs run commands.
  */
-const isSubject = (subject: string): boolean =>
+const isPublishableSubject = (subject: string): boolean =>
   !/[\s\p{Cc}]|^\$(JS|SYS)\./u.test(subject) && subject.split('.').every((token) => !['', '*', '>'].includes(token));
 
 /**
@@ -55,14 +55,14 @@ export function jetStream(options: JetStreamOptions): Broker {
     );
   }
   const client = loadNats();
-  const newSessions = (): Sessions<JetStreamSession> =>
-    new Sessions(url, (server) => JetStreamSession.open(client, connectOptions(server, connection)));
+  const newSessions = (): SessionKeeper<JetStreamSession> =>
+    new SessionKeeper(url, (server) => JetStreamSession.open(client, connectOptions(server, connection)));
   const sessions = newSessions();
   const broker: Broker = {
     name: 'nats',
-    address: addressOf(url),
+    address: formatServerAddresses(url),
     async publish(message, timeLeft) {
-      if (!isSubject(message.destination)) return failed('invalid_destination');
+      if (!isPublishableSubject(message.destination)) return failed('invalid_destination');
       return (await sessions.current()).publish(message, timeLeft);
     },
     check: async () => (await sessions.current()).check(),
@@ -70,7 +70,7 @@ export function jetStream(options: JetStreamOptions): Broker {
   };
   if (stream === undefined || consumer === undefined) return broker;
   const reader = new StreamConsumer(stream, consumer);
-  return withSource(broker, newSessions, (session, sink) => reader.consume(session, sink));
+  return withMessageSource(broker, newSessions, (session, sink) => reader.consume(session, sink));
 }
 
 /**
@@ -89,7 +89,7 @@ function connectOptions(
     ...(password ? { user: unescape(username), pass: unescape(password) } : username && { token: unescape(username) }),
     ...given,
     servers: host,
-    timeout: patience,
+    timeout: replyTimeoutMs,
     reconnect: false,
     waitOnFirstConnect: false,
   };
@@ -107,6 +107,6 @@ function loadNats(): NatsClient {
       streams: require('@nats-io/jetstream') as NatsClient['streams'],
     };
   } catch (error) {
-    throw missingClient('jetStream', '@nats-io/transport-node @nats-io/jetstream', error);
+    throw missingClientError('jetStream', '@nats-io/transport-node @nats-io/jetstream', error);
   }
 }

@@ -12,10 +12,10 @@ export interface Publication {
  * RabbitMQ's verdict on a published message. `closed` means that the channel closed first, so the message may or may
  * not be stored.
  */
-export type Answer = 'stored' | 'unroutable' | 'rejected' | 'closed';
+export type PublishVerdict = 'stored' | 'unroutable' | 'rejected' | 'closed';
 
 /** An AMQP channel in confirm mode. RabbitMQ also confirms a message that no queue takes, after it has returned it. */
-export class Confirms {
+export class ConfirmingChannel {
   /** Whether the AMQP channel is still open. */
   isOpen = true;
   /**
@@ -27,7 +27,10 @@ export class Confirms {
    * The messages that await a confirmation, by message id, with a callback for each copy. After a timeout, two copies
    * can be unconfirmed, and a return then counts for both.
    */
-  private readonly unconfirmed = new Map<string, { copies: Set<(answer: Answer) => void>; isReturned: boolean }>();
+  private readonly unconfirmed = new Map<
+    string,
+    { copies: Set<(answer: PublishVerdict) => void>; isReturned: boolean }
+  >();
 
   private constructor(private readonly channel: ConfirmChannel) {
     channel.on('error', ({ code }: Error & { code?: number }) => {
@@ -48,17 +51,17 @@ export class Confirms {
   }
 
   /** Opens an AMQP channel in confirm mode on the connection. */
-  static async open(connection: ChannelModel): Promise<Confirms> {
-    return new Confirms(await connection.createConfirmChannel());
+  static async open(connection: ChannelModel): Promise<ConfirmingChannel> {
+    return new ConfirmingChannel(await connection.createConfirmChannel());
   }
 
   /** Publishes a message, and resolves with the broker's verdict on it. It never rejects. */
-  publish({ exchange, routingKey, content, properties }: Publication): Promise<Answer> {
+  publish({ exchange, routingKey, content, properties }: Publication): Promise<PublishVerdict> {
     const id = properties.messageId;
     const message = this.unconfirmed.get(id) ?? { copies: new Set(), isReturned: false };
     this.unconfirmed.set(id, message);
     return new Promise((resolve) => {
-      const answer = (given: Answer): void => {
+      const answer = (given: PublishVerdict): void => {
         if (message.copies.delete(answer) && message.copies.size === 0) this.unconfirmed.delete(id);
         resolve(given);
       };

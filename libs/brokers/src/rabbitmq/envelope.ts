@@ -4,10 +4,11 @@ import { isObject } from '../../../options/src';
 export const envelopeHeader = 'envelope';
 
 /** Wraps a JSON body in the `{ pattern, data }` envelope that Nest's `@EventPattern` expects. */
-export const wrap = (pattern: string, body: string): string => `{"pattern":${JSON.stringify(pattern)},"data":${body}}`;
+export const wrapInEnvelope = (pattern: string, body: string): string =>
+  `{"pattern":${JSON.stringify(pattern)},"data":${body}}`;
 
 /** Returns the `data` of a body that a header marks as Nest's envelope, as JSON. Returns undefined if it has none. */
-export function unwrap(content: Uint8Array): Uint8Array | undefined {
+export function readEnvelopeData(content: Uint8Array): Uint8Array | undefined {
   try {
     return Buffer.from(JSON.stringify((JSON.parse(Buffer.from(content).toString()) as { data?: unknown }).data));
   } catch {
@@ -19,7 +20,7 @@ export function unwrap(content: Uint8Array): Uint8Array | undefined {
  * Recognizes Nest's envelope by its shape: exactly the fields that `emit` writes. Returns its pattern as the kind and
  * its data as the body, or undefined for any other body.
  */
-export function openEnvelope(content: Buffer): { kind: string; body: Uint8Array } | undefined {
+export function detectEnvelope(content: Buffer): { kind: string; body: Uint8Array } | undefined {
   // This check saves parsing all other bodies.
   if (!content.includes('"pattern"')) return undefined;
   try {

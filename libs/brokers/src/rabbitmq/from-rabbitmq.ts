@@ -1,7 +1,7 @@
 import type { ConsumedMessage } from '../broker/consumed-message';
-import { decodeKey, headersForHandlers, orderingKeyHeader } from '../broker/headers';
+import { decodeOrderingKey, headersForHandlers, orderingKeyHeader } from '../broker/headers';
 import { InvalidBrokerMessageError } from '../errors';
-import { envelopeHeader, unwrap } from './envelope';
+import { envelopeHeader, readEnvelopeData } from './envelope';
 
 /** The parts of amqplib's `ConsumeMessage` that `fromRabbitMq` reads. */
 export interface RabbitMqMessage {
@@ -31,12 +31,12 @@ export function fromRabbitMq(source: string, consumed: RabbitMqMessage | { getMe
       'This message has no message_id, so its duplicates would not be recognized. Set the property where it is published.',
     );
   }
-  const orderingKey = decodeKey(headers?.[orderingKeyHeader]);
+  const orderingKey = decodeOrderingKey(headers?.[orderingKeyHeader]);
   return {
     source,
     id,
     kind: typeof type === 'string' && type !== '' ? type : fields.routingKey,
-    body: (headers?.[envelopeHeader] === 'nest' && unwrap(content)) || content,
+    body: (headers?.[envelopeHeader] === 'nest' && readEnvelopeData(content)) || content,
     ...(orderingKey !== undefined && { orderingKey }),
     ...headersForHandlers(Object.entries(headers ?? {})),
   };

@@ -1,16 +1,16 @@
 import type * as Amqplib from 'amqplib';
 import { failed, type Outcome, retry, succeeded } from 'nest-deliveries';
 import { singleFlight } from '../../../utils/src';
-import { answerOf, type Session } from '../broker/sessions';
+import { awaitReply, type Session } from '../broker/sessions';
 import { BrokerUnavailableError } from '../errors';
-import { Confirms, type Publication } from './confirms';
+import { ConfirmingChannel, type Publication } from './confirms';
 
 /** The AMQP reply code for a missing permission, or a queue that another consumer uses exclusively. */
-export const accessRefused = 403;
+export const accessRefusedCode = 403;
 /** The AMQP reply code for an exchange or queue that doesn't exist. */
-export const notFound = 404;
+export const notFoundCode = 404;
 /** The AMQP reply code with which RabbitMQ refuses a message that is too large. */
-const preconditionFailed = 406;
+const preconditionFailedCode = 406;
 
 /**
  * The URL setting for the maximum AMQP frame size in bytes, which is amqplib's default since 0.10.7. RabbitMQ 4.1
@@ -19,7 +19,7 @@ const preconditionFailed = 406;
 const frameMax = { frameMax: '131072' };
 
 /** Returns a copy of the URL with those query parameters added that it doesn't have yet. */
-export function withDefaults(url: URL, settings: Readonly<Record<string, string>>): URL {
+export function withDefaultQuery(url: URL, settings: Readonly<Record<string, string>>): URL {
   const changed = new URL(url);
   for (const [name, value] of Object.entries(settings)) {
     if (!url.searchParams.has(name)) changed.searchParams.set(name, value);
@@ -35,14 +35,14 @@ export class RabbitMqSession implements Session {
   /** The connection's last error, which is reported as the cause when the broker is unreachable. */
   private lastError: unknown;
   /** The confirm channel that all ordinary publishes share. */
-  private confirms: Confirms | undefined;
+  private sharedChannel: ConfirmingChannel | undefined;
   /** Opens a new shared confirm channel. Concurrent callers wait for the same one. */
-  private readonly reopened = singleFlight(async () => {
-    this.confirms = await this.newChannel();
-    return this.confirms;
+  private readonly reopenSharedChannel = singleFlight(async () => {
+    this.sharedChannel = await this.openConfirmChannel();
+    return this.sharedChannel;
   });
   /** The tail of the promise chain that republishes messages one at a time, each on a separate channel. */
-  private alone: Promise<unknown> = Promise.resolve();
+  private lastSoloPublish: Promise<unknown> = Promise.resolve();
 
   private constructor(
     private readonly connection: Amqplib.ChannelModel,
@@ -69,7 +69,7 @@ export class RabbitMqSession implements Session {
       signal: socket.signal,
     };
     try {
-      const connection = await answerOf(amqplib.connect(withDefaults(url, frameMax).href, options));
+      const connection = await awaitReply(amqplib.connect(withDefaultQuery(url, frameMax).href, options));
       return new RabbitMqSession(connection, socket);
     } catch (cause) {
       socket.abort();
@@ -88,7 +88,7 @@ export class RabbitMqSession implements Session {
    */
   async publish(publication: Publication): Promise<Outcome> {
     if (this.isBlocked) throw new BrokerUnavailableError('blocked');
-    const confirms = await this.channel();
+    const confirms = await this.currentChannel();
     const outcome = await this.publishOn(confirms, publication);
     return outcome ?? this.publishAlone(publication);
   }
@@ -102,12 +102,12 @@ export class RabbitMqSession implements Session {
     // A blocked connection is kept: a new one would pass the check, since RabbitMQ blocks it only when it publishes.
     if (this.isBlocked) throw new BrokerUnavailableError('blocked');
     try {
-      await answerOf(this.checkExchange(exchange));
+      await awaitReply(this.checkExchange(exchange));
     } catch (cause) {
       const { code } = cause as { code?: unknown };
-      if (code === notFound) throw new BrokerUnavailableError('no_exchange');
+      if (code === notFoundCode) throw new BrokerUnavailableError('no_exchange');
       // Newer versions demand a permission for the check that publishing may not need. The refusal is an answer too.
-      if (code === accessRefused) return;
+      if (code === accessRefusedCode) return;
       if (this.isBlocked) throw new BrokerUnavailableError('blocked');
       void this.close();
       throw cause instanceof BrokerUnavailableError ? cause : new BrokerUnavailableError('unreachable', { cause });
@@ -118,7 +118,7 @@ export class RabbitMqSession implements Session {
    * Opens an AMQP channel without confirmations. Its error events are ignored, because the call that makes the broker
    * close it rejects with the reason.
    */
-  async plainChannel(): Promise<Amqplib.Channel> {
+  async openPlainChannel(): Promise<Amqplib.Channel> {
     return (await this.connection.createChannel()).on('error', () => undefined);
   }
 
@@ -126,13 +126,13 @@ export class RabbitMqSession implements Session {
   async close(): Promise<void> {
     if (!this.isOpen) return;
     this.isOpen = false;
-    await answerOf(this.connection.close(), 1_000).catch(() => undefined);
+    await awaitReply(this.connection.close(), 1_000).catch(() => undefined);
     this.socket.abort();
   }
 
   /** Checks that the exchange exists. It uses a separate channel, because a refusal closes the channel. */
   private async checkExchange(exchange: string): Promise<void> {
-    const confirms = await this.newChannel();
+    const confirms = await this.openConfirmChannel();
     if (exchange !== '') await confirms.checkExchange(exchange);
     await confirms.close();
   }
@@ -142,10 +142,10 @@ export class RabbitMqSession implements Session {
    *
    * @returns undefined if the broker has closed the channel because of a message, which may be another one
    */
-  private async publishOn(confirms: Confirms, publication: Publication): Promise<Outcome | undefined> {
+  private async publishOn(confirms: ConfirmingChannel, publication: Publication): Promise<Outcome | undefined> {
     const answer = await confirms.publish(publication);
     if (answer !== 'closed') return answer === 'stored' ? succeeded() : retry(answer);
-    if (confirms.closedWith === notFound) throw new BrokerUnavailableError('no_exchange');
+    if (confirms.closedWith === notFoundCode) throw new BrokerUnavailableError('no_exchange');
     if (confirms.closedWith === undefined) throw new BrokerUnavailableError('unreachable', { cause: this.lastError });
     return undefined;
   }
@@ -155,21 +155,21 @@ export class RabbitMqSession implements Session {
    * way, the other messages don't use up an attempt.
    */
   private publishAlone(publication: Publication): Promise<Outcome> {
-    const outcome = this.alone.then(async () => {
-      const confirms = await this.newChannel();
-      const own = await this.publishOn(confirms, publication);
+    const outcome = this.lastSoloPublish.then(async () => {
+      const confirms = await this.openConfirmChannel();
+      const soloOutcome = await this.publishOn(confirms, publication);
       void confirms.close();
-      if (own) return own;
-      if (confirms.closedWith === preconditionFailed) return failed('too_large');
-      return retry(confirms.closedWith === accessRefused ? 'access_refused' : confirms.closedWith!);
+      if (soloOutcome) return soloOutcome;
+      if (confirms.closedWith === preconditionFailedCode) return failed('too_large');
+      return retry(confirms.closedWith === accessRefusedCode ? 'access_refused' : confirms.closedWith!);
     });
-    this.alone = outcome.catch(() => undefined);
+    this.lastSoloPublish = outcome.catch(() => undefined);
     return outcome;
   }
 
   /** Returns the shared confirm channel, and opens a new one if it has closed. */
-  private channel(): Confirms | Promise<Confirms> {
-    return this.confirms?.isOpen ? this.confirms : this.reopened();
+  private currentChannel(): ConfirmingChannel | Promise<ConfirmingChannel> {
+    return this.sharedChannel?.isOpen ? this.sharedChannel : this.reopenSharedChannel();
   }
 
   /**
@@ -177,9 +177,9 @@ export class RabbitMqSession implements Session {
    *
    * @throws BrokerUnavailableError
    */
-  private async newChannel(): Promise<Confirms> {
+  private async openConfirmChannel(): Promise<ConfirmingChannel> {
     try {
-      return await Confirms.open(this.connection);
+      return await ConfirmingChannel.open(this.connection);
     } catch (cause) {
       throw new BrokerUnavailableError('unreachable', { cause: this.lastError ?? cause });
     }

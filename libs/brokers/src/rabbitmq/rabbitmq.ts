@@ -2,27 +2,27 @@ import type * as Amqplib from 'amqplib';
 import { failed } from 'nest-deliveries';
 import { byDefault, type Given, like, object, oneOf, required } from '../../../options/src';
 import type { Broker, BrokerMessage } from '../broker/broker';
-import { addressOf, missingClient, readOptions, urls } from '../broker/options';
-import { Sessions } from '../broker/sessions';
-import { withSource } from '../broker/source';
+import { formatServerAddresses, missingClientError, readOptions, serverUrlsRule } from '../broker/options';
+import { SessionKeeper } from '../broker/sessions';
+import { withMessageSource } from '../broker/source';
 import { BrokerOptionsError } from '../errors';
 import type { Publication } from './confirms';
 import { consumeQueue } from './consume-queue';
-import { envelopeHeader, wrap } from './envelope';
-import { RabbitMqSession, withDefaults } from './rabbitmq-session';
+import { envelopeHeader, wrapInEnvelope } from './envelope';
+import { RabbitMqSession, withDefaultQuery } from './rabbitmq-session';
 
 /** Whether a text fits into the 255 bytes that AMQP allows for names of exchanges and for routing keys. */
-const isShort = (text: string): boolean => Buffer.byteLength(text) <= 255;
+const fitsShortString = (text: string): boolean => Buffer.byteLength(text) <= 255;
 
 /** The rules and defaults for the options of `rabbitMq()`. */
 export const rabbitMqOptions = {
   /** `amqp://user:password@host/vhost`, or `amqps://` for TLS. The URLs of a list are tried in turn. */
-  url: required(urls(['amqp:', 'amqps:'], 'amqp://user:password@localhost:5672')),
+  url: required(serverUrlsRule(['amqp:', 'amqps:'], 'amqp://user:password@localhost:5672')),
   /** An exchange that exists. With the default exchange, the destination is the name of a queue. */
   exchange: byDefault(
     '',
     like<string>(
-      (value) => typeof value === 'string' && isShort(value),
+      (value) => typeof value === 'string' && fitsShortString(value),
       'must be a name of at most 255 bytes',
       'Leave it out for the default exchange',
     ),
@@ -30,7 +30,7 @@ export const rabbitMqOptions = {
   /** The queue that the inbox consumes. A channel sends every message to it, as Nest's microservices expect. */
   queue: like<string>(
     // The name of the queue for invalid messages is eight bytes longer.
-    (value) => typeof value === 'string' && value !== '' && isShort(`${value}.invalid`),
+    (value) => typeof value === 'string' && value !== '' && fitsShortString(`${value}.invalid`),
     'must be a name of 1 to 247 bytes',
     "Write, for example, queue: 'orders'",
   ),
@@ -56,13 +56,13 @@ export function rabbitMq(options: RabbitMqOptions): Broker {
     );
   }
   const amqplib = loadAmqplib();
-  const newSessions = (settings = {}): Sessions<RabbitMqSession> =>
-    new Sessions(url, (server) => RabbitMqSession.open(amqplib, withDefaults(server, settings), connection));
+  const newSessions = (settings = {}): SessionKeeper<RabbitMqSession> =>
+    new SessionKeeper(url, (server) => RabbitMqSession.open(amqplib, withDefaultQuery(server, settings), connection));
   const sessions = newSessions();
-  const publicationOf = ({ id, destination, body, headers, createdAt }: BrokerMessage): Publication => ({
+  const toPublication = ({ id, destination, body, headers, createdAt }: BrokerMessage): Publication => ({
     exchange,
     routingKey: queue ?? destination,
-    content: Buffer.from(envelope === 'nest' ? wrap(destination, body) : body),
+    content: Buffer.from(envelope === 'nest' ? wrapInEnvelope(destination, body) : body),
     properties: {
       persistent: true,
       mandatory: true,
@@ -76,17 +76,17 @@ export function rabbitMq(options: RabbitMqOptions): Broker {
   });
   const broker: Broker = {
     name: 'rabbitmq',
-    address: addressOf(url),
+    address: formatServerAddresses(url),
     async publish(message) {
-      if (!isShort(message.destination)) return failed('invalid_destination');
-      return (await sessions.current()).publish(publicationOf(message));
+      if (!fitsShortString(message.destination)) return failed('invalid_destination');
+      return (await sessions.current()).publish(toPublication(message));
     },
     check: async () => (await sessions.current()).check(exchange),
     close: () => sessions.close(),
   };
   if (queue === undefined) return broker;
   // A consumer that has vanished keeps the queue from other processes until it misses its heartbeats.
-  return withSource(
+  return withMessageSource(
     broker,
     () => newSessions({ heartbeat: '10' }),
     (session, sink) => consumeQueue(session, queue, sink),
@@ -102,6 +102,6 @@ function loadAmqplib(): typeof Amqplib {
   try {
     return require('amqplib') as typeof Amqplib;
   } catch (error) {
-    throw missingClient('rabbitMq', 'amqplib', error);
+    throw missingClientError('rabbitMq', 'amqplib', error);
   }
 }

@@ -14,17 +14,19 @@ export function readAddress(text: string): Address | undefined {
   if (isIPv4(text)) {
     return IPv4.parse(text);
   }
-  return isIPv6(text) && !text.includes('%') ? IPv6.parse(text.replace(DOTTED_TAIL, asGroups)) : undefined;
+  return isIPv6(text) && !text.includes('%')
+    ? IPv6.parse(text.replace(dottedSuffixPattern, dottedSuffixToHex))
+    : undefined;
 }
 
 /**
  * Matches the dotted IPv4 part at the end of an IPv6 address. ipaddr.js wrongly parses `::8.8.8.8` as `::ffff:8.8.8.8`,
  * so that part is converted to hexadecimal first.
  */
-const DOTTED_TAIL = /(\d+)\.(\d+)\.(\d+)\.(\d+)$/;
+const dottedSuffixPattern = /(\d+)\.(\d+)\.(\d+)\.(\d+)$/;
 
 /** Converts the four octets of a dotted IPv4 suffix to two hexadecimal IPv6 groups, as a callback of `replace`. */
-function asGroups(_tail: string, a: string, b: string, c: string, d: string): string {
+function dottedSuffixToHex(_tail: string, a: string, b: string, c: string, d: string): string {
   const group = (high: string, low: string): string => (Number(high) * 256 + Number(low)).toString(16);
   return `${group(a, b)}:${group(c, d)}`;
 }
@@ -34,8 +36,8 @@ function asGroups(_tail: string, a: string, b: string, c: string, d: string): st
  * converted to IPv4, since sockets connect to the IPv4 address and may report either form.
  */
 export function canonicalText(address: Address): string {
-  const reached = address instanceof IPv6 && address.isIPv4MappedAddress() ? address.toIPv4Address() : address;
-  return reached instanceof IPv6 ? reached.toNormalizedString() : reached.toString();
+  const unmapped = address instanceof IPv6 && address.isIPv4MappedAddress() ? address.toIPv4Address() : address;
+  return unmapped instanceof IPv6 ? unmapped.toNormalizedString() : unmapped.toString();
 }
 
 /** The IPv4 address embedded in an IPv4-mapped, NAT64 (RFC 6052, /96) or 6to4 (RFC 3056) address. */
@@ -44,18 +46,18 @@ export function embeddedIPv4(address: Address): IPv4 | undefined {
     return undefined;
   }
   const bytes = address.toByteArray();
-  if (address.match(SIX_TO_FOUR, 16)) {
+  if (address.match(sixToFourPrefix, 16)) {
     return new IPv4(bytes.slice(2, 6));
   }
-  return address.match(MAPPED, 96) || address.match(NAT64, 96) ? new IPv4(bytes.slice(12)) : undefined;
+  return address.match(ipv4MappedPrefix, 96) || address.match(nat64Prefix, 96) ? new IPv4(bytes.slice(12)) : undefined;
 }
 
 /** The /96 prefix of IPv4-mapped IPv6 addresses. */
-const MAPPED = IPv6.parse('::ffff:0:0');
+const ipv4MappedPrefix = IPv6.parse('::ffff:0:0');
 /** The well-known /96 prefix of NAT64 addresses. */
-const NAT64 = IPv6.parse('64:ff9b::');
+const nat64Prefix = IPv6.parse('64:ff9b::');
 /** The /16 prefix of 6to4 addresses. */
-const SIX_TO_FOUR = IPv6.parse('2002::');
+const sixToFourPrefix = IPv6.parse('2002::');
 
 /** The "last updated" date of the IANA registries that both tables are based on. */
 export const registriesAsOf = '2025-10-09';
@@ -82,7 +84,7 @@ export interface Block {
 }
 
 /** Creates the table row for a block that both profiles refuse. */
-export function refused(
+export function refusedBlock(
   block: string,
   name: string,
   source: string,
@@ -93,7 +95,7 @@ export function refused(
 }
 
 /** Creates the table row for a globally reachable block, which only the strict profile refuses. */
-export function reachable(
+export function reachableBlock(
   block: string,
   name: string,
   source: string,
@@ -107,7 +109,7 @@ export function reachable(
  * Creates the table row for a translation range. The registry profile judges its addresses by the embedded IPv4
  * address, and the strict profile refuses them.
  */
-export function translated(
+export function translatedBlock(
   block: string,
   name: string,
   source: string,
@@ -118,7 +120,7 @@ export function translated(
 }
 
 /** Creates the table row for ordinary unicast space, which both profiles allow. */
-export function unicast(block: string, name: string, source: string, allocated: string): Readonly<Block> {
+export function unicastBlock(block: string, name: string, source: string, allocated: string): Readonly<Block> {
   return { block, name, source, allocated, registry: 'allowed', strict: 'allowed' };
 }
 
@@ -151,12 +153,12 @@ export function readRange(text: string): Range | undefined {
 }
 
 /** Whether any of the ranges contains the address. IPv4 and IPv6 never match each other. */
-export function holds(ranges: readonly Range[], address: Address): boolean {
+export function rangesContain(ranges: readonly Range[], address: Address): boolean {
   return ranges.some((range) => range.network.kind() === address.kind() && address.match(range.network, range.bits));
 }
 
 /** Whether two ranges overlap: the one with the longer prefix is either inside the other or outside it. */
-export function overlap(a: Range, b: Range): boolean {
+export function rangesOverlap(a: Range, b: Range): boolean {
   return a.network.kind() === b.network.kind() && a.network.match(b.network, Math.min(a.bits, b.bits));
 }
 
@@ -169,7 +171,7 @@ function hostBitsAreZero(network: Address, bits: number): boolean {
 }
 
 /** The CIDR blocks that the option `allow` must not overlap, each with its description for the error message. */
-const places = [
+const neverAllowedBlocks = [
   ['0.0.0.0/8', 'this host'],
   ['169.254.0.0/16', 'link-local space, where clouds serve credentials'],
   ['100.100.100.200/32', 'a cloud metadata service'],
@@ -188,7 +190,7 @@ const places = [
  * Ranges that `allow` must not overlap: cloud metadata services, which give credentials to any process on the machine,
  * and ranges that don't address a single host.
  */
-export const neverAllowed: readonly { range: Range; what: string }[] = places.map(([block, what]) => {
+export const neverAllowedRanges: readonly { range: Range; what: string }[] = neverAllowedBlocks.map(([block, what]) => {
   const [network, bits] = parseCIDR(block);
   return { range: { network, bits }, what };
 });

@@ -6,10 +6,10 @@ import type { AddressReason } from './address';
 import { type AddressRules, judgeAddress, type Profile } from './classify-address';
 
 /** The host of a URL and whether it is an IP literal, or the reason why it is refused. */
-type Host = { hostname: string; literal: boolean } | { reason: AddressReason | UrlReason };
+type HostVerdict = { hostname: string; literal: boolean } | { reason: AddressReason | UrlReason };
 
 /** Compares the host in the original text with the parsed host, and checks that names are valid in DNS. */
-function readHost(written: string, parsed: string): Host {
+function readHost(written: string, parsed: string): HostVerdict {
   if (written.startsWith('[')) {
     const writtenAddress = readAddress(written.slice(1, -1));
     const parsedAddress = readAddress(parsed.slice(1, -1));
@@ -22,26 +22,26 @@ function readHost(written: string, parsed: string): Host {
     return { reason: 'trailing-dot' };
   }
   // Lowercase ASCII letters only: Unicode lowercasing would turn a Kelvin sign into the letter k.
-  const folded = written.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
-  if (folded !== parsed && folded !== domainToUnicode(parsed)) {
+  const lowercased = written.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
+  if (lowercased !== parsed && lowercased !== domainToUnicode(parsed)) {
     return { reason: 'host-not-canonical' };
   }
   if (isIPv4(parsed)) {
     return { hostname: parsed, literal: true };
   }
-  return readName(parsed);
+  return readDnsName(parsed);
 }
 
 /**
  * Matches one label of a DNS name, with the length limit of RFC 1035 section 2.3.4. Underscores are not allowed in host
  * names, but such names resolve and are in use.
  */
-const LABEL = /^[a-z0-9_-]{1,63}$/;
+const dnsLabelPattern = /^[a-z0-9_-]{1,63}$/;
 /** The maximum number of characters in a DNS name (RFC 1035 section 2.3.4). */
-const MAX_NAME = 253;
+const maxDnsNameLength = 253;
 
 /** Accepts a valid DNS name with at least two labels, unless it is under `localhost`. */
-function readName(name: string): Host {
+function readDnsName(name: string): HostVerdict {
   const labels = name.split('.');
   if (labels.at(-1) === 'localhost') {
     return { reason: 'localhost' };
@@ -49,43 +49,43 @@ function readName(name: string): Host {
   if (labels.length < 2) {
     return { reason: 'single-label' };
   }
-  if (name.length > MAX_NAME || !labels.every((label) => LABEL.test(label))) {
+  if (name.length > maxDnsNameLength || !labels.every((label) => dnsLabelPattern.test(label))) {
     return { reason: 'name-not-valid' };
   }
   return { hostname: name, literal: false };
 }
 
 /** The maximum number of characters in a destination URL. */
-const MAX_LENGTH = 2048;
+const maxUrlLength = 2048;
 /** Matches what a URL must not contain: control characters, spaces, separators, lone surrogates and backslashes. */
-const FORBIDDEN = /[\p{Cc}\p{Z}\p{Cs}\\]/u;
+const forbiddenUrlCharacter = /[\p{Cc}\p{Z}\p{Cs}\\]/u;
 /** Captures the authority of an HTTP or HTTPS URL: the text between `//` and the path or query. */
-const AUTHORITY = /^https?:\/\/([^/?]+)/i;
+const authorityPattern = /^https?:\/\/([^/?]+)/i;
 /** Splits the authority of a URL into its host and its optional port. */
-const HOST_AND_PORT = /^(\[[^\]]*\]|[^:]+)(?::(\d*))?$/;
+const hostAndPortPattern = /^(\[[^\]]*\]|[^:]+)(?::(\d*))?$/;
 
 /** Checks the text of a URL against a strict grammar and returns the host as written. */
-function readText(text: unknown): { host: string } | { reason: UrlReason } {
+function checkUrlSyntax(text: unknown): { host: string } | { reason: UrlReason } {
   if (typeof text !== 'string') {
     return { reason: 'malformed' };
   }
-  if (text.length > MAX_LENGTH) {
+  if (text.length > maxUrlLength) {
     return { reason: 'too-long' };
   }
-  if (FORBIDDEN.test(text)) {
+  if (forbiddenUrlCharacter.test(text)) {
     return { reason: 'forbidden-character' };
   }
   if (text.includes('#')) {
     return { reason: 'fragment' };
   }
-  const authority = AUTHORITY.exec(text)?.[1];
+  const authority = authorityPattern.exec(text)?.[1];
   if (authority === undefined) {
     return { reason: /^https:/i.test(text) ? 'malformed' : 'not-https' };
   }
   if (authority.includes('@')) {
     return { reason: 'credentials' };
   }
-  const [, host, port = ''] = HOST_AND_PORT.exec(authority) ?? [];
+  const [, host, port = ''] = hostAndPortPattern.exec(authority) ?? [];
   if (host === undefined) {
     return { reason: 'malformed' };
   }
@@ -139,11 +139,11 @@ export function checkDestination(url: string, options: { profile: Profile }): Ve
  * another.
  */
 export function readDestination(text: string, rules: DestinationRules): DestinationVerdict {
-  const raw = readText(text);
+  const raw = checkUrlSyntax(text);
   if ('reason' in raw) {
     return { allowed: false, reason: raw.reason };
   }
-  const url = parse(text);
+  const url = parseUrl(text);
   const host = url && readHost(raw.host, url.hostname);
   if (!host) {
     return { allowed: false, reason: 'malformed' };
@@ -179,7 +179,7 @@ export function readDestination(text: string, rules: DestinationRules): Destinat
  * Parses a URL, or returns undefined if it is invalid. `URL.canParse` is no alternative: in Node 20, it returns false
  * for URLs with Latin-1 letters once V8 has optimized its caller.
  */
-function parse(text: string): URL | undefined {
+function parseUrl(text: string): URL | undefined {
   try {
     return new URL(text);
   } catch {

@@ -1,19 +1,19 @@
 import { BoundedMap, secondMs } from '../../../utils/src';
 import type { Resolver } from '../resolve';
-import { type LookUp, lookUpOf } from './dns-resolver';
+import { type TtlResolver, findTtlResolver } from './dns-resolver';
 
 /** The longest time for which a DNS answer is cached, even if its TTL is longer. */
-const MAX_TTL = 30;
+const maxTtlSeconds = 30;
 /** The maximum number of host names in the DNS cache. */
-const MAX_NAMES = 10_000;
+const maxCachedNames = 10_000;
 
 /** The cached DNS lookup of one host name, which may still be running. */
-interface Entry {
+interface DnsCacheEntry {
   readonly addresses: Promise<readonly string[]>;
   /** When the answer expires, by `performance.now()`. It is infinite while the lookup runs. */
   expiresAt: number;
   /** The number of attempts that have joined the lookup and have not aborted. */
-  waiting: number;
+  waiterCount: number;
   /** Cancels the lookup when no attempt waits for it any more. */
   readonly query: AbortController;
 }
@@ -21,7 +21,7 @@ interface Entry {
 /** Keeps DNS answers for their TTL. It holds addresses, not verdicts: each attempt checks them again. */
 export class DnsCache {
   /** The lookup of each host name, oldest first. */
-  readonly #entries = new BoundedMap<string, Entry>(MAX_NAMES);
+  readonly #entries = new BoundedMap<string, DnsCacheEntry>(maxCachedNames);
   /**
    * Resolves a host name through the cache. Attempts share a running lookup. Errors are not cached, and neither are the
    * answers of a resolver that reports no TTL.
@@ -29,8 +29,10 @@ export class DnsCache {
   readonly resolve: Resolver;
 
   constructor(resolver: Resolver) {
-    const lookUp = lookUpOf(resolver);
-    this.resolve = lookUp ? (hostname, signal) => this.#join(lookUp, hostname, signal) : resolver;
+    const resolveWithTtl = findTtlResolver(resolver);
+    this.resolve = resolveWithTtl
+      ? (hostname, signal) => this.#joinOrStartLookup(resolveWithTtl, hostname, signal)
+      : resolver;
   }
 
   /** Drops the cached answer for a host name, so that the next attempt queries DNS again. */
@@ -39,15 +41,19 @@ export class DnsCache {
   }
 
   /** Returns the addresses from a cached or running lookup, and starts a new lookup if there is neither. */
-  #join(lookUp: LookUp, hostname: string, signal: AbortSignal | undefined): Promise<readonly string[]> {
-    const known = this.#entries.get(hostname);
-    const isValid = known && performance.now() < known.expiresAt && !known.query.signal.aborted;
-    const entry = isValid ? known : this.#ask(lookUp, hostname);
+  #joinOrStartLookup(
+    resolveWithTtl: TtlResolver,
+    hostname: string,
+    signal: AbortSignal | undefined,
+  ): Promise<readonly string[]> {
+    const cached = this.#entries.get(hostname);
+    const isValid = cached && performance.now() < cached.expiresAt && !cached.query.signal.aborted;
+    const entry = isValid ? cached : this.#startLookup(resolveWithTtl, hostname);
     if (entry.expiresAt === Infinity) {
-      entry.waiting += 1;
+      entry.waiterCount += 1;
       const stopWaiting = (): void => {
-        entry.waiting -= 1;
-        if (entry.waiting === 0) entry.query.abort();
+        entry.waiterCount -= 1;
+        if (entry.waiterCount === 0) entry.query.abort();
       };
       signal?.addEventListener('abort', stopWaiting, { once: true });
     }
@@ -55,12 +61,12 @@ export class DnsCache {
   }
 
   /** Starts a DNS lookup, and stores it as the newest entry of the cache. */
-  #ask(lookUp: LookUp, hostname: string): Entry {
-    const askedAt = performance.now();
+  #startLookup(resolveWithTtl: TtlResolver, hostname: string): DnsCacheEntry {
+    const startedAt = performance.now();
     const query = new AbortController();
-    const addresses = lookUp(hostname, query.signal).then(
+    const addresses = resolveWithTtl(hostname, query.signal).then(
       (answer) => {
-        entry.expiresAt = askedAt + Math.min(answer.ttl, MAX_TTL) * secondMs;
+        entry.expiresAt = startedAt + Math.min(answer.ttl, maxTtlSeconds) * secondMs;
         return answer.addresses;
       },
       (error: unknown) => {
@@ -68,7 +74,7 @@ export class DnsCache {
         throw error;
       },
     );
-    const entry: Entry = { addresses, expiresAt: Infinity, waiting: 0, query };
+    const entry: DnsCacheEntry = { addresses, expiresAt: Infinity, waiterCount: 0, query };
     this.#entries.delete(hostname);
     this.#entries.set(hostname, entry);
     return entry;

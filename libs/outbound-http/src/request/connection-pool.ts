@@ -9,7 +9,7 @@ import { Connection, type ConnectorContext, type Route } from './connection';
  */
 export class ConnectionPool {
   /** The idle connections to each origin, most recently used last. */
-  readonly #byOrigin = new Map<string, Connection[]>();
+  readonly #idleByOrigin = new Map<string, Connection[]>();
   /** All idle connections, in the order in which they became idle. */
   readonly #idle = new Set<Connection>();
   /** Whether the pool was closed, after which it destroys released connections instead of keeping them. */
@@ -21,7 +21,7 @@ export class ConnectionPool {
   ) {}
 
   /** Returns the most recently used idle connection to one of the attempt's checked addresses, or a new one. */
-  take(route: Route): Connection {
+  acquire(route: Route): Connection {
     const idle = this.#takeIdle(route);
     idle?.hold(route);
     return idle ?? this.open(route);
@@ -36,13 +36,13 @@ export class ConnectionPool {
 
   /** Removes and returns an idle connection that the route allows. It destroys unusable ones that it passes. */
   #takeIdle({ destination, addresses }: Route): Connection | undefined {
-    const siblings = this.#byOrigin.get(destination.origin) ?? [];
-    for (let index = siblings.length - 1; index >= 0; index--) {
-      const connection = siblings[index];
+    const sameOrigin = this.#idleByOrigin.get(destination.origin) ?? [];
+    for (let index = sameOrigin.length - 1; index >= 0; index--) {
+      const connection = sameOrigin[index];
       if (!connection) {
         continue;
       }
-      if (!connection.reusable || this.#tooOld(connection)) {
+      if (!connection.reusable || this.#isTooOld(connection)) {
         this.#discard(connection);
       } else if (addresses.some(({ canonical }) => canonical === connection.remote)) {
         this.#remove(connection);
@@ -53,17 +53,17 @@ export class ConnectionPool {
   }
 
   /** Returns a connection to the pool after its response was read completely. */
-  give(connection: Connection): void {
+  release(connection: Connection): void {
     connection.release();
-    if (this.#closed || this.limits.maxIdle === 0 || !connection.reusable || this.#tooOld(connection)) {
+    if (this.#closed || this.limits.maxIdle === 0 || !connection.reusable || this.#isTooOld(connection)) {
       connection.destroy();
       return;
     }
-    const siblings = this.#byOrigin.get(connection.origin);
-    if (siblings) {
-      siblings.push(connection);
+    const sameOrigin = this.#idleByOrigin.get(connection.origin);
+    if (sameOrigin) {
+      sameOrigin.push(connection);
     } else {
-      this.#byOrigin.set(connection.origin, [connection]);
+      this.#idleByOrigin.set(connection.origin, [connection]);
     }
     this.#idle.add(connection);
     connection.onClosed = () => this.#discard(connection);
@@ -84,7 +84,7 @@ export class ConnectionPool {
   }
 
   /** Whether the connection has been open for longer than `keepAlive.maxAge`. */
-  #tooOld(connection: Connection): boolean {
+  #isTooOld(connection: Connection): boolean {
     return performance.now() - connection.openedAt > this.limits.maxAge;
   }
 
@@ -98,12 +98,12 @@ export class ConnectionPool {
   #remove(connection: Connection): void {
     connection.onClosed = undefined;
     this.#idle.delete(connection);
-    const siblings = this.#byOrigin.get(connection.origin);
-    const index = siblings?.lastIndexOf(connection) ?? -1;
-    if (siblings && index >= 0) {
-      siblings.splice(index, 1);
-      if (siblings.length === 0) {
-        this.#byOrigin.delete(connection.origin);
+    const sameOrigin = this.#idleByOrigin.get(connection.origin);
+    const index = sameOrigin?.lastIndexOf(connection) ?? -1;
+    if (sameOrigin && index >= 0) {
+      sameOrigin.splice(index, 1);
+      if (sameOrigin.length === 0) {
+        this.#idleByOrigin.delete(connection.origin);
       }
     }
   }

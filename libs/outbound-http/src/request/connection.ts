@@ -7,17 +7,17 @@ import type { Destination } from '../address-policy/read-destination';
 import type { Deadline } from './deadline';
 import { revealPaths } from './hidden-path';
 import { loadUndiciClient } from './load-undici';
-import { ResponseHeads } from './response-head';
+import { ResponseHeadRepairer } from './response-head';
 import type { TlsSessions } from './tls-sessions';
 
 /**
  * How long to wait for a TCP connection before trying the next address in parallel (RFC 8305 section 5). The earlier
  * attempt continues, so distant receivers with two addresses are still reached.
  */
-const STAGGER = 250;
+const nextAddressDelayMs = 250;
 
 /** Receives the connected TCP socket, or the first error if no address accepted a connection. */
-type Dialled = (error: NodeJS.ErrnoException | undefined, socket?: Socket) => void;
+type DialCallback = (error: NodeJS.ErrnoException | undefined, socket?: Socket) => void;
 
 /**
  * Opens a TCP connection to the first address that accepts one. Tries them in order: the next one after a failure, or
@@ -25,24 +25,24 @@ type Dialled = (error: NodeJS.ErrnoException | undefined, socket?: Socket) => vo
  *
  * @returns a function that cancels: it destroys all open and opening sockets, and `done` is no longer called
  */
-function dial(addresses: readonly CheckedAddress[], port: number, done: Dialled): () => void {
+function dial(addresses: readonly CheckedAddress[], port: number, done: DialCallback): () => void {
   const opening = new Set<Socket>();
-  let next = 0;
+  let nextIndex = 0;
   let firstError: NodeJS.ErrnoException | undefined;
-  let stagger: NodeJS.Timeout | undefined;
-  let over = false;
+  let nextAddressTimer: NodeJS.Timeout | undefined;
+  let isFinished = false;
 
-  const end = (): void => {
-    over = true;
-    clearTimeout(stagger);
+  const finish = (): void => {
+    isFinished = true;
+    clearTimeout(nextAddressTimer);
     for (const socket of opening) {
       socket.destroy();
     }
   };
 
   const tryNext = (): void => {
-    clearTimeout(stagger);
-    const target = addresses[next++];
+    clearTimeout(nextAddressTimer);
+    const target = addresses[nextIndex++];
     if (!target) {
       return;
     }
@@ -51,29 +51,29 @@ function dial(addresses: readonly CheckedAddress[], port: number, done: Dialled)
     socket.once('connect', () => {
       opening.delete(socket);
       socket.removeAllListeners('error');
-      end();
+      finish();
       done(undefined, socket);
     });
     socket.on('error', (error) => {
       opening.delete(socket);
       firstError ??= error;
-      if (over) {
+      if (isFinished) {
         return;
       }
-      if (next < addresses.length) {
+      if (nextIndex < addresses.length) {
         tryNext();
       } else if (opening.size === 0) {
-        end();
+        finish();
         done(firstError);
       }
     });
-    if (next < addresses.length) {
-      stagger = setTimeout(tryNext, STAGGER);
+    if (nextIndex < addresses.length) {
+      nextAddressTimer = setTimeout(tryNext, nextAddressDelayMs);
     }
   };
 
   tryNext();
-  return end;
+  return finish;
 }
 
 /** What an attempt needs to connect: its destination, the addresses that it has checked, and its deadline. */
@@ -86,7 +86,7 @@ export interface Route {
 }
 
 /** An open socket that is ready for HTTP, with its verified remote address. */
-interface Connected {
+interface ConnectedSocket {
   socket: Socket;
   /** Canonical text of the address that the socket is connected to. */
   remote: string;
@@ -107,7 +107,7 @@ export interface ConnectorContext {
 }
 
 /** Receives the socket once it is ready for HTTP, or the error of the TCP connection or TLS handshake. */
-type ConnectDone = (error: Error | undefined, connected?: Connected) => void;
+type ConnectCallback = (error: Error | undefined, connected?: ConnectedSocket) => void;
 
 /**
  * Connects to one of a route's addresses. Checks the socket's remote address before sending any data, then starts TLS
@@ -115,14 +115,14 @@ type ConnectDone = (error: Error | undefined, connected?: Connected) => void;
  *
  * @returns a function that cancels: it destroys the sockets, and `done` is no longer called
  */
-export function openConnection(route: Route, context: ConnectorContext, done: ConnectDone): () => void {
+export function openConnection(route: Route, context: ConnectorContext, done: ConnectCallback): () => void {
   const { destination, addresses } = route;
   let cancel = dial(addresses, destination.port, (error, socket) => {
     if (!socket) {
       done(error);
       return;
     }
-    const remote = remoteOf(socket);
+    const remote = canonicalRemoteAddress(socket);
     if (!addresses.some(({ canonical }) => canonical === remote)) {
       socket.on('error', () => undefined).destroy();
       done(new UncheckedRemoteError(remote));
@@ -132,7 +132,7 @@ export function openConnection(route: Route, context: ConnectorContext, done: Co
       done(undefined, { socket, remote });
       return;
     }
-    cancel = secure(socket, destination, context, (failure, secured) => {
+    cancel = startTls(socket, destination, context, (failure, secured) => {
       done(failure, secured && { socket: secured, remote });
     });
   });
@@ -144,7 +144,7 @@ export function openConnection(route: Route, context: ConnectorContext, done: Co
  *
  * @returns a function that cancels: it destroys the socket, and `done` is no longer called
  */
-function secure(
+function startTls(
   tcp: Socket,
   { hostname, literal, origin }: Destination,
   { secureContext, sessions }: ConnectorContext,
@@ -163,24 +163,24 @@ function secure(
     // Set explicitly, since NODE_TLS_REJECT_UNAUTHORIZED=0 would change the default.
     rejectUnauthorized: true,
   });
-  const failed = (error: Error): void => {
+  const onHandshakeError = (error: Error): void => {
     sessions.forget(origin);
     done(error);
   };
   socket.on('session', (session) => sessions.keep(origin, session, socket.isSessionReused()));
-  socket.on('error', failed);
+  socket.on('error', onHandshakeError);
   socket.once('secureConnect', () => {
-    socket.removeListener('error', failed);
+    socket.removeListener('error', onHandshakeError);
     done(undefined, socket);
   });
   return () => {
-    socket.removeListener('error', failed);
+    socket.removeListener('error', onHandshakeError);
     socket.on('error', () => undefined).destroy();
   };
 }
 
 /** Returns the canonical text of the address that a socket is connected to, or `unknown`. */
-function remoteOf(socket: Socket): string {
+function canonicalRemoteAddress(socket: Socket): string {
   const address = readAddress(socket.remoteAddress ?? '');
   return address ? canonicalText(address) : 'unknown';
 }
@@ -189,7 +189,7 @@ function remoteOf(socket: Socket): string {
  * Maximum number of bytes parsed per response: 64 KiB of body, and 32 KiB for headers and framing. Without it, an
  * endless status line, early hints, chunk extensions or trailers could fill the memory or block the event loop.
  */
-const MAX_RESPONSE = 96 * 1024;
+const maxResponseBytes = 96 * 1024;
 
 /**
  * A connection to one origin: an undici client with a single socket that serves one attempt at a time. When undici
@@ -214,13 +214,13 @@ export class Connection {
   /** The response is cut off when the socket's `bytesRead` exceeds this. */
   #readLimit = 0;
   /** Repairs malformed response headers on the current socket, before undici parses them. */
-  #heads: ResponseHeads | undefined;
+  #headRepairer: ResponseHeadRepairer | undefined;
   /** The route of the attempt that uses the connection. It is undefined while the connection is idle. */
   #route: Route | undefined;
   /** Sets the real URL path that the socket writes into the next request, instead of the placeholder. */
-  #expectPath: ((path: string) => void) | undefined;
+  #setNextPath: ((path: string) => void) | undefined;
   /** Destroys the socket that is still connecting, or waiting for `beforeSend`. */
-  #cancel: (() => void) | undefined;
+  #cancelConnect: (() => void) | undefined;
 
   constructor(
     readonly origin: string,
@@ -237,7 +237,7 @@ export class Connection {
       bodyTimeout: 0,
       // Higher than the read limit. undici creates an error for each header beyond its own limit, which can block for
       // seconds.
-      maxHeaderSize: 10 * MAX_RESPONSE,
+      maxHeaderSize: 10 * maxResponseBytes,
       connect: (_options, callback) => {
         const route = this.#route;
         if (!route) {
@@ -246,15 +246,15 @@ export class Connection {
         }
         this.isReused = false;
         route.deadline.enter('connect');
-        this.#cancel = openConnection(route, context, (error, connected) => {
-          this.#cancel = undefined;
+        this.#cancelConnect = openConnection(route, context, (error, connected) => {
+          this.#cancelConnect = undefined;
           if (!connected) {
             callback(error ?? new Error('The connection failed.'), null);
             return;
           }
           this.openedAt = performance.now();
           route.deadline.enter('response');
-          this.#whenDue(route, connected.socket, () => {
+          this.#afterBeforeSend(route, connected.socket, () => {
             if (connected.socket.destroyed) {
               callback(Object.assign(new Error('The receiver closed the connection.'), { code: 'ECONNRESET' }), null);
               return;
@@ -262,8 +262,8 @@ export class Connection {
             this.remote = connected.remote;
             this.#limitReading(connected.socket);
             this.#repairHeads(connected.socket);
-            this.#expectPath = revealPaths(connected.socket);
-            this.#expectPath(route.destination.path);
+            this.#setNextPath = revealPaths(connected.socket);
+            this.#setNextPath(route.destination.path);
             callback(null, connected.socket);
           });
         });
@@ -278,9 +278,9 @@ export class Connection {
   /** Assigns the connection to an attempt. */
   hold(route: Route): void {
     this.#route = route;
-    this.#expectPath?.(route.destination.path);
-    this.#readLimit = (this.#socket?.bytesRead ?? 0) + MAX_RESPONSE;
-    this.#heads?.expect();
+    this.#setNextPath?.(route.destination.path);
+    this.#readLimit = (this.#socket?.bytesRead ?? 0) + maxResponseBytes;
+    this.#headRepairer?.expectNextResponse();
     this.isReused = this.remote !== undefined;
     this.hasReceived = false;
     if (this.isReused) {
@@ -295,15 +295,15 @@ export class Connection {
 
   /** Whether another attempt can use the socket. */
   get reusable(): boolean {
-    if (this.remote === undefined || !this.#socket || !this.#heads) return false;
-    return !this.#socket.destroyed && !this.#heads.wasRepaired;
+    if (this.remote === undefined || !this.#socket || !this.#headRepairer) return false;
+    return !this.#socket.destroyed && !this.#headRepairer.wasRepaired;
   }
 
   /** Closes the connection, including a socket that is still connecting. */
   destroy(): void {
     this.release();
-    this.#cancel?.();
-    this.#cancel = undefined;
+    this.#cancelConnect?.();
+    this.#cancelConnect = undefined;
     void this.client.destroy();
   }
 
@@ -311,15 +311,15 @@ export class Connection {
    * Waits for the route's `beforeSend`, if any, and then hands the socket to undici. The wait must come first, because
    * undici writes the request as soon as it has the socket.
    */
-  #whenDue({ beforeSend }: Route, socket: Socket, handOver: () => void): void {
+  #afterBeforeSend({ beforeSend }: Route, socket: Socket, handOver: () => void): void {
     if (!beforeSend) {
       handOver();
       return;
     }
     socket.on('error', () => undefined);
-    this.#cancel = () => socket.destroy();
+    this.#cancelConnect = () => socket.destroy();
     void beforeSend().finally(() => {
-      this.#cancel = undefined;
+      this.#cancelConnect = undefined;
       handOver();
     });
   }
@@ -329,13 +329,13 @@ export class Connection {
    * with 0 to refill the buffer.
    */
   #repairHeads(socket: Socket): void {
-    const heads = new ResponseHeads();
-    this.#heads = heads;
+    const heads = new ResponseHeadRepairer();
+    this.#headRepairer = heads;
     const read = socket.read.bind(socket);
     socket.read = (size?: number): Buffer | null => {
       const chunk = read(size) as Buffer | null;
       this.hasReceived ||= chunk !== null;
-      return chunk && heads.pass(chunk);
+      return chunk && heads.repairChunk(chunk);
     };
   }
 
@@ -344,12 +344,12 @@ export class Connection {
    * check runs before each parse.
    */
   #limitReading(socket: Socket): void {
-    let parsed = socket.bytesRead;
+    let parsedBytes = socket.bytesRead;
     this.#socket = socket;
-    this.#readLimit = parsed + MAX_RESPONSE;
+    this.#readLimit = parsedBytes + maxResponseBytes;
     socket.on('readable', () => {
-      if (parsed <= this.#readLimit) {
-        parsed = socket.bytesRead;
+      if (parsedBytes <= this.#readLimit) {
+        parsedBytes = socket.bytesRead;
         return;
       }
       socket.destroy(Object.assign(new Error('The response is too large.'), { code: 'response-too-large' }));

@@ -26,56 +26,59 @@ export class Deadline {
   /** The action that ends the attempt's current step on a timeout or an abort. */
   #onStop: ((stopped: Stopped) => void) | undefined;
   /** The timer for the time limit of the DNS or connect phase. */
-  #connect: NodeJS.Timeout | undefined;
+  #phaseTimer: NodeJS.Timeout | undefined;
   /** The timer for the time limit of the whole attempt. */
-  readonly #total: NodeJS.Timeout;
+  readonly #attemptTimer: NodeJS.Timeout;
   /** When the DNS lookup times out, by `performance.now()`. */
-  readonly #resolveBy: number;
+  readonly #resolveDeadline: number;
   /**
    * When connecting times out, by `performance.now()`. If DNS has a separate limit, it is undefined until connecting
    * starts.
    */
-  #connectBy: number | undefined;
-  readonly #connectTimeout: number;
+  #connectDeadline: number | undefined;
+  readonly #connectTimeoutMs: number;
   /** The caller's signal, which aborts the attempt. */
   readonly #signal: AbortSignal | undefined;
   /** Stops the attempt as `aborted`. It listens to the caller's signal. */
-  readonly #abort = (): void => this.#stop({ type: 'unreachable', kind: 'aborted' });
+  readonly #onAbort = (): void => this.#stop({ type: 'unreachable', kind: 'aborted' });
 
   constructor({ timeout, connectTimeout, resolveTimeout, signal }: DeadlineOptions) {
-    this.#total = setTimeout(() => this.#stop({ type: 'timedOut', phase: this.#phase }), timeout);
+    this.#attemptTimer = setTimeout(() => this.#stop({ type: 'timedOut', phase: this.#phase }), timeout);
     const now = performance.now();
-    this.#connectTimeout = connectTimeout;
-    this.#resolveBy = now + (resolveTimeout ?? connectTimeout);
-    this.#connectBy = resolveTimeout === undefined ? this.#resolveBy : undefined;
+    this.#connectTimeoutMs = connectTimeout;
+    this.#resolveDeadline = now + (resolveTimeout ?? connectTimeout);
+    this.#connectDeadline = resolveTimeout === undefined ? this.#resolveDeadline : undefined;
     this.#signal = signal;
     if (signal?.aborted) {
-      this.#abort();
+      this.#onAbort();
     } else {
-      signal?.addEventListener('abort', this.#abort, { once: true });
+      signal?.addEventListener('abort', this.#onAbort, { once: true });
     }
   }
 
   /** Starts a phase of the attempt, with its timer. The `response` phase has only the limit of the whole attempt. */
   enter(phase: Phase): void {
     this.#phase = phase;
-    this.pause();
+    this.pausePhaseTimer();
     if (phase === 'response') {
       return;
     }
     const now = performance.now();
-    let by = this.#resolveBy;
+    let phaseDeadline = this.#resolveDeadline;
     if (phase === 'connect') {
-      this.#connectBy ??= now + this.#connectTimeout;
-      by = this.#connectBy;
+      this.#connectDeadline ??= now + this.#connectTimeoutMs;
+      phaseDeadline = this.#connectDeadline;
     }
-    this.#connect = setTimeout(() => this.#stop({ type: 'timedOut', phase: this.#phase }), Math.max(0, by - now));
+    this.#phaseTimer = setTimeout(
+      () => this.#stop({ type: 'timedOut', phase: this.#phase }),
+      Math.max(0, phaseDeadline - now),
+    );
   }
 
   /** Stops the phase's limit until the next phase. The limit of the whole attempt continues. */
-  pause(): void {
-    clearTimeout(this.#connect);
-    this.#connect = undefined;
+  pausePhaseTimer(): void {
+    clearTimeout(this.#phaseTimer);
+    this.#phaseTimer = undefined;
   }
 
   /**
@@ -102,9 +105,9 @@ export class Deadline {
 
   /** Clears the timers and removes the abort listener, once the attempt has ended. */
   release(): void {
-    clearTimeout(this.#total);
-    clearTimeout(this.#connect);
-    this.#signal?.removeEventListener('abort', this.#abort);
+    clearTimeout(this.#attemptTimer);
+    clearTimeout(this.#phaseTimer);
+    this.#signal?.removeEventListener('abort', this.#onAbort);
     this.#onStop = undefined;
   }
 

@@ -6,19 +6,19 @@ import { Deadline } from './deadline';
 import { hiddenPath } from './hidden-path';
 
 /** The maximum number of bytes that are read from the body of a response. */
-const MAX_BODY = 64 * 1024;
+const maxBodyBytes = 64 * 1024;
 /**
  * How long to wait for the end of a response body that the caller ignores. The connection can only be reused if the
  * body is read to its end.
  */
-const PATIENCE = 1_000;
-const NO_BODY = Buffer.alloc(0);
+const ignoredBodyTimeoutMs = 1_000;
+const emptyBody = Buffer.alloc(0);
 
 /** The options of a request that decide how much of the response body is kept. */
 type BodyOptions = Pick<AttemptOptions, 'ignoreBody' | 'keepOfFailure'>;
 
 /** The result of an exchange, and whether the response was read completely, so that the connection can be reused. */
-interface Exchanged {
+interface ExchangeResult {
   result: OutboundResult;
   complete: boolean;
 }
@@ -33,18 +33,18 @@ class ResponseReader implements Dispatcher.DispatchHandler {
   /** The parts of the response body that are kept for the caller. */
   readonly #chunks: Buffer[] = [];
   /** How many more body bytes may be read before the response is cut off. */
-  #room = MAX_BODY;
+  #bytesLeftToRead = maxBodyBytes;
   /** How many more body bytes are kept for the caller. It is negative once bytes have been dropped. */
-  #wanted = MAX_BODY;
+  #bytesLeftToKeep = maxBodyBytes;
   /** The timer that ends the wait for the rest of an ignored body. */
-  #impatience: NodeJS.Timeout | undefined;
+  #ignoredBodyTimer: NodeJS.Timeout | undefined;
   /** Whether the result has been reported. More data can arrive until the connection is closed, and is ignored. */
-  #over = false;
+  #isFinished = false;
 
   /** @param done receives the result, exactly once */
   constructor(
     private readonly options: BodyOptions,
-    private readonly done: (exchanged: Exchanged) => void,
+    private readonly done: (exchanged: ExchangeResult) => void,
   ) {}
 
   /** Does nothing. undici checks for this method to tell which of its two handler interfaces the class implements. */
@@ -53,7 +53,7 @@ class ResponseReader implements Dispatcher.DispatchHandler {
   /** Stores the status and headers. If the caller ignores the body, it also limits the wait for the body's end. */
   onResponseStart(_controller: unknown, status: number, headers: ResponseHeaders): void {
     // Below 200 are interim responses, such as 103.
-    if (this.#over || status < 200) {
+    if (this.#isFinished || status < 200) {
       return;
     }
     this.#head = { status, headers };
@@ -61,62 +61,64 @@ class ResponseReader implements Dispatcher.DispatchHandler {
     if (!this.options.ignoreBody) {
       return;
     }
-    this.#wanted = status > 299 ? Math.min(MAX_BODY, this.options.keepOfFailure ?? 0) : 0;
+    this.#bytesLeftToKeep = status > 299 ? Math.min(maxBodyBytes, this.options.keepOfFailure ?? 0) : 0;
     if (length !== 0) {
       // Waiting is pointless if the body is too long to reach its end, and none of it is kept.
-      const waitMs = length > MAX_BODY && this.#wanted === 0 ? 0 : PATIENCE;
-      this.#impatience = setTimeout(() => this.#end(false), waitMs);
+      const waitMs = length > maxBodyBytes && this.#bytesLeftToKeep === 0 ? 0 : ignoredBodyTimeoutMs;
+      this.#ignoredBodyTimer = setTimeout(() => this.#finishWithResponse(false), waitMs);
     }
   }
 
   /** Keeps as much of a body chunk as the caller wants, and cuts the response off at the size limit. */
   onResponseData(_controller: unknown, chunk: Buffer): void {
-    if (this.#over) {
+    if (this.#isFinished) {
       return;
     }
-    if (this.#wanted > 0) {
+    if (this.#bytesLeftToKeep > 0) {
       // Copy, so that a small part doesn't keep a larger chunk in memory.
-      this.#chunks.push(chunk.length > this.#wanted ? Buffer.from(chunk.subarray(0, this.#wanted)) : chunk);
+      this.#chunks.push(
+        chunk.length > this.#bytesLeftToKeep ? Buffer.from(chunk.subarray(0, this.#bytesLeftToKeep)) : chunk,
+      );
     }
-    this.#wanted -= chunk.length;
-    this.#room -= chunk.length;
-    if (this.#room < 0) {
-      this.#end(false);
+    this.#bytesLeftToKeep -= chunk.length;
+    this.#bytesLeftToRead -= chunk.length;
+    if (this.#bytesLeftToRead < 0) {
+      this.#finishWithResponse(false);
     }
   }
 
   onResponseEnd(): void {
-    this.#end(true);
+    this.#finishWithResponse(true);
   }
 
   onResponseError(_controller: unknown, error: Error): void {
-    this.stop(failure(error));
+    this.stop(toFailureResult(error));
   }
 
   /** Stops reading. It reports the response as far as it was received, or `otherwise` if no status has arrived. */
   stop(otherwise: OutboundResult): void {
     if (this.#head) {
-      this.#end(false);
+      this.#finishWithResponse(false);
     } else {
       this.#finish(otherwise, false);
     }
   }
 
   /** Reports the response with the body that has been kept so far. */
-  #end(complete: boolean): void {
-    if (this.#over) {
+  #finishWithResponse(complete: boolean): void {
+    if (this.#isFinished) {
       return;
     }
     const { status, headers } = this.#head!;
-    const body = this.#chunks.length > 1 ? Buffer.concat(this.#chunks) : (this.#chunks[0] ?? NO_BODY);
-    const truncated = !complete || (body.length > 0 && this.#wanted < 0);
+    const body = this.#chunks.length > 1 ? Buffer.concat(this.#chunks) : (this.#chunks[0] ?? emptyBody);
+    const truncated = !complete || (body.length > 0 && this.#bytesLeftToKeep < 0);
     this.#finish({ type: 'responded', status, headers, body, truncated }, complete);
   }
 
   /** Passes the result to the caller, and ignores all further data. */
   #finish(result: OutboundResult, complete: boolean): void {
-    this.#over = true;
-    clearTimeout(this.#impatience);
+    this.#isFinished = true;
+    clearTimeout(this.#ignoredBodyTimer);
     this.done({ result, complete });
   }
 }
@@ -127,7 +129,7 @@ export function exchange(
   { method, headers, body }: CheckedRequest,
   deadline: Deadline,
   options: BodyOptions,
-): Promise<Exchanged> {
+): Promise<ExchangeResult> {
   return new Promise((resolve) => {
     const reader = new ResponseReader(options, resolve);
     deadline.onStop((stopped) => reader.stop(stopped));
@@ -136,7 +138,7 @@ export function exchange(
 }
 
 /** Converts an error that came before any response to a `refused` or `unreachable` result. */
-function failure(error: unknown): OutboundResult {
+function toFailureResult(error: unknown): OutboundResult {
   return error instanceof UncheckedRemoteError
     ? { type: 'refused', reason: 'unchecked-remote-address' }
     : { type: 'unreachable', kind: failureKind(error) };

@@ -8,7 +8,7 @@ import type { Socket } from 'node:net';
 export const hiddenPath = '/redacted';
 
 /** Matches the placeholder path in the first line of an HTTP request. */
-const inRequestLine = new RegExp(`(?<=^[A-Z]+ )${hiddenPath}(?= HTTP/)`);
+const hiddenPathPattern = new RegExp(`(?<=^[A-Z]+ )${hiddenPath}(?= HTTP/)`);
 
 /**
  * Puts the real path into the requests that undici writes to the socket. undici doesn't promise how it writes them. If
@@ -19,22 +19,22 @@ const inRequestLine = new RegExp(`(?<=^[A-Z]+ )${hiddenPath}(?= HTTP/)`);
  */
 export function revealPaths(socket: Socket): (path: string) => void {
   const write = socket.write.bind(socket) as (...given: unknown[]) => boolean;
-  let next: string | undefined;
+  let nextPath: string | undefined;
   socket.write = (chunk: string | Uint8Array, ...rest: unknown[]): boolean => {
-    const path = next;
+    const path = nextPath;
     if (path === undefined) return write(chunk, ...rest);
-    next = undefined;
+    nextPath = undefined;
     const head = typeof chunk === 'string' ? chunk : Buffer.from(chunk).toString('latin1');
-    if (!inRequestLine.test(head)) {
+    if (!hiddenPathPattern.test(head)) {
       socket.destroy(
         Object.assign(new Error('This version of undici is not supported.'), { code: 'ERR_UNDICI_VERSION' }),
       );
       return false;
     }
-    const revealed = head.replace(inRequestLine, () => path);
+    const revealed = head.replace(hiddenPathPattern, () => path);
     return write(typeof chunk === 'string' ? revealed : Buffer.from(revealed, 'latin1'), ...rest);
   };
   return (path) => {
-    next = path;
+    nextPath = path;
   };
 }

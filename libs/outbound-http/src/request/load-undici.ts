@@ -3,7 +3,7 @@ import { undiciProblem } from '../../../options/src';
 import { InvalidOptionsError } from '../errors';
 
 /** undici's `Client` class, once it has been loaded. */
-let client: typeof Undici.Client | undefined;
+let undiciClientClass: typeof Undici.Client | undefined;
 
 /**
  * Loads undici's `Client` on first use, because a process that only records never needs it. The package's index would
@@ -12,22 +12,22 @@ let client: typeof Undici.Client | undefined;
  * @throws InvalidOptionsError if undici is too old
  */
 export function loadUndiciClient(): typeof Undici.Client {
-  const problem = client ? undefined : undiciProblem();
+  const problem = undiciClientClass ? undefined : undiciProblem();
   if (problem) {
     throw new InvalidOptionsError(problem);
   }
-  client ??= require('undici/lib/dispatcher/client.js') as typeof Undici.Client;
-  return client;
+  undiciClientClass ??= require('undici/lib/dispatcher/client.js') as typeof Undici.Client;
+  return undiciClientClass;
 }
 
 /** Whether this process has already warned that its version of undici is too old. */
-let hasWarned = false;
+let hasWarnedOfOldUndici = false;
 
 /** Warns once if undici is too old. It is no error yet, because the process may never send a request. */
 export function warnOfOutdatedUndici(): void {
-  const problem = hasWarned ? undefined : undiciProblem();
+  const problem = hasWarnedOfOldUndici ? undefined : undiciProblem();
   if (problem) {
-    hasWarned = true;
+    hasWarnedOfOldUndici = true;
     process.emitWarning(problem);
   }
 }

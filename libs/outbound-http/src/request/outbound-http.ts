@@ -29,18 +29,19 @@ import { TlsSessions } from './tls-sessions';
 import { DnsCache } from '../dns/dns-cache';
 
 /** The maximum number of allowed URLs whose verdict is cached for each profile. A URL has at most 2 KB. */
-const MAX_DESTINATIONS = 10_000;
+const maxCachedDestinations = 10_000;
 
 /** The TLS context that was created last for test mode, with the CA that it trusts. */
-let lastTrusted: { ca: string; context: SecureContext } | undefined;
+let lastTestContext: { ca: string; context: SecureContext } | undefined;
 
 /**
  * Returns a TLS context that trusts a test CA as well as the public roots. The last one is cached, because parsing the
  * root certificates is slow, and a test suite creates many clients with the same CA.
  */
-function trusting(ca: string): SecureContext {
-  if (lastTrusted?.ca !== ca) lastTrusted = { ca, context: createSecureContext({ ca: [...rootCertificates, ca] }) };
-  return lastTrusted.context;
+function secureContextTrusting(ca: string): SecureContext {
+  if (lastTestContext?.ca !== ca)
+    lastTestContext = { ca, context: createSecureContext({ ca: [...rootCertificates, ca] }) };
+  return lastTestContext.context;
 }
 
 /**
@@ -48,14 +49,14 @@ function trusting(ca: string): SecureContext {
  *
  * @returns the result that ends the attempt, or undefined to continue
  */
-async function withdrawn(
+async function runBeforeConnect(
   beforeConnect: RequestOptions['beforeConnect'],
   deadline: Deadline,
 ): Promise<OutboundResult | undefined> {
   if (!beforeConnect) {
     return undefined;
   }
-  deadline.pause();
+  deadline.pausePhaseTimer();
   const answer = await deadline.race(beforeConnect());
   if (typeof answer !== 'boolean') {
     return answer;
@@ -64,7 +65,7 @@ async function withdrawn(
 }
 
 /** Wraps the caller's `beforeSend` hook so that it never throws or rejects. */
-const quietly = (beforeSend: RequestOptions['beforeSend']): Route['beforeSend'] =>
+const ignoringErrors = (beforeSend: RequestOptions['beforeSend']): Route['beforeSend'] =>
   beforeSend &&
   (() =>
     Promise.resolve()
@@ -72,16 +73,16 @@ const quietly = (beforeSend: RequestOptions['beforeSend']): Route['beforeSend'] 
       .catch(() => undefined));
 
 /** The error kinds which mean that the receiver has closed the connection. */
-const CLOSED = new Set(['connection-closed', 'ECONNRESET', 'EPIPE']);
+const connectionClosedKinds = new Set(['connection-closed', 'ECONNRESET', 'EPIPE']);
 
 /**
  * Whether the receiver closed an idle connection while the request was on its way. Some servers send a 408 before they
  * close.
  */
-function wasStale({ isReused, hasReceived }: Connection, result: OutboundResult): boolean {
+function wasConnectionStale({ isReused, hasReceived }: Connection, result: OutboundResult): boolean {
   if (!isReused) return false;
   if (result.type === 'responded') return result.status === 408;
-  return result.type === 'unreachable' && CLOSED.has(result.kind) && !hasReceived;
+  return result.type === 'unreachable' && connectionClosedKinds.has(result.kind) && !hasReceived;
 }
 
 /**
@@ -95,7 +96,7 @@ export class OutboundHttp {
   readonly #pool: ConnectionPool;
   readonly #dns: DnsCache;
   /** The parsed URLs that each profile has allowed, so that repeated requests skip the check. */
-  readonly #destinations: Readonly<Record<Profile, Map<string, DestinationVerdict>>> = {
+  readonly #allowedUrlCache: Readonly<Record<Profile, Map<string, DestinationVerdict>>> = {
     registry: new Map(),
     strict: new Map(),
   };
@@ -113,7 +114,7 @@ export class OutboundHttp {
     this.#warn = warn;
     warnOfOutdatedUndici();
     const { testCa, keepAlive } = this.#settings;
-    const secureContext = testCa === undefined ? createSecureContext() : trusting(testCa);
+    const secureContext = testCa === undefined ? createSecureContext() : secureContextTrusting(testCa);
     this.#pool = new ConnectionPool({ secureContext, sessions: new TlsSessions() }, keepAlive);
     this.#dns = new DnsCache(this.#settings.resolver);
   }
@@ -140,7 +141,7 @@ export class OutboundHttp {
     let limits: DeadlineOptions;
     try {
       request = readRequest(method, options, this.#settings.userAgent);
-      rules = this.#rules(options.profile);
+      rules = this.#rulesForProfile(options.profile);
       limits = readLimits(options, this.#settings);
     } catch (error) {
       if (!(error instanceof InvalidRequestError)) throw error;
@@ -149,14 +150,14 @@ export class OutboundHttp {
     }
     const verdict = this.#readDestination(url, rules);
     if (!verdict.allowed) {
-      return this.#refused(verdict.reason, verdict.address);
+      return this.#refuse(verdict.reason, verdict.address);
     }
     const { destination } = verdict;
     // Load undici before the deadline starts, so that the loading time doesn't count against the receiver.
     loadUndiciClient();
     const deadline = new Deadline(limits);
     try {
-      const result = await this.#reach(destination, rules, deadline, request, options);
+      const result = await this.#resolveAndSend(destination, rules, deadline, request, options);
       // The receiver may have moved, or its owner may be correcting the records.
       if (result.type !== 'responded') this.#dns.forget(destination.hostname);
       return result;
@@ -166,7 +167,7 @@ export class OutboundHttp {
   }
 
   /** Resolves the host, checks its addresses, and sends the request if all of them are allowed. */
-  async #reach(
+  async #resolveAndSend(
     destination: Destination,
     rules: DestinationRules,
     deadline: Deadline,
@@ -179,11 +180,16 @@ export class OutboundHttp {
       (destination.literal ? resolveLiteral(destination) : await this.#resolve(destination, rules, deadline, options));
     switch (resolved.type) {
       case 'resolved': {
-        const route = { destination, addresses: resolved.addresses, deadline, beforeSend: quietly(options.beforeSend) };
-        return (await withdrawn(options.beforeConnect, deadline)) ?? (await this.#send(route, request, options));
+        const route = {
+          destination,
+          addresses: resolved.addresses,
+          deadline,
+          beforeSend: ignoringErrors(options.beforeSend),
+        };
+        return (await runBeforeConnect(options.beforeConnect, deadline)) ?? (await this.#send(route, request, options));
       }
       case 'refused':
-        return this.#refused(resolved.reason, resolved.address);
+        return this.#refuse(resolved.reason, resolved.address);
       case 'unresolved':
         return { type: 'unreachable', kind: resolved.kind };
       default:
@@ -196,7 +202,7 @@ export class OutboundHttp {
    * function `checkDestination`.
    */
   checkDestination(url: string, options: { profile?: Profile } = {}): Verdict {
-    const verdict = readDestination(url, this.#rules(options.profile));
+    const verdict = readDestination(url, this.#rulesForProfile(options.profile));
     return verdict.allowed ? { allowed: true } : { allowed: false, reason: verdict.reason };
   }
 
@@ -210,17 +216,17 @@ export class OutboundHttp {
    * rules, of which only the profile varies.
    */
   #readDestination(url: string, rules: DestinationRules): DestinationVerdict {
-    const recent = this.#destinations[rules.profile];
-    const known = recent.get(url);
-    if (known) {
-      return known;
+    const cache = this.#allowedUrlCache[rules.profile];
+    const cached = cache.get(url);
+    if (cached) {
+      return cached;
     }
     const verdict = readDestination(url, rules);
     if (verdict.allowed) {
-      if (recent.size >= MAX_DESTINATIONS) {
-        recent.clear();
+      if (cache.size >= maxCachedDestinations) {
+        cache.clear();
       }
-      recent.set(url, verdict);
+      cache.set(url, verdict);
     }
     return verdict;
   }
@@ -234,12 +240,12 @@ export class OutboundHttp {
   ): Promise<Resolution | Stopped> {
     const resolver = cacheDns ? this.#dns.resolve : this.#settings.resolver;
     deadline.enter('resolve');
-    const unheard = new AbortController();
+    const lookupAbort = new AbortController();
     try {
-      return await deadline.race(resolveDestination(destination, rules, resolver, unheard.signal, ignoreDns64));
+      return await deadline.race(resolveDestination(destination, rules, resolver, lookupAbort.signal, ignoreDns64));
     } finally {
       // Abort only if the resolver is still running, since an abort creates an error with a stack trace.
-      if (deadline.stopped) unheard.abort();
+      if (deadline.stopped) lookupAbort.abort();
     }
   }
 
@@ -251,29 +257,29 @@ export class OutboundHttp {
     route: Route,
     request: CheckedRequest,
     options: PostOptions,
-    connection = this.#pool.take(route),
+    connection = this.#pool.acquire(route),
   ): Promise<OutboundResult> {
     const { deadline, beforeSend } = route;
     // A new connection awaits `beforeSend` itself, once its socket is open.
     if (beforeSend && connection.isReused) {
       const stopped = await deadline.race(beforeSend());
       if (stopped) {
-        this.#pool.give(connection);
+        this.#pool.release(connection);
         return stopped;
       }
     }
     const { result, complete } = await exchange(connection, request, deadline, options);
-    const again = options.idempotent && !deadline.stopped && wasStale(connection, result);
-    if (complete && !again) {
-      this.#pool.give(connection);
+    const shouldResend = options.idempotent && !deadline.stopped && wasConnectionStale(connection, result);
+    if (complete && !shouldResend) {
+      this.#pool.release(connection);
     } else {
       connection.destroy();
     }
-    return again ? this.#send(route, request, options, this.#pool.open(route)) : result;
+    return shouldResend ? this.#send(route, request, options, this.#pool.open(route)) : result;
   }
 
   /** Returns a `refused` result, and logs the address for operators, since callers must not see it. */
-  #refused(reason: RefusalReason, address: string | undefined): OutboundResult {
+  #refuse(reason: RefusalReason, address: string | undefined): OutboundResult {
     if (address !== undefined) {
       this.#warn(`Refused to connect to ${address}: ${reason}.`);
     }
@@ -281,7 +287,7 @@ export class OutboundHttp {
   }
 
   /** Returns the destination rules for a request's profile, or for the client's if the request sets none. */
-  #rules(profile: Profile | undefined): DestinationRules {
+  #rulesForProfile(profile: Profile | undefined): DestinationRules {
     const { deny, allow, testMode } = this.#settings;
     return { profile: readProfile(profile, this.#settings), deny, allow, testMode };
   }

@@ -18,7 +18,7 @@ export type OutboundOutcome =
 export function outcomeOf(result: OutboundResult): OutboundOutcome {
   switch (result.type) {
     case 'responded':
-      return ofStatus(result.status, result.headers['retry-after']);
+      return statusToOutcome(result.status, result.headers['retry-after']);
     case 'refused':
       return { type: 'failed', kind: `refused:${result.reason}` };
     case 'invalid':
@@ -31,7 +31,7 @@ export function outcomeOf(result: OutboundResult): OutboundOutcome {
 }
 
 /** Maps an HTTP status to an outcome: 2xx succeeds, 408, 429 and 5xx are retried, and all others fail. */
-function ofStatus(status: number, retryAfter: string | string[] | undefined): OutboundOutcome {
+function statusToOutcome(status: number, retryAfter: string | string[] | undefined): OutboundOutcome {
   if (status >= 200 && status <= 299) {
     return { type: 'succeeded' };
   }
@@ -73,10 +73,10 @@ export type OutboundResult =
   | { type: 'unreachable'; kind: string };
 
 /** The format of error kinds that are safe to store; see `OutboundResult`. */
-const KIND = /^[A-Za-z0-9][A-Za-z0-9_.:-]{0,63}$/;
+const safeKindPattern = /^[A-Za-z0-9][A-Za-z0-9_.:-]{0,63}$/;
 
 /** undici's code for a socket that closed before a response. */
-const SOCKET_ENDED = 'UND_ERR_SOCKET';
+const socketClosedCode = 'UND_ERR_SOCKET';
 
 /** A name for an error that is safe to store: the platform's code or the error's class, but never the message. */
 export function failureKind(error: unknown): string {
@@ -84,9 +84,9 @@ export function failureKind(error: unknown): string {
     return 'unknown';
   }
   const code = 'code' in error ? error.code : undefined;
-  if (code === SOCKET_ENDED) {
+  if (code === socketClosedCode) {
     return 'connection-closed';
   }
   const kind = typeof code === 'string' ? code : error instanceof Error ? error.name : '';
-  return KIND.test(kind) ? kind : 'unknown';
+  return safeKindPattern.test(kind) ? kind : 'unknown';
 }

@@ -9,7 +9,7 @@ import type { DeadlineOptions } from './deadline';
  * Headers that callers can't set, since they determine the receiver or the framing. Another Host could select another
  * virtual host behind a checked address, and conflicting framing enables request smuggling.
  */
-const OURS = new Set([
+const reservedHeaders = new Set([
   'host',
   'content-length',
   'transfer-encoding',
@@ -25,12 +25,12 @@ const OURS = new Set([
 ]);
 
 /** Matches a valid HTTP header name, which is a token as in RFC 9110 section 5.6.2. */
-const TOKEN = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
+const headerNamePattern = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;
 /**
  * Matches a valid HTTP header value: visible ASCII, spaces and tabs. That is RFC 9110 section 5.5 without the obsolete
  * non-ASCII bytes.
  */
-const VALUE = /^[\t\x20-\x7e]*$/;
+const headerValuePattern = /^[\t\x20-\x7e]*$/;
 
 /**
  * Checks custom headers. Call it when headers are configured, to find mistakes before the first delivery. Errors name
@@ -48,21 +48,21 @@ function readHeaders(headers: Readonly<Record<string, string>>, userAgent: strin
   const list: string[] = [];
   for (const name of Object.keys(headers)) {
     const value = headers[name];
-    if (!TOKEN.test(name)) {
+    if (!headerNamePattern.test(name)) {
       throw new InvalidRequestError(
         'INVALID_HEADER',
         `header name ${JSON.stringify(name)} is not a valid HTTP token; rename it.`,
       );
     }
     const key = name.toLowerCase();
-    if (OURS.has(key)) {
+    if (reservedHeaders.has(key)) {
       throw new InvalidRequestError('FORBIDDEN_HEADER', `header ${name} is set by the client itself; leave it out.`);
     }
     if (seen.includes(key)) {
       throw new InvalidRequestError('INVALID_HEADER', `header ${name} is set twice, in different case; keep one.`);
     }
     seen.push(key);
-    if (typeof value !== 'string' || !VALUE.test(value)) {
+    if (typeof value !== 'string' || !headerValuePattern.test(value)) {
       throw new InvalidRequestError(
         'INVALID_HEADER',
         `header ${name} must be a string of visible ASCII, spaces and tabs; encode other characters.`,
@@ -165,9 +165,9 @@ export function readProfile(given: Profile | undefined, settings: Settings): Pro
 /** Validates and returns the request's time limits. The client's limits apply where the request sets none. */
 export function readLimits(options: AttemptOptions, settings: Settings): DeadlineOptions {
   return {
-    timeout: limit('timeout', options.timeout) ?? settings.timeout,
-    connectTimeout: limit('connectTimeout', options.connectTimeout) ?? settings.connectTimeout,
-    resolveTimeout: limit('resolveTimeout', options.resolveTimeout),
+    timeout: readTimeoutMs('timeout', options.timeout) ?? settings.timeout,
+    connectTimeout: readTimeoutMs('connectTimeout', options.connectTimeout) ?? settings.connectTimeout,
+    resolveTimeout: readTimeoutMs('resolveTimeout', options.resolveTimeout),
     signal: options.signal,
   };
 }
@@ -177,7 +177,7 @@ export function readLimits(options: AttemptOptions, settings: Settings): Deadlin
  *
  * @throws InvalidRequestError unless it is above 0 and at most an hour
  */
-function limit(name: string, given: Duration | undefined): number | undefined {
+function readTimeoutMs(name: string, given: Duration | undefined): number | undefined {
   if (given === undefined) {
     return undefined;
   }

@@ -5,29 +5,29 @@
  */
 
 /** Matches the empty line that ends the headers of a response. */
-const headEnd = /\n\r?\n/;
+const headEndPattern = /\n\r?\n/;
 /** Matches the status line of an interim (1xx) response, which another response follows. */
-const interim = /^HTTP\/\d\.\d 1\d\d/;
+const interimStatusPattern = /^HTTP\/\d\.\d 1\d\d/;
 /**
  * Matches the status line of `100 Continue`. Such a response is dropped, because undici takes it for an error, although
  * a client must accept it (RFC 9110, section 15.2).
  */
-const unasked = /^HTTP\/\d\.\d 100\b/;
+const continueStatusPattern = /^HTTP\/\d\.\d 100\b/;
 /** Captures the name and value of a header line, and tolerates white space before the colon. */
-const field = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+)[ \t]*:(.*)$/s;
+const headerLinePattern = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+)[ \t]*:(.*)$/s;
 /** Matches the characters that a status line or header value must not contain. */
 const controlCharacters = /[^\t\x20-\x7e\x80-\xff]/g;
 /** The text with which every HTTP response begins. */
-const start = 'HTTP/';
+const statusLinePrefix = 'HTTP/';
 /** Matches the complete status line and headers of a final response, if their syntax is strictly valid. */
-const wellFormed = /^HTTP\/1\.[01] [2-5][\t\x20-\x7e]*\r\n(?:[\w-]+:[\t\x20-\x7e]*\r\n)*\r\n/;
+const wellFormedHeadPattern = /^HTTP\/1\.[01] [2-5][\t\x20-\x7e]*\r\n(?:[\w-]+:[\t\x20-\x7e]*\r\n)*\r\n/;
 /** Matches response headers that contain `Content-Length` more than once. */
-const twoLengths = /\ncontent-length:.*\ncontent-length:/is;
+const repeatedLengthPattern = /\ncontent-length:.*\ncontent-length:/is;
 
 /** Whether the text starts with a whole final head that needs no repair, as nearly every response does. */
-function isFlawless(text: string): boolean {
-  const head = wellFormed.exec(text)?.[0];
-  return head !== undefined && !twoLengths.test(head);
+function startsWithValidHead(text: string): boolean {
+  const head = wellFormedHeadPattern.exec(text)?.[0];
+  return head !== undefined && !repeatedLengthPattern.test(head);
 }
 
 /**
@@ -37,11 +37,11 @@ function isFlawless(text: string): boolean {
  *
  * @param head the status line and headers in Latin-1, including the empty line
  */
-function repaired(head: string): string {
+function repairHead(head: string): string {
   const [statusLine, ...lines] = head.split(/\r?\n/);
   const fields: { readonly name: string; value: string }[] = [];
   for (const line of lines) {
-    const [, name, value] = field.exec(line) ?? [];
+    const [, name, value] = headerLinePattern.exec(line) ?? [];
     const previous = fields.at(-1);
     if (name !== undefined && value !== undefined) {
       fields.push({ name, value });
@@ -66,7 +66,7 @@ function repaired(head: string): string {
  * Buffers the head (status line and headers) of each response on a socket until it is complete, and repairs it. The
  * connection limits how much is read.
  */
-export class ResponseHeads {
+export class ResponseHeadRepairer {
   /** Whether a head was changed. The end of such a response is uncertain, so the socket must not be reused. */
   wasRepaired = false;
   /** Whether the next bytes belong to the head of a response, as opposed to its body. */
@@ -75,14 +75,14 @@ export class ResponseHeads {
    * The part of the response head that has arrived so far. Its first and last characters are also stored separately,
    * because reading them from this string would copy it for each byte that trickles in.
    */
-  #held = '';
+  #buffered = '';
   /** The first five characters of the buffered head, to check that it begins with `HTTP/`. */
-  #first = '';
+  #firstCharacters = '';
   /** The last two characters of the buffered head, to find an empty line that spans two chunks. */
-  #last = '';
+  #lastCharacters = '';
 
   /** Treats the next bytes as the head of a new response. Call it before each further request on the socket. */
-  expect(): void {
+  expectNextResponse(): void {
     this.#inHead = true;
   }
 
@@ -91,46 +91,46 @@ export class ResponseHeads {
    *
    * @returns the bytes for undici to parse, or null if all of them are buffered
    */
-  pass(chunk: Buffer): Buffer | null {
+  repairChunk(chunk: Buffer): Buffer | null {
     if (!this.#inHead) return chunk;
     let rest = chunk.toString('latin1');
-    if (this.#first === '' && isFlawless(rest)) {
+    if (this.#firstCharacters === '' && startsWithValidHead(rest)) {
       this.#inHead = false;
       return chunk;
     }
-    let passed = '';
+    let output = '';
     while (this.#inHead) {
-      this.#first += rest.slice(0, start.length - this.#first.length);
+      this.#firstCharacters += rest.slice(0, statusLinePrefix.length - this.#firstCharacters.length);
       // Pass on what isn't HTTP, so that the parser reports it at once.
-      if (!start.startsWith(this.#first)) {
-        passed += this.#take();
+      if (!statusLinePrefix.startsWith(this.#firstCharacters)) {
+        output += this.#takeBuffered();
         this.#inHead = false;
         break;
       }
-      const searched = this.#last + rest;
-      const end = headEnd.exec(searched);
+      const searched = this.#lastCharacters + rest;
+      const end = headEndPattern.exec(searched);
       if (!end) {
-        this.#held += rest;
-        this.#last = searched.slice(-2);
-        return passed === '' ? null : Buffer.from(passed, 'latin1');
+        this.#buffered += rest;
+        this.#lastCharacters = searched.slice(-2);
+        return output === '' ? null : Buffer.from(output, 'latin1');
       }
-      const length = end.index + end[0].length - this.#last.length;
-      const head = this.#take() + rest.slice(0, length);
-      const clean = repaired(head);
-      this.wasRepaired ||= clean !== head;
-      this.#inHead = interim.test(head);
-      if (!unasked.test(head)) passed += clean;
+      const length = end.index + end[0].length - this.#lastCharacters.length;
+      const head = this.#takeBuffered() + rest.slice(0, length);
+      const repairedHead = repairHead(head);
+      this.wasRepaired ||= repairedHead !== head;
+      this.#inHead = interimStatusPattern.test(head);
+      if (!continueStatusPattern.test(head)) output += repairedHead;
       rest = rest.slice(length);
     }
-    return Buffer.from(passed + rest, 'latin1');
+    return Buffer.from(output + rest, 'latin1');
   }
 
   /** Returns the buffered part of the head, and empties the buffer. */
-  #take(): string {
-    const held = this.#held;
-    this.#held = '';
-    this.#first = '';
-    this.#last = '';
-    return held;
+  #takeBuffered(): string {
+    const buffered = this.#buffered;
+    this.#buffered = '';
+    this.#firstCharacters = '';
+    this.#lastCharacters = '';
+    return buffered;
   }
 }

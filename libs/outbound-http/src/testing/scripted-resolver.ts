@@ -17,12 +17,12 @@ export interface ScriptedResolver extends Resolver {
 /** A resolver for tests. It knows only the given names, and rejects others with `ENOTFOUND`. */
 export function scriptedResolver(script: Readonly<Record<string, ScriptedAnswer>> = {}): ScriptedResolver {
   const answers = new Map(Object.entries(script));
-  const questions = new Map<string, number>();
+  const queryCounts = new Map<string, number>();
   const asked: string[] = [];
   const resolve = async (hostname: string): Promise<readonly string[]> => {
     asked.push(hostname);
-    const question = (questions.get(hostname) ?? 0) + 1;
-    questions.set(hostname, question);
+    const question = (queryCounts.get(hostname) ?? 0) + 1;
+    queryCounts.set(hostname, question);
     const answer = answers.get(hostname) ?? Object.assign(new Error('no such name'), { code: 'ENOTFOUND' });
     if (answer instanceof Error) {
       throw answer;

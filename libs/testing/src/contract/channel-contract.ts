@@ -1,5 +1,5 @@
 import { type ContractRule, contractRules } from './contract-rules';
-import { type ChannelSubject, ContractStage } from './contract-stage';
+import { type ChannelSubject, ContractFixture } from './contract-stage';
 import * as record from './record-rules';
 import * as send from './send-rules';
 
@@ -17,20 +17,20 @@ export interface ContractCase {
 }
 
 /** The function that tests a channel against each rule of the contract. */
-const cases = {
-  'other-events': record.otherEvents,
-  records: record.records,
-  'rolls-back': record.rollsBack,
-  'no-secrets': record.noSecrets,
-  succeeds: send.succeeds,
-  'same-id': send.sameId,
-  'tries-again': send.triesAgain,
-  'gives-up': send.givesUp,
-  'kinds-only': send.kindsOnly,
-  'heeds-signal': send.heedsSignal,
-  'side-by-side': send.sideBySide,
-  'leaves-it-alone': send.leavesItAlone,
-} satisfies Record<ContractRule, (stage: ContractStage) => Promise<void>>;
+const ruleChecks = {
+  'other-events': record.checkIgnoresOtherEvents,
+  records: record.checkRecordsDelivery,
+  'rolls-back': record.checkRollsBack,
+  'no-secrets': record.checkStoresNoSecrets,
+  succeeds: send.checkSucceeds,
+  'same-id': send.checkStableId,
+  'tries-again': send.checkRetriesTemporaryFailure,
+  'gives-up': send.checkFailsPermanentError,
+  'kinds-only': send.checkReportsOnlyCodes,
+  'heeds-signal': send.checkStopsOnAbort,
+  'side-by-side': send.checkConcurrentSends,
+  'leaves-it-alone': send.checkDeliveryUnmodified,
+} satisfies Record<ContractRule, (fixture: ContractFixture) => Promise<void>>;
 
 /**
  * Returns the rules that every channel must follow, as cases for a test runner. Each case records deliveries and calls
@@ -51,11 +51,11 @@ export function channelContract(subject: ChannelSubject): ContractCase[] {
     rule,
     name: `${subject.channel.name}: ${contractRules[rule]}`,
     run: async () => {
-      const stage = new ContractStage(rule, subject, await subject.tester());
+      const fixture = new ContractFixture(rule, subject, await subject.tester());
       try {
-        await cases[rule](stage);
+        await ruleChecks[rule](fixture);
       } finally {
-        await stage.leave();
+        await fixture.cancelDeliveries();
       }
     },
   }));

@@ -18,13 +18,13 @@ import type { ReceivedRequest, ScriptedReceiver } from '../scripted-receiver';
  *
  * @param abort ends the attempt; it aborts automatically after the timeout
  */
-function contractAttempt(
+function createAttempt(
   number: number,
-  deadline: number,
+  timeoutMs: number,
   abort: AbortController,
 ): { attempt: Attempt; end: () => void } {
-  const endsAt = performance.now() + deadline;
-  const timer = setTimeout(() => abort.abort(new AttemptAbortedError('timeout')), deadline);
+  const endsAt = performance.now() + timeoutMs;
+  const timer = setTimeout(() => abort.abort(new AttemptAbortedError('timeout')), timeoutMs);
   return {
     attempt: {
       number,
@@ -37,23 +37,23 @@ function contractAttempt(
 }
 
 /** The result of a call to `send`: the returned outcome or the thrown error. */
-type Answered = { readonly returned: unknown } | { readonly threw: unknown };
+type SendResult = { readonly returned: unknown } | { readonly threw: unknown };
 
 /** How long a channel's `send` may continue after its signal aborts. Workers allow the same time. */
-const abortGrace = 1_000;
+const abortGraceMs = 1_000;
 /** The time limit of a send in a contract test, if the channel sets no `sendTimeout`. */
-const defaultSendTimeout = 10_000;
+const defaultSendTimeoutMs = 10_000;
 
 /** The fixture of one contract test. It records deliveries for the channel and sends them as a worker would. */
-export class ContractStage {
+export class ContractFixture {
   /** Whether the channel's `send` has modified a delivery that it was given. */
-  changed = false;
+  wasDeliveryModified = false;
   /** The application's instance of the channel under test. */
   private readonly handler: ChannelHandler;
   /** The ids of the deliveries that this test has recorded, which are cancelled at its end. */
-  private readonly made: string[] = [];
+  private readonly recordedIds: string[] = [];
   /** The time limit of each call of the channel's `send`. */
-  private readonly sendTimeout: number;
+  private readonly sendTimeoutMs: number;
 
   constructor(
     private readonly rule: string,
@@ -61,7 +61,7 @@ export class ContractStage {
     readonly tester: DeliveriesTester,
   ) {
     this.handler = tester.handlerOf(subject.channel);
-    this.sendTimeout = milliseconds(channelOptionsOf(subject.channel)?.sendTimeout) ?? defaultSendTimeout;
+    this.sendTimeoutMs = milliseconds(channelOptionsOf(subject.channel)?.sendTimeout) ?? defaultSendTimeoutMs;
   }
 
   /**
@@ -69,27 +69,29 @@ export class ContractStage {
    *
    * @throws ChannelContractError always
    */
-  broken(found: string): never {
+  fail(found: string): never {
     throw new ChannelContractError(this.rule, `${this.subject.channel.name} ${found}`);
   }
 
   /** Runs `work`, and returns the deliveries that it recorded for the channel. */
-  async causedBy(work: () => Promise<unknown>): Promise<TestedDelivery[]> {
+  async deliveriesRecordedBy(work: () => Promise<unknown>): Promise<TestedDelivery[]> {
     const before = new Set((await this.tester.recorded(this.subject.channel)).map(({ id }) => id));
     await work();
     const caused = (await this.tester.recorded(this.subject.channel)).filter(({ id }) => !before.has(id));
-    this.made.push(...caused.map(({ id }) => id));
+    this.recordedIds.push(...caused.map(({ id }) => id));
     return caused;
   }
 
   /** Records an event as the application would, and returns the first delivery that the channel created for it. */
-  async delivery(): Promise<Delivery> {
+  async recordDelivery(): Promise<Delivery> {
     const { tester, subject } = this;
-    const [first] = await this.causedBy(() => tester.recorder.transaction((tx) => subject.record(tx, tester)));
+    const [first] = await this.deliveriesRecordedBy(() =>
+      tester.recorder.transaction((tx) => subject.record(tx, tester)),
+    );
     if (!first) {
-      this.broken('recorded no delivery. Let deliveries() return a draft for the event that record() records.');
+      this.fail('recorded no delivery. Let deliveries() return a draft for the event that record() records.');
     }
-    return asSent(first);
+    return toSendableDelivery(first);
   }
 
   /**
@@ -97,43 +99,43 @@ export class ContractStage {
    *
    * @param number the number of the attempt, from 1
    */
-  async send(delivery: Delivery, number = 1, abort = new AbortController()): Promise<Answered> {
-    const { attempt, end } = contractAttempt(number, this.sendTimeout, abort);
-    const call = this.call(delivery, attempt);
-    const late = new AbortController();
-    const tooLate = async (): Promise<undefined> => {
-      await aborted(abort.signal, late.signal);
-      await delay(abortGrace, undefined, { signal: late.signal });
+  async send(delivery: Delivery, number = 1, abort = new AbortController()): Promise<SendResult> {
+    const { attempt, end } = createAttempt(number, this.sendTimeoutMs, abort);
+    const call = this.callChannel(delivery, attempt);
+    const sendFinished = new AbortController();
+    const waitForGraceEnd = async (): Promise<undefined> => {
+      await waitForAbort(abort.signal, sendFinished.signal);
+      await delay(abortGraceMs, undefined, { signal: sendFinished.signal });
       return undefined;
     };
     try {
-      const answered = await Promise.race([call, tooLate().catch(() => new Promise<undefined>(() => undefined))]);
-      if (!answered) {
-        this.broken(
+      const result = await Promise.race([call, waitForGraceEnd().catch(() => new Promise<undefined>(() => undefined))]);
+      if (!result) {
+        this.fail(
           `did not return from send() within a second after its signal was aborted. Pass attempt.signal to the request.`,
         );
       }
-      return answered;
+      return result;
     } finally {
-      late.abort();
+      sendFinished.abort();
       end();
     }
   }
 
   /** Converts the result of a send to an outcome, as a worker would. The test fails if `send` returned no outcome. */
-  outcome(answered: Answered): Outcome {
-    if ('threw' in answered) return { type: 'retry', kind: classOf(answered.threw) };
-    const { type } = (answered.returned ?? {}) as { type?: unknown };
+  toOutcome(result: SendResult): Outcome {
+    if ('threw' in result) return { type: 'retry', kind: thrownClassName(result.threw) };
+    const { type } = (result.returned ?? {}) as { type?: unknown };
     if (['succeeded', 'retry', 'failed', 'skipped', 'cancelled', 'postponed'].includes(type as string)) {
-      return answered.returned as Outcome;
+      return result.returned as Outcome;
     }
-    return this.broken(
+    return this.fail(
       'returned no outcome from send(). Return succeeded(), retry(kind), failed(kind), skipped(reason), cancelled(kind) or postponed(delay), or throw for a retry.',
     );
   }
 
   /** Waits up to 5 s until the receiver has `count` more messages than `before`, and returns the new ids. */
-  async arrived(before: number, count: number): Promise<readonly string[]> {
+  async waitForMessages(before: number, count: number): Promise<readonly string[]> {
     const { receiver } = this.subject;
     for (let waitedMs = 0; waitedMs < 5_000 && receiver.received().length < before + count; waitedMs += 5) {
       await delay(5);
@@ -142,28 +144,28 @@ export class ContractStage {
   }
 
   /** Cancels the recorded deliveries, so that a later drain doesn't send them. */
-  async leave(): Promise<void> {
-    for (const id of this.made) await this.tester.operations.cancel(id, { actor: 'channel contract' });
+  async cancelDeliveries(): Promise<void> {
+    for (const id of this.recordedIds) await this.tester.operations.cancel(id, { actor: 'channel contract' });
   }
 
   /** Calls the channel's `send` with a copy of the delivery, and records whether it modifies the copy. */
-  private async call(delivery: Delivery, attempt: Parameters<ChannelHandler['send']>[1]): Promise<Answered> {
+  private async callChannel(delivery: Delivery, attempt: Parameters<ChannelHandler['send']>[1]): Promise<SendResult> {
     // Don't use structuredClone(): under Jest, its result belongs to another realm, and is never equal to objects of a
     // test.
-    const given = { ...delivery, payload: copyOf(delivery.payload), recipient: copyOf(delivery.recipient) };
+    const given = { ...delivery, payload: cloneJson(delivery.payload), recipient: cloneJson(delivery.recipient) };
     const before = JSON.stringify(given);
     try {
       return { returned: await this.handler.send(given, attempt) };
     } catch (error) {
       return { threw: error };
     } finally {
-      if (JSON.stringify(given) !== before) this.changed = true;
+      if (JSON.stringify(given) !== before) this.wasDeliveryModified = true;
     }
   }
 }
 
 /** Converts a stored delivery to the form that a channel's `send` gets. */
-function asSent(recorded: TestedDelivery): Delivery {
+function toSendableDelivery(recorded: TestedDelivery): Delivery {
   const { id, eventId, channel, destination, payload, recipient, orderingKey, lane, tenant, createdAt, deadline } =
     recorded;
   return {
@@ -183,17 +185,18 @@ function asSent(recorded: TestedDelivery): Delivery {
 }
 
 /** Makes a deep copy of a JSON value. */
-const copyOf = (json: unknown): unknown => JSON.parse(JSON.stringify(json)) as unknown;
+const cloneJson = (json: unknown): unknown => JSON.parse(JSON.stringify(json)) as unknown;
 
 /** Returns the class name of a thrown error, or the type of any other thrown value. */
-export const classOf = (thrown: unknown): string => (thrown instanceof Error ? thrown.constructor.name : typeof thrown);
+export const thrownClassName = (thrown: unknown): string =>
+  thrown instanceof Error ? thrown.constructor.name : typeof thrown;
 
 /** Resolves when `signal` aborts, or rejects if `sendFinished` aborts first. */
-const aborted = (signal: AbortSignal, late: AbortSignal): Promise<void> =>
+const waitForAbort = (signal: AbortSignal, sendFinished: AbortSignal): Promise<void> =>
   new Promise((resolve, reject) => {
     if (signal.aborted) return resolve();
-    signal.addEventListener('abort', () => resolve(), { once: true, signal: late });
-    late.addEventListener('abort', () => reject(new Error('it returned')), { once: true });
+    signal.addEventListener('abort', () => resolve(), { once: true, signal: sendFinished });
+    sendFinished.addEventListener('abort', () => reject(new Error('it returned')), { once: true });
   });
 
 /** A receiver that the contract tests control. Each method sets its behaviour for the following messages. */
@@ -214,7 +217,7 @@ export interface ContractReceiver {
 }
 
 /** The body of the receiver's error responses. It has personal data, which a channel must not store. */
-const explanation = 'We are sorry: please do ask again, <ada@example.org>.';
+const errorResponseBody = 'We are sorry: please do ask again, <ada@example.org>.';
 
 /**
  * Adapts a scripted receiver to the contract: 204, 503, 400 or no response.
@@ -227,8 +230,8 @@ export const httpReceiver = (
   idOf: (request: ReceivedRequest) => string | undefined,
 ): ContractReceiver => ({
   accept: () => receiver().always(204),
-  failForNow: () => receiver().always({ status: 503, body: explanation }),
-  refuse: () => receiver().always({ status: 400, body: explanation }),
+  failForNow: () => receiver().always({ status: 503, body: errorResponseBody }),
+  refuse: () => receiver().always({ status: 400, body: errorResponseBody }),
   hang: () => receiver().always('hang'),
   received: () => receiver().requests.map((request) => idOf(request) ?? ''),
 });
