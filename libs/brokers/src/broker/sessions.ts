@@ -53,7 +53,7 @@ export class SessionKeeper<S extends Session> {
     return this.session?.isOpen ? this.session : this.connectOnce();
   }
 
-  /** Closes the connection permanently. It doesn't wait for one that is being opened, which is closed once it is open. */
+  /** Closes the connection permanently. One that is still being opened is closed later, without waiting. */
   async close(): Promise<void> {
     this.isClosed = true;
     await this.session?.close();

@@ -78,7 +78,7 @@ export class ConfirmingChannel {
     });
   }
 
-  /** Checks that an exchange exists. If it doesn't, this rejects with the code 404, and the broker closes the channel. */
+  /** Checks that an exchange exists. Otherwise it rejects with the code 404, and the broker closes the channel. */
   async checkExchange(exchange: string): Promise<void> {
     await this.channel.checkExchange(exchange);
   }

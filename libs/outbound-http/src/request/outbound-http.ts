@@ -39,8 +39,9 @@ let lastTestContext: { ca: string; context: SecureContext } | undefined;
  * root certificates is slow, and a test suite creates many clients with the same CA.
  */
 function secureContextTrusting(ca: string): SecureContext {
-  if (lastTestContext?.ca !== ca)
+  if (lastTestContext?.ca !== ca) {
     lastTestContext = { ca, context: createSecureContext({ ca: [...rootCertificates, ca] }) };
+  }
   return lastTestContext.context;
 }
 

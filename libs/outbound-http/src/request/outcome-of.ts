@@ -87,6 +87,7 @@ export function failureKind(error: unknown): string {
   if (code === socketClosedCode) {
     return 'connection-closed';
   }
-  const kind = typeof code === 'string' ? code : error instanceof Error ? error.name : '';
+  const errorName = error instanceof Error ? error.name : '';
+  const kind = typeof code === 'string' ? code : errorName;
   return safeKindPattern.test(kind) ? kind : 'unknown';
 }

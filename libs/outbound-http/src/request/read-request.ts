@@ -134,7 +134,7 @@ export interface AttemptOptions {
   beforeSend?: (() => Promise<void>) | undefined;
   /** Discard the response's body; `body` is then empty. Default false. */
   ignoreBody?: boolean | undefined;
-  /** How many bytes of a non-2xx response to keep despite `ignoreBody`, as far as they arrive within a second. Default 0. */
+  /** Bytes of a non-2xx response to keep despite `ignoreBody`, as far as they arrive within a second. Default 0. */
   keepOfFailure?: number | undefined;
   /**
    * The receiver may get the request twice. If it closes a reused connection without a response, or with a 408, the
@@ -143,7 +143,7 @@ export interface AttemptOptions {
   idempotent?: boolean | undefined;
   /** Reuse a DNS answer for its TTL, at most 30 seconds. Its addresses are still checked. Default false. */
   cacheDns?: boolean | undefined;
-  /** Leave out NAT64 addresses that DNS64 made from allowed IPv4 addresses, instead of refusing the host. Default false. */
+  /** Skip NAT64 addresses that DNS64 made from allowed IPv4 addresses, instead of refusing the host. Default false. */
   ignoreDns64?: boolean | undefined;
   /** Ends the attempt as `unreachable` with kind `aborted`. */
   signal?: AbortSignal | undefined;

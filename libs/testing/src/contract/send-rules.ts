@@ -103,8 +103,9 @@ export async function checkConcurrentSends(fixture: ContractFixture): Promise<vo
 export async function checkDeliveryUnmodified(fixture: ContractFixture): Promise<void> {
   fixture.subject.receiver.accept();
   await fixture.send(await fixture.recordDelivery());
-  if (fixture.wasDeliveryModified)
+  if (fixture.wasDeliveryModified) {
     fixture.fail('changed the delivery that was passed to send(). Copy it before you change it.');
+  }
 }
 
 /** Makes the receiver fail in the given way, sends a new delivery, and returns the channel's outcome. */
