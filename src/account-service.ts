@@ -51,6 +51,8 @@ export function accountService({
   ];
 }
 
-/** An issuer must be an https URL, even in development, where nothing is served there. It only appears in tokens. */
-const issuerOf = (publicUrl: string): string =>
-  publicUrl.startsWith('https:') ? publicUrl : publicUrl.replace(/^http:/, 'https:');
+/**
+ * Returns the issuer of OpenID tokens. It must be an https URL, even in development, where nothing is served there. It
+ * only appears in tokens.
+ */
+const issuerOf = (publicUrl: string): string => publicUrl.replace(/^http:/, 'https:');

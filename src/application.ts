@@ -14,7 +14,11 @@ export interface Application {
   close(): Promise<void>;
 }
 
-/** @param port 0 for any free port */
+/**
+ * Creates the application, and starts its workers and its HTTP server.
+ *
+ * @param port 0 for any free port
+ */
 export async function startApplication(
   configuration: Configuration,
   port: number,
@@ -38,8 +42,12 @@ export async function startApplication(
     await nest.close();
     throw error;
   }
-  const { address, family, port: bound } = nest.getHttpServer().address() as AddressInfo;
-  const local = ['::', '0.0.0.0', '::1', '127.0.0.1'].includes(address);
-  const name = local ? 'localhost' : family === 'IPv6' ? `[${address}]` : address;
-  return { nest, url: `http://${name}:${bound}`, close: () => nest.close() };
+  return { nest, url: localUrl(nest.getHttpServer().address() as AddressInfo), close: () => nest.close() };
+}
+
+/** Returns the URL at which this machine reaches a listening server. */
+function localUrl({ address, family, port }: AddressInfo): string {
+  if (['::', '0.0.0.0', '::1', '127.0.0.1'].includes(address)) return `http://localhost:${port}`;
+  const host = family === 'IPv6' ? `[${address}]` : address;
+  return `http://${host}:${port}`;
 }

@@ -11,7 +11,10 @@ import { Loyalty } from './orders/loyalty';
 import { PartnerNotificationChannel } from './partners/partner-notification.channel';
 import { Invoices } from './shop/invoices';
 
-/** Without DATABASE_URL, `pg` would connect to any server on the default port. */
+/**
+ * Connection options that throw when they are used. Without `DATABASE_URL`, `pg` would otherwise connect to any server
+ * on the default port.
+ */
 const unnamedDatabase = {
   stream: (): never => {
     throw new Error(
@@ -29,6 +32,7 @@ const known = (channel: Type): Provider => ({
   useValue: { deliveries: () => [], send: () => Promise.reject(new Error('Commands send no email.')) },
 });
 
+/** The root module of `npm run deliveries`. It declares channels and handlers without starting the application. */
 @Module({
   imports: [
     ScheduleModule.forRoot(),

@@ -18,9 +18,12 @@ export interface Configuration {
   readonly operatorToken?: string | undefined;
   /** The public URL of the application, without a trailing slash, used in emails. Default: port 3000 on this machine. */
   readonly publicUrl?: string;
-  /** Default: new random secrets, which invalidate links and tokens of earlier starts. */
+  /**
+   * The keys for links, OpenID tokens and webhooks. Default: new random ones, which invalidate links and tokens of
+   * earlier starts.
+   */
   readonly secrets?: Secrets;
-  /** Whether anyone can sign in as any user. Rejected in production. Default off. */
+  /** Whether anyone can sign in as any user. Rejected in production. Default: false. */
   readonly testLogin?: boolean;
   /** The address to listen on. Default: 127.0.0.1 with the test login, otherwise all interfaces. */
   readonly host?: string | undefined;
@@ -28,9 +31,11 @@ export interface Configuration {
   readonly email?: Partial<Pick<EmailOptions, 'url' | 'from' | 'ca' | 'timeout' | 'connections'>>;
   /** The simulated stores and customers. Default: none, and no shop. */
   readonly shop?: ShopReceivers | undefined;
-  /** Gets a line before each slow step of opening the shop. */
+  /** Receives a progress message before each slow step of setting up the shop. */
   readonly onProgress?: (line: string) => void;
+  /** Overrides options of `DeliveriesModule`. */
   readonly deliveries?: DeliveriesOptions;
+  /** Options for requests to partners, OpenID clients and webhook endpoints. */
   readonly outboundHttp?: OutboundHttpOptions;
 }
 
@@ -44,15 +49,18 @@ export class ReplicaName {
  * `PUBLIC_URL`, `SECRETS`, `SMTP_URL`, `MAIL_FROM`, `TEST_LOGIN` and `SHOP`.
  */
 export interface Environment {
-  /** If undefined, the application starts its own PostgreSQL. */
+  /** The URL of PostgreSQL. If it is undefined, the application starts its own server. */
   readonly databaseUrl: string | undefined;
   readonly host: string | undefined;
   readonly port: number;
   readonly replica: string;
-  /** Default: a new random token. In production: undefined, which disables the operators' routes. */
+  /**
+   * The token for operators. Default: a new random one, but undefined in production, which disables the operators'
+   * routes.
+   */
   readonly operatorToken: string | undefined;
   readonly publicUrl: string;
-  /** If undefined, the secrets stored on this machine are used. Required in production. */
+  /** The content of `SECRETS`, which is required in production. Without it, the secrets stored on this machine are used. */
   readonly secrets: Secrets | undefined;
   readonly testLogin: boolean;
   /** Whether to simulate stores and customers, if the application starts its own database. */
@@ -60,7 +68,11 @@ export interface Environment {
   readonly email: { readonly url: string | undefined; readonly from: Sender };
 }
 
-/** @throws RangeError that names the variable, the rule and the given value */
+/**
+ * Reads and validates the environment variables.
+ *
+ * @throws RangeError that names the variable, the rule and the given value
+ */
 export function readEnvironment(env: NodeJS.ProcessEnv): Environment {
   const { DATABASE_URL: databaseUrl, PORT: port = '3000', REPLICA: replica = '1' } = env;
   if (!/^\d{1,5}$/.test(port) || Number(port) > 65_535) {
@@ -86,13 +98,15 @@ export function readEnvironment(env: NodeJS.ProcessEnv): Environment {
 const inProduction = ({ NODE_ENV }: NodeJS.ProcessEnv): boolean => NODE_ENV === 'production';
 
 function publicUrl(env: NodeJS.ProcessEnv, port: string): string {
-  const given = env.PUBLIC_URL;
-  if (!given && !inProduction(env)) return `http://localhost:${port}`;
-  const url = URL.canParse(given ?? '') ? new URL(given!) : undefined;
-  const fits = url && (url.protocol === 'https:' || !inProduction(env)) && !url.search && !url.hash && !url.username;
-  if (fits && /^https?:$/.test(url.protocol)) return given!.replace(/\/+$/, '');
+  const value = env.PUBLIC_URL;
+  if (!value && !inProduction(env)) return `http://localhost:${port}`;
+  if (value && URL.canParse(value)) {
+    const { protocol, search, hash, username } = new URL(value);
+    const isAllowedProtocol = protocol === 'https:' || (protocol === 'http:' && !inProduction(env));
+    if (isAllowedProtocol && !search && !hash && !username) return value.replace(/\/+$/, '');
+  }
   throw new RangeError(
-    `PUBLIC_URL must be an https URL without query; got ${JSON.stringify(given)}. Links in emails begin with it.`,
+    `PUBLIC_URL must be an https URL without query; got ${JSON.stringify(value)}. Links in emails begin with it.`,
   );
 }
 
@@ -105,13 +119,16 @@ function secrets(env: NodeJS.ProcessEnv): Secrets | undefined {
 }
 
 function testLogin(env: NodeJS.ProcessEnv): boolean {
-  const { TEST_LOGIN: given = inProduction(env) ? 'off' : 'on' } = env;
-  if (given === 'off') return false;
-  if (given === 'on' && !inProduction(env)) return true;
-  throw new RangeError(`TEST_LOGIN must be on or off, and off in production; got ${JSON.stringify(given)}.`);
+  const value = env.TEST_LOGIN ?? (inProduction(env) ? 'off' : 'on');
+  if (value === 'off') return false;
+  if (value === 'on' && !inProduction(env)) return true;
+  throw new RangeError(`TEST_LOGIN must be on or off, and off in production; got ${JSON.stringify(value)}.`);
 }
 
-/** Never without the test login: then the application listens on all interfaces, and production is like that. */
+/**
+ * Whether to simulate the shop. It requires the test login, because without that the application listens on all
+ * interfaces, as in production.
+ */
 function wantsShop(env: NodeJS.ProcessEnv): boolean {
   if (env.SHOP && env.SHOP !== 'off') {
     throw new RangeError(`SHOP must be off or unset; got ${JSON.stringify(env.SHOP)}.`);
@@ -119,21 +136,27 @@ function wantsShop(env: NodeJS.ProcessEnv): boolean {
   return !env.SHOP && testLogin(env);
 }
 
-/** @throws RangeError if the test login is only on by default and would be reachable from other machines */
+/**
+ * Returns the address to listen on, if `HOST` is set.
+ *
+ * @throws RangeError if the test login is only on by default and would be reachable from other machines
+ */
 function host(env: NodeJS.ProcessEnv): string | undefined {
-  const { HOST: given, TEST_LOGIN: chosen } = env;
-  if (!given) return undefined;
-  if (chosen || !testLogin(env) || /^(localhost|127\.[\d.]+|::1)$/.test(given)) return given;
+  const value = env.HOST;
+  if (!value) return undefined;
+  const isLoopback = /^(localhost|127\.[\d.]+|::1)$/.test(value);
+  if (env.TEST_LOGIN || !testLogin(env) || isLoopback) return value;
   throw new RangeError(
-    `HOST=${given} lets other machines sign in as any account through POST /test-login. Set TEST_LOGIN=off, or allow it with TEST_LOGIN=on.`,
+    `HOST=${value} lets other machines sign in as any account through POST /test-login. Set TEST_LOGIN=off, or allow it with TEST_LOGIN=on.`,
   );
 }
 
-/** `Name <local@domain>` */
-function sender({ MAIL_FROM: given = 'Reference application <accounts@localhost>' }: NodeJS.ProcessEnv): Sender {
-  const [, name, address] = /^([^<>]{1,80}?) ?<([^<>]+)>$/.exec(given) ?? [];
+/** Parses `MAIL_FROM`, which has the form `Name <local@domain>`. */
+function sender(env: NodeJS.ProcessEnv): Sender {
+  const value = env.MAIL_FROM ?? 'Reference application <accounts@localhost>';
+  const [, name, address] = /^([^<>]{1,80}?) ?<([^<>]+)>$/.exec(value) ?? [];
   if (name && address) return { name, address };
-  throw new RangeError(`MAIL_FROM must be like Name <local@domain>; got ${JSON.stringify(given)}.`);
+  throw new RangeError(`MAIL_FROM must be like Name <local@domain>; got ${JSON.stringify(value)}.`);
 }
 
 function operatorToken({ OPERATOR_TOKEN: token, NODE_ENV }: NodeJS.ProcessEnv): string | undefined {

@@ -1,6 +1,6 @@
 /**
- * npm forwards a terminal's Ctrl-C to a process that has already received it. Signals within this time count as one, in
- * ms.
+ * Signals within this time count as one, because npm forwards a terminal's Ctrl-C to a process that has already
+ * received it.
  */
 const oneSignal = 300;
 

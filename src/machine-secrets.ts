@@ -3,8 +3,8 @@ import { dirname } from 'node:path';
 import { newSecrets, readSecrets, type Secrets } from './secrets';
 
 /**
- * The secrets of a development machine. Created at the first start and reused, so that earlier links still work. Only
- * readable by the current user.
+ * Returns the secrets of a development machine. They are created at the first start and reused, so that earlier links
+ * still work. Only the current user can read their file.
  */
 export function machineSecrets(file = '.data/secrets.json'): Secrets {
   mkdirSync(dirname(file), { recursive: true });

@@ -9,21 +9,25 @@ import type { ShopReceivers } from './shop/shop-receivers';
 
 /** Runs the application until SIGINT or SIGTERM. */
 async function main(): Promise<void> {
-  // The dashboard then shows where a handler has thrown in its TypeScript source.
+  // Lets the dashboard show where a handler has thrown in its TypeScript source.
   process.setSourceMapsEnabled(true);
   if (process.env.NODE_ENV !== 'production') process.env.PORT ??= String(await freePort(3_000));
   const { databaseUrl, port, secrets, wantsShop, ...environment } = readEnvironment(process.env);
-  /** Set only if this process started its own database. */
+  /** The database server, if this process started it. */
   let postgres: LocalDatabase | undefined;
   let shop: ShopReceivers | undefined;
   let application: Application | undefined;
   await endInOrder({
     start: async () => {
-      const choice = databaseUrl === undefined ? chooseDatabase('.data') : undefined;
-      print(choice ? choice.lines.join('\n') : lineOfUrl(databaseUrl!));
-      if (choice) {
+      let url = databaseUrl;
+      if (url === undefined) {
+        const choice = chooseDatabase('.data');
+        print(choice.lines.join('\n'));
         print('Starting the database…');
         postgres = await startDatabase(choice);
+        url = postgres.url;
+      } else {
+        print(lineOfUrl(url));
       }
       print('Loading the application, and compiling what has changed…');
       // Not imported at the top, where it would delay the first line by seconds.
@@ -37,7 +41,7 @@ async function main(): Promise<void> {
         ...shop?.settings,
         shop,
         onProgress: print,
-        databaseUrl: databaseUrl ?? postgres!.url,
+        databaseUrl: url,
         canListen: postgres?.canListen ?? true,
         ownsDatabase: postgres !== undefined,
         secrets: secrets ?? machineSecrets(),

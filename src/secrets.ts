@@ -11,14 +11,15 @@ export type PrivateJwk = JsonWebKey & { readonly kid: string; readonly alg: (typ
  */
 export interface Secrets {
   /**
-   * 32 bytes each, as base64url. The tokens of links are derived from them. Keep older keys while links that use them
-   * are valid.
+   * The keys from which the tokens of links are derived: 32 bytes each, as base64url. Keep older keys while links that
+   * use them are valid.
    */
   readonly tokenDigestKeys: readonly string[];
   /** Keys for ID tokens and logout tokens. All of them are published. */
   readonly signingKeys: readonly PrivateJwk[];
 }
 
+/** Generates random secrets, with one key of each kind. */
 export function newSecrets(): Secrets {
   const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2_048 });
   const kid = randomBytes(6).toString('hex');
@@ -43,16 +44,16 @@ export function readSecrets(json: string, source = 'SECRETS'): Secrets {
     );
   }
   const signing = given?.signingKeys;
-  if (
-    !Array.isArray(signing) ||
-    signing.length === 0 ||
-    !signing.every((jwk) => Object(jwk).kid && algorithms.includes(Object(jwk).alg))
-  ) {
+  if (!Array.isArray(signing) || signing.length === 0 || !signing.every(hasIdAndAlgorithm)) {
     throw new RangeError(
       `${source}: signingKeys must be a list of private JWKs with kid and alg (${algorithms.join(', ')}), beginning with the current one.`,
     );
   }
   return { tokenDigestKeys: keys, signingKeys: signing };
+}
+
+function hasIdAndAlgorithm(jwk: Partial<PrivateJwk> | null): boolean {
+  return Boolean(jwk?.kid) && algorithms.some((algorithm) => algorithm === jwk?.alg);
 }
 
 function parsed(json: string, source: string): unknown {

@@ -1,7 +1,9 @@
 import type { DeliveryEvent } from 'nest-deliveries';
 
-/** An account was created. Contains only its id; channels read the rest in the same transaction. */
-export type AccountCreated = DeliveryEvent<'account_created', { readonly accountId: string }>;
+/** An account was created. The event contains only its id; channels read the rest in the same transaction. */
+export interface AccountCreated extends DeliveryEvent<'account_created'> {
+  readonly payload: { readonly accountId: string };
+}
 
 export const accountCreated = (accountId: string): AccountCreated => ({
   type: 'account_created',

@@ -25,6 +25,7 @@ import { requiredText } from '../input/required-text';
 import { ProgramGuard } from '../operators/program.guard';
 import { AccountsAdminService } from './accounts-admin.service';
 
+/** An account to migrate from another system. */
 class MovedAccount {
   @ApiProperty({ example: 'ada', description: '1 to 40 of a-z, 0-9, _ and -' })
   handle: string;
@@ -46,6 +47,7 @@ class Alert {
   text: string;
 }
 
+/** Lets operators migrate, disable, delete and alert accounts. */
 @ApiTags('accounts, for operators')
 @ApiBearerAuth()
 @UseGuards(ProgramGuard)
@@ -60,16 +62,15 @@ export class AccountsAdminController {
   @ApiBadRequestResponse({ description: 'A handle or an address is malformed.' })
   @ApiConflictResponse({ description: 'A handle or an address is taken. No account was created.' })
   async move(@Body() body: unknown): Promise<void> {
-    const given: unknown = (body as Partial<MovedAccounts> | undefined)?.accounts;
-    if (!Array.isArray(given) || given.length < 1 || given.length > 1_000) {
+    const entries: unknown = (body as Partial<MovedAccounts> | undefined)?.accounts;
+    if (!Array.isArray(entries) || entries.length < 1 || entries.length > 1_000) {
       throw new BadRequestException('accounts must be a list of 1 to 1000 accounts.');
     }
-    await this.accounts.move(
-      (given as Partial<MovedAccount>[]).map((each) => ({
-        handle: handleOf(each?.handle),
-        email: requiredEmail('email', each?.email),
-      })),
-    );
+    const accounts = (entries as Partial<MovedAccount>[]).map((entry) => ({
+      handle: handleOf(entry?.handle),
+      email: requiredEmail('email', entry?.email),
+    }));
+    await this.accounts.move(accounts);
   }
 
   @Post(':id/disable')
@@ -102,15 +103,14 @@ export class AccountsAdminController {
   @ApiNoContentResponse({ description: 'The alert is in the inbox and will be sent to the primary address.' })
   @ApiNotFoundResponse({ description: 'There is no such account.' })
   alert(@Param('id', ParseUUIDPipe) id: string, @Body() body: unknown): Promise<void> {
-    const given = body as Partial<Alert> | undefined;
-    return this.accounts.alert(id, {
-      subject: requiredText(
-        'subject',
-        given?.subject,
-        /^[^\p{Cc}\p{Cs}\u2028\u2029]{1,150}$/u,
-        'one line of 1 to 150 characters',
-      ),
-      text: requiredText('text', given?.text, /^(?:[^\p{Cc}\p{Cs}]|[\n\t]){1,2000}$/u, '1 to 2,000 characters'),
-    });
+    const input = body as Partial<Alert> | undefined;
+    const subject = requiredText(
+      'subject',
+      input?.subject,
+      /^[^\p{Cc}\p{Cs}\u2028\u2029]{1,150}$/u,
+      'one line of 1 to 150 characters',
+    );
+    const text = requiredText('text', input?.text, /^(?:[^\p{Cc}\p{Cs}]|[\n\t]){1,2000}$/u, '1 to 2,000 characters');
+    return this.accounts.alert(id, { subject, text });
   }
 }

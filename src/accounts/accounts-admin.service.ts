@@ -27,7 +27,8 @@ export class AccountsAdminService {
   ) {}
 
   /**
-   * Creates all accounts or none, in one statement.
+   * Creates accounts that are migrated from another system, each with a verified primary address. One statement creates
+   * all or none.
    *
    * @throws ConflictException when a handle or an address is taken
    */
@@ -63,7 +64,11 @@ export class AccountsAdminService {
     });
   }
 
-  /** @throws NotFoundException */
+  /**
+   * Lets a disabled account sign in again.
+   *
+   * @throws NotFoundException
+   */
   async enable(accountId: string): Promise<void> {
     await this.recorder.transaction((tx) => this.setStatus(tx, accountId, 'active'));
   }
@@ -87,7 +92,11 @@ export class AccountsAdminService {
     await this.webhooks.forget(accountId);
   }
 
-  /** @throws NotFoundException */
+  /**
+   * Writes an operator's alert to the inbox of an account, and emails it to the primary address.
+   *
+   * @throws NotFoundException
+   */
   async alert(accountId: string, { subject, text }: { subject: string; text: string }): Promise<void> {
     await this.recorder.transaction(async (tx) => {
       const [account] = await tx.query<unknown[]>('SELECT id FROM accounts WHERE id = $1 FOR KEY SHARE', [accountId]);

@@ -45,10 +45,10 @@ export class AccountsController {
   @ApiBadRequestResponse({ description: 'The handle is missing or malformed, or the email address is invalid.' })
   @ApiConflictResponse({ description: 'The handle is taken.' })
   async create(@Body() body: unknown): Promise<Account> {
-    const { handle, email } = (body ?? {}) as Partial<NewAccount>;
-    const [account] = await this.accounts.create([
-      { handle: handleOf(handle), ...(email !== undefined && { email: requiredEmail('email', email) }) },
-    ]);
+    const input = (body ?? {}) as Partial<NewAccount>;
+    const handle = handleOf(input.handle);
+    const email = input.email === undefined ? undefined : requiredEmail('email', input.email);
+    const [account] = await this.accounts.create([{ handle, email }]);
     return account!;
   }
 

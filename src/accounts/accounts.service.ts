@@ -12,7 +12,7 @@ import { accountCreated } from './account-created';
 /** A new account with an optional email address. */
 export interface NewAccount {
   readonly handle: string;
-  readonly email?: EmailAddress;
+  readonly email?: EmailAddress | undefined;
 }
 
 @Injectable()

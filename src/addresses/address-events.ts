@@ -1,9 +1,11 @@
 import type { DeliveryEvent } from 'nest-deliveries';
 
 /** An address was added and must be verified with a link. */
-export type AddressAdded = DeliveryEvent<'address_added', { readonly accountId: string; readonly addressId: string }>;
+export interface AddressAdded extends DeliveryEvent<'address_added'> {
+  readonly payload: { readonly accountId: string; readonly addressId: string };
+}
 
-export const addressAdded = (accountId: string, addressId: string): AddressAdded & { payload: object } => ({
+export const addressAdded = (accountId: string, addressId: string): AddressAdded => ({
   type: 'address_added',
   payload: { accountId, addressId },
 });

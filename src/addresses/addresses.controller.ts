@@ -27,11 +27,13 @@ class AddressId {
   id: string;
 }
 
+/** The request body that verifies an address. */
 class FollowedLink {
   @ApiProperty({ description: 'From the link' })
   token: string;
 }
 
+/** An email address of the signed-in account. */
 class OwnAddress extends AddressId {
   @ApiProperty({ example: 'ada@example.com' })
   email: string;

@@ -16,9 +16,11 @@ interface StoredAddress {
   readonly accountId: string;
   readonly primary: boolean;
   readonly verified: boolean;
+  /** The id of the verified address to remove when this one is verified. */
   readonly replaces: string | null;
 }
 
+/** The select list that returns a {@link StoredAddress}. */
 const columns = `id, email, account_id AS "accountId", is_primary AS "primary", verified_at IS NOT NULL AS verified, replaces`;
 
 /**
@@ -38,15 +40,17 @@ export class AddressesService {
   /**
    * Adds an address, which must then be verified with a link.
    *
-   * @returns its id
+   * @returns the new address's id
    */
   add(session: Session, email: EmailAddress): Promise<string> {
     return this.changing(session, (tx) => this.addIn(tx, session.accountId, email));
   }
 
   /**
-   * Like {@link add}, in a transaction that has already locked the account. @param replaces the verified address to
-   * remove when the new one is verified
+   * Adds an address in a transaction that has already locked the account, and records its verification link.
+   *
+   * @param replaces the id of the verified address to remove when the new one is verified
+   * @returns the new address's id
    */
   async addIn(
     tx: EntityManager,
@@ -84,7 +88,11 @@ export class AddressesService {
     });
   }
 
-  /** @throws NotFoundException; ConflictException for a primary address if another verified address exists */
+  /**
+   * Removes an address, and notifies it if it was verified.
+   *
+   * @throws NotFoundException; ConflictException for a primary address if another verified address exists
+   */
   async remove(session: Session, id: string): Promise<void> {
     const { accountId } = session;
     await this.changing(session, async (tx) => {
@@ -105,7 +113,11 @@ export class AddressesService {
     });
   }
 
-  /** @throws NotFoundException; ConflictException for an unverified address */
+  /**
+   * Makes a verified address the one that receives the account's emails.
+   *
+   * @throws NotFoundException; ConflictException for an unverified address
+   */
   async makePrimary(session: Session, id: string): Promise<void> {
     const { accountId } = session;
     await this.changing(session, async (tx) => {
@@ -160,12 +172,17 @@ export class AddressesService {
     );
   }
 
-  /** Two statements, since PostgreSQL checks a unique index row by row. */
+  /** Moves the primary flag to an address. This takes two statements, since PostgreSQL checks a unique index row by row. */
   private async setPrimary(tx: EntityManager, accountId: string, id: string): Promise<void> {
     await tx.query('UPDATE addresses SET is_primary = false WHERE account_id = $1 AND is_primary', [accountId]);
     await tx.query('UPDATE addresses SET is_primary = true WHERE id = $1', [id]);
   }
 
+  /**
+   * Reads an address, provided that it belongs to the account.
+   *
+   * @throws NotFoundException
+   */
   private async own(tx: EntityManager, accountId: string, id: string): Promise<StoredAddress> {
     const [address] = await tx.query<StoredAddress[]>(
       `SELECT ${columns} FROM addresses WHERE id = $2 AND account_id = $1`,
@@ -175,6 +192,11 @@ export class AddressesService {
     return address;
   }
 
+  /**
+   * Runs `work` in a transaction that locks the session's account.
+   *
+   * @throws ConflictException if `work` adds or verifies an address that is taken
+   */
   private async changing<T>(session: Session, work: (tx: EntityManager) => Promise<T>): Promise<T> {
     try {
       return await this.recorder.transaction(async (tx) => {

@@ -1,7 +1,9 @@
 import type { DeliveryEvent } from 'nest-deliveries';
 
 /** An announcement was written to the inboxes of its recipients. */
-export type AnnouncementSent = DeliveryEvent<'announcement_sent', { readonly announcementId: string }>;
+export interface AnnouncementSent extends DeliveryEvent<'announcement_sent'> {
+  readonly payload: { readonly announcementId: string };
+}
 
 export const announcementSent = (announcementId: string, actor: string): AnnouncementSent => ({
   type: 'announcement_sent',

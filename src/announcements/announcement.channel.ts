@@ -23,14 +23,18 @@ interface AnnouncementRecipient {
   readonly accountId: string;
 }
 
+/** An announcement and one of its recipients, as {@link messageSql} returns them. */
 interface Row {
   readonly subject: string;
   readonly text: string;
   readonly essential: boolean;
-  /** This and the next three columns are null if the account was deleted. */
+  /** The account's handle. This and the next three columns are null if the account was deleted. */
   readonly handle: string;
+  /** The account's primary address. */
   readonly email: string | null;
+  /** Whether the account is active and has the announcement in its inbox. */
   readonly recipient: boolean | null;
+  /** Whether the account wants announcements by email. */
   readonly wanted: boolean;
   /** Digests of the unsubscribe links that were sent to the account. */
   readonly links: readonly Buffer[];
@@ -52,7 +56,7 @@ export class AnnouncementChannel extends EmailChannel<AnnouncementPayload, Annou
   }
 
   deliveries(event: DeliveryEvent): Drafts<AnnouncementPayload, AnnouncementRecipient> {
-    return isAnnouncementSent(event) ? draftsFrom(fanOutSql, [event.payload!.announcementId]) : [];
+    return isAnnouncementSent(event) ? draftsFrom(fanOutSql, [event.payload.announcementId]) : [];
   }
 
   async message({
@@ -79,8 +83,8 @@ export class AnnouncementChannel extends EmailChannel<AnnouncementPayload, Annou
   }
 
   /**
-   * Reuses a link that was sent before while its key is configured, so that a retry after a key rotation sends the same
-   * email.
+   * Returns the token for an account's unsubscribe link. Reuses a token that was sent before while its key is
+   * configured, so that a retry after a key rotation sends the same email.
    */
   private async unsubscribeToken(accountId: string, digests: readonly Buffer[]): Promise<string> {
     const newest = this.tokens.newest('unsubscribe', accountId);

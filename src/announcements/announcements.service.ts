@@ -5,16 +5,17 @@ import { announcementSent } from './announcement-sent';
 import { announcementSql, fillInboxesSql } from './announcements.sql';
 
 export interface NewAnnouncement {
-  /** Chosen by the sender, and used as idempotency key: each id is announced only once. */
+  /** The idempotency key, which the sender chooses: each id is announced only once. */
   readonly id: string;
   readonly subject: string;
   readonly text: string;
-  /** Also emailed to users who have unsubscribed, without an unsubscribe link. */
+  /** Whether the announcement is also emailed to users who have unsubscribed. It then has no unsubscribe link. */
   readonly essential: boolean;
 }
 
 interface StoredAnnouncement extends NewAnnouncement {
   readonly sentAt: Date;
+  /** The number of inboxes that the announcement was written to. */
   readonly recipients: number;
   /** Number of deliveries: the sum of the counts in {@link EmailCounts}. */
   readonly emails: number;
@@ -22,6 +23,7 @@ interface StoredAnnouncement extends NewAnnouncement {
   readonly eventId: string;
 }
 
+/** The emails of an announcement, counted by their status. */
 interface EmailCounts {
   readonly pending: number;
   readonly sent: number;
@@ -68,6 +70,11 @@ export class AnnouncementsService {
     });
   }
 
+  /**
+   * Checks that a repeated request has the same content as the announcement that is stored under its id.
+   *
+   * @throws ConflictException
+   */
   private async requireSame(tx: EntityManager, { id, subject, text, essential }: NewAnnouncement): Promise<void> {
     const same = await tx.query<unknown[]>(
       'SELECT id FROM announcements WHERE id = $1 AND subject = $2 AND text = $3 AND essential = $4',
@@ -76,7 +83,7 @@ export class AnnouncementsService {
     if (same.length === 0) throw new ConflictException('Another announcement was sent with this id. Choose a new one.');
   }
 
-  /** @returns undefined for an unknown id */
+  /** Returns an announcement with the current counts of its emails, or undefined for an unknown id. */
   async progress(id: string): Promise<AnnouncementProgress | undefined> {
     const announcement = await this.find(id);
     return announcement && { ...announcement, ...(await this.countEmails(announcement)) };
@@ -88,9 +95,7 @@ export class AnnouncementsService {
    */
   async callOff(id: string, actor: string): Promise<void> {
     const announcement = await this.find(id);
-    if (!announcement) {
-      return;
-    }
+    if (!announcement) return;
     // By default, a cancel waits ten seconds for an undo, during which emails would still go out.
     await this.operations.begin('cancel', { eventId: announcement.eventId, status: 'pending' }, { actor, startIn: 0 });
   }

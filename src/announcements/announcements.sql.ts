@@ -45,6 +45,6 @@ SELECT an.subject, an.text, an.essential, a.handle, ad.email,
 export const unsubscribeLinkSql = `
 INSERT INTO unsubscribe_links (token_digest, account_id) VALUES ($1, $2) ON CONFLICT DO NOTHING`;
 
-/** $1 announcement */
+/** Reads the announcement with the id $1, including its numbers of recipients and emails. */
 export const announcementSql = `
 SELECT id, subject, text, essential, sent_at AS "sentAt", recipients, emails, event_id AS "eventId" FROM announcements WHERE id = $1`;

@@ -37,15 +37,19 @@ export class UnsubscribeController {
   @ApiOkResponse({ description: 'Unsubscribed from all announcements by email, except essential ones.' })
   @ApiNotFoundResponse({ description: 'The link is invalid.' })
   async unsubscribe(@Param('token') token: string): Promise<string> {
-    await this.dataSource.query('UPDATE accounts SET announcements_by_email = false WHERE id = $1', [
-      await this.accountOf(token),
-    ]);
+    const accountId = await this.accountOf(token);
+    await this.dataSource.query('UPDATE accounts SET announcements_by_email = false WHERE id = $1', [accountId]);
     return page(
       'You are unsubscribed',
       '<p>Announcements still appear in your inbox, where you can also subscribe again.</p>',
     );
   }
 
+  /**
+   * Returns the id of the account that an unsubscribe link was sent to.
+   *
+   * @throws NotFoundException
+   */
   private async accountOf(token: string): Promise<string> {
     // The links of 0.1.0 are `<account id>.<token>`, and were not stored.
     const [, id, proof] = /^([0-9a-f-]{36})\.([\w-]{43})$/.exec(token) ?? [];

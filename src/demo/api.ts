@@ -11,7 +11,11 @@ export async function post(url: string, body: unknown): Promise<Answer> {
   return { status: response.status, body: await response.json() };
 }
 
-/** @throws Error unless it was created */
+/**
+ * Creates a resource by posting JSON to the application.
+ *
+ * @throws Error unless the response has status 201
+ */
 export async function create(url: string, body: unknown): Promise<void> {
   const answer = await post(url, body);
   if (answer.status !== 201) throw new Error(`POST ${url} answered ${answer.status}: ${JSON.stringify(answer.body)}`);

@@ -5,10 +5,10 @@ import { chooseDatabase, lineOfUrl, startDatabase } from '../../scripts/postgres
 /** A separate database for the demo. */
 export interface DemoDatabase {
   readonly url: string;
-  /** Whether it has its own server. */
+  /** Whether the demo started the server, instead of using the one at `DATABASE_URL`. */
   readonly isOwn: boolean;
   readonly canListen: boolean;
-  /** Uses a separate connection, since replicas start and stop during the demo. */
+  /** Runs a statement on a separate connection, since replicas start and stop during the demo. */
   query<Row extends QueryResultRow>(sql: string, parameters?: unknown[]): Promise<Row[]>;
   close(): Promise<void>;
 }
@@ -45,6 +45,7 @@ export async function openDemoDatabase(
   };
 }
 
+/** Returns a query function that opens a new connection to `url` for each statement. */
 const queryAt =
   (url: string): DemoDatabase['query'] =>
   async <Row extends QueryResultRow>(sql: string, parameters?: unknown[]) => {

@@ -64,7 +64,7 @@ async function showShop(
   await application.close();
 }
 
-/** Prints a wrapped text. */
+/** Prints a text, wrapped at spaces to fit the line width. */
 function say(text: string): void {
   console.log(text.replaceAll(new RegExp(`(?=.{${width + 1}})(.{1,${width}}) `, 'g'), '$1\n'));
 }

@@ -9,10 +9,11 @@ import { until } from './until';
 export class ReplicaProcess {
   private readonly name: string;
   private readonly child: ChildProcess;
+  /** A shell that kills the frozen replica if the demo ends first. */
   private guard: ChildProcess | undefined;
   private url: string | undefined;
   private lost = 0;
-  /** Everything that it wrote to stdout and stderr. */
+  /** Everything that the replica wrote to stdout and stderr. */
   output = '';
   private readonly ended: Promise<unknown>;
 
@@ -33,10 +34,12 @@ export class ReplicaProcess {
     });
   }
 
+  /** Waits until the replica listens for requests. */
   async up(): Promise<void> {
     await until(`replica ${this.name} is up`, () => this.url ?? this.requireAlive());
   }
 
+  /** The replica's URL. It is known once the replica listens. */
   get address(): string {
     return this.url!;
   }
@@ -58,13 +61,17 @@ export class ReplicaProcess {
     this.child.kill('SIGSTOP');
   }
 
-  /** SIGCONT */
+  /** Sends SIGCONT, so that a frozen replica continues. */
   thaw(): void {
     this.child.kill('SIGCONT');
     this.guard?.kill('SIGKILL');
   }
 
-  /** The number of outcomes that this replica could not store because another replica had taken over the delivery. */
+  /**
+   * Waits until this replica has failed to store an outcome because another replica had taken over the delivery.
+   *
+   * @returns the number of such outcomes
+   */
   async leaseLost(): Promise<number> {
     return await until(`replica ${this.name} has noticed that it lost a lease`, () => {
       this.requireAlive();

@@ -8,7 +8,7 @@ import { until } from './until';
 
 /** Time limit of an attempt to notify a partner, in ms. */
 const sendTimeout = 4_000;
-/** How long a crashed replica keeps a delivery, in ms: the shortest time allowed for `sendTimeout`. */
+/** How long a crashed replica keeps a delivery, in ms: the shortest lease that the send timeout allows. */
 export const lease = sendTimeout + 5_000;
 
 /** A delivery as stored in the database. */
@@ -19,7 +19,7 @@ export interface StoredDelivery {
   readonly status: string;
 }
 
-/** Starts and stops everything that the demo needs. */
+/** Starts and stops everything that the demo needs: its database, the simulated receivers and the replicas. */
 export class Stage {
   private readonly replicas: ReplicaProcess[] = [];
   private readonly secrets = newSecrets();
@@ -41,7 +41,7 @@ export class Stage {
     return replica;
   }
 
-  /** Hooli is down from the start. */
+  /** Stores the simulated partners in the database. Hooli is down from the start. */
   async registerPartners(): Promise<void> {
     this.receivers.partners.setDown('Hooli', true);
     await this.database.query('INSERT INTO partners (name, endpoint) SELECT * FROM unnest($1::text[], $2::text[])', [
@@ -60,12 +60,10 @@ export class Stage {
   /** Waits until the partner has been notified of these accounts. */
   async notified(partner: string, handles: readonly string[]): Promise<void> {
     await until(`${partner} is notified of ${handles.join(', ')}`, async () => {
-      const stored = (await this.deliveries()).filter(
-        (each) => each.partner === partner && handles.includes(each.handle),
-      );
-      return stored.length === handles.length && stored.every(({ status }) => status === 'succeeded')
-        ? true
-        : undefined;
+      const deliveries = await this.deliveries();
+      const matching = deliveries.filter((row) => row.partner === partner && handles.includes(row.handle));
+      const isComplete = matching.length === handles.length && matching.every(({ status }) => status === 'succeeded');
+      return isComplete ? true : undefined;
     });
   }
 

@@ -14,15 +14,16 @@ export interface Answered extends Arrival {
 
 /** Everything that was recorded by the end of the demo. */
 export interface Facts {
-  /** Customers whose transaction committed. */
+  /** The handles of the customers whose transaction committed. */
   readonly committed: readonly string[];
   readonly rolledBack: readonly string[];
   readonly deliveries: readonly StoredDelivery[];
   readonly answered: readonly Answered[];
-  /** Addresses of customers, and those of the emails that arrived. */
+  /** The email addresses of the customers who signed up with one. */
   readonly addresses: readonly string[];
+  /** The recipient of each email that arrived. */
   readonly emailed: readonly string[];
-  /** Outcomes that the frozen replica could not store, because another one had taken over. */
+  /** The number of outcomes that the frozen replica could not store, because another one had taken over. */
   readonly leaseLost: number;
 }
 
@@ -42,33 +43,21 @@ export class Story {
   }
 
   async tell(): Promise<Facts> {
-    const { partners, mailbox } = this.stage.receivers;
     await this.commitAndRollBack();
     await this.killWhileSending();
-    const last = await this.freezePastLease();
-    this.say(
-      `4. ${crowd} customers sign up in one transaction. Globex fails every fourth time, Stark asks for pauses, and Hooli has answered 503 ` +
-        'all the time. Now Hooli is back.',
-    );
-    // On PGlite or a slow machine, the messages don't reach Stark's rate limit.
-    partners.behave('Stark', () => {
-      partners.behave('Stark', undefined);
-      return { status: 429, headers: { 'retry-after': '2' } };
-    });
-    const handles = Array.from({ length: crowd }, (_, index) => `customer-${index + 1}`);
-    await create(`${last.address}/accounts/import`, { handles });
-    this.committed.push(...handles);
-    await this.stage.notified('Acme', handles);
-    partners.setDown('Hooli', false);
-    await this.stage.quiet();
+    const replica = await this.freezePastLease();
+    await this.importWhilePartnersFail(replica);
+    const { mailbox } = this.stage.receivers;
+    const deliveries = await this.stage.deliveries();
+    // Read all emails, because the email of a killed or frozen worker can arrive twice.
+    const emails = await mailbox.latest(mailbox.received);
     return {
       committed: this.committed,
       rolledBack: this.rolledBack,
-      deliveries: await this.stage.deliveries(),
+      deliveries,
       answered: this.answered,
       addresses: this.addresses,
-      // All of them, because the email of a killed or frozen worker can arrive twice.
-      emailed: (await mailbox.latest(mailbox.received)).map(({ to }) => to),
+      emailed: emails.map(({ to }) => to),
       leaseLost: this.leaseLost,
     };
   }
@@ -78,19 +67,20 @@ export class Story {
       `1. mia and noah sign up: ${partnerNames.join(', ')} are notified. Then two imports fail halfway, because a name is taken. zoe and ` +
         'finn had been saved with their messages, and all of it is rolled back.',
     );
-    const a = await this.stage.start('A');
+    const replica = await this.stage.start('A');
     await this.stage.registerPartners();
-    for (const handle of ['mia', 'noah']) await this.signUp(a, handle);
-    for (const handles of [
-      ['zoe', 'mia'],
-      ['finn', 'noah'],
-    ]) {
-      const { status } = await post(`${a.address}/accounts/import`, { handles });
+    for (const handle of ['mia', 'noah']) await this.signUp(replica, handle);
+    const failingImports = [
+      { newHandle: 'zoe', takenHandle: 'mia' },
+      { newHandle: 'finn', takenHandle: 'noah' },
+    ];
+    for (const { newHandle, takenHandle } of failingImports) {
+      const { status } = await post(`${replica.address}/accounts/import`, { handles: [newHandle, takenHandle] });
       if (status !== 409) throw new Error(`An import with a taken name should return 409, but returned ${status}.`);
-      this.rolledBack.push(handles[0]!);
+      this.rolledBack.push(newHandle);
     }
     await this.stage.notified('Acme', ['mia', 'noah']);
-    await a.terminate();
+    await replica.terminate();
   }
 
   private async killWhileSending(): Promise<void> {
@@ -98,38 +88,62 @@ export class Story {
       '2. ivy signs up. Acme has received the complete request when the worker is killed, so nobody stores the answer. Another worker ' +
         `takes over after ${lease / 1_000} s.`,
     );
-    const b = await this.stage.start('B');
-    const killed = this.duringRequestTo('Acme', 'ivy', () => b.kill());
-    await this.signUp(b, 'ivy');
+    const original = await this.stage.start('B');
+    const killed = this.duringRequestTo('Acme', 'ivy', () => original.kill());
+    await this.signUp(original, 'ivy');
     await killed;
-    const c = await this.stage.start('C');
+    const successor = await this.stage.start('C');
     await this.stage.notified('Acme', ['ivy']);
-    await c.terminate();
+    await successor.terminate();
   }
 
+  /**
+   * Freezes a replica during a request until its lease has expired.
+   *
+   * @returns the replica that took over, which keeps running
+   */
   private async freezePastLease(): Promise<ReplicaProcess> {
     this.say(
       '3. leo signs up. This time the worker is frozen, like a suspended machine, until another one has taken over. Its late result ' +
         'is discarded.',
     );
-    const d = await this.stage.start('D');
+    const original = await this.stage.start('D');
     const takenOver = gate();
     const frozen = gate();
     const answered = this.duringRequestTo('Acme', 'leo', async () => {
-      d.freeze();
+      original.freeze();
       frozen.open();
       await takenOver.passed;
     });
-    await this.signUp(d, 'leo');
+    await this.signUp(original, 'leo');
     await frozen.passed;
-    const e = await this.stage.start('E');
+    const successor = await this.stage.start('E');
     await this.stage.notified('Acme', ['leo']);
     takenOver.open();
     await answered;
-    d.thaw();
-    this.leaseLost = await d.leaseLost();
-    await d.terminate();
-    return e;
+    original.thaw();
+    this.leaseLost = await original.leaseLost();
+    await original.terminate();
+    return successor;
+  }
+
+  private async importWhilePartnersFail(replica: ReplicaProcess): Promise<void> {
+    const { partners } = this.stage.receivers;
+    this.say(
+      `4. ${crowd} customers sign up in one transaction. Globex fails every fourth time, Stark asks for pauses, and Hooli has answered 503 ` +
+        'all the time. Now Hooli is back.',
+    );
+    // Force one 429, because on PGlite or a slow machine, the messages don't reach Stark's rate limit.
+    partners.behave('Stark', () => {
+      partners.behave('Stark', undefined);
+      return { status: 429, headers: { 'retry-after': '2' } };
+    });
+    const handles = Array.from({ length: crowd }, (_, index) => `customer-${index + 1}`);
+    await create(`${replica.address}/accounts/import`, { handles });
+    this.committed.push(...handles);
+    await this.stage.notified('Acme', handles);
+    partners.setDown('Hooli', false);
+    await this.stage.quiet();
   }
 
   /** Runs an action after the partner has received the first request about an account, and before it answers. */

@@ -4,9 +4,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 const patience = 120_000;
 
 /**
- * Waits until `look` returns a value, and returns it.
+ * Calls `poll` until it returns something other than undefined, and returns that value.
  *
- * @param what describes the condition. The error message is "Timed out after 120 s waiting until" and this text
+ * @param description completes the error message "Timed out after 120 s waiting until …"
  */
 export async function until<T>(what: string, look: () => Promise<T | undefined> | T | undefined): Promise<T> {
   const deadline = performance.now() + patience;

@@ -14,25 +14,28 @@ export function verdict(facts: Facts): string[] {
   ];
 }
 
+/** Checks that the message about an account was stored once, and reached the partner under its stored id. */
 function problemsOf({ deliveries, answered }: Facts, handle: string, partner: string): string[] {
-  const what = `The message about ${handle} to ${partner}`;
-  const stored = deliveries.filter((each) => each.handle === handle && each.partner === partner);
-  if (stored.length !== 1) return [`${what} exists ${stored.length} times in the database instead of once.`];
-  const arrivals = answered.filter((each) => each.body['handle'] === handle && each.partner === partner);
-  if (!arrivals.some(({ status }) => status === 200)) return [`${what} never arrived.`];
-  if (arrivals.some(({ deliveryId }) => deliveryId !== stored[0]!.id)) return [`${what} arrived under another id.`];
-  return stored[0]!.status === 'succeeded' ? [] : [`${what} arrived, but is ${stored[0]!.status} in the database.`];
+  const label = `The message about ${handle} to ${partner}`;
+  const stored = deliveries.filter((row) => row.handle === handle && row.partner === partner);
+  const [delivery] = stored;
+  if (!delivery || stored.length > 1)
+    return [`${label} exists ${stored.length} times in the database instead of once.`];
+  const arrivals = answered.filter((request) => request.body['handle'] === handle && request.partner === partner);
+  if (!arrivals.some(({ status }) => status === 200)) return [`${label} never arrived.`];
+  if (arrivals.some(({ deliveryId }) => deliveryId !== delivery.id)) return [`${label} arrived under another id.`];
+  return delivery.status === 'succeeded' ? [] : [`${label} arrived, but is ${delivery.status} in the database.`];
 }
 
 /** Reports failures that should have occurred but didn't. Without them, the demo would prove nothing. */
 function notShown({ answered, leaseLost }: Facts): string[] {
   const sentTwice = ['ivy', 'leo'].filter((handle) => sendersOf(answered, handle).size > 1);
   const seen = new Set(answered.map(({ partner, status }) => `${partner} ${status}`));
-  const missing = ['Globex 500', 'Hooli 503', 'Stark 429'].filter((each) => !seen.has(each));
+  const missing = ['Globex 500', 'Hooli 503', 'Stark 429'].filter((answer) => !seen.has(answer));
   return [
     ...(sentTwice.length < 2 ? ['The messages about ivy and leo should have been sent by two workers each.'] : []),
     ...(leaseLost < 1 ? ['The late result of the frozen worker should have been discarded.'] : []),
-    ...missing.map((each) => `This answer should have occurred: ${each}.`),
+    ...missing.map((answer) => `This answer should have occurred: ${answer}.`),
   ];
 }
 
@@ -41,10 +44,10 @@ const sendersOf = (answered: readonly Answered[], handle: string): Set<string> =
   new Set(
     answered
       .filter(({ partner, body }) => partner === 'Acme' && body['handle'] === handle)
-      .map((each) => each.userAgent),
+      .map(({ userAgent }) => userAgent),
   );
 
-/** What each partner received, as a table. */
+/** Formats the numbers of messages, requests and failures of each partner as the lines of a table. */
 export function table({ deliveries, answered }: Facts): string[] {
   const rows = partnerNames.map((name) => {
     const requests = answered.filter(({ partner }) => partner === name);
@@ -57,9 +60,10 @@ export function table({ deliveries, answered }: Facts): string[] {
       failures.length > 0 ? `${failures.length} (${kinds})` : '0',
     ];
   });
-  const all = [['PARTNER', 'MESSAGES', 'REQUESTS', 'FAILED'], ...rows];
-  const widths = all[0]!.map((_, column) => Math.max(...all.map((row) => row[column]!.length)));
-  return all.map((row) =>
+  const header = ['PARTNER', 'MESSAGES', 'REQUESTS', 'FAILED'];
+  const lines = [header, ...rows];
+  const widths = header.map((_, column) => Math.max(...lines.map((row) => row[column]!.length)));
+  return lines.map((row) =>
     row
       .map((cell, column) => cell.padEnd(widths[column]!))
       .join('   ')

@@ -11,7 +11,11 @@ export type Purpose = 'verification' | 'recovery' | 'unsubscribe';
 export class LinkTokens {
   private readonly keys: readonly Record<Purpose, Buffer>[];
 
-  /** @param digestKeys 32 bytes each, as base64url. The first one creates new tokens */
+  /**
+   * Derives a key for each purpose from each digest key.
+   *
+   * @param digestKeys 32 bytes each, as base64url. The first one creates new tokens
+   */
   constructor(digestKeys: readonly string[]) {
     this.keys = digestKeys.map((text) => {
       const key = Buffer.from(text, 'base64url');
@@ -24,7 +28,7 @@ export class LinkTokens {
     });
   }
 
-  /** The token of a new link. */
+  /** Returns the token of a new link, derived with the current key. */
   newest(purpose: Purpose, id: string): string {
     return tokenOf(this.keys[0]![purpose], id);
   }

@@ -13,10 +13,10 @@ export class PublicPages {
   notification = (id: string): string => `${this.base}/inbox/${id}`;
   undo = (recoveryId: string): string => `${this.base}/recoveries/${recoveryId}/undo`;
   unsubscribe = (token: string): string => `${this.base}/unsubscribe/${token}`;
-  /** Undefined if the dashboard is not served. */
+  /** The page that shows alerts to operators, or undefined if the dashboard is not served. */
   alerts = (): string | undefined => (this.dashboard ? `${this.base}/admin/deliveries` : undefined);
 
-  /** RFC 8058 requires https. Mail clients ignore other URLs, so none is returned. */
+  /** The URL for one-click unsubscribe. It is undefined without https, which RFC 8058 and mail clients require. */
   oneClick = (token: string): string | undefined =>
     this.base.startsWith('https:') ? this.unsubscribe(token) : undefined;
 }

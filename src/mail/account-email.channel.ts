@@ -55,11 +55,11 @@ export class AccountEmailChannel extends EmailChannel<AccountMessage, AccountRec
   async deliveries(event: DeliveryEvent, tx: EntityManager): Promise<Draft[]> {
     const notices = await this.notices(event, tx);
     if (isAddressAdded(event)) {
-      const { accountId, addressId } = event.payload!;
+      const { accountId, addressId } = event.payload;
       return [draft(accountId, addressId, { is: 'verification_link', addressId }), ...notices];
     }
     if (isRecoveryStarted(event)) {
-      const { accountId, addressId, recoveryId } = event.payload!;
+      const { accountId, addressId, recoveryId } = event.payload;
       return [draft(accountId, addressId, { is: 'recovery_link', recoveryId, addressId }), ...notices];
     }
     return notices;
@@ -107,6 +107,7 @@ export class AccountEmailChannel extends EmailChannel<AccountMessage, AccountRec
     return email(notificationKind, emailAddress(to), { ...content, ...this.furtherLinks(notification) });
   }
 
+  /** Returns the links that only some kinds of notification have. */
   private furtherLinks(notification: Notification): { undo?: string; alerts?: string | undefined } {
     switch (notification.kind) {
       case 'recovered':
@@ -157,6 +158,7 @@ interface RecoveryRow {
   readonly expired: boolean;
 }
 
+/** A new notification, with the handle and the verified addresses of its account. */
 interface NoticeRow {
   readonly id: string;
   readonly accountId: string;
@@ -166,12 +168,15 @@ interface NoticeRow {
   readonly verified: readonly VerifiedAddress[];
 }
 
-/** Operators see the ids of the account and the address, but never the address itself. */
+/**
+ * Builds the delivery of one email. Its destination shows operators the ids of the account and the address, but never
+ * the address itself.
+ */
 const draft = (accountId: string, addressId: string, payload: AccountMessage): Draft => ({
   destination: `account ${accountId}, address ${addressId}`,
   recipient: { accountId },
   payload,
 });
 
-/** The key of this token is no longer configured, so the link can't be created. Retrying doesn't help. */
+/** The outcome for a link whose key is no longer configured. The token can't be derived, so retrying doesn't help. */
 const keyIsGone = (purpose: Purpose): Outcome => failed(`${purpose}_key_gone`);

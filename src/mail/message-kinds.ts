@@ -1,9 +1,9 @@
 import { emailKind, field } from 'nest-deliveries/email';
 
-/** Sent to a new address to verify it. */
+/** The email that verifies a new address. */
 export const verificationLink = emailKind('verification-link', { handle: field.text, link: field.link });
 
-/** Sent to the primary address of an account to recover it. */
+/** The email to the primary address that recovers an account. */
 export const recoveryLink = emailKind('recovery-link', { handle: field.text, link: field.link });
 
 /** A notification from the inbox. */
@@ -25,11 +25,11 @@ export const announcement = emailKind('announcement', {
   subject: field.text,
   text: field.prose,
   inbox: field.link,
-  /** Absent for essential announcements. */
+  /** The link to unsubscribe. Essential announcements have none. */
   unsubscribe: field.optional(field.link),
 });
 
-/** Sent to the owner of the shop. */
+/** The daily email to the owner of the shop, with the numbers of orders and refunds. */
 export const dailyReport = emailKind('daily-report', { until: field.text, orders: field.text, refunded: field.text });
 
 /** All message kinds of this application. */

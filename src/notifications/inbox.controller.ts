@@ -50,13 +50,14 @@ class Preferences {
   announcementsByEmail: boolean;
 }
 
+/** A stored notification. `subject` and `text` are null unless it is an announcement. */
 type Row = Omit<InboxEntry, 'subject' | 'text'> & {
   readonly data: object;
   readonly subject: string | null;
   readonly text: string | null;
 };
 
-// The text of an announcement is stored once, not copied to each inbox.
+/** Selects the inbox of the account $1. The text of an announcement is stored once, not copied to each inbox. */
 const entries = `
 SELECT n.id, n.kind, n.data, a.subject, a.text, n.created_at AS "createdAt", n.read_at AS "readAt"
   FROM notifications n LEFT JOIN announcements a ON a.id = n.announcement_id
@@ -121,6 +122,7 @@ export class InboxController {
 }
 
 function entryOf({ id, kind, data, subject, text, createdAt, readAt }: Row): InboxEntry {
-  const words = subject === null ? wordsOf({ kind, data } as Notification) : { subject, text: text! };
-  return { id, kind, ...words, createdAt, readAt };
+  const isAnnouncement = subject !== null && text !== null;
+  const content = isAnnouncement ? { subject, text } : wordsOf({ kind, data } as Notification);
+  return { id, kind, ...content, createdAt, readAt };
 }

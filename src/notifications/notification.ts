@@ -8,7 +8,7 @@ export interface NotificationData {
   readonly primary_changed: { readonly address: NamedAddress };
   /** A recovery removed all passkeys. */
   readonly account_secured: { readonly recoveryId: string };
-  /** A recovery added a passkey. @property undoable whether another passkey can undo it */
+  /** A recovery added a passkey. `undoable` says whether another passkey can undo that. */
   readonly recovered: { readonly recoveryId: string; readonly passkey: string; readonly undoable: boolean };
   readonly recovery_undone: { readonly recoveryId: string };
   readonly alert: { readonly subject: string; readonly text: string };
@@ -16,6 +16,7 @@ export interface NotificationData {
   readonly invoice_delayed: Order;
 }
 
+/** An email address, and the id of its row in `addresses`. */
 export interface NamedAddress {
   readonly id: string;
   readonly email: string;
@@ -37,6 +38,7 @@ export interface Words {
 
 const notYou = 'If that was not you, sign in and check your account.';
 
+/** Returns the subject and the text of a notification. */
 export function wordsOf(notification: Notification): Words {
   switch (notification.kind) {
     case 'address_added':

@@ -5,7 +5,7 @@ import type { Registry } from 'prom-client';
 import { HealthController } from './health.controller';
 import { MetricsController } from './metrics.controller';
 
-/** `/metrics`, `/health/live` and `/health/ready`. */
+/** Serves `/metrics`, `/health/live` and `/health/ready`. */
 @Module({})
 export class ObservabilityModule {
   /** @param registry the application's own, since tests run several applications in one process */

@@ -56,6 +56,7 @@ class LogoutUri {
   backchannelLogoutUri: string | null;
 }
 
+/** Lets operators register OpenID clients, and change where their logout tokens are sent. */
 @ApiTags('oidc clients')
 @ApiBearerAuth()
 @UseGuards(ProgramGuard)
@@ -120,12 +121,20 @@ export class ClientsController {
     await this.change('DELETE FROM oidc_clients WHERE id = $1', [id]);
   }
 
+  /**
+   * Runs a statement that updates or deletes one client.
+   *
+   * @throws NotFoundException if it affects no row
+   */
   private async change(statement: string, parameters: unknown[]): Promise<void> {
     const [, changed] = await this.dataSource.query<[unknown, number]>(statement, parameters);
     if (changed === 0) throw new NotFoundException('There is no client with this id.');
   }
 
-  /** Checks everything that doesn't need DNS. Each request checks the URL again, together with its addresses. */
+  /**
+   * Validates a logout URI as far as possible without DNS. Each request checks the URL again, together with its
+   * addresses.
+   */
   private logoutUriOf(value: unknown): string {
     const uri = requiredText('backchannelLogoutUri', value, /^https:\/\/./, 'a URL that begins with https://');
     const verdict = this.http.checkDestination(uri);

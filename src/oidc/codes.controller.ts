@@ -38,7 +38,7 @@ class AuthorizationCode {
   code: string;
 }
 
-/** The names are defined by RFC 6749, section 4.1.3. */
+/** The body of a request that redeems a code. RFC 6749, section 4.1.3, defines the names. */
 class TokenRequest {
   @ApiProperty()
   code: string;
@@ -58,6 +58,7 @@ class Tokens {
   id_token: string;
 }
 
+/** The account (`sub`) and the session (`sid`) that an authorization code was issued for. */
 interface SessionOfCode {
   readonly sub: string;
   readonly sid: string;

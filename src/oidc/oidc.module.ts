@@ -23,8 +23,10 @@ export class OidcModule {
         BackchannelLogoutModule.forRoot({
           issuer: issuer.name,
           signingKeys: () => [current, ...spare],
-          clientsOf: async (session: { readonly sid: string }, tx: EntityManager) =>
-            (await loggedOutClients(session, tx)).map((client) => ({ ...client, alg: current.alg })),
+          clientsOf: async (session: { readonly sid: string }, tx: EntityManager) => {
+            const clients = await loggedOutClients(session, tx);
+            return clients.map((client) => ({ ...client, alg: current.alg }));
+          },
         }),
       ],
       controllers: [ClientsController, CodesController, DiscoveryController],

@@ -2,7 +2,7 @@ import { createPrivateKey, createPublicKey, type JsonWebKey } from 'node:crypto'
 import type { SigningKey } from 'nest-deliveries/backchannel-logout';
 import type { PrivateJwk } from '../secrets';
 
-/** A published key. */
+/** The public part of a signing key, as `/.well-known/jwks.json` lists it. */
 export type PublicJwk = JsonWebKey & { readonly kid: string; readonly alg: string; readonly use: 'sig' };
 
 /** The keys that sign ID tokens and logout tokens, and their public parts. */
@@ -12,8 +12,8 @@ export class SigningKeys {
 
   /** @param keys the first one signs. The others are old or future keys, which are also published */
   constructor(keys: readonly PrivateJwk[]) {
-    const [first] = keys;
-    this.current = { kid: first!.kid, alg: first!.alg, privateKey: privateKeyOf(first!) };
+    const first = keys[0]!;
+    this.current = { kid: first.kid, alg: first.alg, privateKey: privateKeyOf(first) };
     this.published = keys.map((jwk) => ({
       ...createPublicKey(privateKeyOf(jwk)).export({ format: 'jwk' }),
       kid: jwk.kid,

@@ -45,6 +45,7 @@ export const operatorRoutes = (guard: OperatorGuard): AdminOptions => ({
   canSeePayload: () => true,
 });
 
+/** Parses an `authorization` header with a bearer token or basic credentials. Other schemes yield an empty secret. */
 function credentialsOf(header = ''): { name: string; secret: string } {
   const [scheme, value = ''] = header.split(' ', 2);
   if (scheme?.toLowerCase() === 'bearer') return { name: 'an API client', secret: value };

@@ -1,7 +1,7 @@
 import { ForbiddenException, Injectable, type CanActivate, type ExecutionContext } from '@nestjs/common';
 import { OperatorGuard } from './operator.guard';
 
-/** Checks the operators' token. Without a configured token, every request is rejected. */
+/** Makes the operators' guard injectable. `guard` is undefined if no token is configured. */
 export class OperatorDoor {
   constructor(readonly guard: OperatorGuard | undefined) {}
 }

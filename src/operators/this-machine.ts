@@ -19,12 +19,11 @@ export function isFromThisMachine({ method, httpVersion, headers, socket }: Requ
   const { host = '', origin } = headers;
   const site = headers['sec-fetch-site'] ?? 'none';
   const isLink = method === 'GET' && headers['sec-fetch-dest'] === 'document';
-  return (
-    /^(::ffff:)?127\.|^::1$/.test(socket.remoteAddress ?? '') &&
-    /^(localhost|127\.0\.0\.1|\[::1\])(:\d+)?$/i.test(host) &&
-    httpVersion !== '1.0' &&
-    !Object.keys(headers).some((name) => /^(forwarded|via|x-real-ip|x-forwarded-.+)$/.test(name)) &&
-    (origin === undefined || origin === `http://${host}`) &&
-    (isLink || site === 'same-origin' || site === 'none')
-  );
+  const isLoopback = /^(::ffff:)?127\.|^::1$/.test(socket.remoteAddress ?? '');
+  const hasLocalHost = /^(localhost|127\.0\.0\.1|\[::1\])(:\d+)?$/i.test(host);
+  const hasProxyHeader = Object.keys(headers).some((name) => /^(forwarded|via|x-real-ip|x-forwarded-.+)$/.test(name));
+  const isProxied = httpVersion === '1.0' || hasProxyHeader;
+  const isAllowedOrigin = origin === undefined || origin === `http://${host}`;
+  const isAllowedSite = isLink || site === 'same-origin' || site === 'none';
+  return isLoopback && hasLocalHost && !isProxied && isAllowedOrigin && isAllowedSite;
 }

@@ -6,8 +6,8 @@ import { orderPlaced } from './order-placed';
 @Injectable()
 export class Loyalty {
   /**
-   * The points commit together with the delivery's success, so a crash can't add them twice. A deleted account gets
-   * none.
+   * Adds loyalty points for an order. They commit together with the delivery's success, so a crash can't add them
+   * twice. A deleted account gets none.
    */
   @DeliveryHandler(orderPlaced, { name: 'loyalty', transactional: true })
   async addPoints({ accountId }: PayloadOf<typeof orderPlaced>, { tx }: Handling<EntityManager>): Promise<void> {

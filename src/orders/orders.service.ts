@@ -7,7 +7,7 @@ import { type EventTypes, type OrderEventType, subjectOf } from '../webhooks/eve
 import { type Order, orderPlaced } from './order-placed';
 
 export interface NewOrder {
-  /** From `reserveNumber`. Default: the next one. */
+  /** An order number from `reserveNumber`. Default: the next one. */
   readonly number?: number;
   readonly accountId: string;
   readonly item: string;
@@ -32,7 +32,7 @@ export class OrdersService {
     private readonly dataSource: DataSource,
   ) {}
 
-  /** The number for an order that is placed when it has been paid. */
+  /** Reserves the number for an order that will be placed once it has been paid. */
   async reserveNumber(): Promise<number> {
     const [{ number }] = await this.dataSource.query<[{ number: number }]>(`SELECT ${nextNumber} AS number`);
     return number;
@@ -72,7 +72,7 @@ export class OrdersService {
     });
   }
 
-  /** The store and the buyer each get the message at their own endpoints. */
+  /** Publishes a webhook about each order to the endpoints of its store and of its buyer. */
   private async publish(tx: EntityManager, type: OrderEventType, orders: readonly StoredOrder[]): Promise<void> {
     const messages = orders.flatMap(({ number, item, accountId, store }) =>
       (store === null ? [accountId] : [store, accountId]).map((tenant) => ({

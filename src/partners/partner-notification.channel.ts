@@ -16,7 +16,10 @@ import { ReplicaName } from '../configuration';
 import { type Order, orderPlaced } from '../orders/order-placed';
 import { Partner } from './partner.entity';
 
-/** Everything that sending needs. Changing or deleting a partner doesn't affect recorded deliveries. */
+/**
+ * The stored payload. It has everything that sending needs, so changing or deleting a partner doesn't affect recorded
+ * deliveries.
+ */
 interface PartnerNotification {
   readonly url: string;
   readonly body: { readonly type: string } & ({ readonly accountId: string; readonly handle: string } | Order);
@@ -50,7 +53,7 @@ export class PartnerNotificationChannel implements ChannelHandler<PartnerNotific
     }));
   }
 
-  /** The dashboard shows names instead of lanes. */
+  /** Returns the partner's name for each lane, which the dashboard shows instead of the id. */
   async receiverNames(lanes: readonly string[]): Promise<Map<string, string>> {
     const partners = await this.partners.findBy({ id: In(lanes) });
     return new Map(partners.map(({ id, name }) => [id, name]));
@@ -73,13 +76,13 @@ export class PartnerNotificationChannel implements ChannelHandler<PartnerNotific
   }
 }
 
-/** @returns undefined for events that partners aren't notified of */
+/** Returns the JSON body that partners receive for an event, or undefined if they aren't notified of it. */
 async function bodyOf(event: DeliveryEvent, tx: EntityManager): Promise<PartnerNotification['body'] | undefined> {
   if (orderPlaced.is(event)) {
     const { number, item } = event.payload;
     return { type: event.type, number, item };
   }
   if (!isAccountCreated(event)) return undefined;
-  const { id, handle } = await tx.findOneByOrFail(Account, { id: event.payload!.accountId });
+  const { id, handle } = await tx.findOneByOrFail(Account, { id: event.payload.accountId });
   return { type: event.type, accountId: id, handle };
 }

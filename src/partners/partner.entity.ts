@@ -1,7 +1,7 @@
 import { ApiProperty } from '@nestjs/swagger';
 import { Column, CreateDateColumn, Entity, PrimaryGeneratedColumn } from 'typeorm';
 
-/** Another company's system that is notified of new accounts. */
+/** Another company's system that is notified of new accounts and orders. */
 @Entity('partners', { synchronize: false })
 export class Partner {
   @ApiProperty({ format: 'uuid' })

@@ -57,7 +57,10 @@ export class PartnersController {
     return this.stored.find({ order: { createdAt: 'DESC' }, take: 100 });
   }
 
-  /** Checks everything that doesn't need DNS. Each request checks the URL again, together with its addresses. */
+  /**
+   * Validates a partner's URL as far as possible without DNS. Each request checks the URL again, together with its
+   * addresses.
+   */
   private endpointOf(value: unknown): string {
     const url = requiredText('endpoint', value, /^https:\/\/./, 'a URL that begins with https://');
     const verdict = this.http.checkDestination(url);

@@ -1,12 +1,11 @@
 import type { DeliveryEvent } from 'nest-deliveries';
 
 /** A recovery link was requested for the primary address of an account. */
-export type RecoveryStarted = DeliveryEvent<
-  'recovery_started',
-  { readonly accountId: string; readonly recoveryId: string; readonly addressId: string }
->;
+export interface RecoveryStarted extends DeliveryEvent<'recovery_started'> {
+  readonly payload: { readonly accountId: string; readonly recoveryId: string; readonly addressId: string };
+}
 
-export const recoveryStarted = (payload: NonNullable<RecoveryStarted['payload']>): RecoveryStarted => ({
+export const recoveryStarted = (payload: RecoveryStarted['payload']): RecoveryStarted => ({
   type: 'recovery_started',
   payload,
 });

@@ -21,6 +21,7 @@ class RecoveryRequest {
   email: string;
 }
 
+/** The request body that completes a recovery. */
 class FollowedRecovery {
   @ApiProperty({ description: 'From the link' })
   token: string;

@@ -56,7 +56,11 @@ export class RecoveryService {
     });
   }
 
-  /** @throws NotFoundException if the recovery can't be cancelled any more */
+  /**
+   * Cancels an open recovery, so that its link no longer works.
+   *
+   * @throws NotFoundException if the recovery can't be cancelled any more
+   */
   async cancel(accountId: string, recoveryId: string): Promise<void> {
     await this.recorder.transaction(async (tx) => {
       const [, cancelled] = await tx.query<[unknown, number]>(
@@ -122,6 +126,7 @@ export class RecoveryService {
     });
   }
 
+  /** Whether the account has an open recovery that was started in the last five minutes. */
   private async startedLately(tx: EntityManager, accountId: string): Promise<boolean> {
     const [{ lately }] = await tx.query<[{ lately: boolean }]>(
       `SELECT EXISTS (SELECT FROM recoveries WHERE account_id = $1 AND used_at IS NULL AND cancelled_at IS NULL
@@ -131,6 +136,11 @@ export class RecoveryService {
     return lately;
   }
 
+  /**
+   * Marks the recovery with this token digest as used, and locks its account.
+   *
+   * @throws NotFoundException if the link is no longer valid
+   */
   private async use(tx: EntityManager, digest: Buffer): Promise<OpenRecovery> {
     // Lock the account before the recovery, in the same order as a purge.
     await tx.query(
@@ -148,7 +158,11 @@ export class RecoveryService {
     throw new NotFoundException('This link was used or cancelled, or has expired. Start another recovery.');
   }
 
-  /** @returns whether another passkey can undo this */
+  /**
+   * Adds the passkey of a recovery.
+   *
+   * @returns whether the account has another passkey, which can undo the recovery
+   */
   private async addPasskey(tx: EntityManager, recoveryId: string, accountId: string, name: string): Promise<boolean> {
     const [{ undoable }] = await tx.query<[{ undoable: boolean }]>(
       'SELECT EXISTS (SELECT FROM passkeys WHERE account_id = $1) AS undoable',

@@ -84,5 +84,6 @@ export class SessionsService {
   }
 }
 
+/** Locks an account until the commit. Other transactions can still insert rows that refer to it. */
 const lock = (tx: EntityManager, accountId: string): Promise<unknown> =>
   tx.query('SELECT FROM accounts WHERE id = $1 FOR NO KEY UPDATE', [accountId]);

@@ -9,7 +9,7 @@ import { PartnerServers, type PartnerName } from './partner-servers';
 /** Partners at which customers sign in with their account here. */
 const relyingParties: readonly PartnerName[] = ['Acme', 'Initech'];
 
-/** What customers do besides ordering. It causes verification links and logout tokens. */
+/** Simulates sign-ups and sign-outs, which cause verification links and logout tokens. */
 @Injectable()
 export class AccountVisits {
   constructor(
@@ -20,7 +20,7 @@ export class AccountVisits {
     private readonly servers: PartnerServers,
   ) {}
 
-  /** Registers two partners as OpenID clients. Can be repeated, with other ports. */
+  /** Registers two partners as OpenID clients, or updates their logout URIs, whose port can change between starts. */
   async prepare(): Promise<void> {
     await this.dataSource.query(
       `INSERT INTO oidc_clients (id, name, redirect_uri, backchannel_logout_uri, secret_digest)
@@ -34,7 +34,7 @@ export class AccountVisits {
     await this.accounts.create([{ handle, email: emailAddress(`${handle}@customers.example`) }]);
   }
 
-  /** A session that ends, as if the customer had signed in at the partners with it. */
+  /** Creates a session and ends it, as if the customer had signed in at the partners with it. */
   async signOut(accountId: string): Promise<void> {
     await this.recorder.transaction(async (tx) => {
       const session = await this.sessions.begin(tx, accountId);

@@ -10,7 +10,10 @@ const paymentReceived = received<Payment>('stripe', 'checkout.session.completed'
 export class Checkout {
   constructor(private readonly orders: OrdersService) {}
 
-  /** The service joins the handler's transaction, so each payment places its order exactly once. */
+  /**
+   * Places the order that a payment is for. `OrdersService` joins the handler's transaction, so each payment places its
+   * order exactly once.
+   */
   @DeliveryHandler(paymentReceived, { name: 'checkout', transactional: true })
   async placeOrder({ data }: Payment): Promise<void> {
     await this.orders.place([data.object.metadata]);

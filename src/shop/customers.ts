@@ -4,6 +4,7 @@ export const customerNames = [
   ...['Kathleen', 'Katherine', 'Kurt', 'Lise', 'Lynn', 'Margaret', 'Mary', 'Radia', 'Rosa', 'Sofia', 'Tim', 'Vera'],
 ];
 
+/** The items that customers usually order. The handler `invoice` has a tax rate for each. */
 export const items = [
   'a teapot',
   'a lamp',
@@ -16,7 +17,7 @@ export const items = [
   'a map',
 ];
 
-/** Of all orders. */
+/** The fraction of all orders that is refunded. */
 export const refundedShare = 0.15;
 
 export const anyItem = (): string => anyOf(items);
@@ -30,6 +31,7 @@ export interface Customer {
   readonly email: string;
 }
 
+/** Reads the active accounts with the handles $1, and their primary addresses. */
 export const customersSql = `
 SELECT a.id AS "accountId", a.handle, ad.id AS "addressId", ad.email
   FROM accounts a JOIN addresses ad ON ad.account_id = a.id AND ad.is_primary

@@ -12,8 +12,8 @@ export class DailyReport {
   constructor(private readonly dataSource: DataSource) {}
 
   /**
-   * Counts back from the planned time, so a report that runs late covers the same orders. A local day can have 23 or 25
-   * hours.
+   * Writes the report about the last day's orders. It counts back from the planned time, so a report that runs late
+   * covers the same orders. A local day can have 23 or 25 hours.
    */
   @EmailHandler(eachMorning, { name: 'daily-report' })
   async write({ at }: PayloadOf<typeof eachMorning>): Promise<Email> {

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 
 const folder = join('.data', 'exports');
 
-/** In ms. As long as deliveries that have failed are kept, since a retry continues their file. */
+/** Export files are kept as long as failed deliveries, since a retry continues their file. */
 const keptFor = 30 * 86_400_000;
 
 /** Stands in for a file store. */
@@ -26,7 +26,7 @@ export class ExportFiles {
     return readFile(join(folder, id));
   }
 
-  /** Also creates the folder. */
+  /** Deletes the files that are past their retention. Creates the folder if it is missing. */
   async deleteOld(): Promise<void> {
     await mkdir(folder, { recursive: true });
     for (const name of await readdir(folder)) {

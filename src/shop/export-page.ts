@@ -2,7 +2,7 @@ import { documentOf, html, type Html } from 'nest-deliveries/pages';
 import type { ExportJob } from './order-export';
 
 interface ShownExport {
-  /** Of its page. */
+  /** The URL path of the export's page. */
   readonly path: string;
   readonly job: ExportJob;
 }
@@ -22,7 +22,7 @@ function buttonsOf({ path, job: { id, status } }: ShownExport): Html {
     <a class="button" href="/admin/deliveries/messages/${id}">See it in the dashboard</a>`;
 }
 
-/** What an open page is sent. */
+/** Returns the JSON with which an open page updates its progress bar, text and buttons. */
 export const exportUpdate = (shown: ShownExport): object => ({
   isPending: shown.job.status === 'pending',
   percent: shown.job.output?.percent ?? 0,
@@ -30,6 +30,7 @@ export const exportUpdate = (shown: ShownExport): object => ({
   buttons: String(buttonsOf(shown)),
 });
 
+/** Renders the page of an export, or without an argument the page that starts one. */
 export function exportPage(shown?: ShownExport): string {
   const isPending = shown?.job.status === 'pending';
   return documentOf({
@@ -62,7 +63,10 @@ export function exportPage(shown?: ShownExport): string {
   });
 }
 
-/** Asks for the status until the export has ended. The buttons are only replaced then, so that they keep the focus. */
+/**
+ * The script of the export's page. It polls the status until the export has ended. The buttons are only replaced then,
+ * so that they keep the focus.
+ */
 export const exportScript = `
 const element = (id) => document.getElementById(id);
 

@@ -16,7 +16,7 @@ import { exportPage, exportScript, exportUpdate } from './export-page';
 import { type ExportJob, OrderExport } from './order-export';
 import { ThisMachineGuard } from './this-machine.guard';
 
-/** How long a request of the open page waits for the end of the export, in ms. Then it gets the progress. */
+/** How long a status request waits for the end of the export before it returns the progress. */
 const longPoll = 400;
 
 /** Starts an export, and shows its progress. The shop has no users, so it checks no owner. */
@@ -62,7 +62,7 @@ export class ExportController {
   @Redirect('', 303)
   async cancel(@Param('id') id: string): Promise<{ url: string }> {
     await this.exports.cancel(id).catch((error: unknown) => {
-      // It has just ended, or is gone. The page says which.
+      // The export has just ended or was deleted. Its page says which.
       if (!(error instanceof DeliveryStateError || error instanceof DeliveryNotFoundError)) throw error;
     });
     return { url: pathOf(id) };

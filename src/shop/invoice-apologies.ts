@@ -10,7 +10,10 @@ const invoiceFailed = gaveUp(orderPlaced, 'invoice');
 export class InvoiceApologies {
   constructor(private readonly notifier: Notifier) {}
 
-  /** It runs again each time that an operator's retry fails, but a customer gets only one apology for an order. */
+  /**
+   * Emails the customer when an invoice has failed. The handler runs again each time that an operator's retry fails,
+   * but a customer gets only one apology for an order.
+   */
   @DeliveryHandler(invoiceFailed, {
     name: 'invoice-apology',
     transactional: true,

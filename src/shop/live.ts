@@ -9,6 +9,7 @@ import { Shop, type RecentOrder } from './shop.service';
 import { StoreServers } from './store-servers';
 import { type StoreName, storeNames, tenantOf } from './stores';
 
+/** The rows of the page's list of receivers. */
 const names = [...storeNames, 'Others', 'Customers'] as const;
 
 /** A large store, all other stores, or the mailboxes of all customers. */
@@ -16,12 +17,14 @@ export interface Receiver {
   readonly name: StoreName | 'Others' | 'Customers';
   /** Messages that have not arrived yet. */
   readonly waiting: number;
-  /** Messages that arrived today, and attempts that failed since the start. */
+  /** Messages that arrived today. */
   readonly arrived: number;
+  /** Attempts that failed since the start. */
   readonly failed: number;
   readonly isDown: boolean;
 }
 
+/** Everything that the shop's page shows. */
 export interface ShopState {
   readonly situation: Situation;
   readonly orders: readonly RecentOrder[];
@@ -32,11 +35,12 @@ export interface ShopState {
   readonly complaint: number | undefined;
 }
 
-/** What the page shows. It is read only while a page is open, once for all of them. */
+/** Provides the state that the shop's page shows. It is read only while a page is open, once for all open pages. */
 @Injectable()
 export class Live implements OnApplicationBootstrap {
   private readonly counts = new Map(names.map((name) => [name, { arrived: 0, failed: 0 }]));
 
+  /** Emits the state periodically while there is a subscriber. */
   readonly states: Observable<ShopState> = new Observable<ShopState>((subscriber) => {
     const leave = this.shop.watch();
     const { refresh } = this.settings.load;
@@ -47,7 +51,7 @@ export class Live implements OnApplicationBootstrap {
     })
       .pipe(
         catchError(() => EMPTY),
-        // On a busy machine, the page must not take the database from the workers.
+        // Pause for at least twice as long as the read took, so that a busy database still has time for the workers.
         repeat({ delay: () => timer(Math.max(refresh, 2 * (performance.now() - began))) }),
       )
       .subscribe(subscriber);
@@ -67,7 +71,7 @@ export class Live implements OnApplicationBootstrap {
     private readonly settings: ShopSettings,
   ) {
     servers.onAnswer((tenant, status) => {
-      const count = this.counts.get(nameOf({ channel: 'webhooks', tenant }))!;
+      const count = this.countsFor(nameOf({ channel: 'webhooks', tenant }));
       if (status === 200) count.arrived += 1;
       else count.failed += 1;
     });
@@ -77,7 +81,7 @@ export class Live implements OnApplicationBootstrap {
     await this.opening.customers();
     const today = new Date(new Date().setHours(0, 0, 0, 0));
     for (const row of await this.dataSource.query<Count[]>(arrivedSql, [today])) {
-      this.counts.get(nameOf(row))!.arrived += row.count;
+      this.countsFor(nameOf(row)).arrived += row.count;
     }
   }
 
@@ -88,7 +92,7 @@ export class Live implements OnApplicationBootstrap {
       this.dataSource.query<Count[]>(waitingSql),
     ]);
     const receivers = names.map((name) => {
-      const { arrived, failed } = this.counts.get(name)!;
+      const { arrived, failed } = this.countsFor(name);
       return {
         name,
         waiting: waiting.reduce((sum, row) => sum + (nameOf(row) === name ? row.count : 0), 0),
@@ -99,6 +103,10 @@ export class Live implements OnApplicationBootstrap {
     });
     return { situation, orders, receivers, rush: this.settings.load.rush, complaint: this.shop.complaint };
   }
+
+  private countsFor(name: Receiver['name']): { arrived: number; failed: number } {
+    return this.counts.get(name)!;
+  }
 }
 
 interface Count {
@@ -107,6 +115,7 @@ interface Count {
   readonly count: number;
 }
 
+/** Returns the row of the page under which the deliveries of a channel and a tenant are counted. */
 const nameOf = ({ channel, tenant }: Omit<Count, 'count'>): Receiver['name'] =>
   channel === 'email' ? 'Customers' : (storeNames.find((name) => tenantOf(name) === tenant) ?? 'Others');
 

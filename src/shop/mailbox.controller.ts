@@ -17,7 +17,7 @@ export class MailboxController {
     return mailPage(await this.mailbox.latest(50));
   }
 
-  /** An email is a separate page, without scripts. */
+  /** Serves an email as a separate page, on which no scripts can run. */
   @Get(':number')
   @Header('content-type', 'text/html; charset=utf-8')
   @Header(

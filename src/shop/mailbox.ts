@@ -56,13 +56,13 @@ export class Mailbox {
     return `smtp://127.0.0.1:${(this.server.server.address() as AddressInfo).port}`;
   }
 
-  /** The newest emails first. */
+  /** Returns up to `count` emails, the newest first. */
   latest(count: number): Promise<Mail[]> {
     return Promise.all(this.kept.slice(-count).toReversed().map(parsed));
   }
 
   async find(number: number): Promise<Mail | undefined> {
-    const stored = this.kept.find((each) => each.number === number);
+    const stored = this.kept.find((mail) => mail.number === number);
     return stored && parsed(stored);
   }
 
@@ -71,7 +71,8 @@ export class Mailbox {
   }
 
   private keep(to: string, source: Buffer): void {
-    this.kept.push({ number: ++this.received, to, source });
+    this.received += 1;
+    this.kept.push({ number: this.received, to, source });
     if (this.kept.length > capacity) this.kept.shift();
   }
 }

@@ -32,9 +32,10 @@ export class Opening {
     private readonly settings: ShopSettings,
   ) {}
 
-  /** @returns the customers. Later calls wait for the first one. */
+  /** Sets up the shop, and returns its customers. Later calls wait for the first one. */
   customers(): Promise<Customer[]> {
-    return (this.opened ??= this.open());
+    this.opened ??= this.open();
+    return this.opened;
   }
 
   private async open(): Promise<Customer[]> {
@@ -67,23 +68,30 @@ export class Opening {
     return find();
   }
 
-  /** Endpoints that exist keep what was changed in the portal, unless the stores' server has another port than before. */
+  /**
+   * Creates the webhook endpoints of all stores. Endpoints that exist keep what was changed in the portal, unless the
+   * stores' server has another port than before.
+   */
   private async registerStores(): Promise<void> {
     // They are registered in order, so the last one shows whether all are up to date.
     const last = storeEndpoints.at(-1)!;
     const { items } = await this.webhooks.of(last.tenant).endpoints();
     if (items.some(({ url }) => url === this.stores.urlOf(last))) return;
     this.settings.say(`Registering ${storeNames.length + smallStores.length} stores…`);
-    for (const each of storeEndpoints) {
-      const { id, tenant, description } = each;
-      const [own, url] = [this.webhooks.of(tenant), this.stores.urlOf(each)];
+    for (const storeEndpoint of storeEndpoints) {
+      const { id, tenant, description, path } = storeEndpoint;
+      const tenantWebhooks = this.webhooks.of(tenant);
+      const url = this.stores.urlOf(storeEndpoint);
       const ordered = tenant === tenantOf('Stark');
-      const { endpoint } = await own.create({ id, url, description, eventTypes: orderEventTypes, ordered });
-      if (endpoint.url !== url && endpoint.url?.endsWith(each.path)) await own.update(id, { url });
+      const { endpoint } = await tenantWebhooks.create({ id, url, description, eventTypes: orderEventTypes, ordered });
+      if (endpoint.url !== url && endpoint.url?.endsWith(path)) await tenantWebhooks.update(id, { url });
     }
   }
 
-  /** The demo registers partners. If their server has another port than before, they and their messages get the new URL. */
+  /**
+   * Gives the partners that the demo has registered, and their pending messages, the current URL of their server. Its
+   * port can change between starts.
+   */
   private async movePartners(tx: EntityManager): Promise<void> {
     await tx.query(
       `UPDATE partners p SET endpoint = n.endpoint FROM unnest($1::text[], $2::text[]) AS n (name, endpoint) WHERE p.name = n.name`,

@@ -12,14 +12,15 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DataSource } from 'typeorm';
 import { ExportFiles } from './export-files';
 
-/** Orders that are placed during the export are left out, so that it ends. */
+/** The event that starts an export. Orders after `lastOrder` are left out, so that the export ends. */
 const exportAsked = deliveryEvent<{ lastOrder: number; total: number }>('export_asked');
 
 export interface ExportProgress {
   readonly percent: number;
   readonly exported: number;
-  /** Where the next attempt continues: after this order, and at this length of the file. */
+  /** The number of the last exported order. The next attempt continues after it. */
   readonly afterOrder: number;
+  /** The length of the file after that order. */
   readonly bytes: number;
 }
 
@@ -38,21 +39,31 @@ export class OrderExport {
     private readonly files: ExportFiles,
   ) {}
 
-  /** @returns the id of the event */
+  /**
+   * Starts an export of the orders that exist now.
+   *
+   * @returns the id of the event
+   */
   async start(): Promise<string> {
     const [orders] = await this.dataSource.query<[PayloadOf<typeof exportAsked>]>(
       'SELECT coalesce(max(number), 0) AS "lastOrder", count(*)::integer AS total FROM orders',
     );
-    return (await this.recorder.emit(exportAsked(orders))).eventId;
+    const { eventId } = await this.recorder.emit(exportAsked(orders));
+    return eventId;
   }
 
-  /** @param timeout how long to wait for the end, in ms */
+  /**
+   * Returns the status of an export.
+   *
+   * @param timeout how long to wait for its end, in ms
+   */
   find(eventId: string, timeout = 0): Promise<ExportJob> {
     return this.operations.waitFor(eventId, 'order-export', { timeout });
   }
 
   async cancel(eventId: string): Promise<void> {
-    await this.operations.cancel((await this.find(eventId)).id, { actor: 'you' });
+    const job = await this.find(eventId);
+    await this.operations.cancel(job.id, { actor: 'you' });
   }
 
   @DeliveryHandler(exportAsked, { name: 'order-export', sendTimeout: '10m', maxAttempts: 5, concurrency: 2 })

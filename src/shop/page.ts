@@ -39,22 +39,23 @@ function partsOf({ situation, orders, receivers, rush, complaint }: ShopState): 
 const linkTo = (number: number): Html =>
   html`<a href="/admin/deliveries/search?q=${subjectOf({ number })}">${subjectOf({ number })}</a>`;
 
+/** Returns the caption that says how a receiver answers. */
 function mannerOf(name: Receiver['name']): string {
   if (name === 'Customers') return 'get emails';
   return name === 'Others' ? `${smallStores.length} stores; some always fail` : featured[name].manner;
 }
 
-/** The name of a store leads to its portal. */
+/** Renders the name of a receiver. The name of a store links to its portal. */
 const labelOf = (name: Receiver['name']): Html =>
   name === 'Customers' || name === 'Others'
     ? html`${name}`
     : html`<a href="/shop/webhooks?store=${tenantOf(name)}">${name}</a>`;
 
-/** Browsers here have the time zone of this machine. */
+/** Formats a line of the dashboard as text. Times are in this machine's time zone, since only local browsers see them. */
 const textOf = (line: Line): string =>
   line.map((part) => (part instanceof Date ? part.toLocaleTimeString('en-GB', { timeStyle: 'short' }) : part)).join('');
 
-/** The first line of the dashboard. */
+/** Renders the dashboard's summary of the situation. */
 function firstLineOf(situation: Situation): Html {
   const { headline, details } = explain(situation);
   const isCalm = situation.severity === 'ok' || situation.severity === 'note';
@@ -63,12 +64,13 @@ function firstLineOf(situation: Situation): Html {
 
 const counted = (count: number): string => count.toLocaleString('en');
 
+/** Renders the button that breaks a store, or brings it back. */
 const switchOf = (name: 'Hooli' | 'Acme', receivers: readonly Receiver[]): Html =>
-  receivers.find((each) => each.name === name)!.isDown
+  receivers.some((receiver) => receiver.name === name && receiver.isDown)
     ? html`<button name="bringBack" value="${name}">Bring ${name} back</button>`
     : html`<button name="breakDown" value="${name}">Break ${name}</button>`;
 
-/** Dots for messages that wait. Their number grows with the square root. */
+/** Draws dots for waiting messages. The number of dots grows with the square root of the number of messages. */
 function pile(waiting: number): Html {
   const dots = Array.from({ length: Math.min(45, waiting, Math.ceil(Math.sqrt(waiting) * 1.5)) }, (_, dot) => dot);
   const columns = Math.ceil(dots.length / 3);
@@ -79,7 +81,7 @@ function pile(waiting: number): Html {
   </svg>`;
 }
 
-/** What an open page is sent. */
+/** Returns the JSON with which an open page replaces its changing parts and animates deliveries. */
 export function shopUpdate(state: ShopState): object {
   return {
     parts: Object.fromEntries(Object.entries(partsOf(state)).map(([id, part]) => [id, String(part)])),
@@ -138,6 +140,7 @@ export function shopPage(state: ShopState, databaseUrl: string): string {
   });
 }
 
+/** Renders the row of one receiver. */
 const lane = (name: Receiver['name'], parts: Record<string, Html>): Html => html`
   <div class="lane">
     <div class="track" id="track-${name}"></div>

@@ -11,7 +11,7 @@ import { freePort } from '../free-port';
  */
 export const partnerNames = ['Acme', 'Initech', 'Globex', 'Hooli', 'Stark'] as const;
 
-/** Usually the same at each start, because the URLs of partners are stored with the messages for them. */
+/** The partners' server uses this port if it is free, because the URLs of partners are stored with their messages. */
 const usualPort = 4_100;
 
 export type PartnerName = (typeof partnerNames)[number];
@@ -36,22 +36,33 @@ export type Manner = (arrival: Arrival) => Answer | undefined | Promise<Answer |
 const ok: Answer = { status: 200 };
 const unavailable: Answer = { status: 503 };
 
-/** Creates the usual manners, which count requests. */
+/**
+ * Creates the default behaviour of each partner. Globex fails every fourth request, and Stark accepts 40 requests in
+ * two seconds.
+ */
 const usualManners = (): Record<PartnerName, Manner> => {
-  let toGlobex = 0;
-  let [window, toStark] = [0, 0];
+  let globexRequests = 0;
+  let starkWindow = 0;
+  let starkRequests = 0;
   return {
     Acme: () => ok,
     Initech: async () => {
       await sleep(1_000 + Math.random() * 1_000);
       return ok;
     },
-    Globex: () => (++toGlobex % 4 === 0 ? { status: 500 } : ok),
+    Globex: () => {
+      globexRequests += 1;
+      return globexRequests % 4 === 0 ? { status: 500 } : ok;
+    },
     Hooli: () => ok,
     Stark: () => {
-      const now = Math.floor(Date.now() / 2_000);
-      if (now !== window) [window, toStark] = [now, 0];
-      return ++toStark > 40 ? { status: 429, headers: { 'retry-after': '2' } } : ok;
+      const currentWindow = Math.floor(Date.now() / 2_000);
+      if (currentWindow !== starkWindow) {
+        starkWindow = currentWindow;
+        starkRequests = 0;
+      }
+      starkRequests += 1;
+      return starkRequests > 40 ? { status: 429, headers: { 'retry-after': '2' } } : ok;
     },
   };
 };
@@ -88,7 +99,7 @@ export class PartnerServers {
     else this.down.delete(partner);
   }
 
-  /** Replaces how a partner answers; undefined restores its usual manner. */
+  /** Replaces how a partner answers; undefined restores its default behaviour. */
   behave(partner: PartnerName, manner: Manner | undefined): void {
     if (manner) this.manners.set(partner, manner);
     else this.manners.delete(partner);

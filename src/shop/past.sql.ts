@@ -20,6 +20,11 @@ const tables: Readonly<Record<keyof Rows, readonly [table: string, columns: stri
   requests: ['deliveries.webhook_attempts', 'endpoint_id, message_id, started_at, duration, status'],
 };
 
+/**
+ * Stores the simulated history, together with the statistics that workers would have written for it.
+ *
+ * @param from when the history begins, in ms since the epoch
+ */
 export async function insertPast(
   tx: EntityManager,
   rows: Rows,
@@ -70,12 +75,13 @@ ON CONFLICT (channel, lane) DO UPDATE
    SET (failing_since, failures, last_success_at, last_failure_at, last_retry_at, last_error) =
        (excluded.failing_since, excluded.failures, excluded.last_success_at, excluded.last_failure_at, excluded.last_retry_at, excluded.last_error)`;
 
+/** Copies to each enabled endpoint since when it has been failing, and backdates its creation. */
 const endpointsSql = `
 UPDATE deliveries.webhook_endpoints e SET failing_since = r.failing_since, created_at = least(e.created_at, now() - interval '40 days')
   FROM deliveries.delivery_receivers r
  WHERE r.channel = 'webhooks' AND r.lane = e.id::text AND e.status = 'enabled'`;
 
-/** Attempts since $1: of channels by minute, of lanes by ten minutes. */
+/** Writes the counts of attempts since $1: for channels by minute, and for lanes by ten minutes. */
 const countsSql = `
 INSERT INTO deliveries.delivery_counts (channel, lane, at, succeeded, retried, took_ms)
 SELECT channel, per.lane, date_bin(per.width, at, 'epoch'), count(*) FILTER (WHERE error IS NULL), count(error),
@@ -86,6 +92,7 @@ SELECT channel, per.lane, date_bin(per.width, at, 'epoch'), count(*) FILTER (WHE
  GROUP BY 1, 2, 3
 ON CONFLICT DO NOTHING`;
 
+/** Stores the past outages $1 for each endpoint of their store. */
 const outagesSql = `
 INSERT INTO deliveries.delivery_outages (channel, lane, since, until, error)
 SELECT 'webhooks', e.id::text, o.since, o.until, '503'

@@ -16,11 +16,14 @@ const retryDelays = [5 * second, 5 * minute, 30 * minute, 2 * hour, 5 * hour, 10
 export interface Outage {
   readonly tenant: string;
   readonly since: number;
-  /** Undefined: until now. */
+  /** When the outage ended, or undefined if it continues. */
   readonly until?: number;
 }
 
-/** Hooli has been down since 06:12, unless that is too recent or too long ago. Acme was down last night. */
+/**
+ * Returns the simulated outages. Hooli has been down since 06:12, or for three hours if that is too recent or too long
+ * ago. Acme was down last night.
+ */
 export function outagesBefore(now: number): Outage[] {
   const at = (hours: number, minutes: number): number => {
     const time = new Date(now).setHours(hours, minutes, 0, 0);
@@ -41,10 +44,12 @@ export type Rows = Record<
   object[]
 >;
 
+/** The customers, outages and keys from which the history is generated. */
 export interface World {
   readonly customers: readonly Customer[];
   readonly outages: readonly Outage[];
   readonly keyring: WebhookKeyring;
+  /** The number of the first generated order. */
   readonly firstNumber: number;
 }
 
@@ -75,12 +80,14 @@ export class Past {
   ) {
     let number = world.firstNumber;
     for (let at = from + pauseAt(from); at < now - 5 * second; at += pauseAt(at)) {
-      this.order({ number: number++, item: anyItem() }, Math.floor(at));
+      this.order({ number, item: anyItem() }, Math.floor(at));
+      number += 1;
     }
   }
 
   private order(order: Order, at: number): void {
-    const [customer, store] = [anyOf(this.world.customers), anyStore()];
+    const customer = anyOf(this.world.customers);
+    const store = anyStore();
     const steps = [
       { status: 'placed', at } as const,
       { status: 'shipped', at: at + 4 * minute } as const,
@@ -143,16 +150,23 @@ export class Past {
     this.event('delivery_enqueued', { channel: 'webhooks' }, at, deliveries);
   }
 
-  /** @returns the columns of the delivery that hold its outcome */
+  /**
+   * Simulates the attempts of a webhook delivery, and adds their rows.
+   *
+   * @returns the columns of the delivery that hold its outcome
+   */
   private attempts(
     endpoint: StoreEndpoint,
     { message, id, type }: { message: string; id: string; type: OrderEventType },
     createdAt: number,
   ): object {
-    let [at, attempts, error] = [createdAt + 5, 0, null as string | null];
+    let at = createdAt + 5;
+    let attempts = 0;
+    let error: string | null = null;
     while (at < this.now - 4 * second) {
       const { status, after } = this.replyAt(at, endpoint, type);
-      const [started_at, ended_at] = [iso(at), iso(at + after)];
+      const started_at = iso(at);
+      const ended_at = iso(at + after);
       attempts += 1;
       this.rows.requests.push({ endpoint_id: endpoint.id, message_id: message, started_at, duration: after, status });
       if (status === 200) return { status: 'succeeded', attempts, due_at: started_at, settled_at: ended_at };
@@ -170,18 +184,24 @@ export class Past {
     return isDown ? unavailable() : endpoint.reply(type);
   }
 
-  /** @returns its id */
+  /**
+   * Adds the rows of an event and its deliveries.
+   *
+   * @returns the event's id
+   */
   private event(type: string, payload: object, at: number, deliveries: readonly DeliveryRow[]): string {
-    const [id, time] = [uuidv7({ msecs: at }), iso(at)];
-    this.rows.events.push({ id, type, payload, occurred_at: time, delivery_ids: deliveries.map((each) => each.id) });
-    for (const each of deliveries) {
-      this.rows.deliveries.push({ ...each, event_id: id, created_at: time, waiting_since: time });
+    const id = uuidv7({ msecs: at });
+    const time = iso(at);
+    const deliveryIds = deliveries.map((delivery) => delivery.id);
+    this.rows.events.push({ id, type, payload, occurred_at: time, delivery_ids: deliveryIds });
+    for (const delivery of deliveries) {
+      this.rows.deliveries.push({ ...delivery, event_id: id, created_at: time, waiting_since: time });
     }
     return id;
   }
 }
 
-/** Time until the next order: most come in the afternoon. */
+/** Returns a random time until the next order. Most orders come in the afternoon. */
 function pauseAt(at: number): number {
   const perHour = 100 + 50 * Math.sin(((new Date(at).getHours() - 9) / 24) * 2 * Math.PI);
   return (hour / perHour) * (0.2 + Math.random() * 1.6);

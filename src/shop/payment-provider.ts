@@ -16,14 +16,15 @@ export class PaymentProvider {
   readonly path = 'hooks/stripe';
   readonly secret = `whsec_${randomBytes(24).toString('hex')}`;
 
-  /** Resolves when the shop has stored the webhook. */
+  /** Sends the webhook about a paid order. Resolves when the shop has stored it. */
   async report(shopUrl: string, order: Required<NewOrder>): Promise<void> {
     const payment: Payment = {
       id: `evt_${randomBytes(8).toString('hex')}`,
       type: 'checkout.session.completed',
       data: { object: { client_reference_id: subjectOf(order), metadata: order } },
     };
-    const [body, time] = [JSON.stringify(payment), Math.floor(Date.now() / 1_000)];
+    const body = JSON.stringify(payment);
+    const time = Math.floor(Date.now() / 1_000);
     const signature = createHmac('sha256', this.secret).update(`${time}.${body}`).digest('hex');
     const response = await fetch(`${shopUrl}/${this.path}`, {
       method: 'POST',

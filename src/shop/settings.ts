@@ -1,21 +1,24 @@
 import type { DeliveriesOptions } from 'nest-deliveries';
 
-/** How much the shop asks of its database. */
+/** The load that the shop puts on its database. */
 export interface Load {
   /** The number of orders that the main button places. */
   readonly rush: number;
-  /** How many of them share a transaction, and how many such transactions run at the same time. */
+  /** How many of the button's orders share a transaction, and how many such transactions run at the same time. */
   readonly batch: { readonly size: number; readonly parallel: number };
-  /** How often an open page is updated at most, in ms. */
+  /** The shortest time between two updates of an open page. */
   readonly refresh: number;
-  /** The pause after such a transaction, as a multiple of its duration. The shop slows down when the database does. */
+  /** The pause after a batch of orders, as a multiple of its duration. The shop slows down when the database does. */
   readonly rest: number;
   readonly deliveries: DeliveriesOptions;
 }
 
 const onServer: Load = { rush: 1_000, batch: { size: 25, parallel: 4 }, refresh: 300, rest: 0, deliveries: {} };
 
-/** PGlite runs one transaction at a time. Each attempt in flight makes the line longer, until statements time out in it. */
+/**
+ * The load for PGlite, which runs one transaction at a time. Each attempt in flight makes the others wait longer, until
+ * statements time out.
+ */
 const onPglite: Load = {
   rush: 100,
   batch: { size: 2, parallel: 1 },
@@ -26,7 +29,7 @@ const onPglite: Load = {
     concurrency: 2,
     handlers: { concurrency: 4 },
     handlerTransactions: 1,
-    // Right after a start on a busy machine, even a short line takes seconds.
+    // Right after a start on a busy machine, statements wait for seconds even under little load.
     connection: { connectionTimeoutMillis: 30_000, query_timeout: 30_000 },
     sendTimeout: '45s',
     pollInterval: '2s',
@@ -34,10 +37,11 @@ const onPglite: Load = {
   },
 };
 
+/** Provides the load that suits the shop's database, and the callback for progress messages. */
 export class ShopSettings {
   readonly load: Load;
 
-  /** @param say gets a line before each slow step of the opening */
+  /** @param reportProgress receives a message before each slow step of setting up the shop */
   constructor(
     isPglite: boolean,
     readonly say: (progress: string) => void = () => undefined,

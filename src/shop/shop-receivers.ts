@@ -5,7 +5,10 @@ import { PartnerServers } from './partner-servers';
 import { PaymentProvider } from './payment-provider';
 import { StoreServers } from './store-servers';
 
-/** The world around the shop. It runs before the application, which needs its addresses and secrets, and outlives it. */
+/**
+ * The simulated stores, partners, mail server and payment provider. They start before the application, which needs
+ * their addresses and secrets, and stop after it.
+ */
 export class ShopReceivers {
   readonly payments = new PaymentProvider();
 

@@ -24,7 +24,7 @@ import { StoreServers } from './store-servers';
 import { storeEndpoints, tenantOf } from './stores';
 import { ThisMachineGuard } from './this-machine.guard';
 
-/** The page on which the shop is seen and its buttons are pressed. */
+/** Serves the shop's page, and handles its buttons. */
 @ApiExcludeController()
 @UseGuards(ThisMachineGuard)
 @Controller()
@@ -65,9 +65,9 @@ export class ShopController {
   @Get('shop/webhooks')
   @Redirect()
   webhooks(@Query('store') tenant: unknown = tenantOf('Globex')): { url: string } {
-    const known = storeEndpoints.find((each) => each.tenant === tenant);
+    const known = storeEndpoints.find((endpoint) => endpoint.tenant === tenant);
     if (!known) throw new NotFoundException('There is no such store. Try ?store=hooli.');
-    // Without the origin, which is not known in advance with PORT=0.
+    // Redirect without the origin, which is not known in advance with PORT=0.
     const { href, origin } = new URL(this.portal.link({ tenant: known.tenant }));
     return { url: href.slice(origin.length) };
   }

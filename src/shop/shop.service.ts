@@ -66,9 +66,9 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
   }
 
   /**
-   * Customers order more often while someone watches.
+   * Registers an open page. Customers order more often while there is one.
    *
-   * @returns a function to call at the end
+   * @returns a function to call when the page is closed
    */
   watch(): () => void {
     this.watchers += 1;
@@ -77,8 +77,8 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
   }
 
   /**
-   * Places many orders in the background, without payments. More presses of the button make the line longer, not
-   * faster.
+   * Places many orders in the background, without payments. More presses of the button add to the backlog, but don't
+   * raise the concurrency.
    */
   rush(): void {
     const { line } = this;
@@ -99,10 +99,10 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
     for (; line.loops < batch.parallel; line.loops += 1) void loop();
   }
 
-  /** Makes a store reachable again, and does what an operator would: send what waits for it now. */
+  /** Makes a store reachable again, and sends its waiting webhooks now, as an operator would. */
   async bringBack(tenant: string): Promise<void> {
     this.servers.setDown(tenant, false);
-    for (const { id } of storeEndpoints.filter((each) => each.tenant === tenant)) {
+    for (const { id } of storeEndpoints.filter((endpoint) => endpoint.tenant === tenant)) {
       await this.operations.begin('send', { channel: 'webhooks', lane: id }, { actor: 'you' });
     }
   }
@@ -119,13 +119,14 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
     return this.http.httpAdapter.getHttpServer() as Server;
   }
 
+  /** Pays for the first orders after a start. The first of them gets no invoice, and the page quotes its customer. */
   private async firstVisits(): Promise<void> {
     const numbers: number[] = [];
     for (const item of firstItems) numbers.push(await this.pay({ ...this.anyOrder(), item, store: tenantOf('Acme') }));
     this.complaint = numbers[0];
   }
 
-  /** Most visitors order. Some are new, and some sign out. */
+  /** Simulates one visitor. Most visitors order, some sign up, and some sign out. */
   private async visit(): Promise<void> {
     const { accountId, handle } = anyOf(this.customers);
     const chance = Math.random();
@@ -134,7 +135,7 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
     else await Promise.all([this.pay(), this.ship()]);
   }
 
-  /** The warehouse ships the oldest order. Some come back at once. */
+  /** Ships the oldest open order, and sometimes refunds it at once. */
   private async ship(): Promise<void> {
     const [oldest] = await this.dataSource.query<{ number: number }[]>(
       `SELECT number FROM orders WHERE status = 'placed' AND store IS NOT NULL ORDER BY number LIMIT 1`,
@@ -149,9 +150,9 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
   }
 
   /**
-   * The handler `checkout` places the order when the payment has arrived.
+   * Pays for an order. The handler `checkout` places it when the payment's webhook has arrived.
    *
-   * @returns its number
+   * @returns the order's number
    */
   private async pay(order = this.anyOrder()): Promise<number> {
     const number = await this.orders.reserveNumber();
@@ -161,6 +162,7 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
     return number;
   }
 
+  /** Logs the error of a visit, if it fails, and schedules the next one when it has ended. */
   private carryOn(visit: Promise<void>): void {
     visit.catch((error: unknown) => this.complain(error)).finally(() => this.continue());
   }
@@ -173,7 +175,7 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
   }
 
   private complain(error: unknown): void {
-    // At shutdown, the last ones may find the database closed.
+    // At shutdown, the last visits may fail because the database is closed.
     if (!this.isClosed) this.log.warn(`A customer gave up: ${String(error)}`);
   }
 }

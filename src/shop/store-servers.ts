@@ -7,7 +7,7 @@ import { freePort } from '../free-port';
 import type { OrderEventType } from '../webhooks/event-types';
 import { type StoreEndpoint, storeEndpoints, tenantOf, unavailable } from './stores';
 
-/** Usually the same at each start, because the URLs of endpoints are stored. */
+/** The stores' server uses this port if it is free, because the URLs of endpoints are stored. */
 const usualPort = 4_200;
 
 const byPath = new Map(storeEndpoints.map((endpoint) => [endpoint.path, endpoint]));

@@ -1,10 +1,11 @@
 import { v5 as uuidv5 } from 'uuid';
 import type { OrderEventType } from '../webhooks/event-types';
+import { anyOf } from './customers';
 
 /** How a store's server answers a webhook. */
 export interface Reply {
   readonly status: number;
-  /** In ms. */
+  /** How long the server takes to answer. */
   readonly after: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
@@ -14,7 +15,7 @@ export interface StoreEndpoint {
   readonly id: string;
   readonly tenant: string;
   readonly path: string;
-  /** Only if the store has several. */
+  /** The endpoint's name, if the store has several endpoints. */
   readonly description: string | undefined;
   readonly reply: (type: OrderEventType) => Reply;
 }
@@ -25,7 +26,7 @@ export interface Store {
   readonly endpoints: readonly StoreEndpoint[];
 }
 
-/** The stores that the page shows by name: what it says about each, and their share of all orders. */
+/** The stores that the page shows by name, with their captions and their shares of all orders. */
 export const featured = {
   Hooli: { manner: 'answers at once', share: 0.25 },
   Acme: { manner: 'answers at once', share: 0.1 },
@@ -55,7 +56,7 @@ export const unavailable = refuses(503, 'no healthy upstream');
 
 const rejectsRefund = refuses(400, '{"error":"unknown event type order.refunded"}', json);
 
-/** Endpoints that their owners have forgotten. */
+/** The replies of broken endpoints, which always fail. */
 const neglected = [
   refuses(404, 'Cannot POST /webhooks'),
   refuses(401, '{"error":"invalid signature"}', json),
@@ -66,7 +67,7 @@ const neglected = [
 function store(tenant: string, replies: Readonly<Record<string, StoreEndpoint['reply']>>): Store {
   const endpoints = Object.entries(replies).map(([name, reply], _, all) => {
     const path = `/${tenant}/${name.toLowerCase()}`;
-    // The same at each start, which finds the endpoints of the last one.
+    // The id is the same at each start, so that the endpoints of an earlier start are found.
     return { id: uuidv5(path, uuidv5.URL), tenant, path, description: all.length > 1 ? name : undefined, reply };
   });
   return { tenant, endpoints };
@@ -101,9 +102,12 @@ export const storeEndpoints: readonly StoreEndpoint[] = [...Object.values(large)
   ({ endpoints }) => endpoints,
 );
 
-/** The store at which the next order is placed. */
+/** Picks the store for an order at random, according to the stores' shares. */
 export function anyStore(): Store {
   let chance = Math.random();
-  const name = storeNames.find((each) => (chance -= featured[each].share) < 0);
-  return name ? large[name] : smallStores[Math.floor(Math.random() * smallStores.length)]!;
+  for (const name of storeNames) {
+    chance -= featured[name].share;
+    if (chance < 0) return large[name];
+  }
+  return anyOf(smallStores);
 }

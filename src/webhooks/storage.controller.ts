@@ -3,7 +3,7 @@ import { ApiBearerAuth, ApiOkResponse, ApiTags } from '@nestjs/swagger';
 import { type StorageKeyUse, WebhookStorage } from 'nest-deliveries/webhooks';
 import { ProgramGuard } from '../operators/program.guard';
 
-/** For operators who change the storage key. */
+/** Lets operators encrypt stored webhook data with the current storage key, after they have changed it. */
 @ApiTags('webhooks')
 @ApiBearerAuth()
 @Controller('admin/webhooks')

@@ -5,7 +5,7 @@ import type { Secrets } from '../secrets';
 /** The storage keys for endpoints and messages, and the secret of the inbox. */
 export interface WebhookSecrets {
   readonly keyring: WebhookKeyring;
-  /** `whsec_…`, for the sender. */
+  /** The secret with which the sender signs webhooks for the inbox: `whsec_…`. */
   readonly inboxSecret: string;
 }
 
