@@ -18,10 +18,10 @@ import { RecoveryModule } from './recovery/recovery.module';
 import { newSecrets } from './secrets';
 import { SessionsModule } from './sessions/sessions.module';
 
-const sender = { name: 'Reference application', address: 'accounts@localhost' };
+const defaultSender = { name: 'Reference application', address: 'accounts@localhost' };
 
 /** The modules of the account service: accounts, addresses, sessions, and the notification of relying parties. */
-export function accountService({
+export function accountServiceModules({
   publicUrl = 'http://localhost:3000',
   secrets = newSecrets(),
   testLogin = false,
@@ -34,7 +34,7 @@ export function accountService({
       new PublicPages(publicUrl, operatorToken !== undefined),
     ),
     EmailModule.forRoot({
-      from: sender,
+      from: defaultSender,
       ...email,
       kinds: messageKinds,
       channels: ['email', 'announcement'],
@@ -46,7 +46,7 @@ export function accountService({
     RecoveryModule,
     MailModule,
     AnnouncementsModule,
-    OidcModule.forRoot(new Issuer(issuerOf(publicUrl), new SigningKeys(secrets.signingKeys))),
+    OidcModule.forRoot(new Issuer(issuerUrl(publicUrl), new SigningKeys(secrets.signingKeys))),
     PagesModule,
   ];
 }
@@ -55,4 +55,4 @@ export function accountService({
  * Returns the issuer of OpenID tokens. It must be an https URL, even in development, where nothing is served there. It
  * only appears in tokens.
  */
-const issuerOf = (publicUrl: string): string => publicUrl.replace(/^http:/, 'https:');
+const issuerUrl = (publicUrl: string): string => publicUrl.replace(/^http:/, 'https:');

@@ -4,11 +4,11 @@ import { TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesModule } from 'nest-deliveries';
 import { OutboundHttpModule } from 'nest-deliveries/outbound-http';
 import { Registry } from 'prom-client';
-import { accountService } from './account-service';
+import { accountServiceModules } from './account-service';
 import { ReplicaName, type Configuration } from './configuration';
 import { databaseOptions, openDatabase } from './database';
 import { ObservabilityModule } from './observability/observability.module';
-import { OperatorDoor } from './operators/program.guard';
+import { OperatorAccess } from './operators/program.guard';
 import { OperatorGuard, operatorRoutes } from './operators/operator.guard';
 import { PartnersModule } from './partners/partners.module';
 import { newSecrets } from './secrets';
@@ -16,7 +16,7 @@ import { ShopSettings } from './shop/settings';
 import { ShopModule } from './shop/shop.module';
 import { StartPageController } from './start-page/start-page.controller';
 import { webhookSecrets } from './webhooks/webhook-secrets';
-import { webhooks } from './webhooks/webhooks';
+import { webhookModules } from './webhooks/webhooks';
 
 @Global()
 @Module({})
@@ -24,7 +24,7 @@ export class AppModule {
   static forRoot(configuration: Configuration): DynamicModule {
     const { databaseUrl, replica, operatorToken, ownsDatabase, testLogin, deliveries, outboundHttp, shop } =
       configuration;
-    const operators =
+    const operatorGuard =
       operatorToken === undefined ? undefined : new OperatorGuard(operatorToken, ownsDatabase && testLogin);
     const secrets = configuration.secrets ?? newSecrets();
     const registry = new Registry();
@@ -47,23 +47,23 @@ export class AppModule {
           metrics: { registry },
           // The shop's errors hold no secrets, and its visitors look for a bug.
           errorDetails: shop !== undefined,
-          ...(operators && { admin: operatorRoutes(operators) }),
+          ...(operatorGuard && { admin: operatorRoutes(operatorGuard) }),
           ...(shop && shopSettings.load.deliveries),
           ...deliveries,
         }),
         OutboundHttpModule.forRoot({ isGlobal: true, ...outboundHttp }),
         ObservabilityModule.forRoot(registry),
-        ...accountService(configuration),
+        ...accountServiceModules(configuration),
         PartnersModule,
-        ...webhooks({ ...configuration, secrets }),
+        ...webhookModules({ ...configuration, secrets }),
         ...(shop ? [ShopModule.forRoot(shop, webhookSecrets(secrets).keyring, shopSettings)] : []),
       ],
       controllers: shop ? [] : [StartPageController],
       providers: [
         { provide: ReplicaName, useValue: new ReplicaName(replica) },
-        { provide: OperatorDoor, useValue: new OperatorDoor(operators) },
+        { provide: OperatorAccess, useValue: new OperatorAccess(operatorGuard) },
       ],
-      exports: [ReplicaName, OperatorDoor],
+      exports: [ReplicaName, OperatorAccess],
     };
   }
 }

@@ -15,7 +15,7 @@ import { Invoices } from './shop/invoices';
  * Connection options that throw when they are used. Without `DATABASE_URL`, `pg` would otherwise connect to any server
  * on the default port.
  */
-const unnamedDatabase = {
+const missingDatabaseOptions = {
   stream: (): never => {
     throw new Error(
       'DATABASE_URL is not set. To use the database of "npm start", copy the URL from the end of its page.',
@@ -27,7 +27,7 @@ const unnamedDatabase = {
  * A stub of a channel for commands. They need its settings, such as retention, but never send, so the stub works
  * without keys and a relay.
  */
-const known = (channel: Type): Provider => ({
+const channelStub = (channel: Type): Provider => ({
   provide: channel,
   useValue: { deliveries: () => [], send: () => Promise.reject(new Error('Commands send no email.')) },
 });
@@ -36,7 +36,9 @@ const known = (channel: Type): Provider => ({
 @Module({
   imports: [
     ScheduleModule.forRoot(),
-    DeliveriesModule.forRootAsync({ useFactory: () => ({ connection: process.env.DATABASE_URL ?? unnamedDatabase }) }),
+    DeliveriesModule.forRootAsync({
+      useFactory: () => ({ connection: process.env.DATABASE_URL ?? missingDatabaseOptions }),
+    }),
     DeliveriesCommandModule.forRoot(),
   ],
   providers: [
@@ -48,7 +50,7 @@ const known = (channel: Type): Provider => ({
       BackchannelLogoutChannel,
       EndpointChannel,
       PartnerNotificationChannel,
-    ].map(known),
+    ].map(channelStub),
   ],
 })
 export class CliModule {}

@@ -95,14 +95,14 @@ export function readEnvironment(env: NodeJS.ProcessEnv): Environment {
   };
 }
 
-const inProduction = ({ NODE_ENV }: NodeJS.ProcessEnv): boolean => NODE_ENV === 'production';
+const isProduction = ({ NODE_ENV }: NodeJS.ProcessEnv): boolean => NODE_ENV === 'production';
 
 function publicUrl(env: NodeJS.ProcessEnv, port: string): string {
   const value = env.PUBLIC_URL;
-  if (!value && !inProduction(env)) return `http://localhost:${port}`;
+  if (!value && !isProduction(env)) return `http://localhost:${port}`;
   if (value && URL.canParse(value)) {
     const { protocol, search, hash, username } = new URL(value);
-    const isAllowedProtocol = protocol === 'https:' || (protocol === 'http:' && !inProduction(env));
+    const isAllowedProtocol = protocol === 'https:' || (protocol === 'http:' && !isProduction(env));
     if (isAllowedProtocol && !search && !hash && !username) return value.replace(/\/+$/, '');
   }
   throw new RangeError(
@@ -112,16 +112,16 @@ function publicUrl(env: NodeJS.ProcessEnv, port: string): string {
 
 function secrets(env: NodeJS.ProcessEnv): Secrets | undefined {
   if (env.SECRETS) return readSecrets(env.SECRETS);
-  if (!inProduction(env)) return undefined;
+  if (!isProduction(env)) return undefined;
   throw new RangeError(
     'SECRETS must be set in production, to the same value in all replicas. Links and logout tokens are signed with it.',
   );
 }
 
 function testLogin(env: NodeJS.ProcessEnv): boolean {
-  const value = env.TEST_LOGIN ?? (inProduction(env) ? 'off' : 'on');
+  const value = env.TEST_LOGIN ?? (isProduction(env) ? 'off' : 'on');
   if (value === 'off') return false;
-  if (value === 'on' && !inProduction(env)) return true;
+  if (value === 'on' && !isProduction(env)) return true;
   throw new RangeError(`TEST_LOGIN must be on or off, and off in production; got ${JSON.stringify(value)}.`);
 }
 

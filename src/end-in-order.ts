@@ -2,16 +2,16 @@
  * Signals within this time count as one, because npm forwards a terminal's Ctrl-C to a process that has already
  * received it.
  */
-const oneSignal = 300;
+const duplicateSignalWindowMs = 300;
 
 /** Resolves at the next SIGINT or SIGTERM. A second signal ends the process immediately with exit code 1. */
 export function firstSignal(): Promise<void> {
   return new Promise((resolve) => {
-    let first: number | undefined;
+    let firstSignalAt: number | undefined;
     const onSignal = (): void => {
-      first ??= performance.now();
+      firstSignalAt ??= performance.now();
       resolve();
-      if (performance.now() - first > oneSignal) process.exit(1);
+      if (performance.now() - firstSignalAt > duplicateSignalWindowMs) process.exit(1);
     };
     process.on('SIGINT', onSignal).on('SIGTERM', onSignal);
   });

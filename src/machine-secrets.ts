@@ -8,15 +8,15 @@ import { newSecrets, readSecrets, type Secrets } from './secrets';
  */
 export function machineSecrets(file = '.data/secrets.json'): Secrets {
   mkdirSync(dirname(file), { recursive: true });
-  const own = `${file}.${process.pid}`;
-  writeFileSync(own, JSON.stringify(newSecrets()), { mode: 0o600 });
+  const temporaryFile = `${file}.${process.pid}`;
+  writeFileSync(temporaryFile, JSON.stringify(newSecrets()), { mode: 0o600 });
   try {
     // If several processes start together, only one link succeeds. The file is complete before the others read it.
-    linkSync(own, file);
+    linkSync(temporaryFile, file);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
   } finally {
-    rmSync(own);
+    rmSync(temporaryFile);
   }
   return readSecrets(readFileSync(file, 'utf8'), file);
 }

@@ -36,27 +36,27 @@ export function newSecrets(): Secrets {
  * @throws RangeError that contains no secrets
  */
 export function readSecrets(json: string, source = 'SECRETS'): Secrets {
-  const given = parsed(json, source) as Partial<Secrets> | undefined;
-  const keys = given?.tokenDigestKeys;
+  const input = parseJson(json, source) as Partial<Secrets> | undefined;
+  const keys = input?.tokenDigestKeys;
   if (!Array.isArray(keys) || keys.length === 0 || !keys.every((key) => /^[\w-]{43}$/.test(String(key)))) {
     throw new RangeError(
       `${source}: tokenDigestKeys must be a list of 32-byte keys in base64url, beginning with the current one.`,
     );
   }
-  const signing = given?.signingKeys;
-  if (!Array.isArray(signing) || signing.length === 0 || !signing.every(hasIdAndAlgorithm)) {
+  const signingKeys = input?.signingKeys;
+  if (!Array.isArray(signingKeys) || signingKeys.length === 0 || !signingKeys.every(hasIdAndAlgorithm)) {
     throw new RangeError(
       `${source}: signingKeys must be a list of private JWKs with kid and alg (${algorithms.join(', ')}), beginning with the current one.`,
     );
   }
-  return { tokenDigestKeys: keys, signingKeys: signing };
+  return { tokenDigestKeys: keys, signingKeys };
 }
 
 function hasIdAndAlgorithm(jwk: Partial<PrivateJwk> | null): boolean {
   return Boolean(jwk?.kid) && algorithms.some((algorithm) => algorithm === jwk?.alg);
 }
 
-function parsed(json: string, source: string): unknown {
+function parseJson(json: string, source: string): unknown {
   try {
     return JSON.parse(json);
   } catch {

@@ -19,7 +19,7 @@ import {
   ApiProperty,
   ApiTags,
 } from '@nestjs/swagger';
-import { handleOf } from '../input/handle-of';
+import { requiredHandle } from '../input/required-handle';
 import { requiredEmail } from '../input/required-email';
 import { requiredText } from '../input/required-text';
 import { ProgramGuard } from '../operators/program.guard';
@@ -67,10 +67,10 @@ export class AccountsAdminController {
       throw new BadRequestException('accounts must be a list of 1 to 1000 accounts.');
     }
     const accounts = (entries as Partial<MovedAccount>[]).map((entry) => ({
-      handle: handleOf(entry?.handle),
+      handle: requiredHandle(entry?.handle),
       email: requiredEmail('email', entry?.email),
     }));
-    await this.accounts.move(accounts);
+    await this.accounts.migrate(accounts);
   }
 
   @Post(':id/disable')

@@ -32,7 +32,7 @@ export class AccountsAdminService {
    *
    * @throws ConflictException when a handle or an address is taken
    */
-  async move(accounts: readonly MovedAccount[]): Promise<void> {
+  async migrate(accounts: readonly MovedAccount[]): Promise<void> {
     try {
       await this.recorder.transaction((tx) =>
         tx.query(
@@ -83,7 +83,7 @@ export class AccountsAdminService {
   async purge(accountId: string): Promise<void> {
     await this.recorder.transaction(async (tx) => {
       const [account] = await tx.query<unknown[]>('SELECT id FROM accounts WHERE id = $1 FOR UPDATE', [accountId]);
-      if (!account) throw unknown();
+      if (!account) throw accountNotFound();
       await this.sessions.revokeSessions(tx, { accountId });
       await this.operations.purge(tx, AnnouncementChannel, { recipient: { accountId } });
       await tx.query('DELETE FROM accounts WHERE id = $1', [accountId]);
@@ -100,7 +100,7 @@ export class AccountsAdminService {
   async alert(accountId: string, { subject, text }: { subject: string; text: string }): Promise<void> {
     await this.recorder.transaction(async (tx) => {
       const [account] = await tx.query<unknown[]>('SELECT id FROM accounts WHERE id = $1 FOR KEY SHARE', [accountId]);
-      if (!account) throw unknown();
+      if (!account) throw accountNotFound();
       await this.notifier.record(tx, { type: 'alert_raised', payload: { accountId } }, [
         { accountId, kind: 'alert', data: { subject, text } },
       ]);
@@ -108,12 +108,12 @@ export class AccountsAdminService {
   }
 
   private async setStatus(tx: EntityManager, accountId: string, status: 'active' | 'disabled'): Promise<void> {
-    const [, changed] = await tx.query<[unknown, number]>('UPDATE accounts SET status = $2 WHERE id = $1', [
+    const [, updatedRows] = await tx.query<[unknown, number]>('UPDATE accounts SET status = $2 WHERE id = $1', [
       accountId,
       status,
     ]);
-    if (changed === 0) throw unknown();
+    if (updatedRows === 0) throw accountNotFound();
   }
 }
 
-const unknown = (): NotFoundException => new NotFoundException('There is no account with this id.');
+const accountNotFound = (): NotFoundException => new NotFoundException('There is no account with this id.');

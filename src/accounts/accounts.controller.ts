@@ -10,7 +10,7 @@ import {
 } from '@nestjs/swagger';
 import { InjectRepository } from '@nestjs/typeorm';
 import type { Repository } from 'typeorm';
-import { handleOf } from '../input/handle-of';
+import { requiredHandle } from '../input/required-handle';
 import { requiredEmail } from '../input/required-email';
 import { Account } from './account.entity';
 import { AccountsService } from './accounts.service';
@@ -33,7 +33,7 @@ class NewAccounts {
 export class AccountsController {
   constructor(
     private readonly accounts: AccountsService,
-    @InjectRepository(Account) private readonly stored: Repository<Account>,
+    @InjectRepository(Account) private readonly repository: Repository<Account>,
   ) {}
 
   @Post()
@@ -46,7 +46,7 @@ export class AccountsController {
   @ApiConflictResponse({ description: 'The handle is taken.' })
   async create(@Body() body: unknown): Promise<Account> {
     const input = (body ?? {}) as Partial<NewAccount>;
-    const handle = handleOf(input.handle);
+    const handle = requiredHandle(input.handle);
     const email = input.email === undefined ? undefined : requiredEmail('email', input.email);
     const [account] = await this.accounts.create([{ handle, email }]);
     return account!;
@@ -62,12 +62,12 @@ export class AccountsController {
     if (!Array.isArray(handles) || handles.length < 1 || handles.length > 1_000) {
       throw new BadRequestException('handles must be a list of 1 to 1000 handles.');
     }
-    return this.accounts.create(handles.map((handle) => ({ handle: handleOf(handle) })));
+    return this.accounts.create(handles.map((handle) => ({ handle: requiredHandle(handle) })));
   }
 
   @Get()
   @ApiOkResponse({ type: [Account], description: 'The newest 100.' })
   list(): Promise<Account[]> {
-    return this.stored.find({ order: { createdAt: 'DESC' }, take: 100 });
+    return this.repository.find({ order: { createdAt: 'DESC' }, take: 100 });
   }
 }

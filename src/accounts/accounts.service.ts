@@ -29,11 +29,11 @@ export class AccountsService {
    *
    * @throws ConflictException when one of the handles is taken
    */
-  async create(wanted: readonly NewAccount[]): Promise<Account[]> {
+  async create(newAccounts: readonly NewAccount[]): Promise<Account[]> {
     try {
       return await this.recorder.transaction(async (tx) => {
         const accounts: Account[] = [];
-        for (const each of wanted) accounts.push(await this.createOne(tx, each));
+        for (const newAccount of newAccounts) accounts.push(await this.createOne(tx, newAccount));
         return accounts;
       });
     } catch (error) {
@@ -50,7 +50,7 @@ export class AccountsService {
       type: 'account.created',
       data: { accountId: account.id, handle },
     });
-    if (email !== undefined) await this.addresses.addIn(tx, account.id, email);
+    if (email !== undefined) await this.addresses.addInTransaction(tx, account.id, email);
     return account;
   }
 }

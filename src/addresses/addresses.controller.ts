@@ -72,7 +72,7 @@ export class AddressesController {
   @ApiBadRequestResponse({ description: 'The address is invalid.' })
   @ApiConflictResponse({ description: 'You already have this address.' })
   async add(@SignedIn() session: Session, @Body() body: unknown): Promise<AddressId> {
-    return { id: await this.addresses.add(session, emailOf(body)) };
+    return { id: await this.addresses.add(session, emailFromBody(body)) };
   }
 
   @Post('verify')
@@ -83,8 +83,8 @@ export class AddressesController {
   @ApiNotFoundResponse({ description: 'The link was used, replaced, has expired, or is for another account.' })
   @ApiConflictResponse({ description: 'Another account has verified this address.' })
   verify(@SignedIn() session: Session, @Body() body: unknown): Promise<void> {
-    const given = body as Partial<FollowedLink> | undefined;
-    return this.addresses.verify(session, requiredText('token', given?.token, /^[\w-]{43}$/, 'the token of the link'));
+    const input = body as Partial<FollowedLink> | undefined;
+    return this.addresses.verify(session, requiredText('token', input?.token, /^[\w-]{43}$/, 'the token of the link'));
   }
 
   @Put(':id')
@@ -102,7 +102,7 @@ export class AddressesController {
     @Param('id', ParseUUIDPipe) id: string,
     @Body() body: unknown,
   ): Promise<AddressId> {
-    return { id: await this.addresses.replace(session, id, emailOf(body)) };
+    return { id: await this.addresses.replace(session, id, emailFromBody(body)) };
   }
 
   @Delete(':id')
@@ -124,4 +124,4 @@ export class AddressesController {
   }
 }
 
-const emailOf = (body: unknown) => requiredEmail('email', (body as Partial<NewAddress> | undefined)?.email);
+const emailFromBody = (body: unknown) => requiredEmail('email', (body as Partial<NewAddress> | undefined)?.email);

@@ -21,7 +21,7 @@ interface StoredAddress {
 }
 
 /** The select list that returns a {@link StoredAddress}. */
-const columns = `id, email, account_id AS "accountId", is_primary AS "primary", verified_at IS NOT NULL AS verified, replaces`;
+const addressColumns = `id, email, account_id AS "accountId", is_primary AS "primary", verified_at IS NOT NULL AS verified, replaces`;
 
 /**
  * Manages the email addresses of an account. Verifying an address requires a session of the account, not only access to
@@ -43,7 +43,7 @@ export class AddressesService {
    * @returns the new address's id
    */
   add(session: Session, email: EmailAddress): Promise<string> {
-    return this.changing(session, (tx) => this.addIn(tx, session.accountId, email));
+    return this.withLockedAccount(session, (tx) => this.addInTransaction(tx, session.accountId, email));
   }
 
   /**
@@ -52,7 +52,7 @@ export class AddressesService {
    * @param replaces the id of the verified address to remove when the new one is verified
    * @returns the new address's id
    */
-  async addIn(
+  async addInTransaction(
     tx: EntityManager,
     accountId: string,
     email: EmailAddress,
@@ -80,11 +80,11 @@ export class AddressesService {
    */
   replace(session: Session, id: string, email: EmailAddress): Promise<string> {
     const { accountId } = session;
-    return this.changing(session, async (tx) => {
-      const old = await this.own(tx, accountId, id);
+    return this.withLockedAccount(session, async (tx) => {
+      const old = await this.requireAddress(tx, accountId, id);
       const replaces = old.verified ? id : old.replaces;
       await tx.query('DELETE FROM addresses WHERE replaces = $1 OR (id = $2 AND verified_at IS NULL)', [replaces, id]);
-      return this.addIn(tx, accountId, email, replaces);
+      return this.addInTransaction(tx, accountId, email, replaces);
     });
   }
 
@@ -95,8 +95,8 @@ export class AddressesService {
    */
   async remove(session: Session, id: string): Promise<void> {
     const { accountId } = session;
-    await this.changing(session, async (tx) => {
-      const address = await this.own(tx, accountId, id);
+    await this.withLockedAccount(session, async (tx) => {
+      const address = await this.requireAddress(tx, accountId, id);
       const [{ others }] = await tx.query<[{ others: boolean }]>(
         'SELECT EXISTS (SELECT FROM addresses WHERE account_id = $1 AND id <> $2 AND verified_at IS NOT NULL) AS others',
         [accountId, id],
@@ -120,8 +120,8 @@ export class AddressesService {
    */
   async makePrimary(session: Session, id: string): Promise<void> {
     const { accountId } = session;
-    await this.changing(session, async (tx) => {
-      const { email, primary, verified } = await this.own(tx, accountId, id);
+    await this.withLockedAccount(session, async (tx) => {
+      const { email, primary, verified } = await this.requireAddress(tx, accountId, id);
       if (!verified) throw new ConflictException('Verify this address first, with the link that was sent to it.');
       if (primary) return;
       await this.setPrimary(tx, accountId, id);
@@ -138,11 +138,11 @@ export class AddressesService {
    *   ConflictException if another account has verified the address
    */
   async verify(session: Session, token: string): Promise<void> {
-    await this.changing(session, async (tx) => {
+    await this.withLockedAccount(session, async (tx) => {
       const [[address]] = await tx.query<[StoredAddress[], number]>(
         `UPDATE addresses SET verified_at = clock_timestamp(), token_digest = NULL, link_expires_at = NULL
           WHERE token_digest = $1 AND account_id = $2 AND link_expires_at > now()
-         RETURNING ${columns}`,
+         RETURNING ${addressColumns}`,
         [tokenDigest(token), session.accountId],
       );
       if (!address) {
@@ -150,14 +150,14 @@ export class AddressesService {
           'This link was used, replaced or has expired. For a new link, remove the address and add it again.',
         );
       }
-      await this.takePlace(tx, address);
+      await this.completeVerification(tx, address);
     });
   }
 
   /** Makes a verified address primary if there is no primary address, and removes the address that it replaces. */
-  private async takePlace(tx: EntityManager, { id, accountId, replaces }: StoredAddress): Promise<void> {
+  private async completeVerification(tx: EntityManager, { id, accountId, replaces }: StoredAddress): Promise<void> {
     const [[old]] = await tx.query<[StoredAddress[], number]>(
-      `DELETE FROM addresses WHERE id = $1 RETURNING ${columns}`,
+      `DELETE FROM addresses WHERE id = $1 RETURNING ${addressColumns}`,
       [replaces],
     );
     const [{ lacking }] = await tx.query<[{ lacking: boolean }]>(
@@ -183,9 +183,9 @@ export class AddressesService {
    *
    * @throws NotFoundException
    */
-  private async own(tx: EntityManager, accountId: string, id: string): Promise<StoredAddress> {
+  private async requireAddress(tx: EntityManager, accountId: string, id: string): Promise<StoredAddress> {
     const [address] = await tx.query<StoredAddress[]>(
-      `SELECT ${columns} FROM addresses WHERE id = $2 AND account_id = $1`,
+      `SELECT ${addressColumns} FROM addresses WHERE id = $2 AND account_id = $1`,
       [accountId, id],
     );
     if (!address) throw new NotFoundException('You have no such address.');
@@ -197,7 +197,7 @@ export class AddressesService {
    *
    * @throws ConflictException if `work` adds or verifies an address that is taken
    */
-  private async changing<T>(session: Session, work: (tx: EntityManager) => Promise<T>): Promise<T> {
+  private async withLockedAccount<T>(session: Session, work: (tx: EntityManager) => Promise<T>): Promise<T> {
     try {
       return await this.recorder.transaction(async (tx) => {
         await this.sessions.lockAccount(tx, session);

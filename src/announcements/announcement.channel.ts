@@ -24,7 +24,7 @@ interface AnnouncementRecipient {
 }
 
 /** An announcement and one of its recipients, as {@link messageSql} returns them. */
-interface Row {
+interface MessageRow {
   readonly subject: string;
   readonly text: string;
   readonly essential: boolean;
@@ -64,7 +64,7 @@ export class AnnouncementChannel extends EmailChannel<AnnouncementPayload, Annou
     recipient,
   }: Delivery<AnnouncementPayload, AnnouncementRecipient>): Promise<Email | Outcome> {
     const { accountId } = recipient!;
-    const [row] = await this.dataSource.query<[Row]>(messageSql, [payload.announcementId, accountId]);
+    const [row] = await this.dataSource.query<[MessageRow]>(messageSql, [payload.announcementId, accountId]);
     if (!row.recipient) return skipped('not_a_recipient');
     if (!row.essential && !row.wanted) return skipped('opted_out');
     if (row.email === null) return skipped('no_address');
@@ -88,8 +88,8 @@ export class AnnouncementChannel extends EmailChannel<AnnouncementPayload, Annou
    */
   private async unsubscribeToken(accountId: string, digests: readonly Buffer[]): Promise<string> {
     const newest = this.tokens.newest('unsubscribe', accountId);
-    const sent = digests.flatMap((digest) => this.tokens.rebuild('unsubscribe', accountId, digest) ?? []);
-    if (sent.length > 0) return sent.find((token) => token !== newest) ?? newest;
+    const sentTokens = digests.flatMap((digest) => this.tokens.rebuild('unsubscribe', accountId, digest) ?? []);
+    if (sentTokens.length > 0) return sentTokens.find((token) => token !== newest) ?? newest;
     await this.dataSource.query(unsubscribeLinkSql, [tokenDigest(newest), accountId]);
     return newest;
   }

@@ -92,21 +92,21 @@ export class AnnouncementsController {
   @ApiBadRequestResponse({ description: 'A field is missing or too long.' })
   @ApiConflictResponse({ description: 'Another announcement was sent with this id.' })
   async send(@Body() body: unknown): Promise<AnnouncementProgress> {
-    const given = body as Partial<NewAnnouncement> | undefined;
+    const input = body as Partial<NewAnnouncement> | undefined;
     const id = requiredText(
       'id',
-      given?.id,
+      input?.id,
       /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i,
       'a UUID, a new one for each announcement',
     );
     const subject = requiredText(
       'subject',
-      given?.subject,
+      input?.subject,
       /^[^\p{Cc}\p{Cs}\u2028\u2029]{1,150}$/u,
       'one line of 1 to 150 characters',
     );
-    const text = requiredText('text', given?.text, /^(?:[^\p{Cc}\p{Cs}]|[\n\t]){1,10000}$/u, '1 to 10,000 characters');
-    const essential = requiredFlag('essential', given?.essential);
+    const text = requiredText('text', input?.text, /^(?:[^\p{Cc}\p{Cs}]|[\n\t]){1,10000}$/u, '1 to 10,000 characters');
+    const essential = requiredFlag('essential', input?.essential);
     await this.announcements.send({ id, subject, text, essential }, 'an operator');
     return this.show(id);
   }

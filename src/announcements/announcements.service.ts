@@ -58,7 +58,7 @@ export class AnnouncementsService {
          ON CONFLICT (id) DO NOTHING RETURNING id`,
         [id, subject, text, essential],
       );
-      if (inserted.length === 0) return this.requireSame(tx, announcement);
+      if (inserted.length === 0) return this.requireSameContent(tx, announcement);
       await tx.query(fillInboxesSql, [id]);
       const { eventId, queried } = await this.recorder.record(tx, announcementSent(id, actor));
       await tx.query(
@@ -75,7 +75,10 @@ export class AnnouncementsService {
    *
    * @throws ConflictException
    */
-  private async requireSame(tx: EntityManager, { id, subject, text, essential }: NewAnnouncement): Promise<void> {
+  private async requireSameContent(
+    tx: EntityManager,
+    { id, subject, text, essential }: NewAnnouncement,
+  ): Promise<void> {
     const same = await tx.query<unknown[]>(
       'SELECT id FROM announcements WHERE id = $1 AND subject = $2 AND text = $3 AND essential = $4',
       [id, subject, text, essential],

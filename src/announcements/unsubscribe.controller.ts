@@ -22,7 +22,7 @@ export class UnsubscribeController {
   @ApiOkResponse({ description: 'A page with a button. This request changes nothing.' })
   @ApiNotFoundResponse({ description: 'The link is invalid.' })
   async show(@Param('token') token: string): Promise<string> {
-    await this.accountOf(token);
+    await this.accountIdForToken(token);
     return page(
       'Announcements by email',
       '<p>Announcements will still appear in your inbox.</p>',
@@ -37,7 +37,7 @@ export class UnsubscribeController {
   @ApiOkResponse({ description: 'Unsubscribed from all announcements by email, except essential ones.' })
   @ApiNotFoundResponse({ description: 'The link is invalid.' })
   async unsubscribe(@Param('token') token: string): Promise<string> {
-    const accountId = await this.accountOf(token);
+    const accountId = await this.accountIdForToken(token);
     await this.dataSource.query('UPDATE accounts SET announcements_by_email = false WHERE id = $1', [accountId]);
     return page(
       'You are unsubscribed',
@@ -50,7 +50,7 @@ export class UnsubscribeController {
    *
    * @throws NotFoundException
    */
-  private async accountOf(token: string): Promise<string> {
+  private async accountIdForToken(token: string): Promise<string> {
     // The links of 0.1.0 are `<account id>.<token>`, and were not stored.
     const [, id, proof] = /^([0-9a-f-]{36})\.([\w-]{43})$/.exec(token) ?? [];
     if (id && proof && this.tokens.rebuild('unsubscribe', id, tokenDigest(proof))) return id;

@@ -6,7 +6,7 @@ import { chooseDatabase, lineOfUrl, startDatabase } from '../../scripts/postgres
 export interface DemoDatabase {
   readonly url: string;
   /** Whether the demo started the server, instead of using the one at `DATABASE_URL`. */
-  readonly isOwn: boolean;
+  readonly ownsServer: boolean;
   readonly canListen: boolean;
   /** Runs a statement on a separate connection, since replicas start and stop during the demo. */
   query<Row extends QueryResultRow>(sql: string, parameters?: unknown[]): Promise<Row[]>;
@@ -17,36 +17,36 @@ export interface DemoDatabase {
  * Creates a new database on the server of `DATABASE_URL`, without changing existing ones. Without `DATABASE_URL`,
  * starts a temporary one: an installed server or PGlite.
  *
- * @param say gets a line that names the database
+ * @param print gets a line that names the database
  */
 export async function openDemoDatabase(
   serverUrl: string | undefined,
-  say: (text: string) => void,
+  print: (text: string) => void,
 ): Promise<DemoDatabase> {
   if (!serverUrl) {
     const choice = chooseDatabase();
-    say(choice.lines.join('\n'));
+    print(choice.lines.join('\n'));
     const server = await startDatabase(choice);
     const { url, canListen } = server;
-    return { url, isOwn: true, canListen, query: queryAt(url), close: () => server.stop() };
+    return { url, ownsServer: true, canListen, query: createQueryFunction(url), close: () => server.stop() };
   }
-  say(lineOfUrl(serverUrl));
+  print(lineOfUrl(serverUrl));
   const name = `nest_deliveries_demo_${randomBytes(4).toString('hex')}`;
-  const atServer = queryAt(serverUrl);
-  await atServer(`CREATE DATABASE ${name}`);
+  const queryServer = createQueryFunction(serverUrl);
+  await queryServer(`CREATE DATABASE ${name}`);
   const url = new URL(serverUrl);
   url.pathname = `/${name}`;
   return {
     url: url.toString(),
-    isOwn: false,
+    ownsServer: false,
     canListen: true,
-    query: queryAt(url.toString()),
-    close: async () => void (await atServer(`DROP DATABASE IF EXISTS ${name} WITH (FORCE)`)),
+    query: createQueryFunction(url.toString()),
+    close: async () => void (await queryServer(`DROP DATABASE IF EXISTS ${name} WITH (FORCE)`)),
   };
 }
 
 /** Returns a query function that opens a new connection to `url` for each statement. */
-const queryAt =
+const createQueryFunction =
   (url: string): DemoDatabase['query'] =>
   async <Row extends QueryResultRow>(sql: string, parameters?: unknown[]) => {
     const client = new Client({ connectionString: url, connectionTimeoutMillis: 5_000 });

@@ -4,11 +4,11 @@ import { firstSignal } from '../end-in-order';
 import { freePort } from '../free-port';
 import { newSecrets } from '../secrets';
 import { ShopLogger } from '../shop/shop-logger';
-import { Stage } from './stage';
+import { DemoEnvironment } from './demo-environment';
 import { Story, type Facts } from './story';
 import { table, verdict } from './verdict';
 
-const width = 100;
+const lineWidth = 100;
 
 /**
  * `npm run demo`: exits with code 0 if every guarantee was kept, 1 if not, and 130 after Ctrl-C during the story. In a
@@ -16,31 +16,31 @@ const width = 100;
  */
 async function main(): Promise<number> {
   const signalled = firstSignal();
-  const began = performance.now();
-  say('Starting five partners and a mail server on this machine.');
-  const stage = await Stage.set(say);
+  const startedAt = performance.now();
+  printWrapped('Starting five partners and a mail server on this machine.');
+  const environment = await DemoEnvironment.create(printWrapped);
   try {
-    const facts = await Promise.race([new Story(stage, say).tell(), signalled]);
+    const facts = await Promise.race([new Story(environment, printWrapped).run(), signalled]);
     if (!facts) return 130;
     console.log(['', ...table(facts), ''].join('\n'));
     const problems = verdict(facts);
-    for (const problem of problems) say(`WRONG: ${problem}`);
+    for (const problem of problems) printWrapped(`WRONG: ${problem}`);
     if (problems.length > 0) return 1;
-    const seconds = ((performance.now() - began) / 1_000).toFixed(0);
-    say(
+    const seconds = ((performance.now() - startedAt) / 1_000).toFixed(0);
+    printWrapped(
       `Success after ${seconds} s: everything that was committed has arrived, nothing that was rolled back has, and messages that were ` +
         'sent twice had the same id.',
     );
-    if (process.stdout.isTTY && stage.database.isOwn) await showShop(stage, facts, signalled);
+    if (process.stdout.isTTY && environment.database.ownsServer) await showShop(environment, facts, signalled);
     return 0;
   } finally {
-    await stage.clear();
+    await environment.close();
   }
 }
 
 /** Runs the shop of `npm start` on the data of the demo. */
 async function showShop(
-  { database, receivers }: Stage,
+  { database, receivers }: DemoEnvironment,
   { deliveries }: Facts,
   signalled: Promise<void>,
 ): Promise<void> {
@@ -58,15 +58,15 @@ async function showShop(
   };
   const application = await startApplication(configuration, port, new ShopLogger(['error', 'fatal']));
   const { id } = deliveries.find(({ handle, partner }) => handle === 'ivy' && partner === 'Acme')!;
-  say(`\nHow the message about ivy survived the crash: ${application.url}/admin/deliveries/messages/${id}`);
-  say(`Break something yourself: ${application.url}\n\nPress Ctrl-C to stop.`);
+  printWrapped(`\nHow the message about ivy survived the crash: ${application.url}/admin/deliveries/messages/${id}`);
+  printWrapped(`Break something yourself: ${application.url}\n\nPress Ctrl-C to stop.`);
   await signalled;
   await application.close();
 }
 
 /** Prints a text, wrapped at spaces to fit the line width. */
-function say(text: string): void {
-  console.log(text.replaceAll(new RegExp(`(?=.{${width + 1}})(.{1,${width}}) `, 'g'), '$1\n'));
+function printWrapped(text: string): void {
+  console.log(text.replaceAll(new RegExp(`(?=.{${lineWidth + 1}})(.{1,${lineWidth}}) `, 'g'), '$1\n'));
 }
 
 main().then(

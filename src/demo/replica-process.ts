@@ -10,12 +10,12 @@ export class ReplicaProcess {
   private readonly name: string;
   private readonly child: ChildProcess;
   /** A shell that kills the frozen replica if the demo ends first. */
-  private guard: ChildProcess | undefined;
+  private watchdog: ChildProcess | undefined;
   private url: string | undefined;
-  private lost = 0;
+  private lostLeases = 0;
   /** Everything that the replica wrote to stdout and stderr. */
   output = '';
-  private readonly ended: Promise<unknown>;
+  private readonly exited: Promise<unknown>;
 
   constructor(configuration: Configuration) {
     this.name = configuration.replica;
@@ -24,18 +24,18 @@ export class ReplicaProcess {
       env: { ...process.env, DEMO_CONFIGURATION: JSON.stringify(configuration) },
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
     });
-    this.ended = once(this.child, 'exit');
+    this.exited = once(this.child, 'exit');
     for (const stream of [this.child.stdout, this.child.stderr]) {
       stream?.setEncoding('utf8').on('data', (text: string) => (this.output += text));
     }
     this.child.on('message', (message: ReplicaMessage) => {
       if ('url' in message) this.url = message.url;
-      else this.lost = message.leaseLost;
+      else this.lostLeases = message.leaseLost;
     });
   }
 
   /** Waits until the replica listens for requests. */
-  async up(): Promise<void> {
+  async waitUntilListening(): Promise<void> {
     await until(`replica ${this.name} is up`, () => this.url ?? this.requireAlive());
   }
 
@@ -47,14 +47,14 @@ export class ReplicaProcess {
   /** Sends SIGKILL, so there is no clean-up. Resolves when the process has ended. */
   async kill(): Promise<void> {
     this.child.kill('SIGKILL');
-    await this.ended;
+    await this.exited;
   }
 
   /** Sends SIGSTOP. The process keeps its connections and stops running, like a suspended machine. */
   freeze(): void {
     // A frozen process doesn't notice when this process ends, so a shell kills it. The shell waits for the end of a
     // pipe that closes with this process.
-    this.guard = spawn('/bin/sh', ['-c', 'read -r line; kill -s KILL "$0"', String(this.child.pid)], {
+    this.watchdog = spawn('/bin/sh', ['-c', 'read -r line; kill -s KILL "$0"', String(this.child.pid)], {
       detached: true,
       stdio: ['pipe', 'ignore', 'ignore'],
     });
@@ -64,7 +64,7 @@ export class ReplicaProcess {
   /** Sends SIGCONT, so that a frozen replica continues. */
   thaw(): void {
     this.child.kill('SIGCONT');
-    this.guard?.kill('SIGKILL');
+    this.watchdog?.kill('SIGKILL');
   }
 
   /**
@@ -72,11 +72,11 @@ export class ReplicaProcess {
    *
    * @returns the number of such outcomes
    */
-  async leaseLost(): Promise<number> {
+  async waitForLostLeases(): Promise<number> {
     return await until(`replica ${this.name} has noticed that it lost a lease`, () => {
       this.requireAlive();
       this.child.send('lease lost?');
-      return this.lost > 0 ? this.lost : undefined;
+      return this.lostLeases > 0 ? this.lostLeases : undefined;
     });
   }
 
@@ -87,7 +87,7 @@ export class ReplicaProcess {
    */
   async terminate(): Promise<number | null> {
     this.child.kill('SIGTERM');
-    await this.ended;
+    await this.exited;
     return this.child.exitCode;
   }
 

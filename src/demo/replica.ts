@@ -11,15 +11,15 @@ export type ReplicaMessage = { readonly url: string } | { readonly leaseLost: nu
 async function main(): Promise<void> {
   const configuration = JSON.parse(process.env.DEMO_CONFIGURATION ?? '{}') as Configuration;
   let application: Application | undefined;
-  const tell = (message: ReplicaMessage): void => void process.send?.(message);
+  const sendToParent = (message: ReplicaMessage): void => void process.send?.(message);
   process.on('message', () =>
-    tell({ leaseLost: application!.nest.get(AttemptTally).of('partner_notification').lease_lost }),
+    sendToParent({ leaseLost: application!.nest.get(AttemptTally).of('partner_notification').lease_lost }),
   );
   process.on('disconnect', () => process.exit(1));
   await endInOrder({
     start: async () => {
       application = await startApplication(configuration, 0, ['error', 'fatal']);
-      tell({ url: application.url });
+      sendToParent({ url: application.url });
     },
     stop: async () => application?.close(),
   });

@@ -1,14 +1,14 @@
-import { partnerNames, type Arrival, type PartnerName } from '../shop/partner-servers';
+import { partnerNames, type PartnerRequest, type PartnerName } from '../shop/partner-servers';
 import { create, post } from './api';
 import { gate } from './gate';
 import type { ReplicaProcess } from './replica-process';
-import { lease, type Stage, type StoredDelivery } from './stage';
+import { leaseMs, type DemoEnvironment, type StoredDelivery } from './demo-environment';
 
 /** The number of customers who sign up at once while several partners have trouble. */
-const crowd = 150;
+const bulkImportSize = 150;
 
 /** A request that a partner answered. The sender may not have got the answer. */
-export interface Answered extends Arrival {
+export interface Answered extends PartnerRequest {
   readonly status: number;
 }
 
@@ -36,19 +36,19 @@ export class Story {
   private leaseLost = 0;
 
   constructor(
-    private readonly stage: Stage,
-    private readonly say: (text: string) => void,
+    private readonly environment: DemoEnvironment,
+    private readonly print: (text: string) => void,
   ) {
-    stage.receivers.partners.onAnswer((arrival, status) => void this.answered.push({ ...arrival, status }));
+    environment.receivers.partners.onAnswer((arrival, status) => void this.answered.push({ ...arrival, status }));
   }
 
-  async tell(): Promise<Facts> {
+  async run(): Promise<Facts> {
     await this.commitAndRollBack();
     await this.killWhileSending();
     const replica = await this.freezePastLease();
     await this.importWhilePartnersFail(replica);
-    const { mailbox } = this.stage.receivers;
-    const deliveries = await this.stage.deliveries();
+    const { mailbox } = this.environment.receivers;
+    const deliveries = await this.environment.deliveries();
     // Read all emails, because the email of a killed or frozen worker can arrive twice.
     const emails = await mailbox.latest(mailbox.received);
     return {
@@ -63,12 +63,12 @@ export class Story {
   }
 
   private async commitAndRollBack(): Promise<void> {
-    this.say(
+    this.print(
       `1. mia and noah sign up: ${partnerNames.join(', ')} are notified. Then two imports fail halfway, because a name is taken. zoe and ` +
         'finn had been saved with their messages, and all of it is rolled back.',
     );
-    const replica = await this.stage.start('A');
-    await this.stage.registerPartners();
+    const replica = await this.environment.startReplica('A');
+    await this.environment.registerPartners();
     for (const handle of ['mia', 'noah']) await this.signUp(replica, handle);
     const failingImports = [
       { newHandle: 'zoe', takenHandle: 'mia' },
@@ -79,21 +79,21 @@ export class Story {
       if (status !== 409) throw new Error(`An import with a taken name should return 409, but returned ${status}.`);
       this.rolledBack.push(newHandle);
     }
-    await this.stage.notified('Acme', ['mia', 'noah']);
+    await this.environment.waitUntilNotified('Acme', ['mia', 'noah']);
     await replica.terminate();
   }
 
   private async killWhileSending(): Promise<void> {
-    this.say(
+    this.print(
       '2. ivy signs up. Acme has received the complete request when the worker is killed, so nobody stores the answer. Another worker ' +
-        `takes over after ${lease / 1_000} s.`,
+        `takes over after ${leaseMs / 1_000} s.`,
     );
-    const original = await this.stage.start('B');
-    const killed = this.duringRequestTo('Acme', 'ivy', () => original.kill());
+    const original = await this.environment.startReplica('B');
+    const killed = this.runDuringRequest('Acme', 'ivy', () => original.kill());
     await this.signUp(original, 'ivy');
     await killed;
-    const successor = await this.stage.start('C');
-    await this.stage.notified('Acme', ['ivy']);
+    const successor = await this.environment.startReplica('C');
+    await this.environment.waitUntilNotified('Acme', ['ivy']);
     await successor.terminate();
   }
 
@@ -103,56 +103,56 @@ export class Story {
    * @returns the replica that took over, which keeps running
    */
   private async freezePastLease(): Promise<ReplicaProcess> {
-    this.say(
+    this.print(
       '3. leo signs up. This time the worker is frozen, like a suspended machine, until another one has taken over. Its late result ' +
         'is discarded.',
     );
-    const original = await this.stage.start('D');
+    const original = await this.environment.startReplica('D');
     const takenOver = gate();
     const frozen = gate();
-    const answered = this.duringRequestTo('Acme', 'leo', async () => {
+    const answered = this.runDuringRequest('Acme', 'leo', async () => {
       original.freeze();
       frozen.open();
       await takenOver.passed;
     });
     await this.signUp(original, 'leo');
     await frozen.passed;
-    const successor = await this.stage.start('E');
-    await this.stage.notified('Acme', ['leo']);
+    const successor = await this.environment.startReplica('E');
+    await this.environment.waitUntilNotified('Acme', ['leo']);
     takenOver.open();
     await answered;
     original.thaw();
-    this.leaseLost = await original.leaseLost();
+    this.leaseLost = await original.waitForLostLeases();
     await original.terminate();
     return successor;
   }
 
   private async importWhilePartnersFail(replica: ReplicaProcess): Promise<void> {
-    const { partners } = this.stage.receivers;
-    this.say(
-      `4. ${crowd} customers sign up in one transaction. Globex fails every fourth time, Stark asks for pauses, and Hooli has answered 503 ` +
+    const { partners } = this.environment.receivers;
+    this.print(
+      `4. ${bulkImportSize} customers sign up in one transaction. Globex fails every fourth time, Stark asks for pauses, and Hooli has answered 503 ` +
         'all the time. Now Hooli is back.',
     );
     // Force one 429, because on PGlite or a slow machine, the messages don't reach Stark's rate limit.
-    partners.behave('Stark', () => {
-      partners.behave('Stark', undefined);
+    partners.setBehaviour('Stark', () => {
+      partners.setBehaviour('Stark', undefined);
       return { status: 429, headers: { 'retry-after': '2' } };
     });
-    const handles = Array.from({ length: crowd }, (_, index) => `customer-${index + 1}`);
+    const handles = Array.from({ length: bulkImportSize }, (_, index) => `customer-${index + 1}`);
     await create(`${replica.address}/accounts/import`, { handles });
     this.committed.push(...handles);
-    await this.stage.notified('Acme', handles);
+    await this.environment.waitUntilNotified('Acme', handles);
     partners.setDown('Hooli', false);
-    await this.stage.quiet();
+    await this.environment.waitUntilIdle();
   }
 
   /** Runs an action after the partner has received the first request about an account, and before it answers. */
-  private duringRequestTo(partner: PartnerName, handle: string, action: () => Promise<void>): Promise<void> {
+  private runDuringRequest(partner: PartnerName, handle: string, action: () => Promise<void>): Promise<void> {
     const done = gate();
-    const { partners } = this.stage.receivers;
-    partners.behave(partner, async ({ body }) => {
+    const { partners } = this.environment.receivers;
+    partners.setBehaviour(partner, async ({ body }) => {
       if (body['handle'] !== handle) return { status: 200 };
-      partners.behave(partner, undefined);
+      partners.setBehaviour(partner, undefined);
       await action();
       setImmediate(() => done.open());
       return { status: 200 };

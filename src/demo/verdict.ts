@@ -5,17 +5,17 @@ import type { Answered, Facts } from './story';
 export function verdict(facts: Facts): string[] {
   const { committed, rolledBack, answered, addresses, emailed } = facts;
   return [
-    ...committed.flatMap((handle) => partnerNames.flatMap((partner) => problemsOf(facts, handle, partner))),
+    ...committed.flatMap((handle) => partnerNames.flatMap((partner) => checkMessage(facts, handle, partner))),
     ...rolledBack
       .filter((handle) => answered.some(({ body }) => body['handle'] === handle))
       .map((handle) => `${handle} was rolled back, but partners were notified.`),
     ...addresses.filter((address) => !emailed.includes(address)).map((address) => `${address} got no email.`),
-    ...notShown(facts),
+    ...missingFailures(facts),
   ];
 }
 
 /** Checks that the message about an account was stored once, and reached the partner under its stored id. */
-function problemsOf({ deliveries, answered }: Facts, handle: string, partner: string): string[] {
+function checkMessage({ deliveries, answered }: Facts, handle: string, partner: string): string[] {
   const label = `The message about ${handle} to ${partner}`;
   const stored = deliveries.filter((row) => row.handle === handle && row.partner === partner);
   const [delivery] = stored;
@@ -28,8 +28,8 @@ function problemsOf({ deliveries, answered }: Facts, handle: string, partner: st
 }
 
 /** Reports failures that should have occurred but didn't. Without them, the demo would prove nothing. */
-function notShown({ answered, leaseLost }: Facts): string[] {
-  const sentTwice = ['ivy', 'leo'].filter((handle) => sendersOf(answered, handle).size > 1);
+function missingFailures({ answered, leaseLost }: Facts): string[] {
+  const sentTwice = ['ivy', 'leo'].filter((handle) => replicasThatNotifiedAcme(answered, handle).size > 1);
   const seen = new Set(answered.map(({ partner, status }) => `${partner} ${status}`));
   const missing = ['Globex 500', 'Hooli 503', 'Stark 429'].filter((answer) => !seen.has(answer));
   return [
@@ -40,7 +40,7 @@ function notShown({ answered, leaseLost }: Facts): string[] {
 }
 
 /** The replicas that notified Acme of an account. */
-const sendersOf = (answered: readonly Answered[], handle: string): Set<string> =>
+const replicasThatNotifiedAcme = (answered: readonly Answered[], handle: string): Set<string> =>
   new Set(
     answered
       .filter(({ partner, body }) => partner === 'Acme' && body['handle'] === handle)
@@ -52,12 +52,12 @@ export function table({ deliveries, answered }: Facts): string[] {
   const rows = partnerNames.map((name) => {
     const requests = answered.filter(({ partner }) => partner === name);
     const failures = requests.filter(({ status }) => status !== 200);
-    const kinds = [...new Set(failures.map(({ status }) => status))].join(', ');
+    const statuses = [...new Set(failures.map(({ status }) => status))].join(', ');
     return [
       name,
       String(deliveries.filter(({ partner }) => partner === name).length),
       String(requests.length),
-      failures.length > 0 ? `${failures.length} (${kinds})` : '0',
+      failures.length > 0 ? `${failures.length} (${statuses})` : '0',
     ];
   });
   const header = ['PARTNER', 'MESSAGES', 'REQUESTS', 'FAILED'];

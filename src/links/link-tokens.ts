@@ -19,18 +19,18 @@ export class LinkTokens {
   constructor(digestKeys: readonly string[]) {
     this.keys = digestKeys.map((text) => {
       const key = Buffer.from(text, 'base64url');
-      const derived = (purpose: Purpose): Buffer => Buffer.from(hkdfSync('sha256', key, '', `${purpose} link`, 32));
+      const deriveKey = (purpose: Purpose): Buffer => Buffer.from(hkdfSync('sha256', key, '', `${purpose} link`, 32));
       return {
-        verification: derived('verification'),
-        recovery: derived('recovery'),
-        unsubscribe: derived('unsubscribe'),
+        verification: deriveKey('verification'),
+        recovery: deriveKey('recovery'),
+        unsubscribe: deriveKey('unsubscribe'),
       };
     });
   }
 
   /** Returns the token of a new link, derived with the current key. */
   newest(purpose: Purpose, id: string): string {
-    return tokenOf(this.keys[0]![purpose], id);
+    return deriveToken(this.keys[0]![purpose], id);
   }
 
   /** The digest to store for a new link's token. */
@@ -45,12 +45,12 @@ export class LinkTokens {
    * @returns undefined if no configured key matches
    */
   rebuild(purpose: Purpose, id: string, digest: Buffer): string | undefined {
-    const tokens = this.keys.map((key) => tokenOf(key[purpose], id));
+    const tokens = this.keys.map((key) => deriveToken(key[purpose], id));
     return tokens.find((token) => timingSafeEqual(tokenDigest(token), digest));
   }
 }
 
-const tokenOf = (key: Buffer, id: string): string => createHmac('sha256', key).update(id).digest('base64url');
+const deriveToken = (key: Buffer, id: string): string => createHmac('sha256', key).update(id).digest('base64url');
 
 /** The stored digest of a token. */
 export const tokenDigest = (token: string): Buffer => createHash('sha256').update(token).digest();

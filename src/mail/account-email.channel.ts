@@ -15,7 +15,7 @@ import { PublicPages } from '../links/public-pages';
 import { addresseesOf, wordsOf, type Notification, type VerifiedAddress } from '../notifications/notification';
 import { notificationsOf } from '../notifications/notifier';
 import { isRecoveryStarted } from '../recovery/recovery-events';
-import { noticesSql, recoverySql, verificationSql } from './account-email.sql';
+import { notificationsSql, recoverySql, verificationSql } from './account-email.sql';
 import { notification as notificationKind, recoveryLink, verificationLink } from './message-kinds';
 
 /**
@@ -53,16 +53,16 @@ export class AccountEmailChannel extends EmailChannel<AccountMessage, AccountRec
   }
 
   async deliveries(event: DeliveryEvent, tx: EntityManager): Promise<Draft[]> {
-    const notices = await this.notices(event, tx);
+    const notificationDrafts = await this.notificationDrafts(event, tx);
     if (isAddressAdded(event)) {
       const { accountId, addressId } = event.payload;
-      return [draft(accountId, addressId, { is: 'verification_link', addressId }), ...notices];
+      return [draft(accountId, addressId, { is: 'verification_link', addressId }), ...notificationDrafts];
     }
     if (isRecoveryStarted(event)) {
       const { accountId, addressId, recoveryId } = event.payload;
-      return [draft(accountId, addressId, { is: 'recovery_link', recoveryId, addressId }), ...notices];
+      return [draft(accountId, addressId, { is: 'recovery_link', recoveryId, addressId }), ...notificationDrafts];
     }
-    return notices;
+    return notificationDrafts;
   }
 
   message({ payload }: Delivery<AccountMessage, AccountRecipient>): Promise<Email | Outcome> | Email {
@@ -83,7 +83,7 @@ export class AccountEmailChannel extends EmailChannel<AccountMessage, AccountRec
     if (!row.active) return skipped('account_not_active');
     if (row.expired) return skipped('link_expired');
     const token = this.tokens.rebuild('verification', addressId, row.digest);
-    if (token === undefined) return keyIsGone('verification');
+    if (token === undefined) return missingKeyFailure('verification');
     return email(verificationLink, emailAddress(row.email), {
       handle: row.handle,
       link: this.pages.verification(token),
@@ -98,17 +98,17 @@ export class AccountEmailChannel extends EmailChannel<AccountMessage, AccountRec
     if (row.expired) return skipped('link_expired');
     if (row.email === null) return skipped('address_removed');
     const token = this.tokens.rebuild('recovery', recoveryId, row.digest);
-    if (token === undefined) return keyIsGone('recovery');
+    if (token === undefined) return missingKeyFailure('recovery');
     return email(recoveryLink, emailAddress(row.email), { handle: row.handle, link: this.pages.recovery(token) });
   }
 
   private notification({ to, handle, notification }: Extract<AccountMessage, { is: 'notification' }>): Email {
     const content = { handle, ...wordsOf(notification), link: this.pages.notification(notification.id) };
-    return email(notificationKind, emailAddress(to), { ...content, ...this.furtherLinks(notification) });
+    return email(notificationKind, emailAddress(to), { ...content, ...this.optionalLinks(notification) });
   }
 
   /** Returns the links that only some kinds of notification have. */
-  private furtherLinks(notification: Notification): { undo?: string; alerts?: string | undefined } {
+  private optionalLinks(notification: Notification): { undo?: string; alerts?: string | undefined } {
     switch (notification.kind) {
       case 'recovered':
         return notification.data.undoable ? { undo: this.pages.undo(notification.data.recoveryId) } : {};
@@ -120,10 +120,10 @@ export class AccountEmailChannel extends EmailChannel<AccountMessage, AccountRec
   }
 
   /** Creates a delivery for each address of a notification. */
-  private async notices(event: DeliveryEvent, tx: EntityManager): Promise<Draft[]> {
+  private async notificationDrafts(event: DeliveryEvent, tx: EntityManager): Promise<Draft[]> {
     const written = notificationsOf(event);
     if (written.length === 0) return [];
-    const rows = await tx.query<NoticeRow[]>(noticesSql, [written.map(({ id }) => id)]);
+    const rows = await tx.query<NotificationRow[]>(notificationsSql, [written.map(({ id }) => id)]);
     return rows.flatMap(({ id, accountId, handle, kind, data, verified }) => {
       const notification = { id, kind, data } as Notification & { id: string };
       return addresseesOf(notification, verified).map((address) =>
@@ -159,7 +159,7 @@ interface RecoveryRow {
 }
 
 /** A new notification, with the handle and the verified addresses of its account. */
-interface NoticeRow {
+interface NotificationRow {
   readonly id: string;
   readonly accountId: string;
   readonly handle: string;
@@ -179,4 +179,4 @@ const draft = (accountId: string, addressId: string, payload: AccountMessage): D
 });
 
 /** The outcome for a link whose key is no longer configured. The token can't be derived, so retrying doesn't help. */
-const keyIsGone = (purpose: Purpose): Outcome => failed(`${purpose}_key_gone`);
+const missingKeyFailure = (purpose: Purpose): Outcome => failed(`${purpose}_key_gone`);

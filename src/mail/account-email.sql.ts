@@ -26,7 +26,7 @@ SELECT ad.email, a.handle, r.token_digest AS digest, a.status = 'active' AS acti
  * Reads new notifications with their accounts and verified addresses. Announcements have their own channel. $1
  * notifications
  */
-export const noticesSql = `
+export const notificationsSql = `
 SELECT n.id, n.account_id AS "accountId", n.kind, n.data, a.handle,
        (SELECT coalesce(jsonb_agg(jsonb_build_object('id', ad.id, 'email', ad.email, 'primary', ad.is_primary)
                                   ORDER BY ad.created_at, ad.id), '[]')

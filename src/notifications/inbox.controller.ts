@@ -51,14 +51,14 @@ class Preferences {
 }
 
 /** A stored notification. `subject` and `text` are null unless it is an announcement. */
-type Row = Omit<InboxEntry, 'subject' | 'text'> & {
+type InboxRow = Omit<InboxEntry, 'subject' | 'text'> & {
   readonly data: object;
   readonly subject: string | null;
   readonly text: string | null;
 };
 
 /** Selects the inbox of the account $1. The text of an announcement is stored once, not copied to each inbox. */
-const entries = `
+const inboxSql = `
 SELECT n.id, n.kind, n.data, a.subject, a.text, n.created_at AS "createdAt", n.read_at AS "readAt"
   FROM notifications n LEFT JOIN announcements a ON a.id = n.announcement_id
  WHERE n.account_id = $1`;
@@ -73,17 +73,19 @@ export class InboxController {
   @Get('notifications')
   @ApiOkResponse({ type: [InboxEntry], description: 'The newest 100.' })
   async list(@SignedIn() { accountId }: Session): Promise<InboxEntry[]> {
-    const rows = await this.dataSource.query<Row[]>(`${entries} ORDER BY n.created_at DESC LIMIT 100`, [accountId]);
-    return rows.map(entryOf);
+    const rows = await this.dataSource.query<InboxRow[]>(`${inboxSql} ORDER BY n.created_at DESC LIMIT 100`, [
+      accountId,
+    ]);
+    return rows.map(toInboxEntry);
   }
 
   @Get('notifications/:id')
   @ApiOkResponse({ type: InboxEntry })
   @ApiNotFoundResponse({ description: 'This inbox has no notification with this id.' })
   async show(@SignedIn() { accountId }: Session, @Param('id', ParseUUIDPipe) id: string): Promise<InboxEntry> {
-    const [row] = await this.dataSource.query<Row[]>(`${entries} AND n.id = $2`, [accountId, id]);
+    const [row] = await this.dataSource.query<InboxRow[]>(`${inboxSql} AND n.id = $2`, [accountId, id]);
     if (!row) throw new NotFoundException('There is no such notification in your inbox.');
-    return entryOf(row);
+    return toInboxEntry(row);
   }
 
   @Post('notifications/:id/read')
@@ -111,8 +113,8 @@ export class InboxController {
   @ApiOkResponse({ type: Preferences })
   @ApiBadRequestResponse({ description: 'The value must be true or false.' })
   async prefer(@SignedIn() { accountId }: Session, @Body() body: unknown): Promise<Preferences> {
-    const given = (body as Partial<Preferences> | undefined)?.announcementsByEmail;
-    const announcementsByEmail = requiredFlag('announcementsByEmail', given);
+    const input = (body as Partial<Preferences> | undefined)?.announcementsByEmail;
+    const announcementsByEmail = requiredFlag('announcementsByEmail', input);
     await this.dataSource.query('UPDATE accounts SET announcements_by_email = $2 WHERE id = $1', [
       accountId,
       announcementsByEmail,
@@ -121,7 +123,7 @@ export class InboxController {
   }
 }
 
-function entryOf({ id, kind, data, subject, text, createdAt, readAt }: Row): InboxEntry {
+function toInboxEntry({ id, kind, data, subject, text, createdAt, readAt }: InboxRow): InboxEntry {
   const isAnnouncement = subject !== null && text !== null;
   const content = isAnnouncement ? { subject, text } : wordsOf({ kind, data } as Notification);
   return { id, kind, ...content, createdAt, readAt };

@@ -31,35 +31,35 @@ export type Notification = {
 }[NotificationKind];
 
 /** The text of a notification, for the inbox and the email. */
-export interface Words {
+export interface NotificationText {
   readonly subject: string;
   readonly text: string;
 }
 
-const notYou = 'If that was not you, sign in and check your account.';
+const securityAdvice = 'If that was not you, sign in and check your account.';
 
 /** Returns the subject and the text of a notification. */
-export function wordsOf(notification: Notification): Words {
+export function wordsOf(notification: Notification): NotificationText {
   switch (notification.kind) {
     case 'address_added':
       return {
         subject: 'An address was added to your account',
-        text: `${notification.data.address.email} was added. It must be verified with the link that was sent to it.\n\n${notYou}`,
+        text: `${notification.data.address.email} was added. It must be verified with the link that was sent to it.\n\n${securityAdvice}`,
       };
     case 'address_replaced':
       return {
         subject: 'Your address was replaced',
-        text: `${notification.data.address.email} no longer belongs to your account, because another address replaced it.\n\n${notYou}`,
+        text: `${notification.data.address.email} no longer belongs to your account, because another address replaced it.\n\n${securityAdvice}`,
       };
     case 'address_removed':
       return {
         subject: 'Your address was removed',
-        text: `${notification.data.address.email} no longer belongs to your account.\n\n${notYou}`,
+        text: `${notification.data.address.email} no longer belongs to your account.\n\n${securityAdvice}`,
       };
     case 'primary_changed':
       return {
         subject: 'Your primary address changed',
-        text: `Messages are now sent to ${notification.data.address.email}.\n\n${notYou}`,
+        text: `Messages are now sent to ${notification.data.address.email}.\n\n${securityAdvice}`,
       };
     case 'account_secured':
       return {
@@ -69,7 +69,7 @@ export function wordsOf(notification: Notification): Words {
     case 'recovered':
       return {
         subject: 'Your account was recovered',
-        text: `A recovery link was used to add the passkey “${notification.data.passkey}” and end all sessions.\n\n${notYou}`,
+        text: `A recovery link was used to add the passkey “${notification.data.passkey}” and end all sessions.\n\n${securityAdvice}`,
       };
     case 'recovery_undone':
       return {

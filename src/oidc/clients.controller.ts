@@ -73,11 +73,12 @@ export class ClientsController {
   @ApiBadRequestResponse({ description: 'A field is malformed, or the logout URI is not allowed.' })
   @ApiConflictResponse({ description: 'The id is taken.' })
   async register(@Body() body: unknown): Promise<RegisteredClient> {
-    const given = body as Partial<NewClient> | undefined;
-    const id = requiredText('id', given?.id, /^[a-z0-9-]{1,40}$/, '1 to 40 of a-z, 0-9 and -');
-    const name = requiredText('name', given?.name, /^[^\p{Cc}\p{Cs}]{1,80}$/u, '1 to 80 characters');
-    const redirectUri = requiredText('redirectUri', given?.redirectUri, /^https:\/\/[^\s#]{1,2000}$/, 'an https URL');
-    const logoutUri = given?.backchannelLogoutUri === undefined ? null : this.logoutUriOf(given.backchannelLogoutUri);
+    const input = body as Partial<NewClient> | undefined;
+    const id = requiredText('id', input?.id, /^[a-z0-9-]{1,40}$/, '1 to 40 of a-z, 0-9 and -');
+    const name = requiredText('name', input?.name, /^[^\p{Cc}\p{Cs}]{1,80}$/u, '1 to 80 characters');
+    const redirectUri = requiredText('redirectUri', input?.redirectUri, /^https:\/\/[^\s#]{1,2000}$/, 'an https URL');
+    const logoutUri =
+      input?.backchannelLogoutUri === undefined ? null : this.requiredLogoutUri(input.backchannelLogoutUri);
     const secret = randomBytes(32).toString('base64url');
     try {
       await this.dataSource.query(
@@ -108,9 +109,9 @@ export class ClientsController {
   })
   @ApiNotFoundResponse({ description: 'There is no such client.' })
   async move(@Param('id') id: string, @Body() body: unknown): Promise<void> {
-    const given = (body as Partial<LogoutUri> | undefined)?.backchannelLogoutUri;
-    const uri = given === null ? null : this.logoutUriOf(given);
-    await this.change('UPDATE oidc_clients SET backchannel_logout_uri = $2 WHERE id = $1', [id, uri]);
+    const input = (body as Partial<LogoutUri> | undefined)?.backchannelLogoutUri;
+    const uri = input === null ? null : this.requiredLogoutUri(input);
+    await this.changeClient('UPDATE oidc_clients SET backchannel_logout_uri = $2 WHERE id = $1', [id, uri]);
   }
 
   @Delete(':id')
@@ -118,7 +119,7 @@ export class ClientsController {
   @ApiNoContentResponse({ description: 'The client was deleted. Deliveries in progress still arrive.' })
   @ApiNotFoundResponse({ description: 'There is no such client.' })
   async remove(@Param('id') id: string): Promise<void> {
-    await this.change('DELETE FROM oidc_clients WHERE id = $1', [id]);
+    await this.changeClient('DELETE FROM oidc_clients WHERE id = $1', [id]);
   }
 
   /**
@@ -126,16 +127,16 @@ export class ClientsController {
    *
    * @throws NotFoundException if it affects no row
    */
-  private async change(statement: string, parameters: unknown[]): Promise<void> {
-    const [, changed] = await this.dataSource.query<[unknown, number]>(statement, parameters);
-    if (changed === 0) throw new NotFoundException('There is no client with this id.');
+  private async changeClient(statement: string, parameters: unknown[]): Promise<void> {
+    const [, affectedRows] = await this.dataSource.query<[unknown, number]>(statement, parameters);
+    if (affectedRows === 0) throw new NotFoundException('There is no client with this id.');
   }
 
   /**
    * Validates a logout URI as far as possible without DNS. Each request checks the URL again, together with its
    * addresses.
    */
-  private logoutUriOf(value: unknown): string {
+  private requiredLogoutUri(value: unknown): string {
     const uri = requiredText('backchannelLogoutUri', value, /^https:\/\/./, 'a URL that begins with https://');
     const verdict = this.http.checkDestination(uri);
     if (verdict.allowed) return uri;

@@ -80,18 +80,18 @@ export class CodesController {
   @ApiCreatedResponse({ type: AuthorizationCode })
   @ApiBadRequestResponse({ description: 'There is no such client, or its registered address differs.' })
   async authorize(@SignedIn() { id }: Session, @Body() body: unknown): Promise<AuthorizationCode> {
-    const given = body as Partial<Authorization> | undefined;
-    const clientId = requiredText('clientId', given?.clientId, /^.{1,40}$/, 'the id of a client');
-    const redirectUri = requiredText('redirectUri', given?.redirectUri, /^.{1,2000}$/, 'the registered address');
+    const input = body as Partial<Authorization> | undefined;
+    const clientId = requiredText('clientId', input?.clientId, /^.{1,40}$/, 'the id of a client');
+    const redirectUri = requiredText('redirectUri', input?.redirectUri, /^.{1,2000}$/, 'the registered address');
     const code = randomBytes(32).toString('base64url');
-    const made = await this.dataSource.query<unknown[]>(
+    const inserted = await this.dataSource.query<unknown[]>(
       `INSERT INTO authorization_codes (digest, client_id, session_id, redirect_uri, expires_at)
        SELECT $1, c.id, $2, c.redirect_uri, clock_timestamp() + interval '1 minute'
          FROM oidc_clients c WHERE c.id = $3 AND c.redirect_uri = $4
        RETURNING client_id`,
       [tokenDigest(code), id, clientId, redirectUri],
     );
-    if (made.length === 0) throw new BadRequestException('No client with this id has registered this redirectUri.');
+    if (inserted.length === 0) throw new BadRequestException('No client with this id has registered this redirectUri.');
     return { code };
   }
 
@@ -103,11 +103,12 @@ export class CodesController {
   @ApiUnauthorizedResponse({ description: 'The client’s secret is wrong.' })
   @ApiBadRequestResponse({ description: 'The code was used, has expired, or belongs to another client.' })
   async redeem(@Body() body: unknown): Promise<Tokens> {
-    const given = body as Partial<TokenRequest> | undefined;
-    const text = (name: keyof TokenRequest): string => requiredText(name, given?.[name], /^.{1,2000}$/, 'a string');
-    const clientId = text('client_id');
-    await this.requireSecret(clientId, text('client_secret'));
-    const session = await this.redeemed(tokenDigest(text('code')), clientId, text('redirect_uri'));
+    const input = body as Partial<TokenRequest> | undefined;
+    const requiredField = (name: keyof TokenRequest): string =>
+      requiredText(name, input?.[name], /^.{1,2000}$/, 'a string');
+    const clientId = requiredField('client_id');
+    await this.requireSecret(clientId, requiredField('client_secret'));
+    const session = await this.redeemCode(tokenDigest(requiredField('code')), clientId, requiredField('redirect_uri'));
     if (!session) throw new BadRequestException('The code was used, has expired, or belongs to another client.');
     return { id_token: await this.issuer.idToken({ clientId, ...session }) };
   }
@@ -118,7 +119,7 @@ export class CodesController {
    * the session waits and the client is notified of it, or the session has already ended and the client gets no
    * tokens.
    */
-  private async redeemed(digest: Buffer, clientId: string, redirectUri: string): Promise<SessionOfCode | undefined> {
+  private async redeemCode(digest: Buffer, clientId: string, redirectUri: string): Promise<SessionOfCode | undefined> {
     const [[session]] = await this.dataSource.query<[SessionOfCode[], number]>(
       `WITH held AS MATERIALIZED (
          SELECT s.id, s.account_id FROM authorization_codes c JOIN sessions s ON s.id = c.session_id

@@ -16,13 +16,13 @@ export class OidcModule {
     const { current } = issuer.keys;
     // The module requires a key for RS256, the default of clients. Here all clients get the current key, so this one
     // never signs.
-    const spare = current.alg === 'RS256' ? [] : [new SigningKeys(newSecrets().signingKeys).current];
+    const unusedRs256Keys = current.alg === 'RS256' ? [] : [new SigningKeys(newSecrets().signingKeys).current];
     return {
       module: OidcModule,
       imports: [
         BackchannelLogoutModule.forRoot({
           issuer: issuer.name,
-          signingKeys: () => [current, ...spare],
+          signingKeys: () => [current, ...unusedRs256Keys],
           clientsOf: async (session: { readonly sid: string }, tx: EntityManager) => {
             const clients = await loggedOutClients(session, tx);
             return clients.map((client) => ({ ...client, alg: current.alg }));

@@ -13,9 +13,9 @@ export class SigningKeys {
   /** @param keys the first one signs. The others are old or future keys, which are also published */
   constructor(keys: readonly PrivateJwk[]) {
     const first = keys[0]!;
-    this.current = { kid: first.kid, alg: first.alg, privateKey: privateKeyOf(first) };
+    this.current = { kid: first.kid, alg: first.alg, privateKey: importPrivateKey(first) };
     this.published = keys.map((jwk) => ({
-      ...createPublicKey(privateKeyOf(jwk)).export({ format: 'jwk' }),
+      ...createPublicKey(importPrivateKey(jwk)).export({ format: 'jwk' }),
       kid: jwk.kid,
       alg: jwk.alg,
       use: 'sig',
@@ -23,4 +23,4 @@ export class SigningKeys {
   }
 }
 
-const privateKeyOf = (jwk: PrivateJwk) => createPrivateKey({ key: jwk, format: 'jwk' });
+const importPrivateKey = (jwk: PrivateJwk) => createPrivateKey({ key: jwk, format: 'jwk' });

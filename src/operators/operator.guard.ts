@@ -16,21 +16,21 @@ interface Request extends IncomingMessage {
  * applications should use their own users and a guard that checks roles.
  */
 export class OperatorGuard implements CanActivate {
-  /** @param isLocal whether requests from this machine need no token */
+  /** @param trustsThisMachine whether requests from this machine need no token */
   constructor(
     private readonly token: string,
-    private readonly isLocal = false,
+    private readonly trustsThisMachine = false,
   ) {}
 
   canActivate(context: ExecutionContext): boolean {
     const request = context.switchToHttp().getRequest<Request>();
     const { authorization } = request.headers;
-    if (this.isLocal && authorization === undefined && isFromThisMachine(request)) {
+    if (this.trustsThisMachine && authorization === undefined && isFromThisMachine(request)) {
       request.user = { name: 'you' };
       return true;
     }
-    const { name, secret } = credentialsOf(authorization);
-    if (!sameText(secret, this.token)) {
+    const { name, secret } = parseCredentials(authorization);
+    if (!isSameSecret(secret, this.token)) {
       request.res.setHeader('WWW-Authenticate', 'Basic realm="operators", charset="UTF-8"');
       throw new UnauthorizedException('The password is the operator token, which the application prints at startup.');
     }
@@ -46,7 +46,7 @@ export const operatorRoutes = (guard: OperatorGuard): AdminOptions => ({
 });
 
 /** Parses an `authorization` header with a bearer token or basic credentials. Other schemes yield an empty secret. */
-function credentialsOf(header = ''): { name: string; secret: string } {
+function parseCredentials(header = ''): { name: string; secret: string } {
   const [scheme, value = ''] = header.split(' ', 2);
   if (scheme?.toLowerCase() === 'bearer') return { name: 'an API client', secret: value };
   if (scheme?.toLowerCase() !== 'basic') return { name: '', secret: '' };
@@ -55,6 +55,6 @@ function credentialsOf(header = ''): { name: string; secret: string } {
 }
 
 /** Compares in constant time. */
-const sameText = (one: string, other: string): boolean => timingSafeEqual(digest(one), digest(other));
+const isSameSecret = (one: string, other: string): boolean => timingSafeEqual(sha256(one), sha256(other));
 
-const digest = (text: string): Buffer => createHash('sha256').update(text).digest();
+const sha256 = (text: string): Buffer => createHash('sha256').update(text).digest();

@@ -2,7 +2,7 @@ import { ForbiddenException, Injectable, type CanActivate, type ExecutionContext
 import { OperatorGuard } from './operator.guard';
 
 /** Makes the operators' guard injectable. `guard` is undefined if no token is configured. */
-export class OperatorDoor {
+export class OperatorAccess {
   constructor(readonly guard: OperatorGuard | undefined) {}
 }
 
@@ -12,10 +12,10 @@ export class OperatorDoor {
  */
 @Injectable()
 export class ProgramGuard implements CanActivate {
-  constructor(private readonly door: OperatorDoor) {}
+  constructor(private readonly access: OperatorAccess) {}
 
   canActivate(context: ExecutionContext): boolean {
-    const { guard } = this.door;
+    const { guard } = this.access;
     if (!guard) throw new ForbiddenException('OPERATOR_TOKEN is not set, so admin routes are disabled.');
     const { headers } = context.switchToHttp().getRequest<{ headers: { authorization?: string } }>();
     if (headers.authorization !== undefined && !/^bearer /i.test(headers.authorization)) {

@@ -1,5 +1,5 @@
 import { deliveryEvent } from 'nest-deliveries';
-import { subjectOf } from '../webhooks/event-types';
+import { orderSubject } from '../webhooks/event-types';
 
 /** The data about an order that partners receive. */
 export interface Order {
@@ -8,5 +8,5 @@ export interface Order {
 }
 
 export const orderPlaced = deliveryEvent<Order & { readonly accountId: string }>('order_placed', {
-  subject: subjectOf,
+  subject: orderSubject,
 });

@@ -3,7 +3,7 @@ import { DeliveryRecorder } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
 import { DataSource, type EntityManager } from 'typeorm';
 import { Notifier } from '../notifications/notifier';
-import { type EventTypes, type OrderEventType, subjectOf } from '../webhooks/event-types';
+import { type EventTypes, type OrderEventType, orderSubject } from '../webhooks/event-types';
 import { type Order, orderPlaced } from './order-placed';
 
 export interface NewOrder {
@@ -20,8 +20,8 @@ interface StoredOrder extends Order {
   readonly store: string | null;
 }
 
-const columns = 'number, item, account_id AS "accountId", store';
-const nextNumber = `nextval(pg_get_serial_sequence('orders', 'number'))::integer`;
+const orderColumns = 'number, item, account_id AS "accountId", store';
+const nextNumberSql = `nextval(pg_get_serial_sequence('orders', 'number'))::integer`;
 
 @Injectable()
 export class OrdersService {
@@ -34,7 +34,7 @@ export class OrdersService {
 
   /** Reserves the number for an order that will be placed once it has been paid. */
   async reserveNumber(): Promise<number> {
-    const [{ number }] = await this.dataSource.query<[{ number: number }]>(`SELECT ${nextNumber} AS number`);
+    const [{ number }] = await this.dataSource.query<[{ number: number }]>(`SELECT ${nextNumberSql} AS number`);
     return number;
   }
 
@@ -47,7 +47,7 @@ export class OrdersService {
       const placed: StoredOrder[] = [];
       for (const { number: reserved, accountId, item, store } of orders) {
         const [order] = await tx.query<[StoredOrder]>(
-          `INSERT INTO orders (number, account_id, item, store) VALUES (coalesce($1, ${nextNumber}), $2, $3, $4) RETURNING ${columns}`,
+          `INSERT INTO orders (number, account_id, item, store) VALUES (coalesce($1, ${nextNumberSql}), $2, $3, $4) RETURNING ${orderColumns}`,
           [reserved, accountId, item, store],
         );
         const { number } = order;
@@ -62,10 +62,10 @@ export class OrdersService {
   }
 
   /** Changes the status of an order, together with its webhooks. Does nothing if it has this status already. */
-  advance(number: number, status: 'shipped' | 'refunded'): Promise<void> {
+  changeStatus(number: number, status: 'shipped' | 'refunded'): Promise<void> {
     return this.recorder.transaction(async (tx) => {
       const [changed] = await tx.query<[StoredOrder[], number]>(
-        `UPDATE orders SET status = $2 WHERE number = $1 AND status <> $2 RETURNING ${columns}`,
+        `UPDATE orders SET status = $2 WHERE number = $1 AND status <> $2 RETURNING ${orderColumns}`,
         [number, status],
       );
       await this.publish(tx, `order.${status}`, changed);
@@ -78,7 +78,7 @@ export class OrdersService {
       (store === null ? [accountId] : [store, accountId]).map((tenant) => ({
         tenant,
         type,
-        subject: subjectOf({ number }),
+        subject: orderSubject({ number }),
         data: { number, item },
       })),
     );

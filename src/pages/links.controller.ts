@@ -3,7 +3,7 @@ import { ApiExcludeController } from '@nestjs/swagger';
 import { requiredText } from '../input/required-text';
 import { page } from './page';
 
-const signIn =
+const signInNotice =
   '<p>This example application has no pages for signed-in users. Use <a href="/api">the API</a> instead.</p>';
 
 /** The pages that emails link to. GET requests change nothing, since link scanners open every link. */
@@ -24,7 +24,7 @@ export class LinksController {
   @Header('content-type', 'text/html; charset=utf-8')
   @Header('referrer-policy', 'no-referrer')
   recovery(@Query('token') token: unknown): string {
-    const field = `<input type="hidden" name="token" value="${tokenOf(token)}">`;
+    const field = `<input type="hidden" name="token" value="${requiredToken(token)}">`;
     return page(
       'Recover your account',
       '<p>This ends all your sessions.</p>',
@@ -36,8 +36,8 @@ export class LinksController {
   @Get(['inbox', 'inbox/:id', 'recoveries/:id/undo'])
   @Header('content-type', 'text/html; charset=utf-8')
   inbox(): string {
-    return page('Sign in', signIn);
+    return page('Sign in', signInNotice);
   }
 }
 
-const tokenOf = (value: unknown): string => requiredText('token', value, /^[\w-]{43}$/, 'the token of the link');
+const requiredToken = (value: unknown): string => requiredText('token', value, /^[\w-]{43}$/, 'the token of the link');

@@ -42,7 +42,7 @@ export class PartnerNotificationChannel implements ChannelHandler<PartnerNotific
   ) {}
 
   async deliveries(event: DeliveryEvent, tx: EntityManager): Promise<DeliveryDraft<PartnerNotification, Recipient>[]> {
-    const body = await bodyOf(event, tx);
+    const body = await notificationBody(event, tx);
     if (!body) return [];
     const partners = await tx.find(Partner);
     return partners.map((partner) => ({
@@ -77,7 +77,10 @@ export class PartnerNotificationChannel implements ChannelHandler<PartnerNotific
 }
 
 /** Returns the JSON body that partners receive for an event, or undefined if they aren't notified of it. */
-async function bodyOf(event: DeliveryEvent, tx: EntityManager): Promise<PartnerNotification['body'] | undefined> {
+async function notificationBody(
+  event: DeliveryEvent,
+  tx: EntityManager,
+): Promise<PartnerNotification['body'] | undefined> {
   if (orderPlaced.is(event)) {
     const { number, item } = event.payload;
     return { type: event.type, number, item };

@@ -31,7 +31,7 @@ class NewPartner {
 export class PartnersController {
   constructor(
     private readonly http: OutboundHttp,
-    @InjectRepository(Partner) private readonly stored: Repository<Partner>,
+    @InjectRepository(Partner) private readonly repository: Repository<Partner>,
   ) {}
 
   @Post()
@@ -40,11 +40,11 @@ export class PartnersController {
   @ApiBadRequestResponse({ description: 'The name is malformed, or the endpoint is not allowed.' })
   @ApiConflictResponse({ description: 'The name is taken.' })
   async register(@Body() body: unknown): Promise<Partner> {
-    const given = body as Partial<NewPartner> | undefined;
-    const name = requiredText('name', given?.name, /^[^\p{Cc}\p{Cs}]{1,80}$/u, '1 to 80 characters');
-    const endpoint = this.endpointOf(given?.endpoint);
+    const input = body as Partial<NewPartner> | undefined;
+    const name = requiredText('name', input?.name, /^[^\p{Cc}\p{Cs}]{1,80}$/u, '1 to 80 characters');
+    const endpoint = this.requiredEndpoint(input?.endpoint);
     try {
-      return await this.stored.save(this.stored.create({ name, endpoint }));
+      return await this.repository.save(this.repository.create({ name, endpoint }));
     } catch (error) {
       if (!violates(error, 'partners_name_taken')) throw error;
       throw new ConflictException('A partner with this name already exists.');
@@ -54,14 +54,14 @@ export class PartnersController {
   @Get()
   @ApiOkResponse({ type: [Partner], description: 'The newest 100.' })
   list(): Promise<Partner[]> {
-    return this.stored.find({ order: { createdAt: 'DESC' }, take: 100 });
+    return this.repository.find({ order: { createdAt: 'DESC' }, take: 100 });
   }
 
   /**
    * Validates a partner's URL as far as possible without DNS. Each request checks the URL again, together with its
    * addresses.
    */
-  private endpointOf(value: unknown): string {
+  private requiredEndpoint(value: unknown): string {
     const url = requiredText('endpoint', value, /^https:\/\/./, 'a URL that begins with https://');
     const verdict = this.http.checkDestination(url);
     if (verdict.allowed) return url;

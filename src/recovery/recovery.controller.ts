@@ -61,12 +61,12 @@ export class RecoveryController {
   })
   @ApiNotFoundResponse({ description: 'The link was used, cancelled, or has expired.' })
   complete(@Body() body: unknown): Promise<CompletedRecovery> {
-    const given = body as Partial<FollowedRecovery> | undefined;
-    const token = requiredText('token', given?.token, /^[\w-]{43}$/, 'the token of the link');
+    const input = body as Partial<FollowedRecovery> | undefined;
+    const token = requiredText('token', input?.token, /^[\w-]{43}$/, 'the token of the link');
     const passkey =
-      given?.passkey === undefined
+      input?.passkey === undefined
         ? undefined
-        : requiredText('passkey', given.passkey, /^[^\p{Cc}\p{Cs}]{1,80}$/u, '1 to 80 characters');
+        : requiredText('passkey', input.passkey, /^[^\p{Cc}\p{Cs}]{1,80}$/u, '1 to 80 characters');
     return this.recoveries.complete(token, passkey);
   }
 

@@ -45,7 +45,7 @@ export class RecoveryService {
         [email],
       );
       // A separate statement, so that it sees changes committed while waiting for the lock.
-      if (!found || (await this.startedLately(tx, found.accountId))) return;
+      if (!found || (await this.hasRecentRecovery(tx, found.accountId))) return;
       const recoveryId = randomUUID();
       await tx.query(
         `INSERT INTO recoveries (id, account_id, address_id, token_digest, expires_at)
@@ -80,7 +80,7 @@ export class RecoveryService {
    */
   complete(token: string, passkey: string | undefined): Promise<CompletedRecovery> {
     return this.recorder.transaction(async (tx) => {
-      const { id: recoveryId, accountId } = await this.use(tx, tokenDigest(token));
+      const { id: recoveryId, accountId } = await this.markUsed(tx, tokenDigest(token));
       await this.sessions.revokeSessions(tx, { accountId });
       if (passkey === undefined) {
         await tx.query('DELETE FROM passkeys WHERE account_id = $1', [accountId]);
@@ -127,7 +127,7 @@ export class RecoveryService {
   }
 
   /** Whether the account has an open recovery that was started in the last five minutes. */
-  private async startedLately(tx: EntityManager, accountId: string): Promise<boolean> {
+  private async hasRecentRecovery(tx: EntityManager, accountId: string): Promise<boolean> {
     const [{ lately }] = await tx.query<[{ lately: boolean }]>(
       `SELECT EXISTS (SELECT FROM recoveries WHERE account_id = $1 AND used_at IS NULL AND cancelled_at IS NULL
                          AND started_at > now() - interval '5 minutes') AS lately`,
@@ -141,7 +141,7 @@ export class RecoveryService {
    *
    * @throws NotFoundException if the link is no longer valid
    */
-  private async use(tx: EntityManager, digest: Buffer): Promise<OpenRecovery> {
+  private async markUsed(tx: EntityManager, digest: Buffer): Promise<OpenRecovery> {
     // Lock the account before the recovery, in the same order as a purge.
     await tx.query(
       `SELECT FROM recoveries r JOIN accounts a ON a.id = r.account_id WHERE r.token_digest = $1 FOR NO KEY UPDATE OF a`,

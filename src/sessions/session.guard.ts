@@ -29,13 +29,13 @@ export class SessionGuard implements CanActivate {
   async canActivate(context: ExecutionContext): Promise<boolean> {
     const request = context.switchToHttp().getRequest<Request>();
     const [, token] = /^Bearer ([\w-]{43})$/i.exec(request.headers.authorization ?? '') ?? [];
-    const session = token === undefined ? undefined : await this.sessionOf(token);
+    const session = token === undefined ? undefined : await this.findActiveSession(token);
     if (!session) throw new UnauthorizedException('Sign in first. This route requires the token of an active session.');
     request.session = session;
     return true;
   }
 
-  private async sessionOf(token: string): Promise<Session | undefined> {
+  private async findActiveSession(token: string): Promise<Session | undefined> {
     const [row] = await this.dataSource.query<Session[]>(
       `SELECT s.id, s.account_id AS "accountId", s.passkey_id AS "passkeyId"
          FROM sessions s JOIN accounts a ON a.id = s.account_id

@@ -7,7 +7,7 @@ import { tokenDigest } from '../links/link-tokens';
 import type { Session } from './session.guard';
 
 /** Selects the sessions to end: all of an account, all but one, or a single one. */
-export interface EndingSessions {
+export interface SessionFilter {
   readonly accountId: string;
   readonly except?: string;
   readonly only?: string;
@@ -52,7 +52,7 @@ export class SessionsService {
    * @throws UnauthorizedException when the session has ended
    */
   async lockAccount(tx: EntityManager, { id, accountId }: Session): Promise<void> {
-    await lock(tx, accountId);
+    await lockAccountRow(tx, accountId);
     const [open] = await tx.query<unknown[]>('SELECT id FROM sessions WHERE id = $1', [id]);
     if (!open) throw new UnauthorizedException('Your session has ended. Sign in again.');
   }
@@ -66,8 +66,8 @@ export class SessionsService {
    *
    * @returns the number of ended sessions
    */
-  async revokeSessions(tx: EntityManager, { accountId, except, only }: EndingSessions): Promise<number> {
-    if (only === undefined) await lock(tx, accountId);
+  async revokeSessions(tx: EntityManager, { accountId, except, only }: SessionFilter): Promise<number> {
+    if (only === undefined) await lockAccountRow(tx, accountId);
     const ended = await tx.query<{ id: string; early: boolean }[]>(
       `SELECT id, expires_at > now() AS early FROM sessions
         WHERE account_id = $1 AND ($2::uuid IS NULL OR id <> $2) AND ($3::uuid IS NULL OR id = $3)
@@ -85,5 +85,5 @@ export class SessionsService {
 }
 
 /** Locks an account until the commit. Other transactions can still insert rows that refer to it. */
-const lock = (tx: EntityManager, accountId: string): Promise<unknown> =>
+const lockAccountRow = (tx: EntityManager, accountId: string): Promise<unknown> =>
   tx.query('SELECT FROM accounts WHERE id = $1 FOR NO KEY UPDATE', [accountId]);

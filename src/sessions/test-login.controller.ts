@@ -37,12 +37,12 @@ export class TestLoginController {
   @ApiCreatedResponse({ type: BegunSession })
   @ApiNotFoundResponse({ description: 'There is no such account, it is not active, or it has no such passkey.' })
   async login(@Body() body: unknown): Promise<BegunSession> {
-    const given = body as Partial<TestLogin> | undefined;
-    const handle = requiredText('handle', given?.handle, /^.{1,40}$/, '1 to 40 characters');
+    const input = body as Partial<TestLogin> | undefined;
+    const handle = requiredText('handle', input?.handle, /^.{1,40}$/, '1 to 40 characters');
     const passkey =
-      given?.passkey === undefined
+      input?.passkey === undefined
         ? undefined
-        : requiredText('passkey', given.passkey, /^.{1,80}$/u, '1 to 80 characters');
+        : requiredText('passkey', input.passkey, /^.{1,80}$/u, '1 to 80 characters');
     const session = await this.recorder.transaction(async (tx) => {
       const [account] = await tx.query<{ id: string; passkeyId: string | null }[]>(
         `SELECT a.id, p.id AS "passkeyId" FROM accounts a LEFT JOIN passkeys p ON p.account_id = a.id AND p.name = $2

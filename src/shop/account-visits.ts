@@ -21,7 +21,7 @@ export class AccountVisits {
   ) {}
 
   /** Registers two partners as OpenID clients, or updates their logout URIs, whose port can change between starts. */
-  async prepare(): Promise<void> {
+  async registerClients(): Promise<void> {
     await this.dataSource.query(
       `INSERT INTO oidc_clients (id, name, redirect_uri, backchannel_logout_uri, secret_digest)
        SELECT lower(name), name, 'https://partner.example/callback', uri, '' FROM unnest($1::text[], $2::text[]) AS client (name, uri)

@@ -20,9 +20,9 @@ export const items = [
 /** The fraction of all orders that is refunded. */
 export const refundedShare = 0.15;
 
-export const anyItem = (): string => anyOf(items);
+export const randomItem = (): string => pickRandom(items);
 
-export const anyOf = <T>(list: readonly T[]): T => list[Math.floor(Math.random() * list.length)]!;
+export const pickRandom = <T>(list: readonly T[]): T => list[Math.floor(Math.random() * list.length)]!;
 
 export interface Customer {
   readonly accountId: string;

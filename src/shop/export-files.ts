@@ -5,7 +5,7 @@ import { join } from 'node:path';
 const folder = join('.data', 'exports');
 
 /** Export files are kept as long as failed deliveries, since a retry continues their file. */
-const keptFor = 30 * 86_400_000;
+const retentionMs = 30 * 86_400_000;
 
 /** Stands in for a file store. */
 @Injectable()
@@ -31,7 +31,7 @@ export class ExportFiles {
     await mkdir(folder, { recursive: true });
     for (const name of await readdir(folder)) {
       const { mtimeMs } = await stat(join(folder, name));
-      if (mtimeMs < Date.now() - keptFor) await rm(join(folder, name), { force: true });
+      if (mtimeMs < Date.now() - retentionMs) await rm(join(folder, name), { force: true });
     }
   }
 }

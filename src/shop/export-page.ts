@@ -1,13 +1,13 @@
 import { documentOf, html, type Html } from 'nest-deliveries/pages';
 import type { ExportJob } from './order-export';
 
-interface ShownExport {
+interface ExportView {
   /** The URL path of the export's page. */
   readonly path: string;
   readonly job: ExportJob;
 }
 
-function textOf({ status, state, error, output, payload }: ExportJob): string {
+function statusText({ status, state, error, output, payload }: ExportJob): string {
   const exported = (output?.exported ?? 0).toLocaleString('en');
   if (status === 'succeeded') return `${exported} orders are exported.`;
   if (status === 'cancelled') return `Cancelled after ${exported} orders.`;
@@ -16,23 +16,23 @@ function textOf({ status, state, error, output, payload }: ExportJob): string {
   return state === 'running' ? `Exporting: ${count}` : `Waiting for a worker: ${count}`;
 }
 
-function buttonsOf({ path, job: { id, status } }: ShownExport): Html {
+function renderButtons({ path, job: { id, status } }: ExportView): Html {
   return html`${status === 'succeeded' && html`<a class="button key" href="${path}/orders.jsonl">Download</a>`}
     ${status === 'pending' ? html`<button class="danger" formaction="${path}/cancel">Cancel</button>` : html`<button>Export again</button>`}
     <a class="button" href="/admin/deliveries/messages/${id}">See it in the dashboard</a>`;
 }
 
 /** Returns the JSON with which an open page updates its progress bar, text and buttons. */
-export const exportUpdate = (shown: ShownExport): object => ({
-  isPending: shown.job.status === 'pending',
-  percent: shown.job.output?.percent ?? 0,
-  text: textOf(shown.job),
-  buttons: String(buttonsOf(shown)),
+export const exportUpdate = (view: ExportView): object => ({
+  isPending: view.job.status === 'pending',
+  percent: view.job.output?.percent ?? 0,
+  text: statusText(view.job),
+  buttons: String(renderButtons(view)),
 });
 
 /** Renders the page of an export, or without an argument the page that starts one. */
-export function exportPage(shown?: ShownExport): string {
-  const isPending = shown?.job.status === 'pending';
+export function exportPage(view?: ExportView): string {
+  const isPending = view?.job.status === 'pending';
   return documentOf({
     title: 'Export',
     site: 'nest-deliveries',
@@ -51,12 +51,12 @@ export function exportPage(shown?: ShownExport): string {
           <code>waitFor</code>. If the shop crashes, the export continues at its last part after the next start.
         </p>
         ${
-          shown &&
-          html`<progress id="progress" value="${shown.job.output?.percent ?? 0}" max="100" aria-label="Progress"></progress>
-            <p id="text">${textOf(shown.job)}</p>`
+          view &&
+          html`<progress id="progress" value="${view.job.output?.percent ?? 0}" max="100" aria-label="Progress"></progress>
+            <p id="text">${statusText(view.job)}</p>`
         }
         <form class="buttons" method="post" action="/shop/exports" id="buttons">
-          ${shown ? buttonsOf(shown) : html`<button class="key">Start the export</button>`}
+          ${view ? renderButtons(view) : html`<button class="key">Start the export</button>`}
         </form>
       </main>
     `,

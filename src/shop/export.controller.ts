@@ -17,7 +17,7 @@ import { type ExportJob, OrderExport } from './order-export';
 import { ThisMachineGuard } from './this-machine.guard';
 
 /** How long a status request waits for the end of the export before it returns the progress. */
-const longPoll = 400;
+const longPollMs = 400;
 
 /** Starts an export, and shows its progress. The shop has no users, so it checks no owner. */
 @ApiExcludeController()
@@ -44,18 +44,18 @@ export class ExportController {
   @Post()
   @Redirect('', 303)
   async start(): Promise<{ url: string }> {
-    return { url: pathOf(await this.exports.start()) };
+    return { url: exportPath(await this.exports.start()) };
   }
 
   @Get(':id')
   @Header('content-type', 'text/html; charset=utf-8')
   async show(@Param('id') id: string): Promise<string> {
-    return exportPage({ path: pathOf(id), job: await this.find(id) });
+    return exportPage({ path: exportPath(id), job: await this.find(id) });
   }
 
   @Get(':id/status')
   async status(@Param('id') id: string): Promise<object> {
-    return exportUpdate({ path: pathOf(id), job: await this.find(id, longPoll) });
+    return exportUpdate({ path: exportPath(id), job: await this.find(id, longPollMs) });
   }
 
   @Post(':id/cancel')
@@ -65,7 +65,7 @@ export class ExportController {
       // The export has just ended or was deleted. Its page says which.
       if (!(error instanceof DeliveryStateError || error instanceof DeliveryNotFoundError)) throw error;
     });
-    return { url: pathOf(id) };
+    return { url: exportPath(id) };
   }
 
   @Get(':id/orders.jsonl')
@@ -75,11 +75,11 @@ export class ExportController {
     return new StreamableFile(await this.files.read(job.id), { type: 'application/jsonl', disposition: 'attachment' });
   }
 
-  private find(id: string, timeout?: number): Promise<ExportJob> {
-    return this.exports.find(id, timeout).catch((error: unknown) => {
+  private find(id: string, timeoutMs?: number): Promise<ExportJob> {
+    return this.exports.find(id, timeoutMs).catch((error: unknown) => {
       throw error instanceof DeliveryNotFoundError ? new NotFoundException('There is no such export.') : error;
     });
   }
 }
 
-const pathOf = (id: string): string => `/shop/exports/${encodeURIComponent(id)}`;
+const exportPath = (id: string): string => `/shop/exports/${encodeURIComponent(id)}`;

@@ -3,14 +3,14 @@ import { catchError, defer, EMPTY, Observable, repeat, share, timer } from 'rxjs
 import { DataSource } from 'typeorm';
 import { DeliveryOperations, type Situation } from 'nest-deliveries';
 import { Mailbox } from './mailbox';
-import { Opening } from './opening';
+import { ShopSetup } from './shop-setup';
 import { ShopSettings } from './settings';
 import { Shop, type RecentOrder } from './shop.service';
 import { StoreServers } from './store-servers';
 import { type StoreName, storeNames, tenantOf } from './stores';
 
 /** The rows of the page's list of receivers. */
-const names = [...storeNames, 'Others', 'Customers'] as const;
+const receiverNames = [...storeNames, 'Others', 'Customers'] as const;
 
 /** A large store, all other stores, or the mailboxes of all customers. */
 export interface Receiver {
@@ -37,32 +37,32 @@ export interface ShopState {
 
 /** Provides the state that the shop's page shows. It is read only while a page is open, once for all open pages. */
 @Injectable()
-export class Live implements OnApplicationBootstrap {
-  private readonly counts = new Map(names.map((name) => [name, { arrived: 0, failed: 0 }]));
+export class LiveShopState implements OnApplicationBootstrap {
+  private readonly counts = new Map(receiverNames.map((name) => [name, { arrived: 0, failed: 0 }]));
 
   /** Emits the state periodically while there is a subscriber. */
   readonly states: Observable<ShopState> = new Observable<ShopState>((subscriber) => {
-    const leave = this.shop.watch();
-    const { refresh } = this.settings.load;
-    let began = 0;
+    const stopWatching = this.shop.watch();
+    const { refreshMs } = this.settings.load;
+    let readStartedAt = 0;
     const updates = defer(() => {
-      began = performance.now();
+      readStartedAt = performance.now();
       return this.read();
     })
       .pipe(
         catchError(() => EMPTY),
         // Pause for at least twice as long as the read took, so that a busy database still has time for the workers.
-        repeat({ delay: () => timer(Math.max(refresh, 2 * (performance.now() - began))) }),
+        repeat({ delay: () => timer(Math.max(refreshMs, 2 * (performance.now() - readStartedAt))) }),
       )
       .subscribe(subscriber);
     return () => {
       updates.unsubscribe();
-      leave();
+      stopWatching();
     };
   }).pipe(share());
 
   constructor(
-    private readonly opening: Opening,
+    private readonly setup: ShopSetup,
     private readonly operations: DeliveryOperations,
     private readonly shop: Shop,
     private readonly dataSource: DataSource,
@@ -71,17 +71,17 @@ export class Live implements OnApplicationBootstrap {
     private readonly settings: ShopSettings,
   ) {
     servers.onAnswer((tenant, status) => {
-      const count = this.countsFor(nameOf({ channel: 'webhooks', tenant }));
+      const count = this.countsFor(receiverName({ channel: 'webhooks', tenant }));
       if (status === 200) count.arrived += 1;
       else count.failed += 1;
     });
   }
 
   async onApplicationBootstrap(): Promise<void> {
-    await this.opening.customers();
+    await this.setup.ensureReady();
     const today = new Date(new Date().setHours(0, 0, 0, 0));
-    for (const row of await this.dataSource.query<Count[]>(arrivedSql, [today])) {
-      this.countsFor(nameOf(row)).arrived += row.count;
+    for (const row of await this.dataSource.query<DeliveryCountRow[]>(arrivedSql, [today])) {
+      this.countsFor(receiverName(row)).arrived += row.count;
     }
   }
 
@@ -89,13 +89,13 @@ export class Live implements OnApplicationBootstrap {
     const [situation, orders, waiting] = await Promise.all([
       this.operations.situation(),
       this.shop.latest(6),
-      this.dataSource.query<Count[]>(waitingSql),
+      this.dataSource.query<DeliveryCountRow[]>(waitingSql),
     ]);
-    const receivers = names.map((name) => {
+    const receivers = receiverNames.map((name) => {
       const { arrived, failed } = this.countsFor(name);
       return {
         name,
-        waiting: waiting.reduce((sum, row) => sum + (nameOf(row) === name ? row.count : 0), 0),
+        waiting: waiting.reduce((sum, row) => sum + (receiverName(row) === name ? row.count : 0), 0),
         arrived: arrived + (name === 'Customers' ? this.mailbox.received : 0),
         failed,
         isDown: this.servers.isDown(name.toLowerCase()),
@@ -109,14 +109,14 @@ export class Live implements OnApplicationBootstrap {
   }
 }
 
-interface Count {
+interface DeliveryCountRow {
   readonly channel: string;
   readonly tenant: string;
   readonly count: number;
 }
 
 /** Returns the row of the page under which the deliveries of a channel and a tenant are counted. */
-const nameOf = ({ channel, tenant }: Omit<Count, 'count'>): Receiver['name'] =>
+const receiverName = ({ channel, tenant }: Omit<DeliveryCountRow, 'count'>): Receiver['name'] =>
   channel === 'email' ? 'Customers' : (storeNames.find((name) => tenantOf(name) === tenant) ?? 'Others');
 
 const countSql = (condition: string): string => `

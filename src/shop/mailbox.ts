@@ -6,7 +6,7 @@ import { simpleParser } from 'mailparser';
 import { SMTPServer } from 'smtp-server';
 
 /** An email as received. */
-interface Stored {
+interface StoredMail {
   readonly number: number;
   readonly to: string;
   readonly source: Buffer;
@@ -21,11 +21,11 @@ export interface Mail {
 }
 
 /** The number of emails that are kept. */
-const capacity = 200;
+const maxStoredMails = 200;
 
 /** The mailbox of all customers: an SMTP server on this machine that forwards nothing. */
 export class Mailbox {
-  private readonly kept: Stored[] = [];
+  private readonly mails: StoredMail[] = [];
   /** The number of emails received since the start. */
   received = 0;
 
@@ -37,11 +37,11 @@ export class Mailbox {
       disabledCommands: ['AUTH', 'STARTTLS'],
       disableReverseLookup: true,
       onData: (stream, { envelope }, done) => {
-        const take = async (): Promise<void> => {
+        const receive = async (): Promise<void> => {
           const source = await buffer(stream);
-          for (const { address } of envelope.rcptTo) mailbox.keep(address, source);
+          for (const { address } of envelope.rcptTo) mailbox.store(address, source);
         };
-        callbackify(take)((error) => done(error));
+        callbackify(receive)((error) => done(error));
       },
     });
     const mailbox = new Mailbox(server);
@@ -58,26 +58,26 @@ export class Mailbox {
 
   /** Returns up to `count` emails, the newest first. */
   latest(count: number): Promise<Mail[]> {
-    return Promise.all(this.kept.slice(-count).toReversed().map(parsed));
+    return Promise.all(this.mails.slice(-count).toReversed().map(parseMail));
   }
 
   async find(number: number): Promise<Mail | undefined> {
-    const stored = this.kept.find((mail) => mail.number === number);
-    return stored && parsed(stored);
+    const stored = this.mails.find((mail) => mail.number === number);
+    return stored && parseMail(stored);
   }
 
   close(): Promise<void> {
     return new Promise((resolve) => this.server.close(() => resolve()));
   }
 
-  private keep(to: string, source: Buffer): void {
+  private store(to: string, source: Buffer): void {
     this.received += 1;
-    this.kept.push({ number: this.received, to, source });
-    if (this.kept.length > capacity) this.kept.shift();
+    this.mails.push({ number: this.received, to, source });
+    if (this.mails.length > maxStoredMails) this.mails.shift();
   }
 }
 
-async function parsed({ number, to, source }: Stored): Promise<Mail> {
+async function parseMail({ number, to, source }: StoredMail): Promise<Mail> {
   const { subject = '', html } = await simpleParser(source, { skipHtmlToText: true });
   return { number, to, subject, html: html || '' };
 }

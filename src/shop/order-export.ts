@@ -13,7 +13,7 @@ import { DataSource } from 'typeorm';
 import { ExportFiles } from './export-files';
 
 /** The event that starts an export. Orders after `lastOrder` are left out, so that the export ends. */
-const exportAsked = deliveryEvent<{ lastOrder: number; total: number }>('export_asked');
+const exportRequested = deliveryEvent<{ lastOrder: number; total: number }>('export_asked');
 
 export interface ExportProgress {
   readonly percent: number;
@@ -24,10 +24,10 @@ export interface ExportProgress {
   readonly bytes: number;
 }
 
-export type ExportJob = JobStatus<ExportProgress, PayloadOf<typeof exportAsked>>;
+export type ExportJob = JobStatus<ExportProgress, PayloadOf<typeof exportRequested>>;
 
 /** The export is slow on purpose, so that there is time to watch it and to cancel it. */
-const pace = { parts: 25, pause: 400 };
+const pace = { parts: 25, pauseMs: 400 };
 
 /** Exports all orders as JSON Lines. It has no table: its progress and its position are the handler's output. */
 @Injectable()
@@ -45,10 +45,10 @@ export class OrderExport {
    * @returns the id of the event
    */
   async start(): Promise<string> {
-    const [orders] = await this.dataSource.query<[PayloadOf<typeof exportAsked>]>(
+    const [orders] = await this.dataSource.query<[PayloadOf<typeof exportRequested>]>(
       'SELECT coalesce(max(number), 0) AS "lastOrder", count(*)::integer AS total FROM orders',
     );
-    const { eventId } = await this.recorder.emit(exportAsked(orders));
+    const { eventId } = await this.recorder.emit(exportRequested(orders));
     return eventId;
   }
 
@@ -66,13 +66,13 @@ export class OrderExport {
     await this.operations.cancel(job.id, { actor: 'you' });
   }
 
-  @DeliveryHandler(exportAsked, { name: 'order-export', sendTimeout: '10m', maxAttempts: 5, concurrency: 2 })
-  async run({ lastOrder, total }: PayloadOf<typeof exportAsked>, { delivery, signal }: Handling): Promise<void> {
+  @DeliveryHandler(exportRequested, { name: 'order-export', sendTimeout: '10m', maxAttempts: 5, concurrency: 2 })
+  async run({ lastOrder, total }: PayloadOf<typeof exportRequested>, { delivery, signal }: Handling): Promise<void> {
     await this.files.deleteOld();
     const stored = (await this.operations.show(delivery.id)).output as ExportProgress | null;
     let progress = stored ?? { percent: 0, exported: 0, afterOrder: 0, bytes: 0 };
     while (progress.percent < 100) {
-      await sleep(pace.pause, undefined, { signal });
+      await sleep(pace.pauseMs, undefined, { signal });
       const orders = await this.dataSource.query<{ number: number }[]>(
         'SELECT number, placed_at, store, item, status FROM orders WHERE number > $1 AND number <= $2 ORDER BY number LIMIT $3',
         [progress.afterOrder, lastOrder, Math.ceil(total / pace.parts)],

@@ -1,77 +1,77 @@
 import { explain, type Line, type Situation } from 'nest-deliveries';
 import { documentOf, html, type Html } from 'nest-deliveries/pages';
-import { subjectOf } from '../webhooks/event-types';
+import { orderSubject } from '../webhooks/event-types';
 import type { Receiver, ShopState } from './live';
-import { featured, smallStores, tenantOf } from './stores';
+import { featuredStores, smallStores, tenantOf } from './stores';
 
 /** The parts of the page that change, by the id of their element. */
-function partsOf({ situation, orders, receivers, rush, complaint }: ShopState): Record<string, Html> {
+function renderLiveParts({ situation, orders, receivers, rush, complaint }: ShopState): Record<string, Html> {
   const parts: Record<string, Html> = {
-    situation: firstLineOf(situation),
+    situation: renderSituation(situation),
     acts: html`
-      <button class="key" formaction="/shop/orders">Place ${counted(rush)} orders</button>
-      ${switchOf('Hooli', receivers)} ${switchOf('Acme', receivers)}
+      <button class="key" formaction="/shop/orders">Place ${formatCount(rush)} orders</button>
+      ${outageButton('Hooli', receivers)} ${outageButton('Acme', receivers)}
       <a class="button" href="/admin/deliveries">Open the dashboard</a>
       <a class="button" href="/shop/exports">Export the orders</a>
     `,
     complaint: html`${
       complaint !== undefined &&
-      html`<b>A customer writes:</b> “I paid for order ${linkTo(complaint)}, but never got an invoice.” Click the order to find out why.`
+      html`<b>A customer writes:</b> “I paid for order ${orderLink(complaint)}, but never got an invoice.” Click the order to find out why.`
     }`,
     orders: html`${orders.map(
       ({ number, customer, item, points }) =>
         html`<li>
-          <span><b title="${counted(points)} loyalty points">${customer}</b> orders ${item}</span> ${linkTo(number)}
+          <span><b title="${formatCount(points)} loyalty points">${customer}</b> orders ${item}</span> ${orderLink(number)}
         </li>`,
     )}`,
   };
   for (const { name, waiting, arrived, isDown } of receivers) {
-    const word = isDown
-      ? html`<span class="bad">${counted(waiting)} waiting</span>`
-      : html`<span>${counted(waiting)} waiting</span>`;
-    parts[`waiting-${name}`] = html`${waiting > 0 && [pile(waiting), word]}`;
-    parts[`arrived-${name}`] = html`${counted(arrived)}`;
-    parts[`manner-${name}`] = isDown ? html`<span class="bad">answers 503</span>` : html`${mannerOf(name)}`;
+    const waitingLabel = isDown
+      ? html`<span class="bad">${formatCount(waiting)} waiting</span>`
+      : html`<span>${formatCount(waiting)} waiting</span>`;
+    parts[`waiting-${name}`] = html`${waiting > 0 && [renderWaitingDots(waiting), waitingLabel]}`;
+    parts[`arrived-${name}`] = html`${formatCount(arrived)}`;
+    parts[`manner-${name}`] = isDown ? html`<span class="bad">answers 503</span>` : html`${receiverCaption(name)}`;
   }
   return parts;
 }
 
-const linkTo = (number: number): Html =>
-  html`<a href="/admin/deliveries/search?q=${subjectOf({ number })}">${subjectOf({ number })}</a>`;
+const orderLink = (number: number): Html =>
+  html`<a href="/admin/deliveries/search?q=${orderSubject({ number })}">${orderSubject({ number })}</a>`;
 
 /** Returns the caption that says how a receiver answers. */
-function mannerOf(name: Receiver['name']): string {
+function receiverCaption(name: Receiver['name']): string {
   if (name === 'Customers') return 'get emails';
-  return name === 'Others' ? `${smallStores.length} stores; some always fail` : featured[name].manner;
+  return name === 'Others' ? `${smallStores.length} stores; some always fail` : featuredStores[name].caption;
 }
 
 /** Renders the name of a receiver. The name of a store links to its portal. */
-const labelOf = (name: Receiver['name']): Html =>
+const receiverLabel = (name: Receiver['name']): Html =>
   name === 'Customers' || name === 'Others'
     ? html`${name}`
     : html`<a href="/shop/webhooks?store=${tenantOf(name)}">${name}</a>`;
 
 /** Formats a line of the dashboard as text. Times are in this machine's time zone, since only local browsers see them. */
-const textOf = (line: Line): string =>
+const formatLine = (line: Line): string =>
   line.map((part) => (part instanceof Date ? part.toLocaleTimeString('en-GB', { timeStyle: 'short' }) : part)).join('');
 
 /** Renders the dashboard's summary of the situation. */
-function firstLineOf(situation: Situation): Html {
+function renderSituation(situation: Situation): Html {
   const { headline, details } = explain(situation);
   const isCalm = situation.severity === 'ok' || situation.severity === 'note';
-  return html`<b class="${isCalm ? '' : 'bad'}">${textOf(headline)}</b> <p>${textOf(details)}</p>`;
+  return html`<b class="${isCalm ? '' : 'bad'}">${formatLine(headline)}</b> <p>${formatLine(details)}</p>`;
 }
 
-const counted = (count: number): string => count.toLocaleString('en');
+const formatCount = (count: number): string => count.toLocaleString('en');
 
 /** Renders the button that breaks a store, or brings it back. */
-const switchOf = (name: 'Hooli' | 'Acme', receivers: readonly Receiver[]): Html =>
+const outageButton = (name: 'Hooli' | 'Acme', receivers: readonly Receiver[]): Html =>
   receivers.some((receiver) => receiver.name === name && receiver.isDown)
     ? html`<button name="bringBack" value="${name}">Bring ${name} back</button>`
     : html`<button name="breakDown" value="${name}">Break ${name}</button>`;
 
 /** Draws dots for waiting messages. The number of dots grows with the square root of the number of messages. */
-function pile(waiting: number): Html {
+function renderWaitingDots(waiting: number): Html {
   const dots = Array.from({ length: Math.min(45, waiting, Math.ceil(Math.sqrt(waiting) * 1.5)) }, (_, dot) => dot);
   const columns = Math.ceil(dots.length / 3);
   return html`<svg width="${columns * 7}" height="21" aria-hidden="true">
@@ -84,13 +84,13 @@ function pile(waiting: number): Html {
 /** Returns the JSON with which an open page replaces its changing parts and animates deliveries. */
 export function shopUpdate(state: ShopState): object {
   return {
-    parts: Object.fromEntries(Object.entries(partsOf(state)).map(([id, part]) => [id, String(part)])),
+    parts: Object.fromEntries(Object.entries(renderLiveParts(state)).map(([id, part]) => [id, String(part)])),
     receivers: state.receivers.map(({ name, arrived, failed }) => ({ name, arrived, failed })),
   };
 }
 
 export function shopPage(state: ShopState, databaseUrl: string): string {
-  const parts = partsOf(state);
+  const parts = renderLiveParts(state);
   return documentOf({
     title: 'A shop',
     site: 'nest-deliveries',
@@ -126,7 +126,7 @@ export function shopPage(state: ShopState, databaseUrl: string): string {
               <h2>Deliveries on their way</h2>
               <h2>Received today</h2>
             </div>
-            ${state.receivers.map(({ name }) => lane(name, parts))}
+            ${state.receivers.map(({ name }) => renderReceiver(name, parts))}
           </section>
         </div>
         <footer class="dim small">
@@ -141,12 +141,12 @@ export function shopPage(state: ShopState, databaseUrl: string): string {
 }
 
 /** Renders the row of one receiver. */
-const lane = (name: Receiver['name'], parts: Record<string, Html>): Html => html`
+const renderReceiver = (name: Receiver['name'], parts: Record<string, Html>): Html => html`
   <div class="lane">
     <div class="track" id="track-${name}"></div>
     <div class="waiting" id="waiting-${name}">${parts[`waiting-${name}`]}</div>
     <div class="receiver">
-      <b>${labelOf(name)}</b>
+      <b>${receiverLabel(name)}</b>
       <output id="arrived-${name}">${parts[`arrived-${name}`]}</output>
       <small id="manner-${name}">${parts[`manner-${name}`]}</small>
     </div>

@@ -12,7 +12,7 @@ import { freePort } from '../free-port';
 export const partnerNames = ['Acme', 'Initech', 'Globex', 'Hooli', 'Stark'] as const;
 
 /** The partners' server uses this port if it is free, because the URLs of partners are stored with their messages. */
-const usualPort = 4_100;
+const preferredPort = 4_100;
 
 export type PartnerName = (typeof partnerNames)[number];
 
@@ -22,7 +22,7 @@ export interface Answer {
 }
 
 /** A request as a partner received it. */
-export interface Arrival {
+export interface PartnerRequest {
   readonly partner: PartnerName;
   /** The same on every attempt of a delivery. */
   readonly deliveryId: string;
@@ -31,7 +31,7 @@ export interface Arrival {
 }
 
 /** How a partner answers. Without an answer, the request stays open until the sender gives up. */
-export type Manner = (arrival: Arrival) => Answer | undefined | Promise<Answer | undefined>;
+export type Behaviour = (arrival: PartnerRequest) => Answer | undefined | Promise<Answer | undefined>;
 
 const ok: Answer = { status: 200 };
 const unavailable: Answer = { status: 503 };
@@ -40,7 +40,7 @@ const unavailable: Answer = { status: 503 };
  * Creates the default behaviour of each partner. Globex fails every fourth request, and Stark accepts 40 requests in
  * two seconds.
  */
-const usualManners = (): Record<PartnerName, Manner> => {
+const createDefaultBehaviours = (): Record<PartnerName, Behaviour> => {
   let globexRequests = 0;
   let starkWindow = 0;
   let starkRequests = 0;
@@ -70,9 +70,9 @@ const usualManners = (): Record<PartnerName, Manner> => {
 /** The partners: one HTTP server on this machine, with a path for each. */
 export class PartnerServers {
   private readonly down = new Set<PartnerName>();
-  private readonly usual = usualManners();
-  private readonly manners = new Map<PartnerName, Manner>();
-  private readonly listeners: ((arrival: Arrival, status: number) => void)[] = [];
+  private readonly defaultBehaviours = createDefaultBehaviours();
+  private readonly overrides = new Map<PartnerName, Behaviour>();
+  private readonly listeners: ((arrival: PartnerRequest, status: number) => void)[] = [];
 
   private constructor(private readonly server: Server) {}
 
@@ -84,7 +84,7 @@ export class PartnerServers {
       response.on('error', () => undefined);
       servers.handle(request, response).catch(() => response.destroy());
     });
-    server.listen(await freePort(usualPort), '127.0.0.1');
+    server.listen(await freePort(preferredPort), '127.0.0.1');
     await once(server, 'listening');
     return servers;
   }
@@ -100,13 +100,13 @@ export class PartnerServers {
   }
 
   /** Replaces how a partner answers; undefined restores its default behaviour. */
-  behave(partner: PartnerName, manner: Manner | undefined): void {
-    if (manner) this.manners.set(partner, manner);
-    else this.manners.delete(partner);
+  setBehaviour(partner: PartnerName, behaviour: Behaviour | undefined): void {
+    if (behaviour) this.overrides.set(partner, behaviour);
+    else this.overrides.delete(partner);
   }
 
   /** Calls the listener for each answered request. */
-  onAnswer(listener: (arrival: Arrival, status: number) => void): void {
+  onAnswer(listener: (arrival: PartnerRequest, status: number) => void): void {
     this.listeners.push(listener);
   }
 
@@ -120,15 +120,15 @@ export class PartnerServers {
     if (!partner) return void response.writeHead(404).end();
     const { headers } = request;
     const content = await text(request);
-    const arrival: Arrival = {
+    const arrival: PartnerRequest = {
       partner,
       deliveryId: String(headers['delivery-id']),
       // Logout tokens come as a form.
-      body: headers['content-type'] === 'application/json' ? (JSON.parse(content) as Arrival['body']) : {},
+      body: headers['content-type'] === 'application/json' ? (JSON.parse(content) as PartnerRequest['body']) : {},
       userAgent: headers['user-agent'] ?? '',
     };
-    const manner = this.manners.get(partner) ?? this.usual[partner];
-    const answer = this.down.has(partner) ? unavailable : await manner(arrival);
+    const behaviour = this.overrides.get(partner) ?? this.defaultBehaviours[partner];
+    const answer = this.down.has(partner) ? unavailable : await behaviour(arrival);
     if (!answer) return;
     for (const listener of this.listeners) listener(arrival, answer.status);
     response.writeHead(answer.status, answer.headers).end();

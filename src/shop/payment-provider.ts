@@ -1,6 +1,6 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import type { NewOrder } from '../orders/orders.service';
-import { subjectOf } from '../webhooks/event-types';
+import { orderSubject } from '../webhooks/event-types';
 
 /** The webhook about a payment, in the form that Stripe uses. */
 export interface Payment {
@@ -21,7 +21,7 @@ export class PaymentProvider {
     const payment: Payment = {
       id: `evt_${randomBytes(8).toString('hex')}`,
       type: 'checkout.session.completed',
-      data: { object: { client_reference_id: subjectOf(order), metadata: order } },
+      data: { object: { client_reference_id: orderSubject(order), metadata: order } },
     };
     const body = JSON.stringify(payment);
     const time = Math.floor(Date.now() / 1_000);

@@ -7,23 +7,29 @@ export interface Load {
   /** How many of the button's orders share a transaction, and how many such transactions run at the same time. */
   readonly batch: { readonly size: number; readonly parallel: number };
   /** The shortest time between two updates of an open page. */
-  readonly refresh: number;
+  readonly refreshMs: number;
   /** The pause after a batch of orders, as a multiple of its duration. The shop slows down when the database does. */
-  readonly rest: number;
+  readonly pauseFactor: number;
   readonly deliveries: DeliveriesOptions;
 }
 
-const onServer: Load = { rush: 1_000, batch: { size: 25, parallel: 4 }, refresh: 300, rest: 0, deliveries: {} };
+const serverLoad: Load = {
+  rush: 1_000,
+  batch: { size: 25, parallel: 4 },
+  refreshMs: 300,
+  pauseFactor: 0,
+  deliveries: {},
+};
 
 /**
  * The load for PGlite, which runs one transaction at a time. Each attempt in flight makes the others wait longer, until
  * statements time out.
  */
-const onPglite: Load = {
+const pgliteLoad: Load = {
   rush: 100,
   batch: { size: 2, parallel: 1 },
-  refresh: 1_000,
-  rest: 2,
+  refreshMs: 1_000,
+  pauseFactor: 2,
   deliveries: {
     workers: 1,
     concurrency: 2,
@@ -44,8 +50,8 @@ export class ShopSettings {
   /** @param reportProgress receives a message before each slow step of setting up the shop */
   constructor(
     isPglite: boolean,
-    readonly say: (progress: string) => void = () => undefined,
+    readonly reportProgress: (progress: string) => void = () => undefined,
   ) {
-    this.load = isPglite ? onPglite : onServer;
+    this.load = isPglite ? pgliteLoad : serverLoad;
   }
 }

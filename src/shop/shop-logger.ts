@@ -1,6 +1,6 @@
 import { ConsoleLogger, type LogLevel } from '@nestjs/common';
 
-const isStaged = (message: unknown): boolean =>
+const revealsInvoiceBug = (message: unknown): boolean =>
   /^Handler "invoice" failed| of handler "invoice", /.test(String(message));
 
 /** Leaves out the lines that would give away the bug that visitors are asked to find. */
@@ -10,10 +10,10 @@ export class ShopLogger extends ConsoleLogger {
   }
 
   override warn(message: unknown, ...rest: unknown[]): void {
-    if (!isStaged(message)) super.warn(message, ...rest);
+    if (!revealsInvoiceBug(message)) super.warn(message, ...rest);
   }
 
   override error(message: unknown, ...rest: unknown[]): void {
-    if (!isStaged(message)) super.error(message, ...rest);
+    if (!revealsInvoiceBug(message)) super.error(message, ...rest);
   }
 }

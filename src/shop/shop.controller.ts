@@ -15,7 +15,7 @@ import { ApiExcludeController } from '@nestjs/swagger';
 import { WebhookPortal } from 'nest-deliveries/webhook-portal';
 import { map, type Observable } from 'rxjs';
 import { DataSource } from 'typeorm';
-import { Live } from './live';
+import { LiveShopState } from './live';
 import { shopPage, shopUpdate } from './page';
 import { script } from './page.script';
 import { style } from './page.style';
@@ -31,7 +31,7 @@ import { ThisMachineGuard } from './this-machine.guard';
 export class ShopController {
   constructor(
     private readonly shop: Shop,
-    private readonly live: Live,
+    private readonly live: LiveShopState,
     private readonly servers: StoreServers,
     private readonly portal: WebhookPortal,
     private readonly dataSource: DataSource,

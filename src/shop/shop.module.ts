@@ -9,10 +9,10 @@ import { ExportFiles } from './export-files';
 import { ExportController } from './export.controller';
 import { InvoiceApologies } from './invoice-apologies';
 import { Invoices } from './invoices';
-import { Live } from './live';
+import { LiveShopState } from './live';
 import { Mailbox } from './mailbox';
 import { MailboxController } from './mailbox.controller';
-import { Opening } from './opening';
+import { ShopSetup } from './shop-setup';
 import { OrderExport } from './order-export';
 import { PartnerServers } from './partner-servers';
 import { PaymentProvider } from './payment-provider';
@@ -53,9 +53,9 @@ export class ShopModule {
         ExportFiles,
         Recommendations,
         AccountVisits,
-        Opening,
+        ShopSetup,
         Shop,
-        Live,
+        LiveShopState,
       ],
     };
   }

@@ -7,18 +7,18 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { DataSource } from 'typeorm';
 import { OrdersService } from '../orders/orders.service';
 import { AccountVisits } from './account-visits';
-import { anyItem, anyOf, refundedShare, type Customer } from './customers';
-import { Opening } from './opening';
+import { randomItem, pickRandom, refundedShare, type Customer } from './customers';
+import { ShopSetup } from './shop-setup';
 import { PaymentProvider } from './payment-provider';
 import { ShopSettings } from './settings';
 import { StoreServers } from './store-servers';
-import { anyStore, storeEndpoints, tenantOf } from './stores';
+import { randomStore, storeEndpoints, tenantOf } from './stores';
 
 /** Average time between two orders, in ms, while the page is open and while it isn't. */
-const pace = { watched: 900, unwatched: 15_000 };
+const orderIntervalMs = { watched: 900, unwatched: 15_000 };
 
 /** What the first customers after each start buy. The handler `invoice` fails for gift cards. */
-const firstItems = ['a gift card', anyItem(), 'a gift card', anyItem(), anyItem(), 'a gift card'];
+const firstItems = ['a gift card', randomItem(), 'a gift card', randomItem(), randomItem(), 'a gift card'];
 
 export interface RecentOrder {
   readonly number: number;
@@ -33,16 +33,16 @@ export interface RecentOrder {
 export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
   private readonly log = new Logger(Shop.name);
   private customers: Customer[] = [];
-  private next: NodeJS.Timeout | undefined;
+  private nextVisitTimer: NodeJS.Timeout | undefined;
   private watchers = 0;
   private isClosed = false;
   /** Orders of the main button that wait to be placed, and the loops that place them. */
-  private readonly line = { waiting: 0, loops: 0 };
+  private readonly rushBacklog = { waiting: 0, loops: 0 };
   /** The number of an order whose invoice fails. */
   complaint: number | undefined;
 
   constructor(
-    private readonly opening: Opening,
+    private readonly setup: ShopSetup,
     private readonly visits: AccountVisits,
     private readonly orders: OrdersService,
     private readonly operations: DeliveryOperations,
@@ -54,15 +54,15 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
   ) {}
 
   async onApplicationBootstrap(): Promise<void> {
-    this.customers = await this.opening.customers();
-    await this.visits.prepare();
+    this.customers = await this.setup.ensureReady();
+    await this.visits.registerClients();
     // Payments arrive over HTTP.
-    this.server.once('listening', () => this.carryOn(this.firstVisits()));
+    this.server.once('listening', () => this.scheduleAfter(this.firstVisits()));
   }
 
   onModuleDestroy(): void {
     this.isClosed = true;
-    clearTimeout(this.next);
+    clearTimeout(this.nextVisitTimer);
   }
 
   /**
@@ -72,7 +72,7 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
    */
   watch(): () => void {
     this.watchers += 1;
-    if (this.watchers === 1) this.continue();
+    if (this.watchers === 1) this.scheduleNextVisit();
     return () => void (this.watchers -= 1);
   }
 
@@ -81,22 +81,22 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
    * raise the concurrency.
    */
   rush(): void {
-    const { line } = this;
-    const { rush, batch, rest } = this.settings.load;
-    line.waiting += rush;
+    const { rushBacklog } = this;
+    const { rush, batch, pauseFactor } = this.settings.load;
+    rushBacklog.waiting += rush;
     const loop = async (): Promise<void> => {
-      while (line.waiting > 0 && !this.isClosed) {
-        const length = Math.min(batch.size, line.waiting);
-        line.waiting -= length;
-        const began = performance.now();
+      while (rushBacklog.waiting > 0 && !this.isClosed) {
+        const length = Math.min(batch.size, rushBacklog.waiting);
+        rushBacklog.waiting -= length;
+        const startedAt = performance.now();
         await this.orders
-          .place(Array.from({ length }, () => this.anyOrder()))
-          .catch((error: unknown) => this.complain(error));
-        await sleep(rest * (performance.now() - began));
+          .place(Array.from({ length }, () => this.randomOrder()))
+          .catch((error: unknown) => this.logFailure(error));
+        await sleep(pauseFactor * (performance.now() - startedAt));
       }
-      line.loops -= 1;
+      rushBacklog.loops -= 1;
     };
-    for (; line.loops < batch.parallel; line.loops += 1) void loop();
+    for (; rushBacklog.loops < batch.parallel; rushBacklog.loops += 1) void loop();
   }
 
   /** Makes a store reachable again, and sends its waiting webhooks now, as an operator would. */
@@ -122,13 +122,14 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
   /** Pays for the first orders after a start. The first of them gets no invoice, and the page quotes its customer. */
   private async firstVisits(): Promise<void> {
     const numbers: number[] = [];
-    for (const item of firstItems) numbers.push(await this.pay({ ...this.anyOrder(), item, store: tenantOf('Acme') }));
+    for (const item of firstItems)
+      numbers.push(await this.pay({ ...this.randomOrder(), item, store: tenantOf('Acme') }));
     this.complaint = numbers[0];
   }
 
   /** Simulates one visitor. Most visitors order, some sign up, and some sign out. */
   private async visit(): Promise<void> {
-    const { accountId, handle } = anyOf(this.customers);
+    const { accountId, handle } = pickRandom(this.customers);
     const chance = Math.random();
     if (chance < 0.05) await this.visits.signUp(`${handle}-${Date.now().toString(36)}`);
     else if (chance < 0.1) await this.visits.signOut(accountId);
@@ -141,12 +142,12 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
       `SELECT number FROM orders WHERE status = 'placed' AND store IS NOT NULL ORDER BY number LIMIT 1`,
     );
     if (!oldest) return;
-    await this.orders.advance(oldest.number, 'shipped');
-    if (Math.random() < refundedShare) await this.orders.advance(oldest.number, 'refunded');
+    await this.orders.changeStatus(oldest.number, 'shipped');
+    if (Math.random() < refundedShare) await this.orders.changeStatus(oldest.number, 'refunded');
   }
 
-  private anyOrder(): { accountId: string; item: string; store: string } {
-    return { accountId: anyOf(this.customers).accountId, item: anyItem(), store: anyStore().tenant };
+  private randomOrder(): { accountId: string; item: string; store: string } {
+    return { accountId: pickRandom(this.customers).accountId, item: randomItem(), store: randomStore().tenant };
   }
 
   /**
@@ -154,7 +155,7 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
    *
    * @returns the order's number
    */
-  private async pay(order = this.anyOrder()): Promise<number> {
+  private async pay(order = this.randomOrder()): Promise<number> {
     const number = await this.orders.reserveNumber();
     const { address, family, port } = this.server.address() as AddressInfo;
     const url = `http://${family === 'IPv6' ? `[${address}]` : address}:${port}`;
@@ -163,18 +164,18 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
   }
 
   /** Logs the error of a visit, if it fails, and schedules the next one when it has ended. */
-  private carryOn(visit: Promise<void>): void {
-    visit.catch((error: unknown) => this.complain(error)).finally(() => this.continue());
+  private scheduleAfter(visit: Promise<void>): void {
+    visit.catch((error: unknown) => this.logFailure(error)).finally(() => this.scheduleNextVisit());
   }
 
-  private continue(): void {
-    clearTimeout(this.next);
+  private scheduleNextVisit(): void {
+    clearTimeout(this.nextVisitTimer);
     if (this.isClosed) return;
-    const average = this.watchers > 0 ? pace.watched : pace.unwatched;
-    this.next = setTimeout(() => this.carryOn(this.visit()), average * (0.4 + Math.random() * 1.2));
+    const average = this.watchers > 0 ? orderIntervalMs.watched : orderIntervalMs.unwatched;
+    this.nextVisitTimer = setTimeout(() => this.scheduleAfter(this.visit()), average * (0.4 + Math.random() * 1.2));
   }
 
-  private complain(error: unknown): void {
+  private logFailure(error: unknown): void {
     // At shutdown, the last visits may fail because the database is closed.
     if (!this.isClosed) this.log.warn(`A customer gave up: ${String(error)}`);
   }

@@ -8,9 +8,9 @@ import type { OrderEventType } from '../webhooks/event-types';
 import { type StoreEndpoint, storeEndpoints, tenantOf, unavailable } from './stores';
 
 /** The stores' server uses this port if it is free, because the URLs of endpoints are stored. */
-const usualPort = 4_200;
+const preferredPort = 4_200;
 
-const byPath = new Map(storeEndpoints.map((endpoint) => [endpoint.path, endpoint]));
+const endpointsByPath = new Map(storeEndpoints.map((endpoint) => [endpoint.path, endpoint]));
 
 /** The servers of all stores: one HTTP server on this machine, with a path for each endpoint. */
 export class StoreServers {
@@ -27,7 +27,7 @@ export class StoreServers {
       response.on('error', () => undefined);
       servers.handle(request, response).catch(() => response.destroy());
     });
-    server.listen(await freePort(usualPort), '127.0.0.1');
+    server.listen(await freePort(preferredPort), '127.0.0.1');
     await once(server, 'listening');
     return servers;
   }
@@ -57,11 +57,11 @@ export class StoreServers {
   }
 
   private async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const endpoint = byPath.get(request.url ?? '');
+    const endpoint = endpointsByPath.get(request.url ?? '');
     if (!endpoint) return void response.writeHead(404).end('No such store or endpoint');
     const { type } = (await json(request)) as { type: OrderEventType };
-    const { status, after, headers, body } = this.isDown(endpoint.tenant) ? unavailable() : endpoint.reply(type);
-    await sleep(after, undefined, { ref: false });
+    const { status, delayMs, headers, body } = this.isDown(endpoint.tenant) ? unavailable() : endpoint.reply(type);
+    await sleep(delayMs, undefined, { ref: false });
     for (const listener of this.listeners) listener(endpoint.tenant, status);
     response.writeHead(status, headers).end(body);
   }

@@ -1,12 +1,12 @@
 import { v5 as uuidv5 } from 'uuid';
 import type { OrderEventType } from '../webhooks/event-types';
-import { anyOf } from './customers';
+import { pickRandom } from './customers';
 
 /** How a store's server answers a webhook. */
 export interface Reply {
   readonly status: number;
   /** How long the server takes to answer. */
-  readonly after: number;
+  readonly delayMs: number;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
 }
@@ -27,27 +27,27 @@ export interface Store {
 }
 
 /** The stores that the page shows by name, with their captions and their shares of all orders. */
-export const featured = {
-  Hooli: { manner: 'answers at once', share: 0.25 },
-  Acme: { manner: 'answers at once', share: 0.1 },
-  Globex: { manner: 'rejects refunds', share: 0.1 },
-  Initech: { manner: 'takes 2 to 4 seconds', share: 0.08 },
-  Stark: { manner: 'wants them in order', share: 0.07 },
+export const featuredStores = {
+  Hooli: { caption: 'answers at once', share: 0.25 },
+  Acme: { caption: 'answers at once', share: 0.1 },
+  Globex: { caption: 'rejects refunds', share: 0.1 },
+  Initech: { caption: 'takes 2 to 4 seconds', share: 0.08 },
+  Stark: { caption: 'wants them in order', share: 0.07 },
 } as const;
 
-export type StoreName = keyof typeof featured;
+export type StoreName = keyof typeof featuredStores;
 
-export const storeNames = Object.keys(featured) as StoreName[];
+export const storeNames = Object.keys(featuredStores) as StoreName[];
 
 export const tenantOf = (name: StoreName): string => name.toLowerCase();
 
-const between = (least: number, most: number): number => Math.round(least + Math.random() * (most - least));
+const randomBetween = (min: number, max: number): number => Math.round(min + Math.random() * (max - min));
 
-const accepts = (): Reply => ({ status: 200, after: between(15, 90) });
+const accepts = (): Reply => ({ status: 200, delayMs: randomBetween(15, 90) });
 
 const refuses =
   (status: number, body: string, headers: Record<string, string> = {}) =>
-  (): Reply => ({ status, after: between(10, 40), body, headers });
+  (): Reply => ({ status, delayMs: randomBetween(10, 40), body, headers });
 
 const json = { 'content-type': 'application/json' };
 
@@ -57,14 +57,14 @@ export const unavailable = refuses(503, 'no healthy upstream');
 const rejectsRefund = refuses(400, '{"error":"unknown event type order.refunded"}', json);
 
 /** The replies of broken endpoints, which always fail. */
-const neglected = [
+const brokenReplies = [
   refuses(404, 'Cannot POST /webhooks'),
   refuses(401, '{"error":"invalid signature"}', json),
   refuses(500, '{"error":"relation \\"incoming_orders\\" does not exist"}', json),
   refuses(301, 'Moved Permanently', { location: 'https://www.store.example/webhooks' }),
 ];
 
-function store(tenant: string, replies: Readonly<Record<string, StoreEndpoint['reply']>>): Store {
+function createStore(tenant: string, replies: Readonly<Record<string, StoreEndpoint['reply']>>): Store {
   const endpoints = Object.entries(replies).map(([name, reply], _, all) => {
     const path = `/${tenant}/${name.toLowerCase()}`;
     // The id is the same at each start, so that the endpoints of an earlier start are found.
@@ -73,15 +73,15 @@ function store(tenant: string, replies: Readonly<Record<string, StoreEndpoint['r
   return { tenant, endpoints };
 }
 
-const large: Readonly<Record<StoreName, Store>> = {
-  Hooli: store('hooli', { Production: accepts }),
-  Acme: store('acme', { Warehouse: accepts, Analytics: accepts }),
-  Globex: store('globex', {
+const largeStores: Readonly<Record<StoreName, Store>> = {
+  Hooli: createStore('hooli', { Production: accepts }),
+  Acme: createStore('acme', { Warehouse: accepts, Analytics: accepts }),
+  Globex: createStore('globex', {
     Warehouse: accepts,
     Accounting: (type) => (type === 'order.refunded' ? rejectsRefund() : accepts()),
   }),
-  Initech: store('initech', { Production: () => ({ status: 200, after: between(2_000, 4_000) }) }),
-  Stark: store('stark', { Production: accepts }),
+  Initech: createStore('initech', { Production: () => ({ status: 200, delayMs: randomBetween(2_000, 4_000) }) }),
+  Stark: createStore('stark', { Production: accepts }),
 };
 
 const firstWords = [
@@ -96,18 +96,20 @@ const trades = [
 /** 300 small stores, of which every ninth always fails. */
 export const smallStores: readonly Store[] = firstWords
   .flatMap((word) => trades.map((trade) => `${word}-${trade}`))
-  .map((tenant, n) => store(tenant, { Webhooks: n % 9 === 4 ? neglected[n % neglected.length]! : accepts }));
+  .map((tenant, n) =>
+    createStore(tenant, { Webhooks: n % 9 === 4 ? brokenReplies[n % brokenReplies.length]! : accepts }),
+  );
 
-export const storeEndpoints: readonly StoreEndpoint[] = [...Object.values(large), ...smallStores].flatMap(
+export const storeEndpoints: readonly StoreEndpoint[] = [...Object.values(largeStores), ...smallStores].flatMap(
   ({ endpoints }) => endpoints,
 );
 
 /** Picks the store for an order at random, according to the stores' shares. */
-export function anyStore(): Store {
+export function randomStore(): Store {
   let chance = Math.random();
   for (const name of storeNames) {
-    chance -= featured[name].share;
-    if (chance < 0) return large[name];
+    chance -= featuredStores[name].share;
+    if (chance < 0) return largeStores[name];
   }
-  return anyOf(smallStores);
+  return pickRandom(smallStores);
 }

@@ -2,7 +2,7 @@ import { ForbiddenException, type CanActivate, type ExecutionContext } from '@ne
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { isFromThisMachine } from '../operators/this-machine';
 
-const policy =
+const sourcePolicy =
   "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; frame-src 'self'";
 
 /** The shop has no users, so only this machine may use it. */
@@ -12,7 +12,7 @@ export class ThisMachineGuard implements CanActivate {
     const response = http.getResponse<ServerResponse>();
     response.setHeader(
       'Content-Security-Policy',
-      `${policy}; form-action 'self'; frame-ancestors 'self'; base-uri 'none'`,
+      `${sourcePolicy}; form-action 'self'; frame-ancestors 'self'; base-uri 'none'`,
     );
     response.setHeader('Cache-Control', 'no-store');
     if (isFromThisMachine(http.getRequest<IncomingMessage & { method: string }>())) return true;

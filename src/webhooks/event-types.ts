@@ -29,7 +29,7 @@ export const orderEventTypes = ['order.placed', 'order.shipped', 'order.refunded
 export type OrderEventType = (typeof orderEventTypes)[number];
 
 /** Returns the subject of an order's events and webhooks, such as `ord_1042`. Support and customers search for it. */
-export const subjectOf = ({ number }: Pick<OrderData, 'number'>): string => `ord_${number}`;
+export const orderSubject = ({ number }: Pick<OrderData, 'number'>): string => `ord_${number}`;
 
 export type EventTypes = typeof eventTypes;
 

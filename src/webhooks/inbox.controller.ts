@@ -14,7 +14,7 @@ export class InboxSecret {
     this.#secret = secret;
   }
 
-  shown(): string {
+  reveal(): string {
     return this.#secret;
   }
 }
@@ -49,6 +49,6 @@ export class InboxController {
   @UseGuards(ProgramGuard)
   @ApiOkResponse({ description: 'What the other party needs to send webhooks.' })
   forTheSender(): { path: string; secret: string } {
-    return { path: '/webhooks/inbox', secret: this.secret.shown() };
+    return { path: '/webhooks/inbox', secret: this.secret.reveal() };
   }
 }

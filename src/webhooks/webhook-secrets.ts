@@ -16,10 +16,10 @@ export interface WebhookSecrets {
  */
 export function webhookSecrets({ tokenDigestKeys }: Pick<Secrets, 'tokenDigestKeys'>): WebhookSecrets {
   const [primary, ...older] = tokenDigestKeys.map((key) => {
-    const bytes = derived(key, 'webhook storage');
+    const bytes = deriveKey(key, 'webhook storage');
     return new WebhookStorageKey(createHash('sha256').update(bytes).digest('hex').slice(0, 16), bytes);
   });
-  const inbox = derived(tokenDigestKeys[0]!, 'webhook inbox');
+  const inbox = deriveKey(tokenDigestKeys[0]!, 'webhook inbox');
   return { keyring: new WebhookKeyring(primary!, ...older), inboxSecret: `whsec_${inbox.toString('base64')}` };
 }
 
@@ -28,7 +28,7 @@ export const inboxKeys = ({ inboxSecret }: WebhookSecrets): { standard: Standard
   standard: [new StandardSecret(inboxSecret)],
 });
 
-const derived = (key: string, purpose: string): Buffer =>
+const deriveKey = (key: string, purpose: string): Buffer =>
   Buffer.from(
     hkdfSync('sha256', Buffer.from(key, 'base64url'), Buffer.alloc(0), `reference application: ${purpose}`, 32),
   );

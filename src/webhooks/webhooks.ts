@@ -9,17 +9,17 @@ import { inboxKeys, webhookSecrets } from './webhook-secrets';
 import { PartnerWebhooksModule } from './partner-webhooks.module';
 
 /** Configures signed webhooks for stores, partners and accounts, and an inbox for another party's webhooks. */
-export function webhooks({
+export function webhookModules({
   secrets,
   shop,
   outboundHttp = {},
   publicUrl = 'http://localhost:3000',
 }: Configuration & { readonly secrets: Secrets }): NonNullable<ModuleMetadata['imports']> {
-  const own = webhookSecrets(secrets);
+  const derivedSecrets = webhookSecrets(secrets);
   const { profile: _profile, timeout: _timeout, connectTimeout: _connectTimeout, ...http } = outboundHttp;
   return [
     WebhooksModule.forRoot({
-      keyring: own.keyring,
+      keyring: derivedSecrets.keyring,
       http,
       eventTypes,
       // Customers see the start of failed responses. Not with `allow`: they could read what internal servers answer.
@@ -27,12 +27,12 @@ export function webhooks({
       // Operators register the endpoints of partners.
       api: { guards: [ProgramGuard], tenantOf: () => partnersTenant, path: 'admin/webhooks' },
       receive: {
-        partner: inboxKeys(own),
+        partner: inboxKeys(derivedSecrets),
         ...(shop && { stripe: { stripe: [shop.payments.secret], path: shop.payments.path } }),
       },
     }),
     // Stores and accounts manage their own endpoints.
     WebhookPortalModule.forRoot({ name: 'Reference application', baseUrl: publicUrl }),
-    PartnerWebhooksModule.forRoot(own.inboxSecret),
+    PartnerWebhooksModule.forRoot(derivedSecrets.inboxSecret),
   ];
 }

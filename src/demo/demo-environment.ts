@@ -7,9 +7,9 @@ import { ReplicaProcess } from './replica-process';
 import { until } from './until';
 
 /** Time limit of an attempt to notify a partner, in ms. */
-const sendTimeout = 4_000;
+const sendTimeoutMs = 4_000;
 /** How long a crashed replica keeps a delivery, in ms: the shortest lease that the send timeout allows. */
-export const lease = sendTimeout + 5_000;
+export const leaseMs = sendTimeoutMs + 5_000;
 
 /** A delivery as stored in the database. */
 export interface StoredDelivery {
@@ -20,7 +20,7 @@ export interface StoredDelivery {
 }
 
 /** Starts and stops everything that the demo needs: its database, the simulated receivers and the replicas. */
-export class Stage {
+export class DemoEnvironment {
   private readonly replicas: ReplicaProcess[] = [];
   private readonly secrets = newSecrets();
 
@@ -29,15 +29,15 @@ export class Stage {
     readonly receivers: ShopReceivers,
   ) {}
 
-  static async set(say: (text: string) => void): Promise<Stage> {
-    return new Stage(await openDemoDatabase(process.env.DATABASE_URL, say), await ShopReceivers.start());
+  static async create(print: (text: string) => void): Promise<DemoEnvironment> {
+    return new DemoEnvironment(await openDemoDatabase(process.env.DATABASE_URL, print), await ShopReceivers.start());
   }
 
   /** Starts a replica of the application in a new process. */
-  async start(name: string): Promise<ReplicaProcess> {
+  async startReplica(name: string): Promise<ReplicaProcess> {
     const replica = new ReplicaProcess(this.configuration(name));
     this.replicas.push(replica);
-    await replica.up();
+    await replica.waitUntilListening();
     return replica;
   }
 
@@ -58,7 +58,7 @@ export class Stage {
   }
 
   /** Waits until the partner has been notified of these accounts. */
-  async notified(partner: string, handles: readonly string[]): Promise<void> {
+  async waitUntilNotified(partner: string, handles: readonly string[]): Promise<void> {
     await until(`${partner} is notified of ${handles.join(', ')}`, async () => {
       const deliveries = await this.deliveries();
       const matching = deliveries.filter((row) => row.partner === partner && handles.includes(row.handle));
@@ -68,7 +68,7 @@ export class Stage {
   }
 
   /** Waits until nothing is pending. */
-  async quiet(): Promise<void> {
+  async waitUntilIdle(): Promise<void> {
     await until('every message has arrived', async () => {
       const pending = await this.database.query(`SELECT FROM deliveries.deliveries WHERE status = 'pending' LIMIT 1`);
       return pending.length === 0 ? true : undefined;
@@ -79,7 +79,7 @@ export class Stage {
     await Promise.all(this.replicas.splice(0).map((replica) => replica.kill()));
   }
 
-  async clear(): Promise<void> {
+  async close(): Promise<void> {
     await this.stopReplicas();
     await this.receivers.close();
     await this.database.close();
@@ -98,8 +98,8 @@ export class Stage {
         concurrency: 25,
         retry: { first: 500, max: '1s' },
         // Short, so that the demo doesn't have to wait a minute for a lease to expire.
-        sendTimeout,
-        lease,
+        sendTimeout: sendTimeoutMs,
+        lease: leaseMs,
       },
     };
   }

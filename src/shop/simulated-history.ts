@@ -1,16 +1,16 @@
 import { randomUUID } from 'node:crypto';
 import type { WebhookKeyring } from 'nest-deliveries/webhooks';
 import { NIL, v7 as uuidv7 } from 'uuid';
-import { type OrderEventType, subjectOf } from '../webhooks/event-types';
-import { anyItem, anyOf, type Customer, refundedShare } from './customers';
-import { anyStore, type Reply, type Store, type StoreEndpoint, tenantOf, unavailable } from './stores';
+import { type OrderEventType, orderSubject } from '../webhooks/event-types';
+import { randomItem, pickRandom, type Customer, refundedShare } from './customers';
+import { randomStore, type Reply, type Store, type StoreEndpoint, tenantOf, unavailable } from './stores';
 
-const second = 1_000;
-const minute = 60 * second;
-const hour = 60 * minute;
+const secondMs = 1_000;
+const minuteMs = 60 * secondMs;
+const hourMs = 60 * minuteMs;
 
 /** The library's delays between the attempts of a webhook, as far as they fit in a day. */
-const retryDelays = [5 * second, 5 * minute, 30 * minute, 2 * hour, 5 * hour, 10 * hour, 14 * hour];
+const retryDelaysMs = [5 * secondMs, 5 * minuteMs, 30 * minuteMs, 2 * hourMs, 5 * hourMs, 10 * hourMs, 14 * hourMs];
 
 /** A time in which a store answered 503. */
 export interface Outage {
@@ -25,27 +25,27 @@ export interface Outage {
  * ago. Acme was down last night.
  */
 export function outagesBefore(now: number): Outage[] {
-  const at = (hours: number, minutes: number): number => {
+  const lastTimeOfDay = (hours: number, minutes: number): number => {
     const time = new Date(now).setHours(hours, minutes, 0, 0);
-    return time > now ? time - 24 * hour : time;
+    return time > now ? time - 24 * hourMs : time;
   };
-  const breakfast = at(6, 12);
-  const isRecent = now - breakfast > hour && now - breakfast < 17 * hour;
-  const night = at(2, 5);
+  const morning = lastTimeOfDay(6, 12);
+  const isRecent = now - morning > hourMs && now - morning < 17 * hourMs;
+  const night = lastTimeOfDay(2, 5);
   return [
-    { tenant: tenantOf('Hooli'), since: isRecent ? breakfast : now - 3 * hour },
-    ...(now - night > 4 * hour ? [{ tenant: tenantOf('Acme'), since: night, until: night + 30 * minute }] : []),
+    { tenant: tenantOf('Hooli'), since: isRecent ? morning : now - 3 * hourMs },
+    ...(now - night > 4 * hourMs ? [{ tenant: tenantOf('Acme'), since: night, until: night + 30 * minuteMs }] : []),
   ];
 }
 
 /** Rows of the tables, with times in ISO format. */
-export type Rows = Record<
+export type HistoryRows = Record<
   'orders' | 'notifications' | 'events' | 'subjects' | 'deliveries' | 'failures' | 'messages' | 'requests',
   object[]
 >;
 
 /** The customers, outages and keys from which the history is generated. */
-export interface World {
+export interface HistoryInput {
   readonly customers: readonly Customer[];
   readonly outages: readonly Outage[];
   readonly keyring: WebhookKeyring;
@@ -61,8 +61,8 @@ interface Order {
 }
 
 /** Invents the orders between two times, and the outcomes of their messages. */
-export class Past {
-  readonly rows: Rows = {
+export class SimulatedHistory {
+  readonly rows: HistoryRows = {
     orders: [],
     notifications: [],
     events: [],
@@ -76,23 +76,23 @@ export class Past {
   constructor(
     from: number,
     private readonly now: number,
-    private readonly world: World,
+    private readonly input: HistoryInput,
   ) {
-    let number = world.firstNumber;
-    for (let at = from + pauseAt(from); at < now - 5 * second; at += pauseAt(at)) {
-      this.order({ number, item: anyItem() }, Math.floor(at));
+    let number = input.firstNumber;
+    for (let at = from + orderIntervalMs(from); at < now - 5 * secondMs; at += orderIntervalMs(at)) {
+      this.addOrder({ number, item: randomItem() }, Math.floor(at));
       number += 1;
     }
   }
 
-  private order(order: Order, at: number): void {
-    const customer = anyOf(this.world.customers);
-    const store = anyStore();
+  private addOrder(order: Order, at: number): void {
+    const customer = pickRandom(this.input.customers);
+    const store = randomStore();
     const steps = [
       { status: 'placed', at } as const,
-      { status: 'shipped', at: at + 4 * minute } as const,
-      ...(Math.random() < refundedShare ? [{ status: 'refunded', at: at + 20 * minute } as const] : []),
-    ].filter((step) => step.at < this.now - 5 * second);
+      { status: 'shipped', at: at + 4 * minuteMs } as const,
+      ...(Math.random() < refundedShare ? [{ status: 'refunded', at: at + 20 * minuteMs } as const] : []),
+    ].filter((step) => step.at < this.now - 5 * secondMs);
     const { status } = steps.at(-1)!;
     this.rows.orders.push({
       ...order,
@@ -101,14 +101,14 @@ export class Past {
       status,
       placed_at: iso(at),
     });
-    this.confirmation(customer, order, at);
-    for (const step of steps) this.webhook(store, `order.${step.status}`, order, step.at);
+    this.addConfirmation(customer, order, at);
+    for (const step of steps) this.addWebhook(store, `order.${step.status}`, order, step.at);
   }
 
-  private confirmation({ accountId, addressId, handle, email }: Customer, order: Order, at: number): void {
+  private addConfirmation({ accountId, addressId, handle, email }: Customer, order: Order, at: number): void {
     const notification = { id: randomUUID(), kind: 'order_placed', data: order };
     this.rows.notifications.push({ ...notification, account_id: accountId, created_at: iso(at) });
-    const event = this.event(
+    const event = this.addEvent(
       'order_placed',
       { ...order, accountId, notifications: [{ id: notification.id, accountId }] },
       at,
@@ -128,26 +128,26 @@ export class Past {
         },
       ],
     );
-    this.rows.subjects.push({ event_id: event, delivery_id: NIL, kind: 'subject', name: subjectOf(order) });
+    this.rows.subjects.push({ event_id: event, delivery_id: NIL, kind: 'subject', name: orderSubject(order) });
   }
 
-  private webhook({ tenant, endpoints }: Store, type: OrderEventType, order: Order, at: number): void {
+  private addWebhook({ tenant, endpoints }: Store, type: OrderEventType, order: Order, at: number): void {
     const message = uuidv7({ msecs: at });
     const deliveries = endpoints.map((endpoint, index) => {
       const id = index === 0 ? message : uuidv7({ msecs: at });
       const where = { channel: 'webhooks', destination: `endpoint ${endpoint.id}`, lane: endpoint.id, tenant };
-      return { id, ...where, payload: { message }, ...this.attempts(endpoint, { message, id, type }, at) };
+      return { id, ...where, payload: { message }, ...this.addAttempts(endpoint, { message, id, type }, at) };
     });
     const body = Buffer.from(JSON.stringify({ type, timestamp: new Date(at), data: order }));
     this.rows.messages.push({
       tenant,
       id: message,
       type,
-      subject: subjectOf(order),
+      subject: orderSubject(order),
       deliveries: deliveries.map(({ id }) => id),
-      body: `\\x${this.world.keyring.sealBytes(['webhook', tenant, message], body).toString('hex')}`,
+      body: `\\x${this.input.keyring.sealBytes(['webhook', tenant, message], body).toString('hex')}`,
     });
-    this.event('delivery_enqueued', { channel: 'webhooks' }, at, deliveries);
+    this.addEvent('delivery_enqueued', { channel: 'webhooks' }, at, deliveries);
   }
 
   /**
@@ -155,7 +155,7 @@ export class Past {
    *
    * @returns the columns of the delivery that hold its outcome
    */
-  private attempts(
+  private addAttempts(
     endpoint: StoreEndpoint,
     { message, id, type }: { message: string; id: string; type: OrderEventType },
     createdAt: number,
@@ -163,22 +163,22 @@ export class Past {
     let at = createdAt + 5;
     let attempts = 0;
     let error: string | null = null;
-    while (at < this.now - 4 * second) {
-      const { status, after } = this.replyAt(at, endpoint, type);
+    while (at < this.now - 4 * secondMs) {
+      const { status, delayMs } = this.replyAt(at, endpoint, type);
       const started_at = iso(at);
-      const ended_at = iso(at + after);
+      const ended_at = iso(at + delayMs);
       attempts += 1;
-      this.rows.requests.push({ endpoint_id: endpoint.id, message_id: message, started_at, duration: after, status });
+      this.rows.requests.push({ endpoint_id: endpoint.id, message_id: message, started_at, duration: delayMs, status });
       if (status === 200) return { status: 'succeeded', attempts, due_at: started_at, settled_at: ended_at };
       error = String(status);
       this.rows.failures.push({ delivery_id: id, number: attempts, started_at, ended_at, outcome: 'retried', error });
-      at += retryDelays[attempts - 1]!;
+      at += retryDelaysMs[attempts - 1]!;
     }
     return { status: 'pending', attempts, due_at: iso(at), last_error: error };
   }
 
   private replyAt(at: number, endpoint: StoreEndpoint, type: OrderEventType): Reply {
-    const isDown = this.world.outages.some(
+    const isDown = this.input.outages.some(
       ({ tenant, since, until = Infinity }) => tenant === endpoint.tenant && at >= since && at < until,
     );
     return isDown ? unavailable() : endpoint.reply(type);
@@ -189,7 +189,7 @@ export class Past {
    *
    * @returns the event's id
    */
-  private event(type: string, payload: object, at: number, deliveries: readonly DeliveryRow[]): string {
+  private addEvent(type: string, payload: object, at: number, deliveries: readonly DeliveryRow[]): string {
     const id = uuidv7({ msecs: at });
     const time = iso(at);
     const deliveryIds = deliveries.map((delivery) => delivery.id);
@@ -202,9 +202,9 @@ export class Past {
 }
 
 /** Returns a random time until the next order. Most orders come in the afternoon. */
-function pauseAt(at: number): number {
+function orderIntervalMs(at: number): number {
   const perHour = 100 + 50 * Math.sin(((new Date(at).getHours() - 9) / 24) * 2 * Math.PI);
-  return (hour / perHour) * (0.2 + Math.random() * 1.6);
+  return (hourMs / perHour) * (0.2 + Math.random() * 1.6);
 }
 
 const iso = (time: number): string => new Date(time).toISOString();

@@ -6,21 +6,21 @@ import { AccountsAdminService } from '../accounts/accounts-admin.service';
 import { type EventTypes, orderEventTypes } from '../webhooks/event-types';
 import { customerNames, customersSql, type Customer } from './customers';
 import { partnerNames, PartnerServers } from './partner-servers';
-import { outagesBefore, Past } from './past';
-import { insertPast } from './past.sql';
+import { outagesBefore, SimulatedHistory } from './simulated-history';
+import { insertHistory } from './simulated-history.sql';
 import { ShopSettings } from './settings';
 import { StoreServers } from './store-servers';
 import { smallStores, storeEndpoints, storeNames, tenantOf } from './stores';
 
-const hour = 3_600_000;
+const hourMs = 3_600_000;
 
 /**
  * Registers customers and stores, and fills in the orders since the last start: at the first start, those of a day. The
  * workers start afterwards.
  */
 @Injectable()
-export class Opening {
-  private opened: Promise<Customer[]> | undefined;
+export class ShopSetup {
+  private setup: Promise<Customer[]> | undefined;
 
   constructor(
     private readonly accounts: AccountsAdminService,
@@ -33,28 +33,28 @@ export class Opening {
   ) {}
 
   /** Sets up the shop, and returns its customers. Later calls wait for the first one. */
-  customers(): Promise<Customer[]> {
-    this.opened ??= this.open();
-    return this.opened;
+  ensureReady(): Promise<Customer[]> {
+    this.setup ??= this.setUp();
+    return this.setup;
   }
 
-  private async open(): Promise<Customer[]> {
+  private async setUp(): Promise<Customer[]> {
     const customers = await this.registerCustomers();
     await this.registerStores();
     await this.dataSource.transaction(async (tx) => {
-      await this.movePartners(tx);
+      await this.updatePartnerUrls(tx);
       const [{ number, at }] = await tx.query<[{ number: number | null; at: Date | null }]>(
         // Payments that wait in the inbox have reserved numbers.
         `SELECT pg_sequence_last_value(pg_get_serial_sequence('orders', 'number'))::integer AS number, max(placed_at) AS at
            FROM orders WHERE store IS NOT NULL`,
       );
       const now = Date.now();
-      const from = Math.max(at?.getTime() ?? 0, now - 24 * hour);
-      if (now - from < hour) return;
-      this.settings.say(at ? 'Filling in the orders since the last visit…' : 'Filling in a day of orders…');
+      const from = Math.max(at?.getTime() ?? 0, now - 24 * hourMs);
+      if (now - from < hourMs) return;
+      this.settings.reportProgress(at ? 'Filling in the orders since the last visit…' : 'Filling in a day of orders…');
       const outages = outagesBefore(now);
-      const world = { customers, outages, keyring: this.keyring, firstNumber: (number ?? 1_000) + 1 };
-      await insertPast(tx, new Past(from, now, world).rows, from, outages);
+      const historyInput = { customers, outages, keyring: this.keyring, firstNumber: (number ?? 1_000) + 1 };
+      await insertHistory(tx, new SimulatedHistory(from, now, historyInput).rows, from, outages);
     });
     return customers;
   }
@@ -64,7 +64,9 @@ export class Opening {
     const find = (): Promise<Customer[]> => this.dataSource.query<Customer[]>(customersSql, [handles]);
     const found = await find();
     if (found.length > 0) return found;
-    await this.accounts.move(handles.map((handle) => ({ handle, email: emailAddress(`${handle}@customers.example`) })));
+    await this.accounts.migrate(
+      handles.map((handle) => ({ handle, email: emailAddress(`${handle}@customers.example`) })),
+    );
     return find();
   }
 
@@ -77,7 +79,7 @@ export class Opening {
     const last = storeEndpoints.at(-1)!;
     const { items } = await this.webhooks.of(last.tenant).endpoints();
     if (items.some(({ url }) => url === this.stores.urlOf(last))) return;
-    this.settings.say(`Registering ${storeNames.length + smallStores.length} stores…`);
+    this.settings.reportProgress(`Registering ${storeNames.length + smallStores.length} stores…`);
     for (const storeEndpoint of storeEndpoints) {
       const { id, tenant, description, path } = storeEndpoint;
       const tenantWebhooks = this.webhooks.of(tenant);
@@ -92,7 +94,7 @@ export class Opening {
    * Gives the partners that the demo has registered, and their pending messages, the current URL of their server. Its
    * port can change between starts.
    */
-  private async movePartners(tx: EntityManager): Promise<void> {
+  private async updatePartnerUrls(tx: EntityManager): Promise<void> {
     await tx.query(
       `UPDATE partners p SET endpoint = n.endpoint FROM unnest($1::text[], $2::text[]) AS n (name, endpoint) WHERE p.name = n.name`,
       [partnerNames, partnerNames.map((name) => this.partners.urlOf(name))],

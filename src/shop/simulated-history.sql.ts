@@ -1,11 +1,11 @@
 import type { EntityManager } from 'typeorm';
-import type { Outage, Rows } from './past';
+import type { Outage, HistoryRows } from './simulated-history';
 
 /** Rows per statement. */
-const batch = 1_000;
+const maxRowsPerStatement = 1_000;
 
 /** The tables, and those of their columns that the rows have. */
-const tables: Readonly<Record<keyof Rows, readonly [table: string, columns: string]>> = {
+const tables: Readonly<Record<keyof HistoryRows, readonly [table: string, columns: string]>> = {
   orders: ['orders', 'number, account_id, item, store, status, placed_at'],
   notifications: ['notifications', 'id, account_id, kind, data, created_at'],
   events: ['deliveries.events', 'id, type, payload, delivery_ids, occurred_at'],
@@ -25,18 +25,18 @@ const tables: Readonly<Record<keyof Rows, readonly [table: string, columns: stri
  *
  * @param from when the history begins, in ms since the epoch
  */
-export async function insertPast(
+export async function insertHistory(
   tx: EntityManager,
-  rows: Rows,
+  rows: HistoryRows,
   from: number,
   outages: readonly Outage[],
 ): Promise<void> {
-  for (const name of Object.keys(tables) as (keyof Rows)[]) {
+  for (const name of Object.keys(tables) as (keyof HistoryRows)[]) {
     const [table, columns] = tables[name];
-    for (let at = 0; at < rows[name].length; at += batch) {
+    for (let offset = 0; offset < rows[name].length; offset += maxRowsPerStatement) {
       await tx.query(
         `INSERT INTO ${table} (${columns}) SELECT ${columns} FROM jsonb_populate_recordset(NULL::${table}, $1)`,
-        [JSON.stringify(rows[name].slice(at, at + batch))],
+        [JSON.stringify(rows[name].slice(offset, offset + maxRowsPerStatement))],
       );
     }
     await tx.query(`ANALYZE ${table}`);
