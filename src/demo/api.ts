@@ -18,6 +18,7 @@ export async function post(url: string, body: unknown): Promise<ApiResponse> {
  */
 export async function create(url: string, body: unknown): Promise<void> {
   const response = await post(url, body);
-  if (response.status !== 201)
+  if (response.status !== 201) {
     throw new Error(`POST ${url} answered ${response.status}: ${JSON.stringify(response.body)}`);
+  }
 }

@@ -13,8 +13,9 @@ export async function until<T>(description: string, poll: () => Promise<T | unde
   for (;;) {
     const found = await poll();
     if (found !== undefined) return found;
-    if (performance.now() > deadline)
+    if (performance.now() > deadline) {
       throw new Error(`Timed out after ${timeoutMs / 1_000} s waiting until ${description}.`);
+    }
     await sleep(30);
   }
 }

@@ -19,8 +19,9 @@ function checkMessage({ deliveries, answered }: Facts, handle: string, partner: 
   const label = `The message about ${handle} to ${partner}`;
   const stored = deliveries.filter((row) => row.handle === handle && row.partner === partner);
   const [delivery] = stored;
-  if (!delivery || stored.length > 1)
+  if (!delivery || stored.length > 1) {
     return [`${label} exists ${stored.length} times in the database instead of once.`];
+  }
   const arrivals = answered.filter((request) => request.body['handle'] === handle && request.partner === partner);
   if (!arrivals.some(({ status }) => status === 200)) return [`${label} never arrived.`];
   if (arrivals.some(({ deliveryId }) => deliveryId !== delivery.id)) return [`${label} arrived under another id.`];

@@ -122,8 +122,9 @@ export class Shop implements OnApplicationBootstrap, OnModuleDestroy {
   /** Pays for the first orders after a start. The first of them gets no invoice, and the page quotes its customer. */
   private async firstVisits(): Promise<void> {
     const numbers: number[] = [];
-    for (const item of firstItems)
+    for (const item of firstItems) {
       numbers.push(await this.pay({ ...this.randomOrder(), item, store: tenantOf('Acme') }));
+    }
     this.complaint = numbers[0];
   }
 
