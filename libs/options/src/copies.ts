@@ -7,11 +7,12 @@ export function recognizeAcrossCopies(type: abstract new (...given: never[]) => 
   });
 }
 
+/** Matches the path of this file in any installed copy of the package. */
 const thisFile = /[\\/]build[\\/]libs[\\/]options[\\/]src[\\/]copies\.js$/;
 
 /**
- * Warns if another copy of this package is loaded already. It can't wait for the start, because Nest stops before any
- * hook if a provider injects the other copy's class, and Nest's error suggests a missing import.
+ * Warns if another copy of this package is already loaded. The check can't wait for startup, because Nest stops before
+ * any hook if a provider injects the other copy's class, and Nest's error suggests a missing import.
  */
 export function warnOfOtherCopy(): void {
   // A bundle has no paths in its cache, or no cache.

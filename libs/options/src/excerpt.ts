@@ -1,7 +1,7 @@
-/** Longer than any valid id, name or key, so that only invalid input is cut. */
+/** The maximum length of a user's text in an error. Valid ids, names and keys are shorter, so they are never cut. */
 const maxExcerptLength = 260;
 
-/** The start of a text, for an error message. Errors end up in logs and responses, which megabytes of input would flood. */
+/** Shortens a text for an error message, because megabytes of input would flood logs and responses. */
 export function excerpt(text: string): string {
   if (text.length <= maxExcerptLength) {
     return text;

@@ -1,6 +1,7 @@
+/** The detail objects that the health indicators of this package have returned. */
 const ours = new WeakSet<object>();
 
-/** The result of one of our health indicators, in the shape of Terminus. */
+/** Builds the result of one of our health indicators, in the shape that Terminus expects. */
 export function healthResult<Key extends string, Detail extends { readonly status: string }>(
   key: Key,
   detail: Detail,
@@ -9,5 +10,5 @@ export function healthResult<Key extends string, Detail extends { readonly statu
   return { [key]: detail } as Record<Key, Detail>;
 }
 
-/** Whether {@link healthResult} was given this detail. */
+/** Whether a detail of a health check comes from one of our indicators, and not from one of the application. */
 export const isOurHealthDetail = (detail: object): boolean => ours.has(detail);

@@ -1,8 +1,9 @@
+import { dayMs } from '../../utils/src';
 import { excerpt } from './excerpt';
 import { timeIn } from './times';
 import { booleanIn, choiceIn, didYouMean, milliseconds, numberIn, pasted, uuidIn } from './values';
 
-/** What each kind of field gives. `any` is checked by the call that gets it. */
+/** The type that each kind of field is read as. A field of kind `any` is checked later, by the call that gets it. */
 interface Values {
   readonly any: never;
   readonly text: string;
@@ -14,14 +15,15 @@ interface Values {
   readonly duration: number;
 }
 
-/** The kind of each field, or its choices. */
+/** Declares the fields of an input: for each name, its kind or the list of its allowed values. */
 export type FieldKinds = Readonly<Record<string, keyof Values | readonly string[] | SomeOf>>;
 
-/** One of these choices, or several. */
+/** The kind of a field that accepts one or several values from a list. */
 interface SomeOf {
   readonly someOf: readonly string[];
 }
 
+/** The parsed fields of an input with the declared kinds. Each field is optional. */
 export type Fields<K extends FieldKinds> = {
   readonly [Name in keyof K]?: K[Name] extends keyof Values
     ? Values[K[Name]]
@@ -30,24 +32,31 @@ export type Fields<K extends FieldKinds> = {
       : string | string[];
 };
 
+/** Settings for one call of `InputReader.fields`, which apply to all fields of the input. */
 export interface FieldOptions {
-  /** IANA name, for times that name none. */
+  /** The IANA time zone of times that don't name one. */
   readonly zone?: string;
-  /** For scripts, where an empty value is rather a missing variable: leaving it out would select more. */
+  /**
+   * Whether empty values are checked instead of left out. In scripts, an empty value usually comes from a missing
+   * variable, and leaving it out would select more.
+   */
   readonly keepEmpty?: boolean;
 }
 
-/** Whether it is a parameter that chats, mail programs and sites append to links. */
+/** Whether a query parameter is one that chats, mail programs and sites append to links, such as `utm_source`. */
 export const isTracking = (name: string): boolean =>
   /^(utm_\w+|(fb|g|d|ms|tw)clid|mc_[ce]id|_hs(enc|mi)|mkt_tok|_gl|_ga)$/.test(name);
 
-/** PostgreSQL's timestamps start earlier, but the tables only allow years up to 9999. */
-const [earliest, latest] = [-6e13, Date.UTC(10_000, 0)];
+/** The earliest accepted time, in ms since 1970. PostgreSQL's timestamps start earlier. */
+const minTimeMs = -6e13;
 
-/** For longer durations, `now() - duration` would be out of range in PostgreSQL. */
-const longest = 1_000 * 365 * 86_400_000;
+/** The first time that is too late, in ms since 1970. The tables only allow years up to 9999. */
+const timeLimitMs = Date.UTC(10_000, 0);
 
-/** Operators, customers and the tables have different words for a state. */
+/** The longest accepted duration. With a longer one, `now() - duration` would be out of range in PostgreSQL. */
+const maxDurationMs = 1_000 * 365 * dayMs;
+
+/** Groups of words that mean the same delivery state, because operators, customers and the tables use different ones. */
 const synonyms: readonly (readonly string[])[] = [
   ['pending', 'waiting'],
   ['succeeded', 'delivered', 'accepted'],
@@ -55,6 +64,7 @@ const synonyms: readonly (readonly string[])[] = [
   ['not_sent', 'not sent', 'not-sent'],
 ];
 
+/** The pairs of field names that give the start and the end of a time span. */
 const spans = [
   ['from', 'until'],
   ['createdAfter', 'createdBefore'],
@@ -65,9 +75,10 @@ const spans = [
  * the library that uses it. Errors never repeat the value, which may be a secret in the wrong field.
  */
 export class InputReader {
-  /** @param failure gets the name of the field, and a rule that begins with "must" */
+  /** @param createError gets the name of the field, and a rule that begins with "must" */
   constructor(private readonly failure: (name: string, rule: string) => Error) {}
 
+  /** Throws the error for a field whose value breaks a rule. */
   refuse(name: string, rule: string): never {
     throw this.failure(excerpt(name), rule);
   }
@@ -85,12 +96,12 @@ export class InputReader {
     return booleanIn(value) ?? this.refuse(name, 'must be true or false');
   }
 
-  /** Returns a UUID in lower case, with hyphens. */
+  /** Reads the id of a delivery or message, and returns it as a UUID in lower case with hyphens. */
   id(value: unknown, name: string): string {
     return uuidIn(value) ?? this.refuse(name, 'must be an id: a UUID, or msg_ and 32 hexadecimal digits');
   }
 
-  /** Reads a list, or a text with commas or white space between the ids. */
+  /** Reads up to 1,000 ids from a list, or from a text with commas or white space between them. */
   ids(value: unknown, name: string): string[] {
     const list =
       typeof value === 'string'
@@ -109,33 +120,40 @@ export class InputReader {
     return this.refuse(name, `must be a number${range}${aboutSeparators(value)}`);
   }
 
+  /** Reads a whole number from `min` to `max`. */
   whole(value: unknown, name: string, min: number, max: number): number {
     const number = numberIn(value);
     if (number !== undefined && Number.isInteger(number) && number >= min && number <= max) return number;
     return this.refuse(name, `must be a whole number from ${min} to ${max}${aboutSeparators(value)}`);
   }
 
-  /** Returns milliseconds. */
+  /** Reads a duration such as `500` or `'10s'`, and returns it in milliseconds. */
   duration(value: unknown, name: string): number {
     const ms = milliseconds(value);
-    if (ms !== undefined) return ms <= longest ? ms : this.refuse(name, 'must be at most 1000 years');
+    if (ms !== undefined) return ms <= maxDurationMs ? ms : this.refuse(name, 'must be at most 1000 years');
     return this.refuse(name, `must be milliseconds or a string such as '10s', '1h' or '7d'${aboutSeparators(value)}`);
   }
 
-  /** @param zone IANA name, for times that name none, as in forms. Without it, they are refused, and a day begins in UTC */
+  /**
+   * Reads a point in time from a `Date` or a text.
+   *
+   * @param zone the IANA zone of times that name none, as in forms. Without it, such times are refused, and a day
+   *   begins in UTC
+   */
   time(value: unknown, name: string, zone?: string): Date {
     if (value instanceof Date && Number.isNaN(value.getTime())) return this.refuse(name, 'must be a valid Date');
     const text = typeof value === 'string' && value.length <= 200 ? value : '';
     const at = value instanceof Date ? value : timeIn(text, zone, (rule) => this.refuse(name, rule));
-    const fits = at.getTime() >= earliest && at.getTime() < latest;
+    const fits = at.getTime() >= minTimeMs && at.getTime() < timeLimitMs;
     return fits ? at : this.refuse(name, 'must have the whole year, such as 2026, and be before the year 10000');
   }
 
-  /** Refuses a span that ends before it begins. */
+  /** Refuses a time span that ends before it begins. */
   span(from: Date | undefined, until: Date | undefined, [first, last]: readonly [string, string] = spans[0]): void {
     if (from && until && from > until) this.refuse(first, `must not be later than ${last}`);
   }
 
+  /** Reads one of the known values, in any letter case or as a synonym. The error suggests a similar value. */
   choice<T extends string>(value: unknown, name: string, known: readonly T[]): T {
     const same = synonyms.find((words) => choiceIn(value, words));
     const found = choiceIn(value, known) ?? known.find((each) => same?.includes(each));
@@ -144,7 +162,7 @@ export class InputReader {
     return this.refuse(name, `must be one of ${listed}${didYouMean(value, known)}`);
   }
 
-  /** One choice, or several as a list or separated by commas. Several are returned in the order of `known`. */
+  /** Reads one choice, or several as a list or separated by commas. Several are returned in the order of `known`. */
   someOf<T extends string>(value: unknown, name: string, known: readonly T[]): T | T[] {
     const given: unknown[] = typeof value === 'string' ? pasted(value).split(',') : [value].flat();
     const chosen = new Set(given.map((each) => this.choice(each, name, known)));
@@ -156,15 +174,16 @@ export class InputReader {
    * refused: if a misspelled filter were ignored, an action would affect too much.
    */
   fields<const K extends FieldKinds>(given: unknown, kinds: K, { zone, keepEmpty }: FieldOptions = {}): Fields<K> {
-    const names = Object.keys(kinds);
+    const kindsByName = new Map(Object.entries(kinds));
+    const names = [...kindsByName.keys()];
     const entries = this.entriesOf(given).filter(([name, value]) => value !== undefined && !isTracking(name));
     const fields: Record<string, unknown> = {};
     for (const [name, value] of entries) {
-      if (!names.includes(name)) {
+      const kind = kindsByName.get(name);
+      if (kind === undefined) {
         const known = names.length === 0 ? 'no fields are known here' : `known are ${names.join(', ')}`;
         this.refuse(name, `must be left out, because it is unknown${didYouMean(name, names)}; ${known}`);
       }
-      const kind = kinds[name]!;
       const isEmpty = kind === 'text' ? value === '' : typeof value === 'string' && value.trim() === '';
       const isSome = typeof kind === 'object' && 'someOf' in kind;
       if (kind === 'any') fields[name] = value;
@@ -178,24 +197,30 @@ export class InputReader {
     return fields as Fields<K>;
   }
 
+  /** Refuses a pair of time fields that is in the wrong order, or that is empty because both name the same day. */
   private checkSpan(
     fields: Record<string, unknown>,
     given: Record<string, unknown>,
     span: readonly [string, string],
   ): void {
-    const [from, until] = [fields[span[0]], fields[span[1]]];
+    const [startName, endName] = span;
+    const from = fields[startName];
+    const until = fields[endName];
     if (!(from instanceof Date && until instanceof Date)) return;
     this.span(from, until, span);
-    const end = given[span[1]];
+    const end = given[endName];
     if (from < until || typeof end !== 'string' || end.includes(':')) return;
-    this.refuse(span[1], `must be later than ${span[0]}: a day means its start, so give the next day`);
+    this.refuse(endName, `must be later than ${startName}: a day means its start, so give the next day`);
   }
 
-  /** A repeated name gets a list, as from the parsers of Express and Fastify. */
+  /** Lists the names and values of an input. A repeated name gets a list, as from the parsers of Express and Fastify. */
   private entriesOf(given: unknown): [string, unknown][] {
     if (given instanceof URLSearchParams) {
       const byName = new Map<string, string | string[]>();
-      for (const [name, value] of given) byName.set(name, byName.has(name) ? [byName.get(name)!, value].flat() : value);
+      for (const [name, value] of given) {
+        const earlier = byName.get(name);
+        byName.set(name, earlier === undefined ? value : [earlier, value].flat());
+      }
       return [...byName];
     }
     const isObject = given === undefined || (typeof given === 'object' && !Array.isArray(given));
@@ -203,6 +228,7 @@ export class InputReader {
   }
 }
 
+/** Returns advice for the end of an error message if a number was written with separators, or else an empty text. */
 const aboutSeparators = (value: unknown): string =>
   typeof value === 'string' && /\d(,\d|\.000\b|[ '’]\d)/.test(value)
     ? ', without a comma or a separator for thousands'

@@ -1,10 +1,10 @@
-// The one place that decides why an optional package didn't load. Each `require` stays with its user, directly inside a
-// `try`: bundlers accept a missing package only there, and a list of all packages here would put them into bundles that
-// never use them.
+// This file decides why an optional package didn't load. Each `require` stays in the code that needs the package,
+// directly inside a `try`: bundlers accept a missing package only there, and a list of all packages here would put them
+// into bundles that never use them.
 
 /**
- * Call it in the `catch` of a package that the module can do without. It warns if the package is installed, but
- * incomplete.
+ * Handles the failed `require` of a package that the module can do without. It warns if the package is installed, but
+ * one of its dependencies is missing.
  *
  * @throws the error, unless it says that a package is missing
  */
@@ -19,7 +19,7 @@ export function continueWithout(name: string, error: unknown): undefined {
 }
 
 /**
- * Call it in the `catch` of packages that a feature needs.
+ * Turns the failed `require` of packages that a feature needs into advice for the user.
  *
  * @param packages as arguments of `npm install`
  * @returns what to install, as a sentence without its full stop
@@ -33,18 +33,20 @@ export function installAdvice(packages: string, error: unknown): string {
     : `Run "npm install ${missing}", which ${names.join(' or ')} needs`;
 }
 
+/** The fields that we read from the error of a failed `require`. */
 interface LoadError {
   readonly code?: unknown;
   readonly message?: unknown;
-  /** Only under Yarn Plug'n'Play. */
+  /** Details that only Yarn Plug'n'Play adds. */
   readonly data?: { readonly dependencyName?: string };
 }
 
 /**
- * Only the code decides whether a package is missing, because Node, Yarn, Jest and the bundlers word their messages
- * differently.
+ * Returns the name of the package that a failed `require` couldn't find, or undefined if the error doesn't name it. The
+ * error's code alone decides whether a package is missing, because Node, Yarn, Jest and the bundlers word their
+ * messages differently.
  *
- * @returns undefined if the error doesn't name the package
+ * @throws the error, unless it says that a package is missing
  */
 function missingPackageOf(error: unknown): string | undefined {
   const { code, message, data } = Object(error) as LoadError;

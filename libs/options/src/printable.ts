@@ -2,8 +2,8 @@
 const acting = /[\p{Cc}\u2028\u2029\u202a-\u202e\u2066-\u2069]/gu;
 
 /**
- * Keeps a user's text from changing the text around it, in a terminal or on a page. Characters that could are written
- * as in JSON: `\u001b`.
+ * Escapes control and direction characters as in JSON (`\u001b`), so that a user's text can't change the text around it
+ * in a terminal or on a page.
  */
 export const printable = (text: string): string =>
   text.replaceAll(acting, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);

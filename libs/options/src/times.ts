@@ -1,14 +1,20 @@
 // `new Date(text)` can't be used: it turns February 31 into March 3, guesses the order of day and month, and uses the
 // server's zone.
+import { dayMs, minuteMs, secondMs } from '../../utils/src';
 import { pasted } from './values';
 
+/** The valid time that error messages show as an example. */
 const example = '2026-03-01T08:30:00Z';
 const months = 'january february march april may june july august september october november december'.split(' ');
 
+/** The pattern of a clock time such as `8:30`, `08:30:15.250` or `8:30 pm`. */
 const clock = String.raw`(?<hour>\d\d?):(?<minute>\d\d)(?::(?<second>\d\d)(?:[.,](?<fraction>\d+))?)?(?: ?(?<half>[ap])m)?`;
+/** The pattern of the optional clock time and zone after a date. */
 const timeOfDay = String.raw`(?:(?:t|,? | at )${clock}(?<zone>.*))?`;
+/** The pattern of the optional weekday before a date. */
 const weekday = '(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? )?';
 
+/** The accepted formats of a date with a time. They match text in lower case. */
 const formats = [
   // ISO 8601, PostgreSQL, and the output of the commands
   String.raw`(?<year>\d{4})[-/](?<month>\d\d?)[-/](?<day>\d\d?)${timeOfDay}`,
@@ -21,9 +27,9 @@ const formats = [
 ].map((format) => new RegExp(`^${format}$`));
 
 /**
- * Reads a time. A day without a time is its start, in UTC unless there is a zone.
+ * Parses a date with an optional time. A day without a time means its start, in UTC unless there is a zone.
  *
- * @param zone IANA name, for times that name none. Without it, they are refused
+ * @param zone the IANA zone of times that name none. Without it, such times are refused
  * @param refuse gets the rule that the text breaks
  */
 export function timeIn(given: string, zone: string | undefined, refuse: (rule: string) => never): Date {
@@ -51,10 +57,13 @@ export function timeIn(given: string, zone: string | undefined, refuse: (rule: s
   return new Date(wall - offsetAt(wall - offsetAt(wall, zone), zone));
 }
 
+/** The named groups of a matched date format, such as `year`, `hour` and `zone`. */
 type Parts = Readonly<Record<string, string | undefined>>;
 
+/** Checks that the matched date exists, and returns its midnight in UTC, in ms since 1970. */
 function dayOf(parts: Parts, refuse: (rule: string) => never): number {
-  const [year, day] = [Number(parts.year), Number(parts.day)];
+  const year = Number(parts.year);
+  const day = Number(parts.day);
   const month = Number(parts.month) || months.findIndex((name) => name.startsWith(parts.month!)) + 1;
   if (year < 1000) refuse('must have the whole year, such as 2026');
   if (month < 1 || month > 12) refuse('must have a month from 1 to 12, written after the year, such as 2026-03-01');
@@ -63,16 +72,21 @@ function dayOf(parts: Parts, refuse: (rule: string) => never): number {
   return Date.UTC(year, month - 1, day);
 }
 
+/** Checks the matched clock time, and returns it in ms since midnight. */
 function timeOf(parts: Parts, refuse: (rule: string) => never): number {
   const { hour = '0', minute = '0', second = '0', fraction = '', half } = parts;
-  const hours = half === undefined ? Number(hour) : (Number(hour) % 12) + (half === 'p' ? 12 : 0);
-  const ms =
-    ((hours * 60 + Number(minute)) * 60 + Number(second)) * 1_000 + Number(fraction.padEnd(3, '0').slice(0, 3));
-  const exists = ms <= 86_400_000 && Number(minute) < 60 && Number(second) < 60 && !(half && Number(hour) > 12);
+  const halfDayHours = half === 'p' ? 12 : 0;
+  const hours = half === undefined ? Number(hour) : (Number(hour) % 12) + halfDayHours;
+  const seconds = (hours * 60 + Number(minute)) * 60 + Number(second);
+  const ms = seconds * secondMs + Number(fraction.padEnd(3, '0').slice(0, 3));
+  const exists = ms <= dayMs && Number(minute) < 60 && Number(second) < 60 && !(half && Number(hour) > 12);
   return exists ? ms : refuse('must have a time of day from 00:00 to 24:00');
 }
 
-/** In ms, positive east of Greenwich. Abbreviations are refused: `CST` and `IST` each name several zones. */
+/**
+ * Parses the zone after a time, and returns its offset from UTC in ms, positive east of Greenwich. Abbreviations are
+ * refused, because `CST` and `IST` each name several zones.
+ */
 function offsetIn(text: string, refuse: (rule: string) => never): number {
   const zone = text.replace(/ \([^()]*\)$/, '').trim();
   if (/^(z|utc|gmt)$/.test(zone)) return 0;
@@ -81,12 +95,13 @@ function offsetIn(text: string, refuse: (rule: string) => never): number {
   if (sign === undefined || Number(hours) > 23) {
     refuse('must end with Z, UTC or an offset such as +01:00 as its time zone');
   }
-  return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
+  return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * minuteMs;
 }
 
+/** Returns the offset from UTC, in ms, that an IANA time zone has at an instant. */
 function offsetAt(at: number, timeZone: string): number {
   const parts = new Intl.DateTimeFormat('en', { timeZone, timeZoneName: 'longOffset' }).formatToParts(at);
   const name = parts.find(({ type }) => type === 'timeZoneName')!.value;
   const [, sign, hours = '0', minutes = '0'] = /([+-])(\d\d):(\d\d)/.exec(name) ?? [];
-  return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * 60_000;
+  return (sign === '-' ? -1 : 1) * (Number(hours) * 60 + Number(minutes)) * minuteMs;
 }

@@ -1,6 +1,7 @@
 // Reads values as people write them in options, variables and arguments. Each function returns undefined for what it
 // can't read.
 import { closest, distance } from 'fastest-levenshtein';
+import { dayMs, hourMs, minuteMs, secondMs } from '../../utils/src';
 
 /**
  * Removes what comes along when a text is pasted or read from a file: white space, a byte order mark, and quotes around
@@ -17,30 +18,34 @@ export function cleaned<T>(value: T): T | string {
  * direction marks.
  */
 const invisible = /\p{Default_Ignorable_Code_Point}/gu;
+/** Matches a text that is enclosed in any kind of quotes, or in angle brackets. */
 const quoted = /^(?:["“”„].*["“”]|['‘’‚].*['‘’]|`.*`|<.*>|«.*»)$/s;
 
 /** Removes invisible characters, and white space at both ends. */
 export const visible = (text: string): string => text.replaceAll(invisible, '').trim();
 
 /**
- * Like {@link cleaned}, for values that never contain invisible characters or begin with a quote: ids, times, numbers,
- * URLs.
+ * Removes invisible characters, white space at both ends, and enclosing quotes of any kind. Use it for values that
+ * never contain invisible characters or begin with a quote: ids, times, numbers and URLs.
  */
 export function pasted(text: string): string {
   const seen = visible(text);
   return quoted.test(seen) ? seen.slice(1, -1).trim() : seen;
 }
 
+/** The words that are read as true or false. */
 const booleans = new Map([
   ...['true', '1', 'yes', 'on'].map((word) => [word, true] as const),
   ...['false', '0', 'no', 'off'].map((word) => [word, false] as const),
 ]);
 
+/** Reads a boolean, or a word such as `yes` or `off`. Returns undefined for anything else. */
 export function booleanIn(value: unknown): boolean | undefined {
   if (typeof value === 'boolean') return value;
   return typeof value === 'string' ? booleans.get(pasted(value).toLowerCase()) : undefined;
 }
 
+/** Reads a number, or a text of digits with an optional decimal point. Returns undefined for anything else. */
 export function numberIn(value: unknown): number | undefined {
   if (typeof value === 'number') return value;
   // `1.000` may mean a thousand.
@@ -60,7 +65,7 @@ export function uuidIn(value: unknown): string | undefined {
     .join('-');
 }
 
-/** Finds a name in any case, unless two names differ only in case. */
+/** Returns the known name that a value spells. Letter case is ignored, unless two names differ only in case. */
 export function choiceIn<T extends string>(value: unknown, known: readonly T[]): T | undefined {
   if (typeof value !== 'string') return undefined;
   const text = pasted(value);
@@ -86,39 +91,41 @@ export function didYouMean(value: unknown, known: readonly string[]): string {
 /** Milliseconds, or a number and a unit: `500`, `'10s'`, `'1.5h'`, `'7d'`. */
 export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
 
+/** The units of a duration: the spellings of each, and its length in ms. */
 const units: readonly (readonly [spellings: RegExp, ms: number])[] = [
   [/^(ms|msecs?|millis|milliseconds?)$/i, 1],
-  [/^(s|secs?|seconds?)$/i, 1_000],
+  [/^(s|secs?|seconds?)$/i, secondMs],
   // `M` may mean months.
-  [/^m$/, 60_000],
-  [/^(mins?|minutes?)$/i, 60_000],
-  [/^(h|hrs?|hours?)$/i, 3_600_000],
-  [/^(d|days?)$/i, 86_400_000],
-  [/^(w|wks?|weeks?)$/i, 604_800_000],
+  [/^m$/, minuteMs],
+  [/^(mins?|minutes?)$/i, minuteMs],
+  [/^(h|hrs?|hours?)$/i, hourMs],
+  [/^(d|days?)$/i, dayMs],
+  [/^(w|wks?|weeks?)$/i, 7 * dayMs],
 ];
 
 /**
- * Reads `600000`, `'600000'`, `'10m'`, `'10 min'`, `'1h30m'`, `'1w'` or `'1,5h'`. Undefined if it is negative or not
- * finite.
+ * Converts a duration to milliseconds: `600000`, `'600000'`, `'10m'`, `'10 min'`, `'1h30m'`, `'1w'` or `'1,5h'`.
+ * Returns undefined if it is unreadable, negative or not finite.
  */
 export function milliseconds(value: unknown): number | undefined {
   const ms = numberIn(value) ?? (typeof value === 'string' ? sumOfParts(pasted(value)) : undefined);
   return ms !== undefined && Number.isFinite(ms) && ms >= 0 ? ms : undefined;
 }
 
+/** Adds up the parts of a duration such as `1h30m`, in ms. Returns undefined unless the units descend. */
 function sumOfParts(text: string): number | undefined {
   // A comma before three digits may separate thousands.
   const parts = [...text.matchAll(/(\d+(?:\.\d+|,\d\d?)?)\s*([a-z]+)\s*/giy)];
   if (text === '' || parts.map(([whole]) => whole).join('') !== text) return undefined;
-  let sum = 0;
-  let larger = Infinity;
+  let totalMs = 0;
+  let previousUnitMs = Infinity;
   for (const [, number, name] of parts) {
-    const unit = units.find(([spellings]) => spellings.test(name!))?.[1];
-    if (unit === undefined || unit >= larger) return undefined;
-    sum += Number(number!.replace(',', '.')) * unit;
-    larger = unit;
+    const unitMs = units.find(([spellings]) => spellings.test(name!))?.[1];
+    if (unitMs === undefined || unitMs >= previousUnitMs) return undefined;
+    totalMs += Number(number!.replace(',', '.')) * unitMs;
+    previousUnitMs = unitMs;
   }
-  return sum;
+  return totalMs;
 }
 
 /**
@@ -133,3 +140,7 @@ export function serverUrlIn(value: string): string {
     (_, start: string, password: string) => start + password.replaceAll(/[#/?]/g, encodeURIComponent),
   );
 }
+
+/** Whether a value is an object other than null or an array. */
+export const isObject = (value: unknown): value is object =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);

@@ -2,7 +2,10 @@ import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 
-/** The start of each peer's range. A test compares it with package.json, which a bundled application doesn't have. */
+/**
+ * The lowest supported version of each peer dependency. A test compares the list with package.json, which a bundled
+ * application doesn't have.
+ */
 export const lowestPeerVersions: Readonly<Record<string, string>> = {
   '@nats-io/jetstream': '3.0.0',
   '@nats-io/transport-node': '3.0.0',
@@ -27,11 +30,12 @@ export const lowestPeerVersions: Readonly<Record<string, string>> = {
 const isOlder = (version: string, lowest: string): boolean =>
   version.localeCompare(lowest, 'en', { numeric: true }) < 0;
 
+/** Whether this process has already checked the versions of the peer dependencies. */
 let hasCheckedPeers = false;
 
 /**
- * Warns once of each peer that the process has loaded in a version below its range. Package managers install those if
- * they are forced to.
+ * Warns once of each peer dependency that the process has loaded in a version below its range. Package managers install
+ * such versions if they are forced to.
  */
 export function warnOfOutdatedPeers(): void {
   if (hasCheckedPeers) {
@@ -46,7 +50,7 @@ export function warnOfOutdatedPeers(): void {
   }
 }
 
-/** Undefined if the package is not loaded, and in a bundle. */
+/** Returns the version of a package that the process has loaded. Undefined if it is not loaded, and in a bundle. */
 function loadedVersionOf(name: string): string | undefined {
   try {
     // Bundlers would try to follow `require.resolve`.
@@ -69,7 +73,10 @@ function loadedVersionOf(name: string): string | undefined {
   }
 }
 
-/** What is wrong if an override has installed a version of undici that can't send our requests. It doesn't load undici. */
+/**
+ * Returns an error message if an override has installed a version of undici that can't send our requests. The check
+ * doesn't load undici.
+ */
 export function undiciProblem(): string | undefined {
   const { version } = require('undici/package.json') as { version: string };
   if (!isOlder(version, '7.0.0')) {

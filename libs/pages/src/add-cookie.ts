@@ -1,7 +1,10 @@
 import type { ServerResponse } from 'node:http';
 import type { HttpAdapterHost } from '@nestjs/core';
 
-/** Keeps the cookies that the application has set. Early versions of NestJS 10 lack `appendHeader`. */
+/**
+ * Adds a cookie to a response, and keeps those that the application has set. The fallbacks are for early versions of
+ * NestJS 10, which lack `appendHeader`.
+ */
 export function addCookie({ httpAdapter }: HttpAdapterHost, response: unknown, cookie: string): void {
   if (typeof httpAdapter.appendHeader === 'function') httpAdapter.appendHeader(response, 'Set-Cookie', cookie);
   // Fastify always appends to this header.

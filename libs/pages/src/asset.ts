@@ -7,6 +7,7 @@ export interface Asset {
   readonly content: string | Buffer;
 }
 
+/** The content type for each file extension that an asset may have. */
 const types = {
   css: 'text/css; charset=utf-8',
   js: 'text/javascript; charset=utf-8',
@@ -20,6 +21,7 @@ export type AssetExtension = keyof typeof types;
 
 export const isAssetExtension = (extension: string): extension is AssetExtension => Object.hasOwn(types, extension);
 
+/** Creates a static file whose name contains the hash of its content. */
 export function asset(name: string, extension: AssetExtension, content: string | Buffer): Asset {
   const hash = createHash('sha256').update(content).digest('hex').slice(0, 12);
   return { name: `${name}-${hash}.${extension}`, type: types[extension], content };

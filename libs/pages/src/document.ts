@@ -1,18 +1,19 @@
 import { type Html, html, type HtmlValue } from './html';
 
+/** The content and the head data from which an HTML document is built. */
 export interface Page {
-  /** Shown in the tab, before `site`. */
+  /** The title in the browser's tab, before the name of the site. */
   readonly title: HtmlValue;
   readonly site: string;
   /** Default: `'en'`. */
   readonly language?: string;
   /** Default: `'ltr'`. */
   readonly direction?: 'ltr' | 'rtl';
-  /** URLs, usually relative. */
+  /** The URLs of the style sheets, usually relative. */
   readonly styles: readonly string[];
   readonly script?: string;
   readonly icon?: string;
-  /** The link for keyboards that skips the navigation. Default: in English. */
+  /** The text of the link with which keyboard users skip the navigation. Default: in English. */
   readonly skip?: HtmlValue;
   /** More elements for the head. */
   readonly head?: Html;
@@ -20,7 +21,7 @@ export interface Page {
   readonly body: Html;
 }
 
-/** The HTML document around a page. */
+/** Renders the complete HTML document of a page. */
 export const documentOf = ({
   title,
   site,

@@ -1,11 +1,13 @@
 import type { HttpAdapterHost } from '@nestjs/core';
 
+/** The part of Fastify's request that the hook for empty DELETE requests reads. */
 interface FastifyRequest {
   readonly method: string;
   readonly headers: Record<string, string | string[] | undefined>;
   readonly routeOptions: { readonly url?: string };
 }
 
+/** The part of the Fastify instance that adds a hook. Fastify is optional, so its types can't be imported. */
 interface FastifyLike {
   addHook(name: 'onRequest', hook: (request: FastifyRequest, reply: unknown, done: () => void) => void): void;
 }

@@ -4,7 +4,7 @@ import { foreignRequest, hasBearerToken, refuseForeignReads } from './foreign-re
 import type { IncomingRequest } from './request';
 
 /**
- * Runs before the application's guards. It turns off caching and protects against cross-site request forgery: it
+ * Turns off caching and protects API routes against cross-site request forgery, before the application's guards run. It
  * requires JSON or DELETE, which other sites can only send after a CORS preflight, and checks `Sec-Fetch-Site` or
  * `Origin`.
  */
@@ -41,8 +41,9 @@ export class EntranceGuard implements CanActivate {
 }
 
 /**
- * Also admits front ends on other origins that send a bearer token, which browsers never add by themselves. With a
- * cookie beside it, the application's guards might accept the cookie and ignore a made-up token.
+ * A CSRF guard that also admits front ends on other origins if they send a bearer token, which browsers never add by
+ * themselves. It refuses a token with a cookie beside it, because the application's guards might accept the cookie and
+ * ignore a made-up token.
  */
 @Injectable()
 export class BearerEntranceGuard extends EntranceGuard {

@@ -10,7 +10,7 @@ import { headerOf, type IncomingRequest } from './request';
  */
 export function refuseForeignReads(request: IncomingRequest): void {
   const site = headerOf(request, 'sec-fetch-site');
-  // Only browsers send it. `none`: the user entered the address.
+  // Only browsers send this header. `none` means that the user entered the address.
   if (site === undefined || site === 'same-origin' || site === 'none') return;
   const isLink =
     headerOf(request, 'sec-fetch-mode') === 'navigate' && headerOf(request, 'sec-fetch-dest') === 'document';
@@ -20,6 +20,7 @@ export function refuseForeignReads(request: IncomingRequest): void {
 export const hasBearerToken = (request: IncomingRequest): boolean =>
   /^bearer +\S/i.test(headerOf(request, 'authorization') ?? '');
 
+/** Creates the 403 error for a request that came from another site. */
 export const foreignRequest = (): ForbiddenException =>
   new ForbiddenException({
     statusCode: 403,

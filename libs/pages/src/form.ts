@@ -5,12 +5,12 @@ import type { IncomingRequest } from './request';
 
 const formType = 'application/x-www-form-urlencoded';
 
-/** In bytes. */
+/** The maximum size of a form's body, if we read it ourselves because the application has no parser. */
 const largest = 200_000;
 
 /**
- * The fields of a submitted form. Repeated fields keep all their values. Reads the body itself if the application
- * doesn't parse forms.
+ * Returns the fields of a submitted form. Repeated fields keep all their values. It reads the body itself if the
+ * application doesn't parse forms.
  *
  * @throws BadRequestException, PayloadTooLargeException
  */
@@ -30,6 +30,7 @@ export async function readForm(request: IncomingRequest): Promise<URLSearchParam
   return form;
 }
 
+/** Reads the unparsed body of a request from its stream, up to the size limit for forms. */
 async function bodyOf(request: IncomingRequest): Promise<Buffer> {
   // Fastify wraps Node's request; Express extends it.
   const stream = (request as { raw?: Readable }).raw ?? (request as unknown as Readable);
@@ -45,6 +46,7 @@ async function bodyOf(request: IncomingRequest): Promise<Buffer> {
   return Buffer.concat(parts);
 }
 
+/** The part of the Fastify instance that manages body parsers. Fastify is optional, so its types can't be imported. */
 interface FastifyLike {
   hasContentTypeParser(type: string): boolean;
   addContentTypeParser(

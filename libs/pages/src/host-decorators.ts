@@ -1,11 +1,12 @@
 import { type CanActivate, Logger, type Type } from '@nestjs/common';
 import { MetadataScanner } from '@nestjs/core';
 
+/** A method of a controller that handles a route. */
 type Route = (this: unknown, ...given: unknown[]) => unknown;
 
 /**
- * Metadata that Nest and `@nestjs/swagger` merge from class and method. If guards were set on both, they would run
- * twice.
+ * Matches the metadata keys that Nest and `@nestjs/swagger` merge from class and method. They are not copied to routes,
+ * because a guard that is set on both would run twice.
  */
 const collected = /^__(guards|interceptors|pipes|exceptionFilters)__$|^swagger\//;
 
@@ -43,8 +44,8 @@ function copyMetadata(keys: readonly unknown[], from: object, to: object): void 
 }
 
 /**
- * Whether a guard injects Nest's `Reflector`, which reads decorators. It can't detect a guard that calls `new
- * Reflector()`.
+ * Whether a guard injects Nest's `Reflector`, which reads decorators. A guard that creates a `Reflector` itself is not
+ * detected.
  */
 export function injectsReflector(guard: Type<CanActivate> | CanActivate): boolean {
   const type = typeof guard === 'function' ? guard : guard.constructor;
@@ -69,7 +70,10 @@ export function injectsReflector(guard: Type<CanActivate> | CanActivate): boolea
   return false;
 }
 
-/** Compares names, because an application may have a second copy of `@nestjs/core`. */
+/**
+ * Whether an injection token is Nest's `Reflector`. It compares names, because an application may have a second copy of
+ * `@nestjs/core`.
+ */
 function isReflector(token: unknown): boolean {
   const { forwardRef, name } = Object(token) as { forwardRef?: () => unknown; name?: unknown };
   return (
@@ -77,5 +81,6 @@ function isReflector(token: unknown): boolean {
   );
 }
 
+/** Recognizes Nest's `Reflector` by one of its methods, for bundles in which a minifier has renamed the class. */
 const isRenamedReflector = (token: unknown): boolean =>
   typeof token === 'function' && Object.hasOwn(token.prototype ?? {}, 'getAllAndOverride');

@@ -10,9 +10,10 @@ import {
 import { ContextIdFactory, ModuleRef } from '@nestjs/core';
 import { isObservable, lastValueFrom } from 'rxjs';
 
+/** The injection token of the guards that the application has configured for our routes. */
 export const hostGuardsToken = Symbol('nest-deliveries guards');
 
-/** The value of {@link hostGuardsToken}. */
+/** The guards that the application has configured, provided under {@link hostGuardsToken}. */
 export interface GivenGuards {
   readonly guards: readonly (Type<CanActivate> | CanActivate)[];
   /**
@@ -23,6 +24,7 @@ export interface GivenGuards {
   readonly refuse: (advice: string, options: { cause?: unknown }) => Error;
 }
 
+/** Returns the instance of one guard for a request. */
 type Find = (context: ExecutionContext) => CanActivate | Promise<CanActivate>;
 
 /**
@@ -31,6 +33,7 @@ type Find = (context: ExecutionContext) => CanActivate | Promise<CanActivate>;
  */
 @Injectable()
 export class HostGuards implements CanActivate, OnModuleInit {
+  /** One function for each configured guard, which returns its instance for a request. */
   private finders: readonly Find[] = [];
 
   constructor(
@@ -51,6 +54,7 @@ export class HostGuards implements CanActivate, OnModuleInit {
     return true;
   }
 
+  /** Decides at startup how a guard's instance is obtained: as given, created here, shared, or resolved per request. */
   private async finderOf(guard: Type<CanActivate> | CanActivate): Promise<Find> {
     if (typeof guard !== 'function') return () => guard;
     const scope = this.scopeOf(guard);
@@ -70,7 +74,7 @@ export class HostGuards implements CanActivate, OnModuleInit {
     };
   }
 
-  /** Returns `undefined` if no module of the application has this guard. */
+  /** Returns the injection scope of a guard, or undefined if no module of the application has this guard. */
   private scopeOf(guard: Type<CanActivate>): Scope | undefined {
     try {
       return this.modules.introspect(guard).scope ?? Scope.DEFAULT;
@@ -79,6 +83,7 @@ export class HostGuards implements CanActivate, OnModuleInit {
     }
   }
 
+  /** Instantiates a guard that no module of the application provides. */
   private async create(guard: Type<CanActivate>): Promise<CanActivate> {
     try {
       return await this.modules.create(guard);

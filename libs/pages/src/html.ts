@@ -9,9 +9,13 @@ export class Html {
   }
 }
 
-/** `false`, `null` and `undefined` render nothing, so that `condition && html\`…\`` works. */
+/**
+ * A value that can be put into a template. `false`, `null` and `undefined` render nothing, so that conditions with `&&`
+ * work.
+ */
 export type HtmlValue = Html | string | number | bigint | false | null | undefined | readonly HtmlValue[];
 
+/** The HTML entity for each character that must be escaped. */
 const entities: Readonly<Record<string, string>> = {
   '&': '&amp;',
   '<': '&lt;',
@@ -20,15 +24,24 @@ const entities: Readonly<Record<string, string>> = {
   "'": '&#39;',
 };
 
-/** Escapes all values except nested `Html`, and shows their control characters. Quote attributes: `<a href="${url}">`. */
+/**
+ * The template tag that builds markup. It escapes all values except nested `Html`, and makes their control characters
+ * visible. Always quote attributes: `<a href="${url}">`.
+ */
 export function html(strings: TemplateStringsArray, ...values: readonly HtmlValue[]): Html {
   const isFormValue = formValuesOf(strings);
-  return new Html(strings.reduce((text, part, at) => text + render(values[at - 1], isFormValue[at - 1]!) + part));
+  let source = '';
+  for (const [index, staysUnchanged] of isFormValue.entries()) {
+    // No value follows the last part, so `render` gets undefined there.
+    source += strings[index] + render(values[index], staysUnchanged);
+  }
+  return new Html(source);
 }
 
-/** HTML that is trusted as it is, such as an icon. Never pass data. */
+/** Marks a string as trusted HTML, such as an icon. Never pass data. */
 export const raw = (source: string): Html => new Html(source);
 
+/** Converts a template's value to escaped HTML. A form value keeps its control characters. */
 function render(value: HtmlValue, isFormValue: boolean): string {
   if (value instanceof Html) return value.toString();
   if (value === undefined || value === null || value === false) return '';
@@ -40,19 +53,25 @@ function render(value: HtmlValue, isFormValue: boolean): string {
 
 /** Control characters other than white space, and characters that set the direction of the text after them. */
 const acting = /[^\P{Cc}\t\n\r]|[\u202a-\u202e\u2066-\u2069]/u;
-/** Translations need these pairs. They end where they began, so they change nothing around them. */
+/**
+ * Matches a text between an opening direction mark and its closing mark. Translations need such pairs, and they change
+ * nothing around them.
+ */
 const closed =
   /[\u2066-\u2068][^\p{Cc}\u2028-\u202e\u2066-\u2069]*\u2069|[\u202a\u202b][^\p{Cc}\u2028-\u202e\u2066-\u2069]*\u202c/u;
+/** Matches a balanced pair of direction marks as its first group, or else a single control character. */
 const closedOrActing = new RegExp(`(${closed.source})|${acting.source}`, 'gu');
 
+/** Writes control characters as visible escapes, but keeps balanced pairs of direction marks. */
 const shown = (text: string): string =>
   text.replaceAll(closedOrActing, (found, pair?: string) => pair ?? printable(found));
 
+/** Caches for each template which of its values a form sends back. */
 const formValues = new WeakMap<TemplateStringsArray, readonly boolean[]>();
 
 /**
- * For each value of a template, whether a form sends it back, so that its control characters must stay as they are.
- * Only the template's own text decides this, because a value could imitate the start of an attribute.
+ * Finds out for each value of a template whether a form sends it back, so that its control characters must stay as they
+ * are. The template's own text alone decides this, because a value could imitate the start of an attribute.
  */
 function formValuesOf(template: TemplateStringsArray): readonly boolean[] {
   let found = formValues.get(template);

@@ -13,6 +13,7 @@ type Decorators = Pick<
   | 'ApiTags'
 >;
 
+/** Replaces a decorator factory of `@nestjs/swagger` if that package is not installed. */
 const nothing = () => (): void => undefined;
 
 /** The decorators of `@nestjs/swagger`, or no-ops if it is not installed. */

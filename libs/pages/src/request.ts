@@ -4,17 +4,18 @@ import { isTracking } from '../../options/src';
 export interface IncomingRequest {
   readonly method: string;
   readonly url: string;
-  /** Express only: the URL before routers removed their prefixes. */
+  /** The URL before routers removed their prefixes. Only Express sets it. */
   readonly originalUrl?: string;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
   readonly body?: unknown;
 }
 
+/** The path and query that the client asked for, including the prefixes of routers. */
 const addressOf = ({ originalUrl, url }: IncomingRequest): string => originalUrl ?? url;
 
-export const pathOf = (request: IncomingRequest): string => addressOf(request).split('?', 1)[0]!;
+export const pathOf = (request: IncomingRequest): string => addressOf(request).replace(/\?.*/s, '');
 
-/** Without the parameters that chats and mail programs append to links. */
+/** Returns the query of a request, without the tracking parameters that chats and mail programs append to links. */
 export function queryOf(request: IncomingRequest): URLSearchParams {
   const all = new URLSearchParams(addressOf(request).split('?').slice(1).join('?'));
   return new URLSearchParams([...all].filter(([name]) => !isTracking(name)));
@@ -32,6 +33,7 @@ export function rootOf(request: IncomingRequest, depth: number): string {
   return steps === 0 ? './' : '../'.repeat(steps);
 }
 
+/** Returns a header of a request by its name in lower case. Repeated values are joined with commas. */
 export function headerOf({ headers }: IncomingRequest, name: string): string | undefined {
   const value = headers[name];
   return Array.isArray(value) ? value.join(', ') : value;

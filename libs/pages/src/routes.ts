@@ -16,7 +16,7 @@ export function servedPath(config: ApplicationConfig, route: string, method: Req
 
 /** A set of pages that link to each other. */
 interface Site {
-  /** For messages, such as `dashboard`. */
+  /** The name of the site in messages, such as `dashboard`. */
   readonly name: string;
   readonly logContext: string;
   /** The option `path`, without leading and trailing slashes. */
@@ -28,7 +28,7 @@ interface Site {
 
 interface Route {
   readonly method: RequestMethod;
-  /** Below the module's path. */
+  /** The path of the route below the path of its module. */
   readonly path: string;
 }
 
@@ -97,7 +97,10 @@ export class SiteRoutes implements OnModuleInit {
     }
   }
 
-  /** Adds the path that `RouterModule` has given to the site's module. Nest stores it under one of two metadata keys. */
+  /**
+   * Prefixes a route with the path that `RouterModule` has given to the site's module. Nest stores that path under one
+   * of two metadata keys.
+   */
   private inModule(route: string): string {
     const [controller] = this.site.controllers;
     const module = [...this.modules.values()].find(({ controllers }) => controller && controllers.has(controller));
@@ -113,6 +116,7 @@ const stepsOf = (path: string): string[] => path.split('/').filter((step) => ste
 
 const joinSteps = (...paths: string[]): string => paths.flatMap(stepsOf).join('/');
 
+/** Lists the routes that a controller declares, from Nest's metadata. */
 function routesOf(controller: Type): Route[] {
   const prototype = controller.prototype as Record<string, object>;
   const base = String(Reflect.getMetadata('path', controller));

@@ -1,6 +1,7 @@
 import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { cookieOf, headerOf, type IncomingRequest } from './request';
 
+/** The name of the cookie that holds the CSRF token. */
 const cookieName = 'nest-deliveries-form';
 
 /** The CSRF token for forms, and the cookie to set if the browser has none yet. */
@@ -24,6 +25,7 @@ export function whyForeign(request: IncomingRequest, form: URLSearchParams): 'ot
   return hasToken(request, form) ? undefined : 'no-token';
 }
 
+/** Whether the header `Origin` is missing or names the requested host. */
 function isOwnOrigin(request: IncomingRequest): boolean {
   const origin = headerOf(request, 'origin');
   if (origin === undefined) return true;
@@ -33,6 +35,7 @@ function isOwnOrigin(request: IncomingRequest): boolean {
   return hosts.includes(new URL(origin).host);
 }
 
+/** Whether the CSRF token in a form equals the one in the cookie. */
 function hasToken(request: IncomingRequest, form: URLSearchParams): boolean {
   const inCookie = Buffer.from(cookieOf(request, cookieName) ?? '');
   const inForm = Buffer.from(form.get('token') ?? '');

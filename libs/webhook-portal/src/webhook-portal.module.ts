@@ -28,6 +28,7 @@ export interface WebhookPortalAsyncOptions extends Pick<FactoryProvider, 'inject
   readonly useFactory: (...injected: never[]) => LatePortalOptions | Promise<LatePortalOptions>;
 }
 
+/** The injection token of the option `path`. */
 const pathToken = Symbol('nest-deliveries webhook portal path');
 
 /** The pages on which your customers manage their webhooks. Requires `WebhooksModule` with `eventTypes`. */
@@ -38,12 +39,20 @@ export class WebhookPortalModule implements OnModuleInit {
     @Inject(pathToken) private readonly path: string,
   ) {}
 
-  /** @throws WebhookConfigurationError at startup */
+  /**
+   * Registers the portal with fixed options.
+   *
+   * @throws WebhookConfigurationError at startup
+   */
   static forRoot(options: WebhookPortalOptions): DynamicModule {
     return build(options, { provide: portalOptions, useFactory: () => readLate(options) });
   }
 
-  /** @throws WebhookConfigurationError at startup */
+  /**
+   * Registers the portal with options from a factory.
+   *
+   * @throws WebhookConfigurationError at startup
+   */
   static forRootAsync({ inject, useFactory, ...early }: WebhookPortalAsyncOptions): DynamicModule {
     return build(early, {
       provide: portalOptions,
@@ -52,11 +61,13 @@ export class WebhookPortalModule implements OnModuleInit {
     });
   }
 
+  /** Lets Fastify pass submitted forms to the portal's routes. */
   onModuleInit(): void {
     acceptForms(this.host, this.path);
   }
 }
 
+/** Builds the module from the options that determine its routes, and the provider of the other options. */
 function build(given: EarlyPortalOptions, options: Provider): DynamicModule {
   const early = readEarly(given);
   const { path, session } = early;
@@ -88,7 +99,11 @@ function build(given: EarlyPortalOptions, options: Provider): DynamicModule {
   };
 }
 
-/** @throws WebhookConfigurationError */
+/**
+ * Returns the session's guards for `HostGuards`.
+ *
+ * @throws WebhookConfigurationError if a guard injects `Reflector`, but `decorators` is not set
+ */
 function guardsOf({ guards, decorators }: ResolvedSession): GivenGuards {
   const refuse = (advice: string, options?: { cause?: unknown }): Error =>
     new WebhookConfigurationError(`WebhookPortalModule: session: ${advice}`, options);

@@ -21,6 +21,7 @@ const isGuard = (guard: unknown): boolean =>
 
 const isFunction = (value: unknown): boolean => typeof value === 'function';
 
+/** Creates the rule for a list of decorators, with an example for its error. */
 const decorators = (example: string): Rule<readonly ClassDecorator[], readonly ClassDecorator[]> =>
   like(
     (list) => Array.isArray(list) && list.every(isFunction),
@@ -28,6 +29,7 @@ const decorators = (example: string): Rule<readonly ClassDecorator[], readonly C
     `Write, for example, [${example}]`,
   );
 
+/** The rules for the option `session`, which serves the portal behind the application's own login. */
 const session = {
   /** Nest guards that admit signed-in users: classes or instances, at least one. */
   guards: required(
@@ -64,9 +66,11 @@ const session = {
   ),
 };
 
+/** How the portal admits users who are signed in to your application, and finds their tenant. */
 export interface PortalSession extends Given<typeof session> {}
 export interface ResolvedSession extends Resolved<typeof session> {}
 
+/** Matches a valid option `path`: plain segments, separated by slashes. */
 const path = /^[\w.~-]+(\/[\w.~-]+)*$/;
 
 /** Options that determine the routes, and must be known before a factory runs. */
@@ -82,14 +86,16 @@ const early = {
    */
   linkDecorators: byDefault([], decorators('Public()')),
   /**
-   * Also serves the pages at `path` to users who are signed in with a cookie: `{ guards, tenantOf }`. Default: the
+   * Serves the pages at `path` also to users who are signed in with a cookie: `{ guards, tenantOf }`. Default: the
    * pages are only reached through links.
    */
   session: nested(session) as Rule<PortalSession, ResolvedSession>,
 };
 
+/** The options of the portal that `forRootAsync` takes next to its factory. */
 export interface EarlyPortalOptions extends Given<typeof early> {}
 
+/** Whether a value is an HTTPS URL or a local HTTP URL, without a query or a fragment. */
 const isBaseUrl = (value: unknown): boolean => {
   if (typeof value !== 'string' || !URL.canParse(value)) return false;
   const { protocol, hostname, search, hash } = new URL(value);
@@ -97,8 +103,10 @@ const isBaseUrl = (value: unknown): boolean => {
   return (protocol === 'https:' || (protocol === 'http:' && isLocal)) && search === '' && hash === '';
 };
 
+/** Matches a valid entry of `frameAncestors`: an origin, which may begin with a wildcard, or `'self'`. */
 const origin = /^(https?:\/\/(\*\.)?[\w.-]+(:\d+)?|'self')$/;
 
+/** The rule for the option `texts`. It checks each translation, and normalizes its language tag. */
 const texts: Rule<Translations, Translations> = {
   read(value, at) {
     const languages = object<Translations>('Write texts: { de: { … } }').read(value, at);
@@ -114,6 +122,7 @@ const texts: Rule<Translations, Translations> = {
   },
 };
 
+/** The rules for the options that the factory of `forRootAsync` may return. */
 const late = {
   /** The name of your application, as customers know it. */
   name: required(text(/./, 'must be the name of your application', "Write, for example, name: 'Acme'")),
@@ -141,8 +150,10 @@ const late = {
   texts: byDefault({}, texts),
 };
 
+/** The options of the portal that the factory of `forRootAsync` returns. */
 export interface LatePortalOptions extends Given<typeof late> {}
 
+/** The rules for all options of the portal, from which the table in the guide is generated. */
 export const webhookPortalOptions: typeof late & typeof early = { ...late, ...early };
 
 /** Options of `WebhookPortalModule.forRoot`. */
@@ -151,12 +162,21 @@ export interface WebhookPortalOptions extends LatePortalOptions, EarlyPortalOpti
 export type ResolvedEarlyOptions = Resolved<typeof early>;
 export type ResolvedPortalOptions = Resolved<typeof late>;
 
+/** The root of the portal's options, which names the module in configuration errors. */
 export const place = new OptionPath('WebhookPortalModule', WebhookConfigurationError);
 
-/** @throws WebhookConfigurationError */
+/**
+ * Checks the options that determine the routes, and adds their defaults.
+ *
+ * @throws WebhookConfigurationError
+ */
 export const readEarly = (given: WebhookPortalOptions | EarlyPortalOptions): ResolvedEarlyOptions =>
   place.read(early, given, undefined, Object.keys(webhookPortalOptions));
 
-/** @throws WebhookConfigurationError */
+/**
+ * Checks the options that a factory may return, and adds their defaults.
+ *
+ * @throws WebhookConfigurationError
+ */
 export const readLate = (given: LatePortalOptions): ResolvedPortalOptions =>
   place.read(late, given, undefined, Object.keys(webhookPortalOptions));

@@ -5,6 +5,7 @@ import { knownZone } from './link/locale';
 import { linkRoute, type PortalLinks, type PortalRights } from './link/portal-links';
 import type { ResolvedPortalOptions } from './webhook-portal.options';
 
+/** The options of `WebhookPortal.link`: whose portal the link opens, and how. */
 export interface PortalLink<Id = string> {
   /** Whose webhooks to show. Check first that the user may act for this tenant. */
   readonly tenant: Id;
@@ -12,9 +13,9 @@ export interface PortalLink<Id = string> {
   readonly rights?: PortalRights;
   /** Opens this endpoint instead of the list. */
   readonly endpoint?: string;
-  /** Such as `'de'` or `'en-GB'`. Default: the language of the browser. */
+  /** The language, such as `'de'` or `'en-GB'`. Default: the language of the browser. */
   readonly locale?: string;
-  /** Such as `'Europe/Berlin'`. Default: the time zone of the browser. */
+  /** The time zone, such as `'Europe/Berlin'`. Default: the time zone of the browser. */
   readonly timeZone?: string;
 }
 

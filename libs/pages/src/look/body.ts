@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { html, type Html, type HtmlValue } from '../html';
 import { indented } from './indented';
 
+/** The labels and button texts of the view of a message's body. */
 export interface BodyTexts {
   readonly label: HtmlValue;
   readonly raw: HtmlValue;
@@ -23,10 +24,10 @@ function isJson(text: string): boolean {
 export const readableText = (text: string): string => (isJson(text) ? indented(text) : text);
 
 /**
- * A signed body: indented, raw, and with its exact bytes to copy or download. HTML changes line breaks and can't hold
- * every character, so those are in the link.
+ * Renders a signed message body: indented, raw, and with its exact bytes to copy or download. The bytes are in the
+ * download link, because HTML changes line breaks and can't hold every character.
  *
- * @param most characters that are shown
+ * @param maxLength the number of characters that are shown
  */
 export function bodyView(body: Buffer, texts: BodyTexts, most = Infinity): Html {
   const isText = isUtf8(body);
@@ -46,6 +47,7 @@ export function bodyView(body: Buffer, texts: BodyTexts, most = Infinity): Html 
   </div>`;
 }
 
+/** The CSS of {@link bodyView}. */
 export const bodyStyle = `
 .signed summary { width: fit-content; padding-block: .25rem; color: var(--dim); cursor: pointer }
 .signed details pre { white-space: pre-wrap; word-break: break-all }
@@ -53,7 +55,8 @@ export const bodyStyle = `
 `;
 
 /**
- * Without HTTPS, or in a frame without permission, only the copy event can write. Unlike a selected field, it keeps
+ * The browser script for the button that copies a message's body. It tries the copy event first, because nothing else
+ * can write to the clipboard without HTTPS or in a frame without permission. Unlike a selected field, the event keeps
  * line breaks.
  */
 export const bodyScript = `

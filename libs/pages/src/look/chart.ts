@@ -1,20 +1,23 @@
 import { type Html, html, type HtmlValue } from '../html';
 import type { Tone } from './parts';
 
+/** One line or one color of bars in a chart. */
 export interface Series {
   readonly label: string;
   readonly tone: Tone;
 }
 
+/** The values of a chart at one time. */
 export interface Point {
-  /** Its time, such as `14:20`. */
+  /** The time of the point, such as `14:20`. */
   readonly label: string;
-  /** One for each series. Null if there is no value, such as a success rate without attempts. */
+  /** One value for each series. Null if there is none, such as a success rate without attempts. */
   readonly values: readonly (number | null)[];
-  /** Makes it a link. */
+  /** The address that a click on the point opens. */
   readonly href?: string;
 }
 
+/** The data and texts from which a chart over time is drawn. */
 export interface TimeChart {
   /** What is measured, and per which time, such as `Attempts per minute`. */
   readonly title: string;
@@ -23,7 +26,7 @@ export interface TimeChart {
   /** Bars are stacked. All series share one scale, which starts at zero. */
   readonly kind: 'bars' | 'line';
   readonly series: readonly Series[];
-  /** Oldest first, at equal distances. */
+  /** The points, oldest first and at equal distances. */
   readonly points: readonly Point[];
   /** Writes a value with its unit. */
   readonly format: (value: number) => string;
@@ -33,10 +36,16 @@ export interface TimeChart {
   readonly texts?: { readonly table: string; readonly time: string };
 }
 
-/** Units of the drawing, which is stretched to its box. Labels are outside it, so that they keep their size. */
-const [step, height] = [10, 100];
+/** The width of one point in SVG units. The drawing is stretched to its box, so the labels are outside it. */
+const step = 10;
 
-/** A chart over time with labelled axes, a legend, and its values as a table. It needs no script and no inline style. */
+/** The height of the drawing in SVG units. */
+const height = 100;
+
+/**
+ * Renders a chart over time with labelled axes, a legend and a table of its values. The chart needs no script and no
+ * inline style.
+ */
 export function timeChart(chart: TimeChart): Html {
   const { title, summary, kind, series, points, format } = chart;
   const top = chart.top ?? roundTop(Math.max(0, ...points.map(({ values }) => highestOf(kind, values))));
@@ -58,7 +67,7 @@ export function timeChart(chart: TimeChart): Html {
         ${hasLinks && html`data-chart`}
       >
         <path class="grid" d="${[0, height / 2, height].map((y) => `M0 ${y}H${width}`)}" />
-        ${series.map((_, nth) => (kind === 'bars' ? bars : line)(chart, nth, top))}
+        ${series.map(({ tone }, nth) => (kind === 'bars' ? bars : line)(points, nth, tone, top))}
         ${points.map((point, at) => target(chart, point, at))}
       </svg>
       <svg class="times" aria-hidden="true">${times(points)}</svg>
@@ -69,35 +78,44 @@ export function timeChart(chart: TimeChart): Html {
 
 const sum = (values: Point['values']): number => values.reduce<number>((total, value) => total + (value ?? 0), 0);
 
+/** The height that a point reaches: the sum of its values for stacked bars, or else the highest value. */
 const highestOf = (kind: TimeChart['kind'], values: Point['values']): number =>
   kind === 'bars' ? sum(values) : Math.max(0, ...values.map((value) => value ?? 0));
 
-/** The next round number whose half is whole, for the label in the middle. */
+/** Returns the top of the scale: the next round number whose half is whole, for the label in the middle. */
 function roundTop(highest: number): number {
   const unit = 10 ** Math.floor(Math.log10(Math.max(1, highest)));
   const tops = [1, 2, 3, 4, 6, 8, 10].map((factor) => factor * unit);
   return tops.find((top) => top >= highest && top % 2 === 0) ?? highest;
 }
 
+/** Rounds an SVG coordinate to two decimals, which keeps the markup small. */
 const short = (value: number): number => Math.round(value * 100) / 100;
 
-function bars({ series, points }: TimeChart, nth: number, top: number): Html {
+/** Draws the bars of one series, stacked on those of the series before it. */
+function bars(points: readonly Point[], nth: number, tone: Tone, top: number): Html {
   // Even a single failure among thousands is visible.
-  const tall = (value: number | null | undefined): number => (value ? Math.max(1.2, (value / top) * height) : 0);
+  const toHeight = (value: number | null | undefined): number => (value ? Math.max(1.2, (value / top) * height) : 0);
   const shapes = points.map(({ values }, at) => {
-    const [own, below] = [tall(values[nth]), sum(values.slice(0, nth).map(tall))];
-    return own > 0 && `M${at * step + 1} ${short(height - below)}v${short(-own)}h${step - 2}v${short(own)}z`;
+    const barHeight = toHeight(values[nth]);
+    const heightBelow = sum(values.slice(0, nth).map(toHeight));
+    return (
+      barHeight > 0 &&
+      `M${at * step + 1} ${short(height - heightBelow)}v${short(-barHeight)}h${step - 2}v${short(barHeight)}z`
+    );
   });
-  return html`<path class="bars ${series[nth]!.tone}" d="${shapes}" />`;
+  return html`<path class="bars ${tone}" d="${shapes}" />`;
 }
 
-/** Has gaps where there is no value. Each value is also a dot, so that one between two gaps is visible. */
-function line({ series, points }: TimeChart, nth: number, top: number): Html {
+/**
+ * Draws one series as a line, with gaps where it has no value. Each value is also a dot, so that one between two gaps
+ * is visible.
+ */
+function line(points: readonly Point[], nth: number, tone: Tone, top: number): Html {
   const places = points.map(({ values }, at) => {
     const value = values[nth] ?? null;
     return value === null ? null : `${at * step + step / 2} ${short(height - (Math.min(value, top) / top) * height)}`;
   });
-  const { tone } = series[nth]!;
   return html`<path class="curve ${tone}" d="${places.map((place, at) => place && `${places[at - 1] ? 'L' : 'M'}${place}`)}" />
     <path class="dots ${tone}" d="${places.map((place) => place && `M${place}h0`)}" />`;
 }
@@ -105,20 +123,20 @@ function line({ series, points }: TimeChart, nth: number, top: number): Html {
 const valueText = ({ format }: TimeChart, value: number | null | undefined): string =>
   value === null || value === undefined ? '–' : format(value);
 
-/** The area of a point, which shows its values under the pointer. */
+/** Draws the transparent area over a point, which shows its values under the pointer and may be a link. */
 function target(chart: TimeChart, { label, values, href }: Point, at: number): Html {
   const text = `${label} · ${chart.series.map((each, nth) => `${each.label}: ${valueText(chart, values[nth])}`).join(' · ')}`;
   const area = html`<rect class="hit" x="${at * step}" width="${step}" height="${height}"><title>${text}</title></rect>`;
   return href === undefined ? area : html`<a href="${href}" aria-label="${text}">${area}</a>`;
 }
 
-/** Up to five labels at equal distances, counted from the newest point. Narrow charts hide some. */
+/** Draws up to five labels of the time axis at equal distances, counted from the newest point. Narrow charts hide some. */
 function times(points: readonly Point[]): HtmlValue {
   const every = Math.max(1, Math.ceil((points.length - 1) / 5));
   return points.map(({ label }, at) => {
     const nth = (points.length - 1 - at) / every;
     const share = ((at + 0.5) / points.length) * 100;
-    const anchor = share > 95 ? 'end' : share < 8 ? 'start' : 'middle';
+    const anchor = textAnchor(share);
     return (
       Number.isInteger(nth) &&
       nth < 5 &&
@@ -127,6 +145,13 @@ function times(points: readonly Point[]): HtmlValue {
   });
 }
 
+/** Aligns a label of the time axis so that it stays inside the chart at both edges. */
+function textAnchor(positionPercent: number): 'start' | 'middle' | 'end' {
+  if (positionPercent > 95) return 'end';
+  return positionPercent < 8 ? 'start' : 'middle';
+}
+
+/** Renders the values of a chart as a collapsed table, newest first. */
 function valuesOf(chart: TimeChart): Html {
   const { title, series, points, texts = { table: 'Show as a table', time: 'Time' } } = chart;
   const row = ({ label, values }: Point): Html =>

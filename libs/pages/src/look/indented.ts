@@ -1,6 +1,10 @@
-/** Deeper levels stay on one line, since indenting them would multiply the size of the text. */
+/**
+ * The deepest level of JSON that is indented. Deeper levels stay on one line, because indenting them would multiply the
+ * size of the text.
+ */
 const deepest = 12;
 
+/** Matches the JSON tokens that affect the layout. Strings are matched whole, so that their content stays unchanged. */
 const tokens = /"[^"\\]*(?:\\.[^"\\]*)*"|\[\s*\]|\{\s*\}|[[\]{},:]|\s+/g;
 
 /** Indents JSON without parsing it, so that numbers stay exactly as they were sent. */

@@ -1,22 +1,24 @@
 import { type Html, html, type HtmlValue } from '../html';
 
-/** `info` has the accent color, and `plain` is gray. */
+/** The color of a status. `info` has the accent color, and `plain` is gray. */
 export type Tone = 'good' | 'warn' | 'bad' | 'info' | 'plain';
 
+/** Whether a value renders as something other than an empty text. */
 const isShown = (value: HtmlValue): boolean => value !== undefined && value !== null && value !== false && value !== '';
 
-/** A status in one or two words. */
+/** Renders a status in one or two words, as a colored label. */
 export const badge = (tone: Tone, text: HtmlValue): Html => html`<span class="badge ${tone}">${text}</span>`;
 
+/** The parts of the heading at the top of a page. */
 export interface Heading {
   /** Where the page belongs, such as a link to its list. */
   readonly above?: HtmlValue;
   readonly title: HtmlValue;
   readonly badge?: HtmlValue;
-  /** A paragraph each. */
+  /** The lines below the title, one paragraph each. */
   readonly details?: readonly HtmlValue[];
   readonly actions?: HtmlValue;
-  /** Marks text and actions with `data-live`, for a script that refreshes each by itself. */
+  /** Whether text and actions are marked with `data-live`, so that a script can refresh each separately. */
   readonly isLive?: boolean;
 }
 
@@ -34,20 +36,23 @@ export const heading = ({ above, title, badge: status, details = [], actions, is
     ${(isLive || isShown(actions)) && html`<div class="buttons" ${isLive && html`data-live="actions"`}>${actions}</div>`}
   </div>`;
 
+/** The header and the padding of a card. */
 export interface Card {
   readonly title?: HtmlValue;
-  /** Shown opposite the title, such as tabs or a button. */
+  /** The content opposite the title, such as tabs or a button. */
   readonly beside?: HtmlValue;
   /** Whether the content reaches the edges, as tables do. */
   readonly isFlush?: boolean;
 }
 
+/** Renders a bordered section of a page, with an optional header. */
 export const card = ({ title, beside, isFlush }: Card, ...content: HtmlValue[]): Html =>
   html`<section class="card${isFlush === true && ' flush'}">
     ${(isShown(title) || isShown(beside)) && html`<header>${isShown(title) && html`<h2>${title}</h2>`}${beside}</header>`}
     ${content}
   </section>`;
 
+/** One key figure in the row that {@link stats} renders. */
 export interface Stat {
   readonly label: HtmlValue;
   readonly value: HtmlValue;
@@ -69,9 +74,10 @@ export const stats = (figures: readonly Stat[]): Html =>
     )}
   </dl>`;
 
+/** A label and its value in the list that {@link facts} renders. */
 export type Fact = readonly [label: HtmlValue, value: HtmlValue];
 
-/** Labels with their values. Leaves out those without a value. */
+/** Renders a list of labels with their values. Labels without a value are left out. */
 export const facts = (all: readonly Fact[]): Html =>
   html`<dl class="facts">
     ${all

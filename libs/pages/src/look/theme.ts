@@ -21,6 +21,7 @@ export const palette = {
   good: ['#14774a', '#53c78a'],
 } as const;
 
+/** The CSS custom properties of all pages: colors, fonts and sizes. */
 const variables = `
 :root {
   color-scheme: light dark;
@@ -42,6 +43,7 @@ ${Object.entries(palette)
 @media (max-width: 40rem) { :root { --text-m: .9375rem; --text-xl: 1.3rem; --control-height: 2.75rem; --inset: 1rem } }
 `;
 
+/** The CSS for plain HTML elements, buttons and form fields. */
 const elements = `
 *, ::before, ::after { box-sizing: border-box }
 [hidden] { display: none !important }

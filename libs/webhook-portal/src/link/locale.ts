@@ -1,25 +1,25 @@
+import { dayMs, hourMs, secondMs } from '../../../utils/src';
+
 /** Formats times and numbers for a visitor. */
 export interface Times {
-  /** `Mon, Dec 21, 9:12 AM` */
+  /** Formats a time to the minute, such as `Mon, Dec 21, 9:12 AM`. */
   moment(at: Date): string;
-  /** With seconds, for attempts. */
+  /** Formats a time to the second, as attempts need it. */
   exact(at: Date): string;
-  /** `84 ms`, and `10 s` from a second on. */
+  /** Formats a duration, such as `84 ms`, or `10 s` from a second on. */
   duration(ms: number): string;
-  /** The value of a `datetime-local` field. */
+  /** Formats a time as the value of a `datetime-local` field. */
   field(at: Date): string;
-  /** The label of a chart's step. */
+  /** Formats the label of a chart's point, as precisely as the distance between the points requires. */
   step(at: Date, stepMs: number): string;
   number(value: number): string;
-  /** @param share from 0 to 1 */
+  /** Formats a share from 0 to 1 as a percentage. */
   percent(share: number): string;
-  /** IANA name. */
+  /** The IANA name of the visitor's time zone. */
   readonly zone: string;
 }
 
-const hour = 3_600_000;
-const day = 24 * hour;
-
+/** Creates the formatters of times and numbers for a visitor's language and time zone. */
 export function timesOf(locale: string, timeZone: string): Times {
   const moment = new Intl.DateTimeFormat(locale, {
     timeZone,
@@ -42,18 +42,23 @@ export function timesOf(locale: string, timeZone: string): Times {
   const field = (at: Date): string => iso.format(at).replace(' ', 'T').slice(0, 16);
   const unit = (name: 'millisecond' | 'second') =>
     new Intl.NumberFormat(locale, { style: 'unit', unit: name, maximumFractionDigits: name === 'second' ? 1 : 0 });
-  const [short, long] = [unit('millisecond'), unit('second')];
+  const milliseconds = unit('millisecond');
+  const seconds = unit('second');
   const clock = new Intl.DateTimeFormat(locale, { timeZone, hour: 'numeric', minute: '2-digit' });
   const hours = new Intl.DateTimeFormat(locale, { timeZone, weekday: 'short', hour: 'numeric' });
   const days = new Intl.DateTimeFormat(locale, { timeZone, day: 'numeric', month: 'short' });
   const numbers = new Intl.NumberFormat(locale);
   const percents = new Intl.NumberFormat(locale, { style: 'percent', maximumFractionDigits: 1 });
+  const stepFormat = (stepMs: number): Intl.DateTimeFormat => {
+    if (stepMs >= dayMs) return days;
+    return stepMs > hourMs ? hours : clock;
+  };
   return {
-    duration: (ms) => (ms < 1_000 ? short.format(ms) : long.format(ms / 1_000)),
+    duration: (ms) => (ms < secondMs ? milliseconds.format(ms) : seconds.format(ms / secondMs)),
     moment: (at) => moment.format(at),
     exact: (at) => exact.format(at),
     field,
-    step: (at, stepMs) => (stepMs >= day ? days : stepMs > hour ? hours : clock).format(at),
+    step: (at, stepMs) => stepFormat(stepMs).format(at),
     number: (value) => numbers.format(value),
     // Rounded down, so that 100% means that nothing has failed.
     percent: (share) => percents.format(Math.floor(share * 1_000 + 1e-9) / 1_000),

@@ -1,15 +1,16 @@
 import { SealBrokenError, type WebhookKeyring } from 'nest-deliveries/webhooks';
+import { hourMs } from '../../../utils/src';
 
 /** What a visitor of the portal may do. `look` hides everything that changes something. */
 export type PortalRights = 'look' | 'manage';
 
-/** Who opens the portal. */
+/** The visitor for whom a link opens the portal: tenant, rights, language and time zone. */
 export interface PortalVisit {
   readonly tenant: string;
   readonly rights: PortalRights;
-  /** BCP 47, such as `de` or `en-GB`. */
+  /** The language as a BCP 47 tag, such as `de` or `en-GB`. */
   readonly locale?: string | undefined;
-  /** IANA name, such as `Europe/Berlin`. Undefined until the browser tells it. */
+  /** The IANA time zone, such as `Europe/Berlin`. Undefined until the browser has reported it. */
   readonly timeZone?: string | undefined;
 }
 
@@ -20,29 +21,29 @@ export interface LinkedVisit extends PortalVisit {
   readonly endsAt: number;
 }
 
-const hour = 3_600_000;
+/** How long one link is valid. */
+const lifetime = hourMs;
 
-/** A link can be used for this long. */
-const lifetime = hour;
+/** How long after the first link a visit can be extended with renewed links. */
+const longestVisit = 24 * hourMs;
 
-/** While the portal is used, its link is renewed for this long. */
-const longestVisit = 24 * hour;
-
+/** The context with which links are encrypted, so that no other encrypted value can be used as a link. */
 const place = ['portal link'];
 
 /** A link is cut into this many path segments, because Fastify rejects those of more than 100 characters. */
 export const linkSegments = 4;
 
-/** Those segments in a route. */
+/** The route parameters that match the segments of a link's token. */
 export const linkRoute = ':a/:b/:c/:d';
 
 /**
- * Links that carry the visit, encrypted, so that they need neither a table nor a cookie: browsers block cookies of
- * embedded pages. They are short-lived, because paths end up in access logs.
+ * Issues and reads the tokens of portal links. A token carries the visit in encrypted form, so it needs neither a table
+ * nor a cookie: browsers block cookies of embedded pages. Tokens are short-lived, because paths end up in access logs.
  */
 export class PortalLinks {
   constructor(private readonly keyring: WebhookKeyring) {}
 
+  /** Creates the token of a link, as path segments. A renewed link passes the `openedAt` of the first one. */
   issue({ tenant, rights, locale, timeZone }: PortalVisit, openedAt: number = Date.now()): string {
     const endsAt = Math.min(Date.now() + lifetime, openedAt + longestVisit);
     const content = JSON.stringify([tenant, rights, openedAt, endsAt, locale ?? '', timeZone ?? '']);
@@ -52,7 +53,7 @@ export class PortalLinks {
     return Array.from({ length: linkSegments }, (_, at) => token.slice(at * size, (at + 1) * size)).join('/');
   }
 
-  /** Returns undefined if the link has ended, or was not made with this keyring. */
+  /** Decrypts the token of a link. Returns undefined if it has expired, or was not made with this keyring. */
   read(path: string): LinkedVisit | undefined {
     const [key, nonce, data] = path.replaceAll('/', '').split('~');
     try {
@@ -76,5 +77,5 @@ export class PortalLinks {
   }
 }
 
-/** Hides the secret part of a URL of the portal, for logs. The rest stays: `/webhooks/link/…`, the page and its query. */
+/** Hides the token in a URL of the portal, for logs. The rest stays: `/webhooks/link/…`, the page and its query. */
 export const redactPortalToken = (url: string): string => url.replace(/\/link(\/[^/?#\s]+){4}/gi, '/link/***');

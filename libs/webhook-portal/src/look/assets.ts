@@ -6,15 +6,16 @@ import { script } from './script';
 import { style } from './style';
 import { type ResolvedTheme, themeCss } from './theme';
 
+/** The file names of the portal's assets, each with the hash of its content. */
 export interface AssetNames {
   readonly style: string;
   readonly script: string;
   readonly logo: string | undefined;
-  /** Shown in the tab of the browser. */
+  /** The image in the browser's tab. */
   readonly icon: string;
 }
 
-/** The files that the pages load. */
+/** The static files that the portal's pages load: style sheet, script, and logo or icon. */
 export class PortalAssets {
   readonly names: AssetNames;
   private readonly all: ReadonlyMap<string, Asset>;

@@ -1,19 +1,21 @@
 /** A color as red, green and blue, from 0 to 255. */
 export type Color = readonly [red: number, green: number, blue: number];
 
-/** Reads `#rgb` or `#rrggbb`. */
+/** Parses a color that is written as `#rgb` or `#rrggbb`. */
 export function readColor(text: string): Color {
   const long = text.length === 4 ? text.replace(/[^#]/g, '$&$&') : text;
-  return [1, 3, 5].map((at) => Number.parseInt(long.slice(at, at + 2), 16)) as unknown as Color;
+  const channel = (start: number): number => Number.parseInt(long.slice(start, start + 2), 16);
+  return [channel(1), channel(3), channel(5)];
 }
 
+/** Writes a color as `#rrggbb`. */
 export const writeColor = (color: Color): string =>
   `#${color.map((part) => Math.round(part).toString(16).padStart(2, '0')).join('')}`;
 
-/** Contrast ratio of WCAG 2, from 1 to 21. */
+/** Returns the contrast ratio of two colors as WCAG 2 defines it, from 1 to 21. */
 export function contrast(one: Color, other: Color): number {
-  const [dark, light] = [luminance(one), luminance(other)].sort((a, b) => a - b) as [number, number];
-  return (light + 0.05) / (dark + 0.05);
+  const luminances = [luminance(one), luminance(other)];
+  return (Math.max(...luminances) + 0.05) / (Math.min(...luminances) + 0.05);
 }
 
 /**
@@ -21,10 +23,15 @@ export function contrast(one: Color, other: Color): number {
  *
  * @param share of the second one, from 0 to 1
  */
-export const mix = (from: Color, to: Color, share: number): Color =>
-  from.map((part, at) => part + (to[at]! - part) * share) as unknown as Color;
+export function mix(from: Color, to: Color, share: number): Color {
+  const channel = (index: 0 | 1 | 2): number => from[index] + (to[index] - from[index]) * share;
+  return [channel(0), channel(1), channel(2)];
+}
 
-/** The first mix on the way from one color to another that has enough contrast to all of `against`, or the last one. */
+/**
+ * Mixes `from` with more and more of `to`, until it has the contrast `ratio` with all colors in `against`. Returns `to`
+ * if no mix reaches that ratio.
+ */
 export function readable(from: Color, to: Color, against: readonly Color[], ratio: number): Color {
   for (let share = 0; share < 1; share += 0.02) {
     // Rounded like the color that is written.
@@ -34,6 +41,7 @@ export function readable(from: Color, to: Color, against: readonly Color[], rati
   return to;
 }
 
+/** Returns the relative luminance of a color as WCAG 2 defines it, from 0 for black to 1 for white. */
 function luminance(color: Color): number {
   const [red, green, blue] = color.map((part) => {
     const share = part / 255;

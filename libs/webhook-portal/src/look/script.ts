@@ -1,8 +1,8 @@
 import { bodyScript } from '../../../pages/src';
 
 /**
- * Copies, asks for the browser's time zone, keeps the link alive, shows results without a reload, and tells a
- * surrounding page the height. Everything else works without.
+ * The browser script of the portal. It copies to the clipboard, reports the time zone, renews the link, shows results
+ * without a reload, and tells an embedding page its height. Everything else works without a script.
  */
 export const script = `'use strict';
 const page = document.querySelector('main');

@@ -1,4 +1,4 @@
-/** What the pages add to the shared style sheet. */
+/** The CSS that the portal adds to the shared style sheet. */
 export const style = `
 main { padding-block: 1.75rem 1rem }
 body > footer { max-width: 72rem; margin: auto; padding: .5rem 1rem 2rem; color: var(--dim); font-size: var(--text-s) }

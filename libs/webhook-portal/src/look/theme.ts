@@ -2,8 +2,10 @@ import { byDefault, either, type Given, nested, type OptionPath, type Resolved, 
 import { palette } from '../../../pages/src';
 import { type Color, contrast, mix, readable, readColor, writeColor } from './color';
 
+/** The rule for a color option of the theme. */
 const color = text(/^#([0-9a-f]{3}|[0-9a-f]{6})$/i, 'must be a color such as #3a5bdc', 'Write it as #rgb or #rrggbb');
 
+/** The color options that a theme can set for light mode, and again for dark mode. */
 const colors = {
   /** The main buttons. Needs a contrast of 4.5:1 with `background`. */
   accent: color,
@@ -15,9 +17,10 @@ const colors = {
   border: color,
 };
 
+/** The rules for the portal's option `theme`. */
 export const themeOptions = {
   ...colors,
-  /** Of buttons, fields and lists, such as `'6px'`. */
+  /** Corner radius of buttons, fields and lists, such as `'6px'`. */
   radius: text(/^(0|\d{1,2}(\.\d+)?(px|rem))$/, 'must be a length such as 6px', 'Write px or rem'),
   /** Names of installed fonts, such as `'Inter, Arial'`. Default: the font of the operating system. */
   font: text(
@@ -29,6 +32,7 @@ export const themeOptions = {
   dark: byDefault({}, either(false, nested(colors))),
 };
 
+/** The colors, corners and font of the portal. */
 export interface PortalTheme extends Given<typeof themeOptions> {}
 
 export type ResolvedTheme = Resolved<typeof themeOptions>;
@@ -40,8 +44,8 @@ const white: Color = [255, 255, 255];
 const black: Color = [0, 0, 0];
 
 /**
- * Overrides the variables of the shared style sheet. Colors that the theme doesn't set are derived, so that text on
- * them stays readable.
+ * Returns the CSS that overrides the variables of the shared style sheet. Colors that the theme doesn't set are
+ * derived, so that text on them stays readable.
  *
  * @throws if a color has too little contrast
  */
@@ -62,9 +66,10 @@ ${dark === false ? '  color-scheme: light;\n' : ''}${radius ? `  --radius: ${rad
 }
 
 /**
- * All colors of a mode.
+ * Returns all colors of light or dark mode: those that the theme sets, and defaults or derived colors for the rest.
  *
- * @param mode 0 light, 1 dark
+ * @param mode 0 for light, 1 for dark
+ * @param accentFor derives the accent from the backgrounds, if the theme sets none for this mode
  */
 function complete(
   given: Colors,
@@ -78,13 +83,14 @@ function complete(
   >;
   const { background = own.background, text: ink = own.text } = given;
   const isOwn = given.background === undefined && given.text === undefined && given.surface === undefined;
-  const surface = given.surface ?? (isOwn ? own.surface : writeColor(mix(readColor(background), readColor(ink), 0.04)));
-  const around = [readColor(background), readColor(surface)];
+  const backgroundColor = readColor(background);
+  const surface = given.surface ?? (isOwn ? own.surface : writeColor(mix(backgroundColor, readColor(ink), 0.04)));
+  const around = [backgroundColor, readColor(surface)];
   const accent = given.accent ?? accentFor?.(around) ?? (isOwn ? own.accent : ink);
   requireContrast(ink, around, 'background and surface', at.at('text'));
-  requireContrast(accent, [around[0]!], 'background', at.at('accent'));
+  requireContrast(accent, [backgroundColor], 'background', at.at('accent'));
   const colorOf = (from: Color, ratio: number): string => writeColor(readable(from, readColor(ink), around, ratio));
-  const faded = (share: number): Color => mix(readColor(ink), around[0]!, share);
+  const faded = (share: number): Color => mix(readColor(ink), backgroundColor, share);
   const derived = isOwn
     ? {}
     : {
@@ -108,6 +114,7 @@ function complete(
   };
 }
 
+/** Refuses a color option whose contrast with one of the backgrounds is below 4.5:1. */
 function requireContrast(value: string, around: readonly Color[], names: string, at: OptionPath): void {
   const ratio = Math.min(...around.map((each) => contrast(readColor(value), each)));
   if (ratio >= 4.5) return;

@@ -11,7 +11,7 @@ import { adviceOf, answerOf, requestOf, resultBadge } from './causes';
 import { messageLink } from './names';
 import { given, time, type View } from './view';
 
-/** The attempts of an endpoint, each with its message. */
+/** Renders the table of an endpoint's attempts, each with a link to its message. */
 export function endpointAttempts(view: View, endpoint: WebhookEndpoint, attempts: readonly EndpointAttempt[]): Html {
   const { t } = view;
   const rows = attempts.map((attempt) => {
@@ -28,7 +28,7 @@ export function endpointAttempts(view: View, endpoint: WebhookEndpoint, attempts
   return html`<div class="attempts">${table(t.plain('attempts'), columns, rows)}</div>`;
 }
 
-/** The attempts of a message at one endpoint. The details of the newest are open. */
+/** Renders the table of a message's attempts at one endpoint. The details of the newest are open. */
 export function messageAttempts(view: View, attempts: readonly WebhookAttempt[]): Html {
   const { t } = view;
   const rows = attempts.map((attempt, at) => ({
@@ -38,21 +38,25 @@ export function messageAttempts(view: View, attempts: readonly WebhookAttempt[])
   return html`<div class="attempts">${table(t.plain('attempts'), columns, rows)}</div>`;
 }
 
+/** The columns that both tables of attempts share: result, details and duration. */
 const outcomeColumns = ({ t }: View): Column[] => [
   { label: t.plain('result'), kind: 'status' },
   { label: t.plain('details') },
   { label: t.plain('duration'), kind: 'number', isLabelled: false },
 ];
 
+/** The cells with the result, the details and the duration of an attempt. */
 const outcomeOf = (view: View, attempt: WebhookAttempt, isOpen: boolean): HtmlValue[] => [
   resultBadge(view, attempt),
   !attempt.accepted && detailsOf(view, attempt, isOpen),
   attempt.duration !== undefined && view.times.duration(attempt.duration),
 ];
 
+/** The cell with the time of an attempt, and a note if it was started manually. */
 const timeOf = (view: View, { at, manual }: WebhookAttempt): Html =>
   html`${time(view, at, 'exact')}${manual && html`<small>${view.t('byHand')}</small>`}`;
 
+/** Renders the advice for a failed attempt, which expands to the response and the request headers. */
 function detailsOf(view: View, attempt: WebhookAttempt, isOpen: boolean): Html {
   const evidence = [...answerOf(view, attempt), requestOf(view, attempt)].filter(Boolean);
   if (evidence.length === 0) return html`<span class="why">${adviceOf(view, attempt)}</span>`;
@@ -62,6 +66,7 @@ function detailsOf(view: View, attempt: WebhookAttempt, isOpen: boolean): Html {
   </details>`;
 }
 
+/** The color and the text of the badge for each state of a message. */
 export const states: Record<MessageState, readonly [Tone, PlainPhraseName]> = {
   waiting: ['warn', 'waitingState'],
   accepted: ['good', 'acceptedState'],

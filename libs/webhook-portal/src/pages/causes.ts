@@ -4,11 +4,13 @@ import { badge, html, type Html, type HtmlValue } from '../../../pages/src';
 import type { PlainPhraseName } from '../texts/phrases';
 import { block, code, type View } from './view';
 
-/** How an attempt ended. */
+/** The fields of an attempt that say how it ended. */
 export type Cause = Pick<WebhookAttempt, 'reason' | 'status' | 'tls'>;
 
+/** The keys of the two texts for a failure: what happened, and what to do. */
 type Wording = readonly [result: PlainPhraseName, advice: PlainPhraseName];
 
+/** The texts for attempts that got no HTTP response, by their reason. */
 const reasons: Record<Exclude<AttemptReason, 'answered' | 'certificate'>, Wording> = {
   no_answer: ['no_answer', 'adviceNoAnswer'],
   not_connected: ['not_connected', 'adviceNotConnected'],
@@ -17,6 +19,7 @@ const reasons: Record<Exclude<AttemptReason, 'answered' | 'certificate'>, Wordin
   interrupted: ['interrupted', 'adviceInterrupted'],
 };
 
+/** The texts for attempts that failed because of TLS. */
 const tlsProblems: Record<TlsProblem, Wording> = {
   expired: ['tls_expired', 'adviceExpired'],
   not_yet_valid: ['tls_not_yet_valid', 'adviceNotYetValid'],
@@ -29,6 +32,7 @@ const tlsProblems: Record<TlsProblem, Wording> = {
   other: ['certificate', 'adviceCertificate'],
 };
 
+/** The key of the advice for each kind of HTTP status that fails an attempt. */
 const statuses: Partial<Record<Failure['detail'], PlainPhraseName>> = {
   redirect: 'adviceRedirect',
   rejected: 'adviceRefused',
@@ -41,27 +45,36 @@ const statuses: Partial<Record<Failure['detail'], PlainPhraseName>> = {
   server_error: 'adviceServerError',
 };
 
-const wordingOf = ({ reason, tls = 'other' }: Cause): Wording | undefined =>
-  reason === 'answered' ? undefined : reason === 'certificate' ? tlsProblems[tls] : reasons[reason];
+/** Returns the texts for an attempt without an HTTP response, or undefined if the endpoint answered. */
+function wordingOf({ reason, tls = 'other' }: Cause): Wording | undefined {
+  if (reason === 'answered') return undefined;
+  return reason === 'certificate' ? tlsProblems[tls] : reasons[reason];
+}
 
+/** The result of an attempt in a few words, such as "Answered 500". */
 export function resultOf({ t }: View, cause: Cause): Html {
   const wording = wordingOf(cause);
   return wording ? t(wording[0]) : t('answered', { status: String(cause.status) });
 }
 
-/** What to do about a failure. */
+/** The text that tells the customer what to do about a failed attempt. */
 export const adviceOf = ({ t }: View, cause: Cause): Html =>
   t(wordingOf(cause)?.[1] ?? statuses[readFailure(cause.status ?? '').detail] ?? 'adviceOtherStatus');
 
 export function resultBadge(view: View, attempt: Cause & { readonly accepted?: boolean }): Html {
   const wasSent = attempt.reason !== 'interrupted' && attempt.reason !== 'disabled';
-  return badge(attempt.accepted ? 'good' : wasSent ? 'bad' : 'plain', resultOf(view, attempt));
+  const failureTone = wasSent ? 'bad' : 'plain';
+  return badge(attempt.accepted ? 'good' : failureTone, resultOf(view, attempt));
 }
 
+/** Renders a detail of an attempt, such as its response, below a small label. */
 const labelled = (label: Html, content: Html): Html =>
   html`<div class="evidence"><span>${label}</span>${content}</div>`;
 
-/** What the endpoint said. A redirect's target is no link, because the endpoint chose it. */
+/**
+ * Renders the endpoint's response: the target of a redirect, and the body. The target is not a link, because the
+ * endpoint chose it.
+ */
 export function answerOf({ t }: View, { location, response }: Partial<WebhookAttempt>): HtmlValue[] {
   return [
     location !== undefined && labelled(t('redirectsTo'), code(location)),
@@ -69,12 +82,13 @@ export function answerOf({ t }: View, { location, response }: Partial<WebhookAtt
   ].filter(Boolean);
 }
 
+/** Renders the request headers of an attempt, with dots for hidden values. Returns false if there are none. */
 export function requestOf({ t }: View, { requestHeaders = [] }: WebhookAttempt): Html | false {
   const lines = requestHeaders.map(({ name, value = '••••••' }) => `${name}: ${value}`);
   return lines.length > 0 && labelled(t('requestHeaders'), block(lines.join('\n')));
 }
 
-/** The cause of a failure, the advice, and what the endpoint said. */
+/** Renders the result of a failed attempt, the advice for it, and the endpoint's response. */
 export const diagnosis = (view: View, failure: Cause & Partial<WebhookAttempt>): Html =>
   html`<p>${resultBadge(view, failure)} ${adviceOf(view, failure)}</p>
     ${answerOf(view, failure)}`;

@@ -4,6 +4,7 @@ import type { PlainPhraseName } from '../texts/phrases';
 import { answerOf, diagnosis, resultOf } from './causes';
 import { button, code, notice, paragraph, time, type View } from './view';
 
+/** The color and the text of the badge for each condition of an endpoint. */
 const labels: Record<EndpointCondition['label'], readonly [Tone, PlainPhraseName]> = {
   disabled: ['plain', 'disabled'],
   failing: ['bad', 'failing'],
@@ -20,7 +21,7 @@ export function conditionBadge({ t }: View, { condition }: EndpointSummary): Htm
   return badge(tone, t(name));
 }
 
-/** The cause of the label in a few words, for lists. */
+/** Says in a few words why an endpoint is failing, blocked or rejecting, for the list of endpoints. */
 export function causeLines(view: View, { condition: { label, lastFailure, rejected } }: EndpointSummary): Html[] {
   if ((label === 'failing' || label === 'blocked') && lastFailure) return [resultOf(view, lastFailure)];
   if (label !== 'rejecting') return [];
@@ -28,7 +29,7 @@ export function causeLines(view: View, { condition: { label, lastFailure, reject
 }
 
 /**
- * What is wrong with the endpoint, and what to do about it.
+ * Renders the notice that says what is wrong with an endpoint, and what to do about it.
  *
  * @param hasTest whether the page shows the result of a test, which is newer than the last failure
  */
@@ -53,21 +54,17 @@ export function conditionNotice(view: View, endpoint: EndpointSummary, hasTest: 
       const [title, ...others] = rejected.map(({ type, status, messages: count, since: first }) =>
         t('rejectsSince', { type: code(type), status: String(status), count, since: time(view, first) }),
       );
-      const isRejection = rejected.some(({ status }) => status === lastFailure?.status);
-      const answer = isRejection && answerOf(view, lastFailure!);
+      const isRejection = lastFailure && rejected.some(({ status }) => status === lastFailure.status);
+      const answer = isRejection && answerOf(view, lastFailure);
       return notice({ tone: 'warn', title }, others.map(paragraph), paragraph(t('rejectsAdvice')), answer, alsoBlocked);
     }
     case 'blocked':
       return notice({ tone: 'warn', title: blockedText }, paragraph(t('blockedAdvice')), why);
-    case 'behind':
-      return notice(
-        { tone: 'warn', title: t('behindSince', { since: time(view, since!) }) },
-        paragraph(
-          delayedBy === 'sender'
-            ? t('behindAtSender', { name: view.name })
-            : t(delayedBy === 'rate_limit' ? 'behindAtLimit' : 'behindAdvice'),
-        ),
-      );
+    case 'behind': {
+      const adviceName = delayedBy === 'rate_limit' ? 'behindAtLimit' : 'behindAdvice';
+      const advice = delayedBy === 'sender' ? t('behindAtSender', { name: view.name }) : t(adviceName);
+      return notice({ tone: 'warn', title: t('behindSince', { since: time(view, since!) }) }, paragraph(advice));
+    }
     case 'unconfirmed':
       return !hasTest && notice({ tone: 'plain', title: t('unconfirmedText') });
     default:
@@ -75,8 +72,10 @@ export function conditionNotice(view: View, endpoint: EndpointSummary, hasTest: 
   }
 }
 
+/** The key of the notice's title for each reason why an endpoint is disabled. */
 const disabledTexts = { manual: 'disabledByYou', gone: 'disabledGone', failing: 'disabledFailing' } as const;
 
+/** Renders the notice that says why an endpoint is disabled, with the button that enables it. */
 function disabledNotice(view: View, { id, disabledReason, disabledAt }: EndpointSummary, why: HtmlValue): Html {
   const { t, canManage } = view;
   const at = time(view, disabledAt!);

@@ -5,28 +5,34 @@ import { endpointLink } from './names';
 import { typeFields } from './type-fields';
 import { button, form, hidden, type Page, type View } from './view';
 
-/** What the customer has entered, correct or not. */
+/** The values of the endpoint form as the customer has entered them, valid or not. */
 export interface EndpointInput {
   readonly url: string;
   readonly description: string;
-  /** `*` for all. */
+  /** The chosen event types and patterns, or `['*']` for all. */
   readonly eventTypes: readonly string[];
   readonly ordered: boolean;
-  /** One per line. */
+  /** The custom headers, one per line. */
   readonly headers: string;
   readonly perSecond: string;
   readonly secret: string;
 }
 
+/** The name of a field of the endpoint form that can have an error. */
 export type EndpointField = Exclude<keyof EndpointInput, 'ordered'>;
 
+/** The data that the endpoint form shows: entered values, their errors, and the event types to choose from. */
 export interface EndpointForm {
   readonly input: EndpointInput;
   readonly errors: Readonly<Partial<Record<EndpointField, HtmlValue>>>;
   readonly catalog: readonly CatalogEntry[];
 }
 
-/** @param id of the new endpoint, so that sending the form twice creates one */
+/**
+ * Builds the page that adds an endpoint.
+ *
+ * @param id the id of the new endpoint, so that sending the form twice creates only one
+ */
 export function newEndpointPage(view: View, id: string, given: EndpointForm): Page {
   const { t, root } = view;
   const title = t('addEndpoint');
@@ -48,6 +54,7 @@ export function editEndpointPage(view: View, endpoint: EndpointSummary, given: E
   return page(view, top, given, [card({}, form(view, path, fields)), card({}, remove)]);
 }
 
+/** Wraps the endpoint form in a page with a heading and a summary of its errors. With errors, the status is 400. */
 function page({ t }: View, top: { title: Html; above: Html }, { errors }: EndpointForm, content: HtmlValue): Page {
   const summary = errorSummary(
     (Object.keys(labels) as EndpointField[]).map((name) => ({ name, label: t(labels[name]), error: errors[name] })),
@@ -60,6 +67,7 @@ function page({ t }: View, top: { title: Html; above: Html }, { errors }: Endpoi
   };
 }
 
+/** The key of the label of each field of the endpoint form. */
 const labels = {
   url: 'url',
   description: 'description',
@@ -69,14 +77,16 @@ const labels = {
   secret: 'ownSecret',
 } as const satisfies Record<EndpointField, string>;
 
+/** Renders the submit button of a form, and the link that cancels it. */
 const buttons = ({ t, root }: View, label: Html, back: string): Html =>
   html`<div class="buttons">
     <button class="key">${label}</button><a class="button" href="${root}${back}">${t('cancel')}</a>
   </div>`;
 
-/** For values that are no prose. */
+/** The attributes of input fields for technical values such as URLs: left to right, without spelling aids. */
 const technical = raw('dir="ltr" autocomplete="off" autocapitalize="off" spellcheck="false"');
 
+/** Renders the fields of the endpoint form. A secret can only be entered for a new endpoint. */
 function fieldsOf(view: View, { input, errors, catalog }: EndpointForm, isNew: boolean): Html {
   const { t } = view;
   const isMore = Boolean(input.headers || input.perSecond || input.secret || errors.headers);

@@ -20,19 +20,23 @@ import { overlapText } from './rotate-page';
 import { performance, type Performance } from './statistics';
 import { button, form, given, joined, live, news, notice, type Page, paragraph, type View } from './view';
 
+/** The data that the page of one endpoint shows. */
 export interface EndpointView extends Performance {
   readonly endpoint: EndpointSummary;
   readonly attempts: WebhookPage<EndpointAttempt>;
   readonly onlyFailed: boolean;
-  /** Whether there are newer attempts than these. */
+  /** Whether the list of attempts is a later page, so that newer attempts exist. */
   readonly isOlder: boolean;
   readonly catalog: readonly CatalogEntry[];
   /** The test that the visitor has sent: its attempt, or whether the page still waits for that. */
   readonly test: WebhookAttempt | 'pending' | 'not_sent' | 'interrupted' | undefined;
+  /** The latest sending of all messages that the endpoint has missed. */
   readonly recovery: Recovery | undefined;
+  /** The latest resend of the failed messages of a time span. */
   readonly progress: ResendProgress | undefined;
   /** Whether the visitor has just resent the messages of a time span. */
   readonly hasResent: boolean;
+  /** The messages for which others wait. Undefined unless the endpoint is ordered. */
   readonly blocking: WebhookPage<MessageSummary> | undefined;
 }
 
@@ -64,6 +68,7 @@ export function endpointPage(view: View, shown: EndpointView): Page {
   return { title: titleOf(endpoint), nav: 'endpoints', body, isWaiting: test === 'pending' || isSending };
 }
 
+/** Summarizes the settings of an endpoint in one line, for its heading. */
 function settingsOf(view: View, endpoint: EndpointSummary): Html {
   const { t } = view;
   const { ordered, perSecond, headerNames } = endpoint;
@@ -77,6 +82,7 @@ function settingsOf(view: View, endpoint: EndpointSummary): Html {
   return joined(all, ' · ');
 }
 
+/** Renders the buttons that test, edit and disable an endpoint, and rotate its secret. */
 function actionsOf(view: View, { id, status }: EndpointSummary, catalog: readonly CatalogEntry[]): HtmlValue {
   const { t, root } = view;
   const path = `endpoints/${id}`;
@@ -95,6 +101,7 @@ function actionsOf(view: View, { id, status }: EndpointSummary, catalog: readonl
   ];
 }
 
+/** Renders the result of the test that the visitor has sent, or says that it is pending. */
 function testNotice(view: View, test: EndpointView['test']): HtmlValue {
   const { t } = view;
   if (test === undefined) return false;
@@ -113,7 +120,8 @@ function attemptsCard(view: View, { attempts: { items, next }, onlyFailed, isOld
     { label: t('all'), href: path, isCurrent: !onlyFailed },
     { label: t('onlyFailed'), href: `${path}?failed=1`, isCurrent: onlyFailed },
   ]);
-  const none = onlyFailed ? t(next || isOlder ? 'noneAmongAttempts' : 'noFailedAttempts') : t('noAttempts');
+  const noFailuresName = next || isOlder ? 'noneAmongAttempts' : 'noFailedAttempts';
+  const none = t(onlyFailed ? noFailuresName : 'noAttempts');
   const links = [
     isOlder && html`<a href="${path}${onlyFailed && '?failed=1'}">${t('newest')}</a>`,
     next && html`<a href="${path}?before=${next}${onlyFailed && '&failed=1'}">${t('older')}</a>`,

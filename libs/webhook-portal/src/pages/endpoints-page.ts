@@ -4,7 +4,7 @@ import { causeLines, conditionBadge } from './condition';
 import { endpointLink, namesOf } from './names';
 import { code, empty, joined, type Page, paragraph, time, type View } from './view';
 
-/** The tenant's endpoints. */
+/** Builds the page that lists the tenant's endpoints. */
 export function endpointsPage(
   view: View,
   { endpoints, limit, next }: { endpoints: readonly EndpointSummary[]; limit: number; next?: string | undefined },
@@ -31,7 +31,7 @@ export function endpointsPage(
       { label: t.plain('successRate'), isLabelled: true },
       { label: t.plain('lastAttemptLabel'), kind: 'fit', isLabelled: true },
     ],
-    endpoints.map((endpoint) => row(view, endpoint, names.get(endpoint.id)!)),
+    endpoints.map((endpoint) => row(view, endpoint, names.get(endpoint.id))),
   );
   const details = [isFull ? t('limitReached', { count: limit }) : t('endpointsText', { name })];
   const more = next && html`<footer><a href="${root}endpoints?after=${next}">${t('nextPage')}</a></footer>`;
@@ -40,7 +40,7 @@ export function endpointsPage(
   return { title, nav: 'endpoints', body };
 }
 
-function row(view: View, endpoint: EndpointSummary, name: string): Row {
+function row(view: View, endpoint: EndpointSummary, name: string | undefined): Row {
   const { lastAttempt } = endpoint;
   return {
     cells: [
@@ -53,6 +53,7 @@ function row(view: View, endpoint: EndpointSummary, name: string): Row {
   };
 }
 
+/** Renders an endpoint's success rate over its recent attempts, with their counts. */
 function recentOf({ t, times }: View, { status, recent: { accepted, failed, capped } }: EndpointSummary): HtmlValue {
   // The counts include what was not sent to a disabled endpoint.
   if (accepted + failed === 0 || status === 'disabled') return false;
@@ -64,10 +65,15 @@ function recentOf({ t, times }: View, { status, recent: { accepted, failed, capp
   return html`${times.percent(accepted / (accepted + failed))}<small>${counts}</small>`;
 }
 
+/** Renders the URL of an endpoint, or a note that it can't be read. */
 export const urlOf = ({ t }: View, { url }: EndpointSummary): Html =>
   url === undefined ? t('unreadableUrl') : code(url);
 
-/** @param most how many to name */
+/**
+ * Lists the event types to which an endpoint subscribes.
+ *
+ * @param maxNamed how many types are named before "and N more". A single further type is named too
+ */
 export function typesOf({ t }: View, { eventTypes }: EndpointSummary, most: number): Html {
   if (eventTypes === '*') return t('allEvents');
   const named = eventTypes.slice(0, eventTypes.length > most + 1 ? most : undefined);

@@ -2,12 +2,15 @@ import type { CatalogEntry } from 'nest-deliveries/webhooks';
 import { badge, card, heading, html, type Html, type HtmlValue, readableText } from '../../../pages/src';
 import { block, empty, type Page, paragraph, type View } from './view';
 
-/** The headers with which the application's default format sends an event type. Undefined without such a format. */
+/**
+ * Returns the headers with which the application's default format sends an event type, or undefined without such a
+ * format.
+ */
 export type ExampleOf = (
   type: string,
 ) => { readonly contentType: string; readonly headerNames: readonly string[] | undefined } | undefined;
 
-/** The event catalogue. */
+/** Builds the page with the catalogue of event types. */
 export function eventsPage(view: View, catalog: readonly CatalogEntry[], exampleOf: ExampleOf): Page {
   const { t, name } = view;
   const entries =
@@ -21,6 +24,7 @@ export function eventsPage(view: View, catalog: readonly CatalogEntry[], example
   return { title: t('events'), nav: 'events', body: html`${top}${entries}` };
 }
 
+/** Renders one event type of the catalogue, with its examples and the button that subscribes to it. */
 function entry(view: View, catalogEntry: CatalogEntry, exampleOf: ExampleOf): Html {
   const { t, root, canManage } = view;
   const { type, description, deprecated } = catalogEntry;
@@ -38,13 +42,17 @@ function entry(view: View, catalogEntry: CatalogEntry, exampleOf: ExampleOf): Ht
   </article>`;
 }
 
+/** Renders a block of code that is collapsed behind its label. */
 const section = (label: Html, text: string): Html =>
   html`<details>
     <summary>${label}</summary>
     ${block(text)}
   </details>`;
 
-/** The body of a format has no schema, because the catalogue only describes `data`. */
+/**
+ * Renders the example body and the schema of an event type. The body of a custom format has no schema, because the
+ * catalogue only describes `data`.
+ */
 function bodySections({ t }: View, { type, example, exampleBody, schema }: CatalogEntry): HtmlValue {
   if (exampleBody !== undefined) return exampleBody !== null && section(t('example'), readableText(exampleBody));
   const envelope = { type, timestamp: '2026-01-31T12:00:00.000Z', data: example };
@@ -54,7 +62,7 @@ function bodySections({ t }: View, { type, example, exampleBody, schema }: Catal
   ];
 }
 
-/** The values are left out, because they can be secrets. */
+/** Renders the request headers of an event type. Their values are left out, because they can be secrets. */
 function headersSection({ t }: View, request: ReturnType<ExampleOf>): HtmlValue {
   if (!request?.headerNames) return false;
   const lines = [`Content-Type: ${request.contentType}`, ...request.headerNames.map((name) => `${name}: …`)];

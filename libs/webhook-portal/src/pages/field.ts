@@ -1,5 +1,6 @@
 import { html, type Html, type HtmlValue, raw } from '../../../pages/src';
 
+/** The name of a form field, and the texts around its control. */
 export interface Field {
   readonly name: string;
   readonly label: HtmlValue;
@@ -7,9 +8,14 @@ export interface Field {
   readonly error?: HtmlValue;
 }
 
-/** A label, its control, and what describes the control. */
+/**
+ * Renders a form field: its label, its control, and its error or hint.
+ *
+ * @param control renders the control, with the ARIA attributes that link it to the error or hint
+ */
 export function field({ name, label, hint, error }: Field, control: (described: Html) => Html): Html {
-  const ids = error ? `${name}-error` : hint ? `${name}-hint` : '';
+  const hintId = hint ? `${name}-hint` : '';
+  const ids = error ? `${name}-error` : hintId;
   const described = html`${ids && html` aria-describedby="${ids}"`}${error && raw(' aria-invalid="true"')}`;
   return html`<div class="field">
     <label for="${name}">${label}</label>
@@ -26,6 +32,7 @@ export const timeField = (about: Field, type: 'date' | 'datetime-local', value: 
       html`<input id="${about.name}" name="${about.name}" type="${about.error ? 'text' : type}" value="${value}" ${described} />`,
   );
 
+/** The attributes of a radio button or a check box. */
 export interface Option {
   readonly type: 'radio' | 'checkbox';
   readonly name: string;

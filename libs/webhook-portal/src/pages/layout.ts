@@ -4,21 +4,22 @@ import type { Language } from '../texts/phrases';
 import { searchField } from './message-filter';
 import type { Page, View } from './view';
 
+/** The data for everything around the content of a page: head, navigation and footer. */
 export interface Frame {
   readonly view: View;
   readonly language: Language;
   /** Relative path to the folder of style sheet, script and logo. */
   readonly assets: string;
   readonly names: AssetNames;
-  /** Asks the browser for its time zone. */
+  /** Whether the script should report the browser's time zone. */
   readonly wantsZone: boolean;
   /** When the link ends. Undefined behind the application's own login. */
   readonly endsAt: Date | undefined;
-  /** An embedded page has the application's header around it already. */
+  /** Whether the page is in an iframe, where the application's header is already around it. */
   readonly isEmbedded: boolean;
 }
 
-/** The whole document of a page. */
+/** Renders the whole HTML document of a portal page. */
 export function layout(page: Page, frame: Frame): string {
   const { title, body, isOutside, isWaiting } = page;
   const { view, language, assets, names, endsAt } = frame;
@@ -53,6 +54,7 @@ export function layout(page: Page, frame: Frame): string {
   });
 }
 
+/** Renders the bar at the top of each page, with logo, navigation and search. */
 function header({ nav, isOutside, hasSearch }: Page, { view, assets, names, isEmbedded }: Frame): Html | false {
   const { t, root, name } = view;
   if (isOutside && isEmbedded) return false;

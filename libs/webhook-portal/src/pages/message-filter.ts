@@ -4,23 +4,25 @@ import { states } from './attempts';
 import { field, timeField } from './field';
 import type { View } from './view';
 
-/** The values of the filter's fields. Empty ones don't filter. */
+/** The values in the filter form of the list of messages. Empty ones don't filter. */
 export interface FilterInput {
   readonly search: string;
   readonly type: string;
   readonly endpoint: string;
   readonly state: string;
-  /** `2026-12-31` */
+  /** The day in the visitor's time zone, such as `2026-12-31`. */
   readonly day: string;
 }
 
 export type FilterErrors = Partial<Record<keyof FilterInput, HtmlValue>>;
 
+/** The data that the filter form of the list of messages shows. */
 export interface FilterForm {
   readonly input: FilterInput;
   readonly errors: FilterErrors;
-  /** Of the endpoints, by id. */
+  /** The display names of the endpoints, by id. */
   readonly names: ReadonlyMap<string, string>;
+  /** Whether an endpoint is ordered, so that the filter offers the state "Blocks others". */
   readonly hasOrder: boolean;
   readonly catalog: readonly CatalogEntry[];
 }
@@ -38,13 +40,14 @@ export const searchField = ({ t }: View, value: string, described?: Html): Html 
     ${described}
   />`;
 
+/** The options of a `select` element. */
 type Options = (readonly [value: string, label: HtmlValue])[];
 
 export function filterForm(view: View, { input, errors, names, hasOrder, catalog }: FilterForm): Html {
   const { t, root } = view;
   const select = (name: 'type' | 'endpoint' | 'state', known: Options): Html => {
     const chosen = input[name];
-    // The form shows what the address asks for, also if it is wrong.
+    // The form shows the value from the URL even if it is invalid.
     const isOther = chosen !== '' && !known.some(([value]) => value === chosen);
     const options: Options = [['', t('any')], ...known, ...(isOther ? [[chosen, chosen] as const] : [])];
     return field(

@@ -6,13 +6,14 @@ import { endpointLink, messageLink, namesOf } from './names';
 import { messageActions, orderOf } from './order';
 import { code, given, hidden, joined, live, news, notice, type Page, paragraph, time, type View } from './view';
 
+/** The data that the page of one message shows. */
 export interface MessageView {
   readonly message: MessageDetail;
-  /** Those that still exist. */
+  /** The tenant's endpoints. Removed ones are missing, although the message may name them. */
   readonly endpoints: readonly EndpointSummary[];
   /** The endpoint in whose format the message has its body. */
   readonly bodyEndpointId: string | undefined;
-  /** It was sent again, and the attempt has not ended. */
+  /** Whether the message was just sent again, and that attempt has not ended. */
   readonly isPending: boolean;
 }
 
@@ -20,7 +21,7 @@ export interface MessageView {
 export const lastByHand = (attempts: readonly WebhookAttempt[]): number =>
   attempts.find(({ manual }) => manual)?.at.getTime() ?? 0;
 
-/** What happened to a message at each endpoint. */
+/** Builds the page that shows what happened to a message at each endpoint. */
 export function messagePage(view: View, shown: MessageView): Page {
   const { message, endpoints, isPending } = shown;
   const { t, root } = view;
@@ -28,7 +29,7 @@ export function messagePage(view: View, shown: MessageView): Page {
   const names = namesOf(endpoints);
   const cards = message.endpoints.flatMap((at) => {
     const endpoint = endpoints.find((each) => each.id === at.endpointId);
-    return endpoint ? [endpointCard(view, message, at, endpoint, names.get(endpoint.id)!)] : [];
+    return endpoint ? [endpointCard(view, message, at, endpoint, names.get(endpoint.id))] : [];
   });
   const about = facts([
     [t('messageId'), code(id)],
@@ -53,7 +54,10 @@ export function messagePage(view: View, shown: MessageView): Page {
   return { title: type, nav: 'messages', body, isWaiting: isPending };
 }
 
-/** The body. If the message's endpoints get different ones, the card says whose it shows, and links to the others. */
+/**
+ * Renders the card with a message's body. If its endpoints may get different bodies, the card says whose it shows, and
+ * links to the others.
+ */
 function contentCard(
   view: View,
   { message, endpoints, bodyEndpointId }: MessageView,
@@ -77,12 +81,13 @@ function contentCard(
   return card({ title: t('content') }, choice ? html`<div class="stack">${choice}${content}</div>` : content);
 }
 
+/** Renders the card with the state, the attempts and the actions of a message at one endpoint. */
 function endpointCard(
   view: View,
   message: MessageDetail,
   at: MessageDetail['endpoints'][number],
   endpoint: EndpointSummary,
-  name: string,
+  name: string | undefined,
 ): Html {
   const { t, canManage } = view;
   const { state, attempts, nextAttemptAt, blocks } = at;

@@ -6,12 +6,13 @@ import { messageLink } from './names';
 import { orderOf } from './order';
 import { code, empty, given, notice, type Page, paragraph, time, type View } from './view';
 
+/** The data that the page with the list of messages shows. */
 export interface MessagesView extends FilterForm {
-  /** Undefined if the filter is wrong. */
+  /** The matching messages. Undefined if the filter is invalid. */
   readonly messages: WebhookPage<MessageSummary> | undefined;
-  /** Whether there are newer messages than these. */
+  /** Whether the list is a later page, so that newer messages exist. */
   readonly isOlder: boolean;
-  /** About parameters of the address that have no effect. */
+  /** Warnings of unknown query parameters, which have no effect. */
   readonly warnings: readonly HtmlValue[];
   /** A known event type that is similar to what was asked for. */
   readonly similar: string | undefined;
@@ -29,8 +30,10 @@ export function messagesPage(view: View, shown: MessagesView): Page {
   return { title: t('messages'), nav: 'messages', hasSearch: true, body, status: messages ? 200 : 400 };
 }
 
+/** Writes a query with its leading question mark, or an empty text if it has no parameters. */
 const withMark = (query: URLSearchParams): string => (query.size > 0 ? `?${query.toString()}` : '');
 
+/** Renders the table of messages with its paging links, or says that no message was found. */
 function list(
   view: View,
   shown: MessagesView,

@@ -1,35 +1,43 @@
 import type { WebhookEndpoint } from 'nest-deliveries/webhooks';
-import type { Html } from '../../../pages/src';
-import { html } from '../../../pages/src';
+import { html, type Html } from '../../../pages/src';
 import { given, type View } from './view';
 
+/** The fields from which the display name of an endpoint is made. */
 type Named = Pick<WebhookEndpoint, 'description' | 'url' | 'id'>;
 
+/** Returns the host and path of an endpoint's URL, or its id if the URL can't be read. */
 function addressOf({ url, id }: Named): string {
   if (url === undefined) return id;
   const { host, pathname } = new URL(url);
   return host + pathname.replace(/^\/$/, '');
 }
 
-/** The description, or the host and path of the URL. */
+/** The title of an endpoint: its description, or else the host and path of its URL. */
 export const titleOf = (endpoint: Named): string => endpoint.description || addressOf(endpoint);
 
-/** Names by id. Equal titles get the address, or else the end of the id. */
+/** Returns a distinct display name for each endpoint, by id. Equal titles get the address, or else the end of the id. */
 export function namesOf(endpoints: readonly Named[]): ReadonlyMap<string, string> {
   const withAddress = (each: Named): string =>
     each.description ? `${each.description} (${addressOf(each)})` : addressOf(each);
-  const levels = [titleOf, withAddress].map((nameOf) => endpoints.map(nameOf));
-  return new Map(
-    endpoints.map((endpoint, at) => {
-      const unique = levels.find((names) => names.indexOf(names[at]!) === names.lastIndexOf(names[at]!));
-      return [endpoint.id, unique?.[at] ?? `${titleOf(endpoint)} (…${endpoint.id.slice(-6)})`];
-    }),
-  );
+  const titles = endpoints.map(titleOf);
+  const longTitles = endpoints.map(withAddress);
+  const isUnique = (name: string, names: readonly string[]): boolean => names.indexOf(name) === names.lastIndexOf(name);
+  const distinctName = (endpoint: Named): string => {
+    const title = titleOf(endpoint);
+    if (isUnique(title, titles)) return title;
+    const longTitle = withAddress(endpoint);
+    return isUnique(longTitle, longTitles) ? longTitle : `${title} (…${endpoint.id.slice(-6)})`;
+  };
+  return new Map(endpoints.map((endpoint) => [endpoint.id, distinctName(endpoint)]));
 }
 
 export const endpointLink = ({ root }: View, endpoint: Named, name: string = titleOf(endpoint)): Html =>
   html`<a href="${root}endpoints/${endpoint.id}">${given(name)}</a>`;
 
-/** @param endpointId whose format the page shows the body in */
+/**
+ * Renders a link to the page of a message.
+ *
+ * @param endpointId the endpoint in whose format that page shows the body
+ */
 export const messageLink = ({ root }: View, id: string, label: string = id, endpointId?: string): Html =>
   html`<a href="${root}messages/${id}${endpointId && `?endpoint=${endpointId}`}">${given(label)}</a>`;

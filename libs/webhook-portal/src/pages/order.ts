@@ -4,10 +4,10 @@ import { stateBadge } from './attempts';
 import { messageLink } from './names';
 import { form, given, hidden, type View } from './view';
 
-/** Maximum number on the page of an endpoint. */
+/** The maximum number of blocking messages that the page of an endpoint lists. */
 const most = 5;
 
-/** The messages for which others wait at an ordered endpoint. */
+/** Renders the card with the messages for which others wait at an ordered endpoint. */
 export function blockingCard(view: View, endpoint: EndpointSummary, page: WebhookPage<MessageSummary>): HtmlValue {
   const { t, root, canManage } = view;
   if (page.items.length === 0) return false;
@@ -35,7 +35,7 @@ export function blockingCard(view: View, endpoint: EndpointSummary, page: Webhoo
   );
 }
 
-/** How many wait for a message, or for which one it waits. */
+/** Says how many messages wait for this one at an ordered endpoint, or for which message this one waits. */
 export function orderOf(
   view: View,
   { subject = '' }: MessageSummary,
@@ -46,9 +46,9 @@ export function orderOf(
 }
 
 /**
- * Resend, and Skip for a message that blocks others.
+ * Renders the buttons of a message at an endpoint: Resend, and Skip if the message blocks others.
  *
- * @param fields more fields for Resend
+ * @param fields further fields for the form of Resend
  */
 export function messageActions(
   view: View,

@@ -1,11 +1,10 @@
 import type { EndpointSummary, Recovery, ResendProgress } from 'nest-deliveries/webhooks';
 import { html, type Html, type HtmlValue } from '../../../pages/src';
+import { dayMs, hourMs } from '../../../utils/src';
 import { diagnosis } from './causes';
 import { button, joined, notice, paragraph, time, type View } from './view';
 
-const hour = 3_600_000;
-
-/** What the endpoint has missed, and the button that sends it. */
+/** Renders the notice that counts the messages that an endpoint has missed, with the button that sends them. */
 export function missedNotice(view: View, { id, status, condition }: EndpointSummary): HtmlValue {
   const { t, root, canManage } = view;
   const { label, waiting, failed, capped } = condition;
@@ -16,7 +15,8 @@ export function missedNotice(view: View, { id, status, condition }: EndpointSumm
     waiting > 0 && t('waitingCount', { count: waiting }),
     failed > 0 && t('failedMessages', { count: failed }),
   ];
-  const send = capped ? t('sendAllMissed') : t(failed > 0 ? 'sendMissed' : 'sendWaiting', { count });
+  const sendName = failed > 0 ? 'sendMissed' : 'sendWaiting';
+  const send = capped ? t('sendAllMissed') : t(sendName, { count });
   const actions = canManage && [
     failed > 0 && html`<a class="button" href="${root}endpoints/${id}/resend">${t('chooseSpan')}</a>`,
     button(view, `endpoints/${id}/recover`, send, 'key'),
@@ -27,9 +27,9 @@ export function missedNotice(view: View, { id, status, condition }: EndpointSumm
   );
 }
 
-/** The progress of sending what was missed, and for an hour its result. */
+/** Renders the progress of sending an endpoint's missed messages, and then the result for an hour. */
 export function recoveryNotice(view: View, recovery: Recovery | undefined): HtmlValue {
-  if (!recovery || (recovery.endedAt && Date.now() - recovery.endedAt.getTime() > hour)) return false;
+  if (!recovery || (recovery.endedAt && Date.now() - recovery.endedAt.getTime() > hourMs)) return false;
   const { t } = view;
   const { state, count, accepted, left, lastFailure, endedAt } = recovery;
   if (state === 'sending') {
@@ -47,6 +47,7 @@ export function recoveryNotice(view: View, recovery: Recovery | undefined): Html
   );
 }
 
+/** Lists how many messages of a recovery were accepted, have failed, are left and were skipped. */
 const countsOf = ({ t }: View, { accepted, failed, left, skipped }: Recovery): Html =>
   joined([
     t('accepted', { count: accepted }),
@@ -56,15 +57,15 @@ const countsOf = ({ t }: View, { accepted, failed, left, skipped }: Recovery): H
   ]);
 
 /**
- * The same for the failed messages of a time span. A stop is shown for a day.
+ * Renders the progress of resending the failed messages of a time span. A stopped resend is shown for a day.
  *
- * @param wasAsked whether the visitor has just started it
+ * @param wasAsked whether the visitor has just started the resend
  */
 export function resendNotice({ t }: View, progress: ResendProgress | undefined, wasAsked: boolean): HtmlValue {
   if (!progress) return false;
   const { state, count, left, endedAt } = progress;
   if (state === 'sending') return notice({ tone: 'info', title: t('resending', { count }) });
   if (state === 'done') return wasAsked && notice({ tone: 'info', title: t('resendQueued', { count }) });
-  const isRecent = left > 0 && Date.now() - endedAt!.getTime() < 24 * hour;
+  const isRecent = left > 0 && Date.now() - endedAt!.getTime() < dayMs;
   return isRecent && notice({ tone: 'warn', title: t('resendStopped', { count: left }) });
 }

@@ -5,21 +5,26 @@ import { endpointLink } from './names';
 import { missedNotice } from './recovery';
 import { button, form, hidden, notice, type Page, type View } from './view';
 
+/** The name of one of the two fields that limit the time span of a resend. */
 type End = 'from' | 'until';
 
+/** The data that the page for resending failed messages shows. */
 export interface ResendView {
   readonly endpoint: EndpointSummary;
   /** The values of the fields. */
   readonly input: Readonly<Record<End, string>>;
   readonly errors: Readonly<Partial<Record<End, HtmlValue>>>;
-  /** Undefined for a disabled endpoint, and if a field is wrong. */
+  /** The number of failed messages in the time span. Undefined for a disabled endpoint, and if a field is invalid. */
   readonly counted: (FailedCount & Readonly<Record<End, Date>>) | undefined;
 }
 
-/** So few messages don't overload a receiver that has just recovered. */
+/**
+ * The most messages that are resent at once. More are spread over ten minutes, so that they don't overload a receiver
+ * that has just recovered.
+ */
 const few = 50;
 
-/** Counts what failed in a time span, and sends it again. */
+/** Builds the page that counts the failed messages of a time span, and offers to resend them. */
 export function resendPage(view: View, { endpoint, input, errors, counted }: ResendView): Page {
   const { t, root } = view;
   const path = `endpoints/${endpoint.id}`;
@@ -39,6 +44,7 @@ export function resendPage(view: View, { endpoint, input, errors, counted }: Res
   return { title: t('resendFailed'), nav: 'endpoints', body, status: errors.from || errors.until ? 400 : 200 };
 }
 
+/** Renders the form that resends exactly the messages that were counted. */
 function resendForm(view: View, path: string, counted: NonNullable<ResendView['counted']>): Html {
   const { t, root } = view;
   const { count } = counted;

@@ -5,8 +5,8 @@ import { endpointLink } from './names';
 import { button, form, hidden, notice, type Page, time, type View } from './view';
 
 /**
- * Whether the endpoint's format signs its requests. That uses one secret, while Standard Webhooks signs with all valid
- * ones.
+ * Whether the endpoint's custom format signs its requests. Such a format uses one secret, while Standard Webhooks signs
+ * with all valid ones.
  */
 export const hasOwnSignature = ({ schemes }: WebhookEndpoint): boolean => schemes.length === 0;
 
@@ -27,9 +27,9 @@ export const revokeButton = (view: View, endpoint: WebhookEndpoint): Html =>
   );
 
 /**
- * Replaces the secret, or ends earlier ones.
+ * Builds the page on which the visitor rotates an endpoint's secret, or revokes earlier ones.
  *
- * @param hasRevoked whether the visitor has just ended them
+ * @param hasRevoked whether the visitor has just revoked them
  */
 export function rotatePage(view: View, endpoint: EndpointSummary, hasRevoked: boolean): Page {
   const { t, root } = view;

@@ -4,15 +4,19 @@ import { hasOwnSignature, revokeButton } from './rotate-page';
 import { verification } from './verification';
 import { type Page, paragraph, type View } from './view';
 
+/** The data that the page with an endpoint's new secret shows. */
 export interface SecretView {
   readonly endpoint: WebhookEndpoint;
-  /** Empty when the form was sent again much later. */
+  /** The new secrets. Empty if the form was sent again much later. */
   readonly secrets: ShownSecrets;
   /** The state of the old secret after a rotation. */
   readonly aboutOld?: HtmlValue;
 }
 
-/** Shows a secret. It is the answer to the form itself, so the secret never appears in a URL or a cookie. */
+/**
+ * Builds the page that shows a new secret. The page is the response to the form itself, so the secret never appears in
+ * a URL or a cookie.
+ */
 export function secretPage(view: View, { endpoint, secrets, aboutOld }: SecretView): Page {
   const { t, root, name } = view;
   const canSwitch = hasOwnSignature(endpoint) && endpoint.oldSecretsExpireAt !== undefined;
@@ -31,7 +35,11 @@ export function secretPage(view: View, { endpoint, secrets, aboutOld }: SecretVi
   return { title: t('secret'), nav: 'endpoints', body };
 }
 
-/** @param isLabelled whether the heading doesn't say it already */
+/**
+ * Renders a read-only field with a secret, and the button that copies it.
+ *
+ * @param isLabelled whether the label is visible. With a single secret, the heading already names it
+ */
 const secretField = ({ t }: View, name: keyof ShownSecrets, value: string, isLabelled: boolean): Html =>
   html`<div class="field">
     <label for="${name}" ${!isLabelled && raw(' class="only-read"')}>${t(name)}</label>
@@ -41,6 +49,7 @@ const secretField = ({ t }: View, name: keyof ShownSecrets, value: string, isLab
     </div>
   </div>`;
 
+/** Renders the collapsible code that verifies a signature in one programming language. */
 const example = (language: string, code: string, isOpen: boolean): Html =>
   html`<details name="language" ${isOpen && html` open`}>
     <summary>${language}</summary>

@@ -2,16 +2,18 @@ import type { EndpointStatistics, EndpointSummary } from 'nest-deliveries/webhoo
 import { card, html, type Html, stats, tabs, timeChart } from '../../../pages/src';
 import { paragraph, time, type View } from './view';
 
+/** The periods for which the page of an endpoint offers statistics. */
 export const periods = ['1h', '24h', '7d', '30d'] as const;
 
 export type Period = (typeof periods)[number];
 
+/** The statistics of an endpoint, and the period that they cover. */
 export interface Performance {
   readonly period: Period;
   readonly statistics: EndpointStatistics;
 }
 
-/** Key figures, and success rate and response time over time. */
+/** Renders the card with an endpoint's key figures, and the charts of its success rate and response time. */
 export function performance(view: View, endpoint: EndpointSummary, { period, statistics }: Performance): Html {
   const { t, root } = view;
   const choices = periods.map((each) => ({
@@ -19,15 +21,18 @@ export function performance(view: View, endpoint: EndpointSummary, { period, sta
     href: `${root}endpoints/${endpoint.id}?period=${each}`,
     isCurrent: each === period,
   }));
-  const hasAttempts = statistics.successRate !== undefined;
+  const { successRate } = statistics;
   return card(
     { title: t('performance'), beside: tabs(t.plain('period'), choices), isFlush: true },
     figures(view, endpoint, statistics),
-    hasAttempts ? charts(view, statistics) : html`<p class="dim">${t('noAttemptsInPeriod')}</p>`,
+    successRate === undefined
+      ? html`<p class="dim">${t('noAttemptsInPeriod')}</p>`
+      : charts(view, statistics, successRate),
     statistics.capped && paragraph(t('onlySince', { since: time(view, statistics.from) })),
   );
 }
 
+/** Renders an endpoint's success rate, its response time, and its numbers of waiting and failed messages. */
 function figures(view: View, { id, condition }: EndpointSummary, statistics: EndpointStatistics): Html {
   const { t, root, times } = view;
   const { successRate, accepted, failed, medianMs, p95Ms } = statistics;
@@ -53,7 +58,8 @@ function figures(view: View, { id, condition }: EndpointSummary, statistics: End
   ]);
 }
 
-function charts({ t, times }: View, { buckets, stepMs, successRate, medianMs }: EndpointStatistics): Html {
+/** Renders the charts of an endpoint's success rate and response time. */
+function charts({ t, times }: View, { buckets, stepMs, medianMs }: EndpointStatistics, successRate: number): Html {
   const texts = { table: t.plain('showTable'), time: t.plain('time') };
   const pointsOf = (valuesOf: (bucket: (typeof buckets)[number]) => (number | undefined)[]) =>
     buckets.map((bucket) => ({
@@ -62,7 +68,7 @@ function charts({ t, times }: View, { buckets, stepMs, successRate, medianMs }: 
     }));
   const success = timeChart({
     title: t.plain('successRate'),
-    summary: times.percent(successRate!),
+    summary: times.percent(successRate),
     kind: 'line',
     top: 1,
     series: [{ label: t.plain('successRate'), tone: 'good' }],

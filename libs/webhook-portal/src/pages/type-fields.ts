@@ -3,7 +3,10 @@ import { html, type Html, type HtmlValue, raw } from '../../../pages/src';
 import { option } from './field';
 import { code, given, type View } from './view';
 
-/** "All events", or check boxes in groups by the part before the dot. Each group begins with its patterns. */
+/**
+ * Renders the choice of event types: "All events", or check boxes in groups by the part before the dot. Each group
+ * begins with its patterns.
+ */
 export function typeFields(
   { t }: View,
   chosen: readonly string[],
@@ -11,7 +14,7 @@ export function typeFields(
   error: HtmlValue,
 ): Html {
   const isAll = chosen.includes('*');
-  // A deprecated type is offered only to those who have it.
+  // A deprecated type is only offered to endpoints that already subscribe to it.
   const offered = catalog
     .filter(({ type, deprecated }) => !deprecated || chosen.includes(type))
     .map(({ type, description }) => ({ type, description: given(description) }));
@@ -32,21 +35,26 @@ export function typeFields(
   </fieldset>`;
 }
 
-/** One pattern for each group, such as `order.*`, and those that were chosen through the API, so that saving keeps them. */
+/**
+ * Returns the patterns that the form offers: one for each group, such as `order.*`, and those that were chosen through
+ * the API, so that saving keeps them.
+ */
 function patternsOf(offered: readonly Choice[], chosen: readonly string[], catalog: readonly CatalogEntry[]): string[] {
   const ofGroups = offered.filter(({ type }) => type.includes('.')).map(({ type }) => `${groupOf(type)}.*`);
   const matches = (pattern: string): boolean => catalog.some(({ type }) => type.startsWith(pattern.slice(0, -1)));
   return [...new Set([...ofGroups, ...chosen.filter((entry) => entry.endsWith('.*') && matches(entry))])];
 }
 
+/** An event type or pattern for which the endpoint form has a check box. */
 interface Choice {
   readonly type: string;
   readonly description: HtmlValue;
 }
 
-const groupOf = (type: string): string => type.split('.')[0]!;
+/** The group of an event type: the part before its first dot. */
+const groupOf = (type: string): string => type.replace(/\..*/s, '');
 
-/** In the order of the catalogue. */
+/** Groups the check boxes by the part of their type before the dot, in the order of the catalogue. */
 function groupsOf(choices: readonly Choice[], catalog: readonly CatalogEntry[]): Choice[][] {
   const groups = new Map(catalog.map(({ type }): [string, Choice[]] => [groupOf(type), []]));
   for (const choice of choices) groups.get(groupOf(choice.type))?.push(choice);

@@ -1,4 +1,7 @@
-/** How receivers verify a request, by language. The guide for customers has the same code. */
+/**
+ * Example code that verifies the signature of a request, by programming language. The guide for customers has the same
+ * code.
+ */
 export const verification = {
   'Node.js': `// npm install express standardwebhooks
 import express from 'express';

@@ -32,9 +32,10 @@ import { PortalRoutes } from './portal-routes';
 import { type Address, portalOptions, PortalServer, type Visitor } from './portal-server';
 import type { Action } from './visit';
 
+/** The name of the cookie that remembers the time zone of a signed-in user's browser. */
 const zoneCookie = 'nest-deliveries-zone';
 
-/** The controllers of a module. Each module gets its own classes, because paths and guards differ. */
+/** Creates the controllers of a portal module. Each module gets its own classes, because paths and guards differ. */
 export function portalControllers({ path, linkDecorators, session }: ResolvedEarlyOptions): Type[] {
   const open = [linkController(path), assetController(path)];
   for (const controller of open) for (const decorate of linkDecorators) decorate(controller);
@@ -44,6 +45,7 @@ export function portalControllers({ path, linkDecorators, session }: ResolvedEar
   return [...open, signedIn];
 }
 
+/** Creates the controller that serves the style sheet, the script and the logo. */
 function assetController(path: string): Type {
   @ApiExcludeController()
   @Controller({ path: `${path}/assets`, version: VERSION_NEUTRAL })
@@ -58,7 +60,7 @@ function assetController(path: string): Type {
   return PortalAssetController;
 }
 
-/** The pages behind links. The address identifies the visitor, so forms need no protection against other sites. */
+/** Creates the controller of the pages behind links. The URL identifies the visitor, so forms need no CSRF protection. */
 function linkController(path: string): Type {
   @ApiExcludeController()
   @Controller({ path: `${path}/link/${linkRoute}`, version: VERSION_NEUTRAL })
@@ -71,7 +73,7 @@ function linkController(path: string): Type {
       super();
     }
 
-    /** A new link for a page that stays open. */
+    /** Answers with a new token, for a page that stays open. */
     @Get('renew')
     renew(@Req() request: IncomingRequest, @Res() response: unknown): void {
       const visit = this.links.read(linkOf(request, 1));
@@ -98,7 +100,7 @@ function linkController(path: string): Type {
       );
     }
 
-    /** A link that lasts longer, or that knows the browser's time zone. */
+    /** Issues a new token if the current one expires soon, or lacks the time zone that the browser has just reported. */
     private nextLink(request: IncomingRequest, visit: LinkedVisit): string | undefined {
       const timeZone = visit.timeZone ?? knownZone(queryOf(request).get('zone'));
       if (timeZone === visit.timeZone && !this.links.isDue(visit)) return undefined;
@@ -110,6 +112,7 @@ function linkController(path: string): Type {
 
 const stepsOf = (request: IncomingRequest): string[] => pathOf(request).split('/').filter(Boolean);
 
+/** Extracts the link's token from the path of a request for a page with `depth` segments. */
 const linkOf = (request: IncomingRequest, depth: number): string =>
   decodeURIComponent(
     stepsOf(request)
@@ -117,8 +120,10 @@ const linkOf = (request: IncomingRequest, depth: number): string =>
       .join('/'),
   );
 
+/** The relative path from the root of a link's pages to the folder above the token. */
 const aboveLink = '../'.repeat(linkSegments);
 
+/** Describes where a page behind a link is: its depth, and the way to the assets. */
 const addressOf = (depth: number): Address => ({ depth, assets: `${aboveLink}../assets/` });
 
 function queryWithoutZone(request: IncomingRequest): string {
@@ -127,7 +132,7 @@ function queryWithoutZone(request: IncomingRequest): string {
   return query.size > 0 ? `?${query.toString()}` : '';
 }
 
-/** The pages for users who are signed in to the application. */
+/** Creates the controller of the pages for users who are signed in to the application. */
 function sessionController(path: string, { tenantOf, canManage }: ResolvedSession): Type {
   @ApiExcludeController()
   @Controller({ path, version: VERSION_NEUTRAL })
@@ -141,6 +146,7 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
       super();
     }
 
+    /** Redirects from the portal's own path to the list of endpoints. */
     @Get()
     start(@Req() request: IncomingRequest, @Res() response: unknown): void {
       this.server.goTo(response, `${this.routes.folderFromStart(request)}endpoints`);

@@ -17,6 +17,7 @@ export async function showEndpoints({ view, webhooks, maxEndpoints, query }: Vis
   return endpointsPage(view, { endpoints: items, limit: maxEndpoints, next });
 }
 
+/** Shows the form for a new endpoint, with the event types that the query preselects. */
 export function newEndpoint({ view, catalog, query }: Visit): Page {
   const known = catalog.map(({ type }) => type);
   const types = query
@@ -28,6 +29,7 @@ export function newEndpoint({ view, catalog, query }: Visit): Page {
   return newEndpointPage(view, uuidv7(), { input, errors: {}, catalog });
 }
 
+/** Creates an endpoint and shows its secret, or shows the form again with its errors. */
 export async function createEndpoint({ view, webhooks, catalog, form }: Visit): Promise<Page> {
   const input = enteredInput(form);
   const id = form.get('id') ?? uuidv7();
@@ -54,7 +56,7 @@ export async function showEndpoint({ view, webhooks, catalog, query }: Visit, gi
   const period = read.choice(query.get('period') || '24h', 'period', periods);
   const before = query.get('before');
   const sent = query.get('sent');
-  // What the page waits for is read first, so that the rest of its last load is at least as new.
+  // What the page waits for is read first, so that on its last reload the other data is at least as new.
   const test = sent ? await testOf(webhooks, sent) : undefined;
   const recovery = await webhooks.recovery(given);
   const progress = await webhooks.resendProgress(given);
@@ -76,7 +78,7 @@ export async function showEndpoint({ view, webhooks, catalog, query }: Visit, gi
   });
 }
 
-/** Undefined if there is no such message any more. */
+/** Returns the endpoint and the result of a test message, or undefined if the message no longer exists. */
 async function testOf(
   webhooks: TenantWebhooks,
   messageId: string,
@@ -133,17 +135,20 @@ export async function enableEndpoint({ webhooks }: Visit, id: string): Promise<G
   return toEndpoint(id);
 }
 
+/** Sends a test event to an endpoint, waits briefly for its attempt, and redirects to the result. */
 export async function sendTest({ webhooks, catalog, form }: Visit, id: string): Promise<GoTo> {
-  const given = form.get('type') || undefined;
-  const type =
-    choiceIn(
-      given,
-      catalog.map((each) => each.type),
-    ) ?? given;
+  const enteredType = form.get('type') || undefined;
+  const knownTypes = catalog.map((entry) => entry.type);
+  const type = choiceIn(enteredType, knownTypes) ?? enteredType;
   const { messageId } = await webhooks.sendTest(id, type, onceOf(form));
   await nextAttempt(webhooks, messageId, read.id(id, 'id'), 0);
   return toEndpoint(id, `?sent=${messageId}`);
 }
 
-/** @param id in any spelling that the API accepts */
+/**
+ * Redirects to the page of an endpoint.
+ *
+ * @param id in any spelling that the API accepts
+ * @param suffix a further path or a query
+ */
 export const toEndpoint = (id: string, rest = ''): GoTo => ({ goTo: `endpoints/${read.id(id, 'id')}${rest}` });

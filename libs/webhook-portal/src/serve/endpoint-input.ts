@@ -5,10 +5,10 @@ import { causeOf } from './field-errors';
 import { headerLinesIn } from './header-lines';
 import { read } from './read';
 
-/** Stands for a header's value, which can't be read. Sent back unchanged, it keeps the value. */
+/** The placeholder for the stored value of a header, which can't be read. If it is sent back unchanged, the value stays. */
 const hidden = '••••••';
 
-/** Fills the form with what is stored. */
+/** Converts the stored settings of an endpoint to the values of its form. */
 export const storedInput = ({
   url = '',
   description = '',
@@ -26,7 +26,7 @@ export const storedInput = ({
   secret: '',
 });
 
-/** Reads what was entered. */
+/** Reads the values of a submitted endpoint form, without checking them. */
 export function enteredInput(form: URLSearchParams): EndpointInput {
   const value = (name: string): string => (form.get(name) ?? '').trim();
   return {
@@ -44,7 +44,7 @@ export function enteredInput(form: URLSearchParams): EndpointInput {
 }
 
 /**
- * The settings as the API takes them.
+ * Converts the values of the endpoint form to the settings that the API takes.
  *
  * @throws WebhookInputError
  */
@@ -66,11 +66,12 @@ export function settingsOf({
   };
 }
 
+/** Parses the field with the headers. A header that still has the placeholder gets `true`, which keeps its value. */
 const headersOf = (text: string): NonNullable<EndpointChanges['headers']> =>
   Object.fromEntries(headerLinesIn(text).map(([name, value]) => [name, value === hidden || value]));
 
 /**
- * The form again, with what was entered and what is wrong with it.
+ * Returns the entered values with the error at its field, so that the form can be shown again.
  *
  * @throws the error if it isn't about a field
  */

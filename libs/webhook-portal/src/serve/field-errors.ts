@@ -3,6 +3,7 @@ import type { Html, HtmlValue } from '../../../pages/src';
 import { code, type View } from '../pages/view';
 import type { PlainPhraseName } from '../texts/phrases';
 
+/** The key of the error text for each reason why a URL is refused. */
 const aboutUrl: Partial<Record<WebhookInputReason, PlainPhraseName>> = {
   empty: 'urlMalformed',
   malformed: 'urlMalformed',
@@ -16,7 +17,7 @@ const aboutUrl: Partial<Record<WebhookInputReason, PlainPhraseName>> = {
   private: 'urlPrivate',
 };
 
-/** What is wrong with a field, in the visitor's language. Rules without a reason are in English. */
+/** Says what is wrong with a field, in the visitor's language. Rules without a reason are in English. */
 export function causeOf({ t }: View, { field, reason, header, line, rule }: WebhookInputError): Html {
   if (field === 'url') return t((reason && aboutUrl[reason]) ?? 'urlRefused');
   if (reason === 'header-line' && line !== undefined) return t('headerLine', { line });
@@ -32,6 +33,7 @@ export function causeOf({ t }: View, { field, reason, header, line, rule }: Webh
 
 /** Collects what is wrong with the fields of a form, so that it can show all of it at once. */
 export class FieldErrors<Name extends string> {
+  /** The error text of each invalid field. */
   readonly all: Partial<Record<Name, HtmlValue>> = {};
 
   constructor(private readonly view: View) {}
@@ -40,7 +42,7 @@ export class FieldErrors<Name extends string> {
     return Object.keys(this.all).length === 0;
   }
 
-  /** @returns undefined if the field is empty or wrong */
+  /** Parses a field, and records its error instead of throwing it. Returns undefined if the field is empty or invalid. */
   read<T>(name: Name, value: string, reader: (value: string) => T): T | undefined {
     try {
       return value.trim() === '' ? undefined : reader(value);

@@ -3,13 +3,15 @@ import { visible } from '../../../options/src';
 
 type Header = [name: string, value: string];
 
-/** Narrower than what HTTP allows: a quote in a name came along with it. */
+/** The pattern of a header's name. Unlike HTTP, it allows no quotes, because those come from copying the name. */
 const name = String.raw`[\w!#$%&*+.^|~-]+`;
+/** Matches a header that is written as `Name: value`, but not a URL. */
 const plain = new RegExp(String.raw`^(${name})\s*[:：]\s*(?!//)(.*)$`);
-/** A line of a JSON or JavaScript object. */
+/** Matches a header that is written as a property of a JSON or JavaScript object. */
 const property = new RegExp(String.raw`^(["'])(${name})\1\s*:\s*(["'])((?:(?!\3)[^\\])*)\3,?$`);
+/** The pattern of a text in straight or typographic quotes, or in backticks. */
 const quoted = String.raw`'[^']*'|"(?:[^"\\]|\\["\\])*"|‘[^’]*’|“[^”]*”|\x60[^\x60]*\x60`;
-/** An argument of curl. */
+/** Matches a `-H` or `--header` argument of curl. */
 const argument = new RegExp(String.raw`(?:-H|--header)[\s=]*(${quoted}|[^\s'"‘“]+)\s*`, 'gy');
 
 /**
@@ -41,15 +43,19 @@ export function headerLinesIn(text: string): Header[] {
   return headers;
 }
 
+/** Parses the headers on one line. Returns undefined if the line is malformed. */
 function headersIn(line: string): Header[] | undefined {
   if (/^[{}]?$/.test(line)) return [];
   const [, , key, , value] = property.exec(line.replace(/^\{(.*)\}$/, '$1').trim()) ?? [];
-  if (key !== undefined) return [[key, value!]];
+  if (key !== undefined && value !== undefined) return [[key, value]];
   const headers = partsOf(line).map((part) => plain.exec(part)?.slice(1) as Header | undefined);
   return headers.every((header) => header !== undefined) ? headers : undefined;
 }
 
-/** Quotes around a value alone stay: they are part of some values. */
+/**
+ * Splits a line into its `Name: value` texts, without curl's syntax and the quotes around a whole header. Quotes around
+ * a value alone stay, because they are part of some values.
+ */
 function partsOf(line: string): string[] {
   if (new RegExp(`^(${quoted}),?$`).test(line)) return [unquoted(line.replace(/,$/, ''))];
   if (!/^(-H|--header)/.test(line)) return [line];

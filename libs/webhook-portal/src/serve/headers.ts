@@ -1,5 +1,5 @@
 /**
- * Headers of all pages. They are set in the handler, so that they replace those of Helmet.
+ * The response headers of all pages. They are set in the handler, so that they replace those of Helmet.
  *
  * @param ancestors origins that may embed the pages
  */
@@ -22,6 +22,7 @@ export const pageHeaders = (ancestors: readonly string[]): Readonly<Record<strin
   'X-Robots-Tag': 'noindex',
 });
 
+/** The response headers of a static file with this content type. */
 export const assetHeaders = (type: string): Readonly<Record<string, string>> => ({
   'Content-Type': type,
   // The name changes with the content.
@@ -33,6 +34,7 @@ export const assetHeaders = (type: string): Readonly<Record<string, string>> => 
   'X-Content-Type-Options': 'nosniff',
 });
 
+/** The response headers of a file that the visitor downloads. */
 export const downloadHeaders: Readonly<Record<string, string>> = {
   'Cache-Control': 'no-store',
   'X-Content-Type-Options': 'nosniff',

@@ -32,18 +32,18 @@ export async function showMessages(visit: Visit): Promise<Page> {
   }
 }
 
-/** All messages that match the filter, as CSV. */
+/** Answers with a CSV file of all messages that match the filter. */
 export async function exportMessages(visit: Visit): Promise<Download | GoTo> {
   const endpoints = (await allEndpoints(visit.webhooks)).map(({ id }) => id);
   const { filter, warnings } = readMessageQuery(visit, endpoints);
-  // The list says what is wrong.
+  // The page with the list shows what is wrong with the filter.
   if (!filter || warnings.length > 0) return { goTo: `messages?${visit.query.toString()}` };
   return { file: csvFile(await visit.webhooks.exportMessages(filter)) };
 }
 
 /**
- * The parameter `pending` has the endpoint, when the previous attempt by hand began, and when the visitor asked for the
- * next.
+ * Shows the page of a message. After a resend, the query parameter `pending` has the endpoint, the start of the
+ * previous manual attempt, and the time at which the visitor asked for the next.
  */
 export async function showMessage({ view, webhooks, query }: Visit, id: string): Promise<Page> {
   const endpoints = await allEndpoints(webhooks);
@@ -59,6 +59,7 @@ export async function showMessage({ view, webhooks, query }: Visit, id: string):
   return messagePage(view, { message, endpoints, bodyEndpointId, isPending });
 }
 
+/** Sends a message to one endpoint again, waits briefly for the attempt, and redirects to the message. */
 export async function resendMessage({ webhooks, form }: Visit, given: string): Promise<GoTo> {
   const endpoint = uuidIn(form.get('endpoint')) ?? '';
   const message = await webhooks.message(given);
@@ -70,6 +71,7 @@ export async function resendMessage({ webhooks, form }: Visit, given: string): P
   return { goTo: `messages/${id}${isOver ? '' : `?pending=${endpoint}.${after}.${Date.now()}`}` };
 }
 
+/** Gives up a message that blocks others at an ordered endpoint. */
 export async function skipMessage({ webhooks, form }: Visit, given: string): Promise<GoTo> {
   const { id } = await webhooks.message(given);
   await webhooks.skip(id, form.get('endpoint') ?? '');

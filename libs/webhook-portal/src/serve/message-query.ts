@@ -8,18 +8,23 @@ import { FieldErrors } from './field-errors';
 import { read } from './read';
 import type { Visit } from './visit';
 
+/** The parsed query of the list of messages: the filter for the API, and what the form shows. */
 export interface MessageQuery {
-  /** Undefined if a field is wrong. */
+  /** The filter for the API. Undefined if a field is invalid. */
   readonly filter: MessageFilter | undefined;
   /** The fields in their usual spelling, or as they were given if they are wrong. */
   readonly input: FilterInput;
   readonly errors: FilterErrors;
+  /** Warnings of unknown query parameters. */
   readonly warnings: readonly HtmlValue[];
+  /** A known event type of which the type or the search text may be a misspelling. */
   readonly similar: string | undefined;
 }
 
+/** The query parameters that the list of messages knows. Others cause a warning. */
 const parameters = ['search', 'q', 'type', 'endpoint', 'state', 'day', 'before', 'zone'];
 
+/** The values that the filter `state` accepts. */
 const choices = [...(Object.keys(states) as MessageState[]), 'blocking'] as const;
 
 /**

@@ -2,21 +2,23 @@ import { setTimeout as wait } from 'node:timers/promises';
 import type { MessageDetail, TenantWebhooks, WebhookAttempt } from 'nest-deliveries/webhooks';
 import { lastByHand } from '../pages/message-page';
 
+/** How long a request waits for the attempt of a test or resend before it answers. */
 const patience = 2_000;
 
-/** A page stops waiting for an attempt after this many ms, such as while an operator has paused the endpoint. */
+/** How long a page keeps reloading for an attempt that doesn't come, such as while an operator has paused the endpoint. */
 export const longestWait = 120_000;
 
+/** Returns the attempts of a message at one endpoint, newest first. */
 export const attemptsAt = ({ endpoints }: MessageDetail, endpointId: string): readonly WebhookAttempt[] =>
   endpoints.find((each) => each.endpointId === endpointId)?.attempts ?? [];
 
 /**
- * Waits up to two seconds for an attempt by hand, so that the next page usually has its result.
+ * Waits up to two seconds for a manual attempt, so that the next page usually has its result.
  *
- * It always takes two seconds if no connection was made: otherwise, the time would tell refused addresses from silent
- * ones.
+ * The wait always takes two seconds if no connection was made. Otherwise, the time would tell refused addresses from
+ * silent ones.
  *
- * @param after when the previous one began
+ * @param after when the previous manual attempt began, in ms since 1970
  * @returns whether the attempt has ended
  */
 export async function nextAttempt(
@@ -29,7 +31,7 @@ export async function nextAttempt(
   for (;;) {
     const attempts = attemptsAt(await webhooks.message(messageId), endpointId);
     const isOver = lastByHand(attempts) > after;
-    if ((isOver && attempts[0]!.reason !== 'not_connected') || Date.now() >= end) return isOver;
+    if ((isOver && attempts[0]?.reason !== 'not_connected') || Date.now() >= end) return isOver;
     await wait(100);
   }
 }

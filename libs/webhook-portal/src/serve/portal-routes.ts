@@ -10,7 +10,11 @@ import type { Action } from './visit';
 
 /** The pages and forms of the portal. They use `@Res()`, so that the application's interceptors can't wrap them. */
 export abstract class PortalRoutes {
-  /** @param depth number of path segments of the page */
+  /**
+   * Identifies the visitor, runs the action of a route, and sends its answer.
+   *
+   * @param depth number of path segments of the page
+   */
   protected abstract serve(request: IncomingRequest, response: unknown, depth: number, action: Action): Promise<void>;
 
   @Get('endpoints')
@@ -139,7 +143,10 @@ export abstract class PortalRoutes {
   }
 }
 
-/** For pages with nothing but a form. Forms themselves are always refused without the right. */
+/**
+ * Wraps the action of a page that only holds a form, so that read-only visitors get 403. Submitted forms need no
+ * wrapper, because the server always refuses them for such visitors.
+ */
 const managing =
   (action: Action): Action =>
   (visit) =>

@@ -2,6 +2,7 @@ import { HttpException, Inject, Injectable, Logger, StreamableFile } from '@nest
 import { HttpAdapterHost } from '@nestjs/core';
 import { WebhookError, Webhooks } from 'nest-deliveries/webhooks';
 import { addCookie, headerOf, type IncomingRequest, queryOf, readForm, rootOf } from '../../../pages/src';
+import { dayMs } from '../../../utils/src';
 import { timesOf } from '../link/locale';
 import { PortalAssets } from '../look/assets';
 import { layout } from '../pages/layout';
@@ -12,9 +13,10 @@ import { place, type ResolvedPortalOptions } from '../webhook-portal.options';
 import { assetHeaders, downloadHeaders, pageHeaders } from './headers';
 import type { Action, Answer } from './visit';
 
+/** The injection token of the portal's resolved options. */
 export const portalOptions = Symbol('nest-deliveries webhook portal options');
 
-/** Who sent a request. */
+/** The visitor who sent a request, as a link or the application's session identifies them. */
 export interface Visitor {
   readonly tenant: string;
   readonly canManage: boolean;
@@ -25,7 +27,7 @@ export interface Visitor {
   readonly formToken?: string;
 }
 
-/** Where a page is. */
+/** The position of a page in the URL, from which its relative links are built. */
 export interface Address {
   /** Number of path segments of the page. */
   readonly depth: number;
@@ -33,7 +35,10 @@ export interface Address {
   readonly assets: string;
 }
 
-/** Answers requests through Nest's HTTP adapter, so that it works with Express and Fastify and bypasses interceptors. */
+/**
+ * Sends the portal's responses through Nest's HTTP adapter, which works with Express and Fastify and bypasses
+ * interceptors.
+ */
 @Injectable()
 export class PortalServer {
   private readonly logger = new Logger('Webhooks');
@@ -47,7 +52,11 @@ export class PortalServer {
     this.assets = new PortalAssets(options.name, options.theme, options.logo, place);
   }
 
-  /** @param ancestors origins that may embed the page */
+  /**
+   * Runs an action for a visitor, and sends its page, redirect or file.
+   *
+   * @param at the position of the page, and the origins that may embed it
+   */
   async serve(
     request: IncomingRequest,
     response: unknown,
@@ -62,7 +71,7 @@ export class PortalServer {
     this.show(request, response, answer, view, visitor, at);
   }
 
-  /** The page for visitors whose link has ended. */
+  /** Answers 410 with the page for visitors whose link has expired. */
   ended(request: IncomingRequest, response: unknown, at: Address): void {
     const visitor = { tenant: '', canManage: false, timeZone: 'UTC' };
     const view = this.viewOf(request, visitor, at.depth);
@@ -71,7 +80,7 @@ export class PortalServer {
     this.show(request, response, page, view, visitor, { ...at, ancestors: this.options.frameAncestors ?? [] });
   }
 
-  /** @param where relative to the URL of the request */
+  /** Redirects with status 303 to a location that is relative to the URL of the request. */
   goTo(response: unknown, where: string): void {
     this.send(response, 303, '', { Location: where, 'Cache-Control': 'no-store' });
   }
@@ -93,6 +102,7 @@ export class PortalServer {
     this.send(response, 200, body, assetHeaders(type));
   }
 
+  /** Builds the context in which a visitor's page is rendered. */
   private viewOf(request: IncomingRequest, visitor: Visitor, depth: number): View & { language: Language } {
     const { name, texts } = this.options;
     const { formats, disableAfterMs } = this.webhooks.parts;
@@ -105,11 +115,12 @@ export class PortalServer {
       root: rootOf(request, depth),
       canManage: visitor.canManage,
       hasOwnSignature: formats.has(formats.defaultName, 'headers'),
-      disableAfterDays: Math.floor(disableAfterMs / 86_400_000),
+      disableAfterDays: Math.floor(disableAfterMs / dayMs),
       formToken: visitor.formToken,
     };
   }
 
+  /** Checks the visitor's rights, reads the form, and runs the action. An error becomes an error page. */
   private async answerOf(request: IncomingRequest, visitor: Visitor, view: View, action: Action): Promise<Answer> {
     const { t } = view;
     const isForm = request.method === 'POST';
@@ -129,6 +140,7 @@ export class PortalServer {
     }
   }
 
+  /** Builds the page for an error that an action has thrown, and logs the error if it is unexpected. */
   private problemOf(view: View, error: unknown): Page {
     const { t } = view;
     const status = error instanceof HttpException ? error.getStatus() : 500;
@@ -140,6 +152,7 @@ export class PortalServer {
     return problemPage(view, 'failed', t('failedText'), status);
   }
 
+  /** Renders a page in the portal's layout, and sends it. */
   private show(
     request: IncomingRequest,
     response: unknown,

@@ -1,3 +1,4 @@
+import { dayMs, minuteMs } from '../../../utils/src';
 import { resendPage } from '../pages/resend-page';
 import type { GoTo, Page } from '../pages/view';
 import { toEndpoint } from './endpoint-actions';
@@ -5,16 +6,13 @@ import { FieldErrors } from './field-errors';
 import { read } from './read';
 import { onceOf, type Visit } from './visit';
 
-const minute = 60_000;
-const day = 86_400_000;
-
 /** Sends everything that an endpoint has missed. */
 export async function recover({ webhooks, form }: Visit, id: string): Promise<GoTo> {
   await webhooks.recover(id, onceOf(form));
   return toEndpoint(id);
 }
 
-/** Counts what failed between two times. Default: in the last 24 hours. */
+/** Shows the page that counts an endpoint's failed messages between two times. Default: in the last 24 hours. */
 export async function countFailed({ view, webhooks, query }: Visit, id: string): Promise<Page> {
   const { t, times } = view;
   const endpoint = await webhooks.endpoint(id);
@@ -23,8 +21,8 @@ export async function countFailed({ view, webhooks, query }: Visit, id: string):
   const timeOf = (name: 'from' | 'until'): Date | undefined =>
     errors.read(name, given[name], (text) => read.time(text, name, times.zone));
   // Fields have no seconds, so the current minute is included.
-  const until = timeOf('until') ?? new Date(Math.ceil(Date.now() / minute) * minute);
-  const from = timeOf('from') ?? new Date(until.getTime() - day);
+  const until = timeOf('until') ?? new Date(Math.ceil(Date.now() / minuteMs) * minuteMs);
+  const from = timeOf('from') ?? new Date(until.getTime() - dayMs);
   if (errors.isEmpty && from >= until) errors.all.until = t('untilBeforeFrom');
   const shown = (name: 'from' | 'until', at: Date): string =>
     errors.all[name] && given[name] ? given[name] : times.field(at);
@@ -37,9 +35,12 @@ export async function countFailed({ view, webhooks, query }: Visit, id: string):
   });
 }
 
+/** Resends the failed messages that the visitor has counted, and redirects to the endpoint. */
 export async function resendFailed({ webhooks, form }: Visit, id: string): Promise<GoTo> {
   const timeOf = (name: string): Date => read.time(form.get(name), name);
-  const [from, until, asOf] = [timeOf('from'), timeOf('until'), timeOf('asOf')];
+  const from = timeOf('from');
+  const until = timeOf('until');
+  const asOf = timeOf('asOf');
   const hasBegun = async (): Promise<boolean> => ((await webhooks.resendProgress(id))?.startedAt ?? 0) > asOf;
   try {
     // What was counted is sent once, also after a double click.

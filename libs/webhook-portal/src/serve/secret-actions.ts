@@ -10,6 +10,7 @@ export async function askRotate({ view, webhooks, query }: Visit, id: string): P
   return rotatePage(view, await webhooks.endpoint(id), query.has('revoked'));
 }
 
+/** Rotates an endpoint's secret and shows the new one. The old one stays valid for a day, or ends at once. */
 export async function rotateSecret({ view, webhooks, form }: Visit, id: string): Promise<Page> {
   const { t } = view;
   const replaces = form.get('replaces') ?? '';

@@ -6,13 +6,13 @@ import type { GoTo, Page, View } from '../pages/view';
 /** A request to the portal, with everything that an action needs. */
 export interface Visit {
   readonly view: View;
-  /** Only the visitor's own endpoints and messages. */
+  /** The webhooks API, limited to the endpoints and messages of the visitor's tenant. */
   readonly webhooks: TenantWebhooks;
   readonly catalog: readonly CatalogEntry[];
   readonly exampleOf: ExampleOf;
   readonly maxEndpoints: number;
   readonly query: URLSearchParams;
-  /** Empty unless a form was sent. */
+  /** The fields of the submitted form. Empty for a GET request. */
   readonly form: URLSearchParams;
 }
 
@@ -21,8 +21,10 @@ export interface Download {
   readonly file: StreamableFile;
 }
 
+/** The result of an action: a page, a redirect or a file. */
 export type Answer = Page | GoTo | Download;
 
+/** Handles one route of the portal for an identified visitor. */
 export type Action = (visit: Visit) => Answer | Promise<Answer>;
 
 /** The idempotency key of a form, as an option. Forms that an earlier release showed have none. */
@@ -31,7 +33,7 @@ export function onceOf(form: URLSearchParams): { readonly idempotencyKey?: strin
   return idempotencyKey ? { idempotencyKey } : {};
 }
 
-/** All endpoints of the visitor. */
+/** Loads all endpoints of the visitor, page by page. */
 export async function allEndpoints(webhooks: TenantWebhooks, after?: string): Promise<EndpointSummary[]> {
   const { items, next } = await webhooks.endpoints(after);
   return [...items, ...(next === undefined ? [] : await allEndpoints(webhooks, next))];

@@ -1,11 +1,12 @@
 import type { Language, PortalTranslation } from './phrases';
 
-/** By canonical tag. */
+/** The application's translations, by canonical language tag. */
 export type Translations = Readonly<Record<string, PortalTranslation>>;
 
+/** The ISO 15924 codes of the scripts that are written from right to left. */
 const rightToLeft = new Set(['Adlm', 'Arab', 'Hebr', 'Mand', 'Nkoo', 'Rohg', 'Samr', 'Syrc', 'Thaa']);
 
-/** Reads `pt-BR`, `pt-br` or `pt_BR`. Undefined for anything but a language tag. */
+/** Normalizes a language tag such as `pt-br` or `pt_BR` to `pt-BR`. Returns undefined if the text is not a tag. */
 export function canonicalTag(given: string): string | undefined {
   const tag = given.trim().replaceAll('_', '-');
   if (!/^[a-z]{2,3}(-[a-z0-9]{2,8})*$/i.test(tag)) return undefined;
@@ -22,7 +23,7 @@ export function canonicalTag(given: string): string | undefined {
  * @param accepted the header `Accept-Language`
  */
 export function languageOf(linked: string | undefined, accepted: string | undefined, given: Translations): Language {
-  const all: Translations = { en: {}, ...given };
+  const all: Translations & { readonly en: PortalTranslation } = { en: {}, ...given };
   const offered = Object.keys(all).map((tag) => new Intl.Locale(tag));
   for (const wanted of linked === undefined ? preferred(accepted ?? '') : [linked]) {
     const locale = canonicalTag(wanted);
@@ -33,18 +34,22 @@ export function languageOf(linked: string | undefined, accepted: string | undefi
     const texts = Object.assign({}, ...[...layers, best].map((each) => all[each.toString()])) as PortalTranslation;
     return { locale, direction: rightToLeft.has(scriptOf(best)) ? 'rtl' : 'ltr', texts };
   }
-  return { locale: 'en', direction: 'ltr', texts: all.en! };
+  return { locale: 'en', direction: 'ltr', texts: all.en };
 }
 
+/** Lists the language tags in an `Accept-Language` header, the most preferred first. */
 const preferred = (accepted: string): string[] =>
   accepted
     .split(',', 20)
-    .map((entry) => ({ tag: entry.split(';')[0]!, weight: Number(/;\s*q=([\d.]+)/.exec(entry)?.[1] ?? 1) }))
+    .map((entry) => ({ tag: entry.replace(/;.*/s, ''), weight: Number(/;\s*q=([\d.]+)/.exec(entry)?.[1] ?? 1) }))
     .filter(({ weight }) => weight > 0)
     .sort((a, b) => b.weight - a.weight)
     .map(({ tag }) => tag);
 
-/** The script counts most: readers of `zh-HK` get `zh-TW` rather than `zh`, and those of `zh-CN` never do. */
+/**
+ * Returns the offered locale that fits the wanted one best. The script counts most: readers of `zh-HK` get `zh-TW`
+ * rather than `zh`, and those of `zh-CN` never do.
+ */
 function closest(wanted: Intl.Locale, offered: readonly Intl.Locale[]): Intl.Locale | undefined {
   const scoreOf = (each: Intl.Locale): number =>
     (scriptOf(each) === scriptOf(wanted) ? 100 : 0) + (covers(each, wanted) ? 1 + detailOf(each) : 0);
@@ -53,11 +58,14 @@ function closest(wanted: Intl.Locale, offered: readonly Intl.Locale[]): Intl.Loc
     .sort((a, b) => scoreOf(b) - scoreOf(a))[0];
 }
 
+/** Whether a locale includes a more specific one, as `pt` includes `pt-BR`. */
 const covers = (wide: Intl.Locale, narrow: Intl.Locale): boolean =>
   wide.language === narrow.language &&
   (wide.script === undefined || wide.script === scriptOf(narrow)) &&
   (wide.region === undefined || wide.region === narrow.region);
 
+/** Scores how specific a locale is. A region counts more than a script. */
 const detailOf = ({ script, region }: Intl.Locale): number => (script ? 1 : 0) + (region ? 2 : 0);
 
+/** Returns the writing system that a locale names or implies, such as `Hant` for `zh-TW`. */
 const scriptOf = (locale: Intl.Locale): string => locale.maximize().script ?? '';

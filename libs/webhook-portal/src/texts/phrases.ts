@@ -2,10 +2,12 @@ import { html, type Html, type HtmlValue, raw } from '../../../pages/src';
 import { english as first } from './english';
 import { later } from './later';
 
+/** All English texts of the portal, which are the fallback for every language. */
 const english = { ...first, ...later };
 
 type English = typeof english;
 
+/** The key of one of the portal's texts. */
 export type PhraseName = keyof English;
 
 /** A text for each plural category of the language, such as `one`, `few` and `other`. */
@@ -25,14 +27,16 @@ export type PortalTexts = Pick<PortalTranslation, keyof typeof first>;
 
 /** The language of a visitor's pages. */
 export interface Language {
-  /** Formats times and numbers. */
+  /** The language tag with which times and numbers are formatted. */
   readonly locale: string;
   readonly direction: 'ltr' | 'rtl';
   readonly texts: PortalTranslation;
 }
 
+/** The names of the `{placeholders}` in a text. */
 type NamesIn<Text extends string> = Text extends `${string}{${infer Name}}${infer Rest}` ? Name | NamesIn<Rest> : never;
 
+/** The names of the values that a text needs. A text with plural forms also needs `count`. */
 type NeededBy<Text> = Text extends string
   ? NamesIn<Text>
   : Text extends { other: string }
@@ -44,26 +48,32 @@ type ValuesOf<Name extends PhraseName> = [NeededBy<English[Name]>] extends [neve
   ? []
   : [values: { readonly [Each in NeededBy<English[Name]>]: Each extends 'count' ? number : HtmlValue }];
 
-/** The texts without values. */
+/** The keys of the texts that have no placeholders. */
 export type PlainPhraseName = { [Name in PhraseName]: ValuesOf<Name> extends [] ? Name : never }[PhraseName];
 
+/** The function `t`, which returns one of the portal's texts in the visitor's language. */
 export interface Phrases {
   /** Returns a text with its values, escaped. */
   <Name extends PhraseName>(name: Name, ...values: ValuesOf<Name>): Html;
-  /** The same as a string, for parts that escape it themselves. Its values must not be HTML. */
+  /** Returns a text as an unescaped string, for parts that escape it themselves. Its values must not be HTML. */
   plain<Name extends PhraseName>(name: Name, ...values: ValuesOf<Name>): string;
 }
 
+/** Matches a placeholder such as `{count}` in a text, and captures its name. */
 const placeholder = /\{(\w+)\}/;
 
 const englishPlurals = new Intl.PluralRules('en');
 
 /**
- * Unicode's isolates keep the direction of a text from reordering what is around it. Unlike `bdi`, they work in
- * attributes.
+ * The Unicode character that starts an isolate, which keeps the direction of a text from reordering what is around it.
+ * Unlike `bdi`, it works in attributes.
  */
-const [open, close] = [raw('\u2068'), raw('\u2069')];
+const open = raw('\u2068');
 
+/** The Unicode character that ends a directional isolate. */
+const close = raw('\u2069');
+
+/** Creates the function `t` for a language. Missing texts fall back to English. */
 export function phrasesOf({ texts, locale, direction }: Language): Phrases {
   const plurals = new Intl.PluralRules(locale);
   const numbers = new Intl.NumberFormat(locale);
@@ -88,7 +98,7 @@ export function phrasesOf({ texts, locale, direction }: Language): Phrases {
   }) as Phrases;
 }
 
-/** Why texts can't be used, such as `has the unknown value {cuont} in accepted`. */
+/** Checks a translation, and returns its first problem, such as `has the unknown value {cuont} in accepted`. */
 export function problemIn(texts: PortalTranslation): string | undefined {
   for (const [name, text] of Object.entries(texts)) {
     if (!Object.hasOwn(english, name)) return `has the unknown text ${name}`;
@@ -104,7 +114,8 @@ export function problemIn(texts: PortalTranslation): string | undefined {
   return undefined;
 }
 
+/** Lists the names of the placeholders in a text, in all its plural forms. */
 const namesIn = (text: string | PluralTexts): string[] =>
   Object.values(typeof text === 'string' ? [text] : text).flatMap((each: string) =>
-    [...each.matchAll(new RegExp(placeholder, 'g'))].map(([, name]) => name!),
+    [...each.matchAll(new RegExp(placeholder, 'g'))].flatMap((match) => match.slice(1)),
   );
