@@ -6,7 +6,7 @@ import { isSpelling } from './value-rules';
 type WithDefault<G, V> = Rule<G, V> & { readonly byDefault: G };
 
 /** A rule whose option users must set. */
-type Required<G, V> = Rule<G, V> & { readonly isRequired: true };
+type RequiredRule<G, V> = Rule<G, V> & { readonly isRequired: true };
 
 /** Gives a rule the value that applies if the option is left out. */
 export const byDefault = <G, V>(value: NoInfer<G>, rule: Rule<G, V>): WithDefault<G, V> => ({
@@ -15,7 +15,7 @@ export const byDefault = <G, V>(value: NoInfer<G>, rule: Rule<G, V>): WithDefaul
 });
 
 /** Makes a rule's option mandatory. */
-export const required = <G, V>(rule: Rule<G, V>): Required<G, V> => ({ ...rule, isRequired: true });
+export const required = <G, V>(rule: Rule<G, V>): RequiredRule<G, V> => ({ ...rule, isRequired: true });
 
 /** Creates a rule for nested options that stay undefined unless they are given. */
 export const nested = <S extends Shape>(shape: S): Rule<Given<S>, Resolved<S>> => ({
@@ -36,9 +36,9 @@ export const either = <const T, G, V>(literal: T, { read }: Rule<G, V>): Rule<T 
 });
 
 /** Creates a rule for a list of 1 to `maxLength` elements, each of which must pass the given rule. */
-export const listOf = <G, V>({ read }: Rule<G, V>, most: number): Rule<readonly G[], readonly V[]> => ({
+export const listOf = <G, V>({ read }: Rule<G, V>, maxLength: number): Rule<readonly G[], readonly V[]> => ({
   read: (value, at) =>
-    Array.isArray(value) && value.length >= 1 && value.length <= most
-      ? value.map((each, index) => read(each, at.at(String(index))))
-      : at.refuse(value, `must be a list of 1 to ${most} elements`, 'Write […]'),
+    Array.isArray(value) && value.length >= 1 && value.length <= maxLength
+      ? value.map((element, index) => read(element, at.at(String(index))))
+      : at.refuse(value, `must be a list of 1 to ${maxLength} elements`, 'Write […]'),
 });

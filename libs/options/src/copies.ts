@@ -1,5 +1,5 @@
 /** Makes `instanceof` true also for the instances of the same class in another copy of this package. */
-export function recognizeAcrossCopies(type: abstract new (...given: never[]) => object, name: string): void {
+export function recognizeAcrossCopies(type: abstract new (...args: never[]) => object, name: string): void {
   const brand = Symbol.for(`nest-deliveries: ${name}`);
   Object.defineProperty(type.prototype, brand, { value: true });
   Object.defineProperty(type, Symbol.hasInstance, {
@@ -8,7 +8,7 @@ export function recognizeAcrossCopies(type: abstract new (...given: never[]) => 
 }
 
 /** Matches the path of this file in any installed copy of the package. */
-const thisFile = /[\\/]build[\\/]libs[\\/]options[\\/]src[\\/]copies\.js$/;
+const thisFilePattern = /[\\/]build[\\/]libs[\\/]options[\\/]src[\\/]copies\.js$/;
 
 /**
  * Warns if another copy of this package is already loaded. The check can't wait for startup, because Nest stops before
@@ -16,8 +16,8 @@ const thisFile = /[\\/]build[\\/]libs[\\/]options[\\/]src[\\/]copies\.js$/;
  */
 export function warnOfOtherCopy(): void {
   // A bundle has no paths in its cache, or no cache.
-  const files = Object.keys(require.cache ?? {}).filter((path) => thisFile.test(path));
-  const folders = files.map((path) => path.replace(thisFile, ''));
+  const files = Object.keys(require.cache ?? {}).filter((path) => thisFilePattern.test(path));
+  const folders = files.map((path) => path.replace(thisFilePattern, ''));
   if (folders.length > 1) {
     process.emitWarning(
       `nest-deliveries is installed twice, in ${folders.join(' and in ')}. Events, handlers and schedules work with both copies, but ` +

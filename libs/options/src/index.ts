@@ -3,7 +3,7 @@ export { recognizeAcrossCopies, warnOfOtherCopy } from './copies';
 export { excerpt } from './excerpt';
 export { healthResult, isOurHealthDetail } from './health-result';
 export { keepNames } from './keep-names';
-export { type FieldKinds, type FieldOptions, type Fields, InputReader, isTracking } from './input-reader';
+export { type FieldKinds, type FieldOptions, type Fields, InputReader, isTrackingParameter } from './input-reader';
 export { continueWithout, installAdvice } from './optional-packages';
 export { undiciProblem, warnOfOutdatedPeers } from './versions';
 export { printable } from './printable';
@@ -18,7 +18,7 @@ export {
   numberIn,
   pasted,
   serverUrlIn,
-  similarTo,
+  findSimilarName,
   uuidIn,
   visible,
 } from './values';

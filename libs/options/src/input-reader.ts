@@ -1,10 +1,10 @@
 import { dayMs } from '../../utils/src';
 import { excerpt } from './excerpt';
-import { timeIn } from './times';
+import { parseTime } from './times';
 import { booleanIn, choiceIn, didYouMean, milliseconds, numberIn, pasted, uuidIn } from './values';
 
 /** The type that each kind of field is read as. A field of kind `any` is checked later, by the call that gets it. */
-interface Values {
+interface ValuesByKind {
   readonly any: never;
   readonly text: string;
   readonly flag: boolean;
@@ -16,17 +16,17 @@ interface Values {
 }
 
 /** Declares the fields of an input: for each name, its kind or the list of its allowed values. */
-export type FieldKinds = Readonly<Record<string, keyof Values | readonly string[] | SomeOf>>;
+export type FieldKinds = Readonly<Record<string, keyof ValuesByKind | readonly string[] | MultipleChoice>>;
 
 /** The kind of a field that accepts one or several values from a list. */
-interface SomeOf {
+interface MultipleChoice {
   readonly someOf: readonly string[];
 }
 
 /** The parsed fields of an input with the declared kinds. Each field is optional. */
 export type Fields<K extends FieldKinds> = {
-  readonly [Name in keyof K]?: K[Name] extends keyof Values
-    ? Values[K[Name]]
+  readonly [Name in keyof K]?: K[Name] extends keyof ValuesByKind
+    ? ValuesByKind[K[Name]]
     : K[Name] extends readonly string[]
       ? K[Name][number]
       : string | string[];
@@ -44,7 +44,7 @@ export interface FieldOptions {
 }
 
 /** Whether a query parameter is one that chats, mail programs and sites append to links, such as `utm_source`. */
-export const isTracking = (name: string): boolean =>
+export const isTrackingParameter = (name: string): boolean =>
   /^(utm_\w+|(fb|g|d|ms|tw)clid|mc_[ce]id|_hs(enc|mi)|mkt_tok|_gl|_ga)$/.test(name);
 
 /** The earliest accepted time, in ms since 1970. PostgreSQL's timestamps start earlier. */
@@ -65,7 +65,7 @@ const synonyms: readonly (readonly string[])[] = [
 ];
 
 /** The pairs of field names that give the start and the end of a time span. */
-const spans = [
+const timeSpanFields = [
   ['from', 'until'],
   ['createdAfter', 'createdBefore'],
 ] as const;
@@ -76,11 +76,11 @@ const spans = [
  */
 export class InputReader {
   /** @param createError gets the name of the field, and a rule that begins with "must" */
-  constructor(private readonly failure: (name: string, rule: string) => Error) {}
+  constructor(private readonly createError: (name: string, rule: string) => Error) {}
 
   /** Throws the error for a field whose value breaks a rule. */
   refuse(name: string, rule: string): never {
-    throw this.failure(excerpt(name), rule);
+    throw this.createError(excerpt(name), rule);
   }
 
   /** Returns the text unchanged: tenants, keys and subjects are compared exactly. */
@@ -117,21 +117,21 @@ export class InputReader {
     const number = numberIn(value);
     if (number !== undefined && number >= min && number <= max) return number;
     const range = max === Number.MAX_SAFE_INTEGER ? '' : ` from ${min} to ${max}`;
-    return this.refuse(name, `must be a number${range}${aboutSeparators(value)}`);
+    return this.refuse(name, `must be a number${range}${separatorAdvice(value)}`);
   }
 
   /** Reads a whole number from `min` to `max`. */
   whole(value: unknown, name: string, min: number, max: number): number {
     const number = numberIn(value);
     if (number !== undefined && Number.isInteger(number) && number >= min && number <= max) return number;
-    return this.refuse(name, `must be a whole number from ${min} to ${max}${aboutSeparators(value)}`);
+    return this.refuse(name, `must be a whole number from ${min} to ${max}${separatorAdvice(value)}`);
   }
 
   /** Reads a duration such as `500` or `'10s'`, and returns it in milliseconds. */
   duration(value: unknown, name: string): number {
     const ms = milliseconds(value);
     if (ms !== undefined) return ms <= maxDurationMs ? ms : this.refuse(name, 'must be at most 1000 years');
-    return this.refuse(name, `must be milliseconds or a string such as '10s', '1h' or '7d'${aboutSeparators(value)}`);
+    return this.refuse(name, `must be milliseconds or a string such as '10s', '1h' or '7d'${separatorAdvice(value)}`);
   }
 
   /**
@@ -143,20 +143,24 @@ export class InputReader {
   time(value: unknown, name: string, zone?: string): Date {
     if (value instanceof Date && Number.isNaN(value.getTime())) return this.refuse(name, 'must be a valid Date');
     const text = typeof value === 'string' && value.length <= 200 ? value : '';
-    const at = value instanceof Date ? value : timeIn(text, zone, (rule) => this.refuse(name, rule));
+    const at = value instanceof Date ? value : parseTime(text, zone, (rule) => this.refuse(name, rule));
     const fits = at.getTime() >= minTimeMs && at.getTime() < timeLimitMs;
     return fits ? at : this.refuse(name, 'must have the whole year, such as 2026, and be before the year 10000');
   }
 
   /** Refuses a time span that ends before it begins. */
-  span(from: Date | undefined, until: Date | undefined, [first, last]: readonly [string, string] = spans[0]): void {
+  span(
+    from: Date | undefined,
+    until: Date | undefined,
+    [first, last]: readonly [string, string] = timeSpanFields[0],
+  ): void {
     if (from && until && from > until) this.refuse(first, `must not be later than ${last}`);
   }
 
   /** Reads one of the known values, in any letter case or as a synonym. The error suggests a similar value. */
   choice<T extends string>(value: unknown, name: string, known: readonly T[]): T {
-    const same = synonyms.find((words) => choiceIn(value, words));
-    const found = choiceIn(value, known) ?? known.find((each) => same?.includes(each));
+    const synonymGroup = synonyms.find((words) => choiceIn(value, words));
+    const found = choiceIn(value, known) ?? known.find((candidate) => synonymGroup?.includes(candidate));
     if (found !== undefined) return found;
     const listed = known.length > 12 ? `${known.slice(0, 12).join(', ')}, …` : known.join(', ');
     return this.refuse(name, `must be one of ${listed}${didYouMean(value, known)}`);
@@ -165,8 +169,8 @@ export class InputReader {
   /** Reads one choice, or several as a list or separated by commas. Several are returned in the order of `known`. */
   someOf<T extends string>(value: unknown, name: string, known: readonly T[]): T | T[] {
     const given: unknown[] = typeof value === 'string' ? pasted(value).split(',') : [value].flat();
-    const chosen = new Set(given.map((each) => this.choice(each, name, known)));
-    return chosen.size > 1 ? known.filter((each) => chosen.has(each)) : this.choice(given[0], name, known);
+    const chosen = new Set(given.map((candidate) => this.choice(candidate, name, known)));
+    return chosen.size > 1 ? known.filter((candidate) => chosen.has(candidate)) : this.choice(given[0], name, known);
   }
 
   /**
@@ -176,7 +180,9 @@ export class InputReader {
   fields<const K extends FieldKinds>(given: unknown, kinds: K, { zone, keepEmpty }: FieldOptions = {}): Fields<K> {
     const kindsByName = new Map(Object.entries(kinds));
     const names = [...kindsByName.keys()];
-    const entries = this.entriesOf(given).filter(([name, value]) => value !== undefined && !isTracking(name));
+    const entries = this.listEntries(given).filter(
+      ([name, value]) => value !== undefined && !isTrackingParameter(name),
+    );
     const fields: Record<string, unknown> = {};
     for (const [name, value] of entries) {
       const kind = kindsByName.get(name);
@@ -185,15 +191,15 @@ export class InputReader {
         this.refuse(name, `must be left out, because it is unknown${didYouMean(name, names)}; ${known}`);
       }
       const isEmpty = kind === 'text' ? value === '' : typeof value === 'string' && value.trim() === '';
-      const isSome = typeof kind === 'object' && 'someOf' in kind;
+      const isMultiple = typeof kind === 'object' && 'someOf' in kind;
       if (kind === 'any') fields[name] = value;
-      else if (Array.isArray(value) && kind !== 'ids' && !isSome) this.refuse(name, 'must be given once');
+      else if (Array.isArray(value) && kind !== 'ids' && !isMultiple) this.refuse(name, 'must be given once');
       else if (isEmpty && !keepEmpty) continue;
-      else if (isSome) fields[name] = this.someOf(value, name, kind.someOf);
+      else if (isMultiple) fields[name] = this.someOf(value, name, kind.someOf);
       else if (typeof kind !== 'string') fields[name] = this.choice(value, name, kind);
       else fields[name] = kind === 'time' ? this.time(value, name, zone) : this[kind](value, name);
     }
-    for (const span of spans) this.checkSpan(fields, Object.fromEntries(entries), span);
+    for (const span of timeSpanFields) this.checkSpan(fields, Object.fromEntries(entries), span);
     return fields as Fields<K>;
   }
 
@@ -214,7 +220,7 @@ export class InputReader {
   }
 
   /** Lists the names and values of an input. A repeated name gets a list, as from the parsers of Express and Fastify. */
-  private entriesOf(given: unknown): [string, unknown][] {
+  private listEntries(given: unknown): [string, unknown][] {
     if (given instanceof URLSearchParams) {
       const byName = new Map<string, string | string[]>();
       for (const [name, value] of given) {
@@ -229,7 +235,7 @@ export class InputReader {
 }
 
 /** Returns advice for the end of an error message if a number was written with separators, or else an empty text. */
-const aboutSeparators = (value: unknown): string =>
+const separatorAdvice = (value: unknown): string =>
   typeof value === 'string' && /\d(,\d|\.000\b|[ '’]\d)/.test(value)
     ? ', without a comma or a separator for thousands'
     : '';

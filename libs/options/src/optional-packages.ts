@@ -9,7 +9,7 @@
  * @throws the error, unless it says that a package is missing
  */
 export function continueWithout(name: string, error: unknown): undefined {
-  const missing = missingPackageOf(error) ?? name;
+  const missing = findMissingPackage(error) ?? name;
   if (missing !== name) {
     process.emitWarning(
       `nest-deliveries runs without ${name}, because its dependency ${missing} is missing. Run "npm install ${missing}".`,
@@ -26,8 +26,8 @@ export function continueWithout(name: string, error: unknown): undefined {
  * @throws the error, unless it says that a package is missing
  */
 export function installAdvice(packages: string, error: unknown): string {
-  const missing = missingPackageOf(error);
-  const names = packages.split(' ').map((each) => each.replace(/@latest$/, ''));
+  const missing = findMissingPackage(error);
+  const names = packages.split(' ').map((argument) => argument.replace(/@latest$/, ''));
   return missing === undefined || names.includes(missing)
     ? `Run "npm install ${packages}"`
     : `Run "npm install ${missing}", which ${names.join(' or ')} needs`;
@@ -48,7 +48,7 @@ interface LoadError {
  *
  * @throws the error, unless it says that a package is missing
  */
-function missingPackageOf(error: unknown): string | undefined {
+function findMissingPackage(error: unknown): string | undefined {
   const { code, message, data } = Object(error) as LoadError;
   if (code !== 'MODULE_NOT_FOUND' && code !== 'ERR_MODULE_NOT_FOUND') {
     throw error;

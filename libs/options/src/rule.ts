@@ -2,7 +2,7 @@ import { Logger } from '@nestjs/common';
 import { closest } from 'fastest-levenshtein';
 import { types } from 'node:util';
 import { excerpt } from './excerpt';
-import { shown, withoutText } from './format-value';
+import { shown, hideTexts } from './format-value';
 import { isObject } from './values';
 
 // Options are declared once, as an object of rules with comments. Types, defaults, checks and the options tables of the
@@ -22,7 +22,7 @@ export interface Rule<G = any, V = any> {
    *
    * @param fallback for nested options: the values of those that the user leaves out
    */
-  readonly read: (value: unknown, at: OptionPath, lower?: V) => V;
+  readonly read: (value: unknown, at: OptionPath, fallback?: V) => V;
   /** The default, as users would write it. It is checked and converted like a given value. */
   readonly byDefault?: G;
   readonly isRequired?: true;
@@ -61,7 +61,7 @@ const reportedMaps = new WeakSet<object>();
 export class OptionPath {
   constructor(
     private readonly subject: string,
-    private readonly Failure: new (message: string) => Error,
+    private readonly ErrorClass: new (message: string) => Error,
     private readonly path = '',
   ) {}
 
@@ -75,21 +75,21 @@ export class OptionPath {
   read<S extends Shape>(
     shape: S,
     given: unknown,
-    lower: Resolved<S> = this.defaultsOf(shape),
-    others: readonly string[] = [],
+    fallback: Resolved<S> = this.readDefaults(shape),
+    otherNames: readonly string[] = [],
   ): Resolved<S> {
     if (!isObject(given)) {
-      throw new this.Failure(
-        `${this.location()}: options must be an object; got ${shown(withoutText(given))}. Write { … }.`,
+      throw new this.ErrorClass(
+        `${this.location()}: options must be an object; got ${shown(hideTexts(given))}. Write { … }.`,
       );
     }
     this.warnIfMap(given);
-    this.refuseUnknownNames(given, [...Object.keys(shape), ...others]);
+    this.refuseUnknownNames(given, [...Object.keys(shape), ...otherNames]);
     const values = Object.entries(shape).map(([name, rule]) => {
       const value: unknown = (given as Record<string, unknown>)[name];
       if (value === null) this.at(name).refuse(value, 'must have a value', 'Give it one, or leave it out');
       const isLeftOut = value === undefined && !rule.isRequired;
-      return [name, isLeftOut ? lower[name] : rule.read(value, this.at(name), lower[name])];
+      return [name, isLeftOut ? fallback[name] : rule.read(value, this.at(name), fallback[name])];
     });
     return Object.fromEntries(values) as Resolved<S>;
   }
@@ -126,7 +126,7 @@ export class OptionPath {
    * @param rule what the value breaks, such as `must be true or false`
    */
   refuse(value: unknown, rule: string, advice: string): never {
-    throw new this.Failure(`${this.subject}: ${this.path} ${rule}; got ${shown(value)}. ${advice}.`);
+    throw new this.ErrorClass(`${this.subject}: ${this.path} ${rule}; got ${shown(value)}. ${advice}.`);
   }
 
   /**
@@ -135,12 +135,12 @@ export class OptionPath {
    * @param problem such as `is empty`
    */
   refuseUnseen(problem: string, advice: string): never {
-    throw new this.Failure(`${this.subject}: ${this.path} ${problem}. ${advice}.`);
+    throw new this.ErrorClass(`${this.subject}: ${this.path} ${problem}. ${advice}.`);
   }
 
   /** The location of an option inside this one. */
   at(name: string): OptionPath {
-    return new OptionPath(this.subject, this.Failure, this.path === '' ? name : `${this.path}.${name}`);
+    return new OptionPath(this.subject, this.ErrorClass, this.path === '' ? name : `${this.path}.${name}`);
   }
 
   /** The start of an error message: the module or call, and the path of the option inside it. */
@@ -157,13 +157,13 @@ export class OptionPath {
       (name) => unknown.length > 4 && name.toLowerCase().includes(unknown.toLowerCase()),
     );
     const nearest = closest(unknown, longerNames.length > 0 ? longerNames : known);
-    throw new this.Failure(
+    throw new this.ErrorClass(
       `${this.location()}: there is no option "${unknown}"; the nearest is "${nearest}". Known are: ${known.join(', ')}.`,
     );
   }
 
   /** Checks and converts the default of each option. */
-  private defaultsOf<S extends Shape>(shape: S): Resolved<S> {
+  private readDefaults<S extends Shape>(shape: S): Resolved<S> {
     const values = Object.entries(shape).map(([name, { byDefault: value, read }]) => [
       name,
       value === undefined ? undefined : read(value, this.at(name)),

@@ -1,16 +1,16 @@
 // The rules for options that hold a single value.
-import { shown, withoutText } from './format-value';
+import { shown, hideTexts } from './format-value';
 import type { Rule } from './rule';
 import { booleanIn, choiceIn, cleaned, type Duration, isObject, milliseconds, numberIn } from './values';
 
 /** Creates a rule that accepts a value unchanged if it passes a test. */
-export const like = <T>(fits: (value: any) => boolean, rule: string, advice: string): Rule<T, T> => ({
-  read: (value, at) => (fits(value) ? (value as T) : at.refuse(value, rule, advice)),
+export const like = <T>(isValid: (value: any) => boolean, rule: string, advice: string): Rule<T, T> => ({
+  read: (value, at) => (isValid(value) ? (value as T) : at.refuse(value, rule, advice)),
 });
 
 /** Creates a rule that accepts a value if it passes a test, and hides its text in errors because it may be a secret. */
-export const secretLike = <T>(fits: (value: any) => boolean, rule: string, advice: string): Rule<T, T> => ({
-  read: (value, at) => (fits(value) ? (value as T) : at.refuse(withoutText(value), rule, advice)),
+export const secretLike = <T>(isValid: (value: any) => boolean, rule: string, advice: string): Rule<T, T> => ({
+  read: (value, at) => (isValid(value) ? (value as T) : at.refuse(hideTexts(value), rule, advice)),
 });
 
 /** Creates a rule for a string that matches a pattern. */
@@ -23,10 +23,14 @@ export const flag: Rule<boolean, boolean> = {
 };
 
 /** Creates a rule for a number that passes a test. It also accepts the number as text. */
-export const numberLike = (fits: (value: number) => boolean, rule: string, advice: string): Rule<number, number> => ({
+export const numberLike = (
+  isValid: (value: number) => boolean,
+  rule: string,
+  advice: string,
+): Rule<number, number> => ({
   read(value, at) {
     const number = numberIn(value);
-    if (number !== undefined && fits(number)) return number;
+    if (number !== undefined && isValid(number)) return number;
     const isUnreadable = number === undefined && typeof value === 'string';
     return at.refuse(value, rule, isUnreadable ? 'Write it in digits, without a unit or separators' : advice);
   },
@@ -43,7 +47,7 @@ export const count = (min: number, max: number): Rule<number, number> =>
 /** Creates a rule for one of a fixed set of strings, in any letter case. */
 export const oneOf = <const T extends string>(...known: readonly T[]): Rule<T, T> => ({
   read: (value, at) =>
-    known.find((each) => isSpelling(value, each)) ??
+    known.find((choice) => isSpelling(value, choice)) ??
     at.refuse(value, `must be one of ${known.map(shown).join(', ')}`, 'Choose one of them'),
 });
 
@@ -78,8 +82,8 @@ export const names = (rule: string, advice: string): Rule<readonly string[], rea
     // An empty text is more likely a missing variable than an empty list.
     const isText = typeof given === 'string' && /^[\w.:-]+(\s*,\s*[\w.:-]+)*$/.test(given);
     const list: unknown = isText ? given.split(/\s*,\s*/) : value;
-    const fits = Array.isArray(list) && list.every((name) => typeof name === 'string');
-    return fits ? list : at.refuse(value, rule, advice);
+    const isValid = Array.isArray(list) && list.every((name) => typeof name === 'string');
+    return isValid ? list : at.refuse(value, rule, advice);
   },
 });
 

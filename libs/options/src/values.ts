@@ -17,24 +17,24 @@ export function cleaned<T>(value: T): T | string {
  * Characters that chats, word processors and web pages add unseen, such as zero-width spaces, soft hyphens and
  * direction marks.
  */
-const invisible = /\p{Default_Ignorable_Code_Point}/gu;
+const invisibleCharacters = /\p{Default_Ignorable_Code_Point}/gu;
 /** Matches a text that is enclosed in any kind of quotes, or in angle brackets. */
-const quoted = /^(?:["“”„].*["“”]|['‘’‚].*['‘’]|`.*`|<.*>|«.*»)$/s;
+const quotedPattern = /^(?:["“”„].*["“”]|['‘’‚].*['‘’]|`.*`|<.*>|«.*»)$/s;
 
 /** Removes invisible characters, and white space at both ends. */
-export const visible = (text: string): string => text.replaceAll(invisible, '').trim();
+export const visible = (text: string): string => text.replaceAll(invisibleCharacters, '').trim();
 
 /**
  * Removes invisible characters, white space at both ends, and enclosing quotes of any kind. Use it for values that
  * never contain invisible characters or begin with a quote: ids, times, numbers and URLs.
  */
 export function pasted(text: string): string {
-  const seen = visible(text);
-  return quoted.test(seen) ? seen.slice(1, -1).trim() : seen;
+  const stripped = visible(text);
+  return quotedPattern.test(stripped) ? stripped.slice(1, -1).trim() : stripped;
 }
 
 /** The words that are read as true or false. */
-const booleans = new Map([
+const booleanWords = new Map([
   ...['true', '1', 'yes', 'on'].map((word) => [word, true] as const),
   ...['false', '0', 'no', 'off'].map((word) => [word, false] as const),
 ]);
@@ -42,7 +42,7 @@ const booleans = new Map([
 /** Reads a boolean, or a word such as `yes` or `off`. Returns undefined for anything else. */
 export function booleanIn(value: unknown): boolean | undefined {
   if (typeof value === 'boolean') return value;
-  return typeof value === 'string' ? booleans.get(pasted(value).toLowerCase()) : undefined;
+  return typeof value === 'string' ? booleanWords.get(pasted(value).toLowerCase()) : undefined;
 }
 
 /** Reads a number, or a text of digits with an optional decimal point. Returns undefined for anything else. */
@@ -69,22 +69,22 @@ export function uuidIn(value: unknown): string | undefined {
 export function choiceIn<T extends string>(value: unknown, known: readonly T[]): T | undefined {
   if (typeof value !== 'string') return undefined;
   const text = pasted(value);
-  const alike = known.filter((each) => each.toLowerCase() === text.toLowerCase());
-  return known.find((each) => each === value || each === text) ?? (alike.length === 1 ? alike[0] : undefined);
+  const alike = known.filter((name) => name.toLowerCase() === text.toLowerCase());
+  return known.find((name) => name === value || name === text) ?? (alike.length === 1 ? alike[0] : undefined);
 }
 
 /** The known name of which a value may be a misspelling. */
-export function similarTo(value: unknown, known: readonly string[]): string | undefined {
+export function findSimilarName(value: unknown, known: readonly string[]): string | undefined {
   if (typeof value !== 'string' || value.length > 200 || known.length === 0) return undefined;
   const text = pasted(value).toLowerCase();
-  const names = known.map((each) => each.toLowerCase());
+  const names = known.map((name) => name.toLowerCase());
   const nearest = closest(text, names);
   return distance(text, nearest) <= Math.max(2, nearest.length / 3) ? known[names.indexOf(nearest)] : undefined;
 }
 
 /** The end of an error message that suggests a similar name, or an empty text. */
 export function didYouMean(value: unknown, known: readonly string[]): string {
-  const similar = similarTo(value, known);
+  const similar = findSimilarName(value, known);
   return similar === undefined ? '' : ` (did you mean "${similar}"?)`;
 }
 
@@ -92,7 +92,7 @@ export function didYouMean(value: unknown, known: readonly string[]): string {
 export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
 
 /** The units of a duration: the spellings of each, and its length in ms. */
-const units: readonly (readonly [spellings: RegExp, ms: number])[] = [
+const durationUnits: readonly (readonly [spellings: RegExp, ms: number])[] = [
   [/^(ms|msecs?|millis|milliseconds?)$/i, 1],
   [/^(s|secs?|seconds?)$/i, secondMs],
   // `M` may mean months.
@@ -108,19 +108,19 @@ const units: readonly (readonly [spellings: RegExp, ms: number])[] = [
  * Returns undefined if it is unreadable, negative or not finite.
  */
 export function milliseconds(value: unknown): number | undefined {
-  const ms = numberIn(value) ?? (typeof value === 'string' ? sumOfParts(pasted(value)) : undefined);
+  const ms = numberIn(value) ?? (typeof value === 'string' ? sumDurationParts(pasted(value)) : undefined);
   return ms !== undefined && Number.isFinite(ms) && ms >= 0 ? ms : undefined;
 }
 
 /** Adds up the parts of a duration such as `1h30m`, in ms. Returns undefined unless the units descend. */
-function sumOfParts(text: string): number | undefined {
+function sumDurationParts(text: string): number | undefined {
   // A comma before three digits may separate thousands.
   const parts = [...text.matchAll(/(\d+(?:\.\d+|,\d\d?)?)\s*([a-z]+)\s*/giy)];
   if (text === '' || parts.map(([whole]) => whole).join('') !== text) return undefined;
   let totalMs = 0;
   let previousUnitMs = Infinity;
   for (const [, number, name] of parts) {
-    const unitMs = units.find(([spellings]) => spellings.test(name!))?.[1];
+    const unitMs = durationUnits.find(([spellings]) => spellings.test(name!))?.[1];
     if (unitMs === undefined || unitMs >= previousUnitMs) return undefined;
     totalMs += Number(number!.replace(',', '.')) * unitMs;
     previousUnitMs = unitMs;

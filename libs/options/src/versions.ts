@@ -43,7 +43,7 @@ export function warnOfOutdatedPeers(): void {
   }
   hasCheckedPeers = true;
   for (const [name, lowest] of Object.entries(lowestPeerVersions)) {
-    const version = loadedVersionOf(name);
+    const version = findLoadedVersion(name);
     if (version !== undefined && isOlder(version, lowest)) {
       process.emitWarning(`nest-deliveries needs ${name} ${lowest} or newer, but ${version} is installed. Update it.`);
     }
@@ -51,12 +51,12 @@ export function warnOfOutdatedPeers(): void {
 }
 
 /** Returns the version of a package that the process has loaded. Undefined if it is not loaded, and in a bundle. */
-function loadedVersionOf(name: string): string | undefined {
+function findLoadedVersion(name: string): string | undefined {
   try {
     // Bundlers would try to follow `require.resolve`.
-    const ownRequire = createRequire(__filename);
-    const entry = ownRequire.resolve(name);
-    if (!(entry in ownRequire.cache)) {
+    const localRequire = createRequire(__filename);
+    const entry = localRequire.resolve(name);
+    if (!(entry in localRequire.cache)) {
       return undefined;
     }
     // Many packages don't export their package.json.

@@ -8,7 +8,7 @@ export interface Asset {
 }
 
 /** The content type for each file extension that an asset may have. */
-const types = {
+const contentTypes = {
   css: 'text/css; charset=utf-8',
   js: 'text/javascript; charset=utf-8',
   svg: 'image/svg+xml',
@@ -17,12 +17,13 @@ const types = {
   webp: 'image/webp',
 } as const;
 
-export type AssetExtension = keyof typeof types;
+export type AssetExtension = keyof typeof contentTypes;
 
-export const isAssetExtension = (extension: string): extension is AssetExtension => Object.hasOwn(types, extension);
+export const isAssetExtension = (extension: string): extension is AssetExtension =>
+  Object.hasOwn(contentTypes, extension);
 
 /** Creates a static file whose name contains the hash of its content. */
 export function asset(name: string, extension: AssetExtension, content: string | Buffer): Asset {
   const hash = createHash('sha256').update(content).digest('hex').slice(0, 12);
-  return { name: `${name}-${hash}.${extension}`, type: types[extension], content };
+  return { name: `${name}-${hash}.${extension}`, type: contentTypes[extension], content };
 }

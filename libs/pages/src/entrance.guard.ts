@@ -1,6 +1,6 @@
 import { Injectable, UnsupportedMediaTypeException, type CanActivate, type ExecutionContext } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
-import { foreignRequest, hasBearerToken, refuseForeignReads } from './foreign-requests';
+import { foreignRequestError, hasBearerToken, refuseForeignReads } from './foreign-requests';
 import type { IncomingRequest } from './request';
 
 /**
@@ -22,7 +22,7 @@ export class EntranceGuard implements CanActivate {
       refuseForeignReads(request);
       return true;
     }
-    if (isForeign(request) && !this.admitsForeign(request)) throw foreignRequest();
+    if (isCrossOrigin(request) && !this.admitsForeign(request)) throw foreignRequestError();
     if (request.method !== 'DELETE' && !/^application\/json\s*(;|$)/i.test(String(request.headers['content-type']))) {
       throw new UnsupportedMediaTypeException({
         statusCode: 415,
@@ -53,7 +53,7 @@ export class BearerEntranceGuard extends EntranceGuard {
 }
 
 /** Whether the request comes from a page of another origin. Clients other than browsers send neither header. */
-function isForeign({ headers }: IncomingRequest): boolean {
+function isCrossOrigin({ headers }: IncomingRequest): boolean {
   const site = headers['sec-fetch-site'];
   // `none`: the user entered the address.
   if (site !== undefined) return site !== 'same-origin' && site !== 'none';

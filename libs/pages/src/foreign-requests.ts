@@ -14,14 +14,14 @@ export function refuseForeignReads(request: IncomingRequest): void {
   if (site === undefined || site === 'same-origin' || site === 'none') return;
   const isLink =
     headerOf(request, 'sec-fetch-mode') === 'navigate' && headerOf(request, 'sec-fetch-dest') === 'document';
-  if (!isLink && !hasBearerToken(request)) throw foreignRequest();
+  if (!isLink && !hasBearerToken(request)) throw foreignRequestError();
 }
 
 export const hasBearerToken = (request: IncomingRequest): boolean =>
   /^bearer +\S/i.test(headerOf(request, 'authorization') ?? '');
 
 /** Creates the 403 error for a request that came from another site. */
-export const foreignRequest = (): ForbiddenException =>
+export const foreignRequestError = (): ForbiddenException =>
   new ForbiddenException({
     statusCode: 403,
     code: 'FOREIGN_REQUEST',

@@ -3,10 +3,10 @@ import type { HttpAdapterHost } from '@nestjs/core';
 import type { Readable } from 'node:stream';
 import type { IncomingRequest } from './request';
 
-const formType = 'application/x-www-form-urlencoded';
+const formContentType = 'application/x-www-form-urlencoded';
 
 /** The maximum size of a form's body, if we read it ourselves because the application has no parser. */
-const largest = 200_000;
+const maxFormBytes = 200_000;
 
 /**
  * Returns the fields of a submitted form. Repeated fields keep all their values. It reads the body itself if the
@@ -17,21 +17,21 @@ const largest = 200_000;
 export async function readForm(request: IncomingRequest): Promise<URLSearchParams> {
   const { body } = request;
   if (body === undefined || Buffer.isBuffer(body)) {
-    return new URLSearchParams((body ?? (await bodyOf(request))).toString());
+    return new URLSearchParams((body ?? (await readRawBody(request))).toString());
   }
   const form = new URLSearchParams();
   for (const [name, value] of Object.entries(Object(body) as Record<string, unknown>)) {
-    for (const each of Array.isArray(value) ? (value as unknown[]) : [value]) {
+    for (const item of Array.isArray(value) ? (value as unknown[]) : [value]) {
       // Parsers make an object of `channel[x]=mail`. Without this condition, an action would affect too much.
-      if (typeof each !== 'string') throw new BadRequestException(`The field ${name} must be text. Nothing was done.`);
-      form.append(name, each);
+      if (typeof item !== 'string') throw new BadRequestException(`The field ${name} must be text. Nothing was done.`);
+      form.append(name, item);
     }
   }
   return form;
 }
 
 /** Reads the unparsed body of a request from its stream, up to the size limit for forms. */
-async function bodyOf(request: IncomingRequest): Promise<Buffer> {
+async function readRawBody(request: IncomingRequest): Promise<Buffer> {
   // Fastify wraps Node's request; Express extends it.
   const stream = (request as { raw?: Readable }).raw ?? (request as unknown as Readable);
   const parts: Buffer[] = [];
@@ -39,7 +39,7 @@ async function bodyOf(request: IncomingRequest): Promise<Buffer> {
   if (stream.readable) {
     for await (const part of stream as AsyncIterable<Buffer>) {
       size += part.length;
-      if (size > largest) throw new PayloadTooLargeException();
+      if (size > maxFormBytes) throw new PayloadTooLargeException();
       parts.push(part);
     }
   }
@@ -62,8 +62,8 @@ interface FastifyLike {
 export function acceptForms({ httpAdapter }: HttpAdapterHost, path: string): void {
   if (httpAdapter?.getType() !== 'fastify') return;
   const fastify: FastifyLike = httpAdapter.getInstance();
-  if (fastify.hasContentTypeParser(formType)) return;
-  fastify.addContentTypeParser(formType, ({ url }, _payload, done) =>
+  if (fastify.hasContentTypeParser(formContentType)) return;
+  fastify.addContentTypeParser(formContentType, ({ url }, _payload, done) =>
     done(url.includes(`/${path}/`) ? null : new UnsupportedMediaTypeException()),
   );
 }

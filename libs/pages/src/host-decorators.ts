@@ -2,13 +2,13 @@ import { type CanActivate, Logger, type Type } from '@nestjs/common';
 import { MetadataScanner } from '@nestjs/core';
 
 /** A method of a controller that handles a route. */
-type Route = (this: unknown, ...given: unknown[]) => unknown;
+type RouteHandler = (this: unknown, ...args: unknown[]) => unknown;
 
 /**
  * Matches the metadata keys that Nest and `@nestjs/swagger` merge from class and method. They are not copied to routes,
  * because a guard that is set on both would run twice.
  */
-const collected = /^__(guards|interceptors|pipes|exceptionFilters)__$|^swagger\//;
+const mergedMetadataKeys = /^__(guards|interceptors|pipes|exceptionFilters)__$|^swagger\//;
 
 /**
  * Applies the application's decorators to a controller, and copies their metadata to each route, because some guards
@@ -21,21 +21,21 @@ export function decorateRoutes(controller: Type, decorators: readonly ClassDecor
   const before = new Set(Reflect.getOwnMetadataKeys(controller));
   for (const decorate of decorators) decorate(controller);
   const added = Reflect.getOwnMetadataKeys(controller).filter(
-    (key) => !before.has(key) && !collected.test(String(key)),
+    (key) => !before.has(key) && !mergedMetadataKeys.test(String(key)),
   );
-  const inherited = Object.getPrototypeOf(controller.prototype) as Record<string, Route>;
+  const inherited = Object.getPrototypeOf(controller.prototype) as Record<string, RouteHandler>;
   for (const name of new MetadataScanner().getAllMethodNames(inherited)) {
     const route = inherited[name]!;
     if (!Reflect.hasOwnMetadata('path', route)) continue;
     // Keeps the method name, which is part of the operation ids in OpenAPI.
-    const own = {
-      [name](this: unknown, ...given: unknown[]): unknown {
-        return route.apply(this, given);
+    const routeCopy = {
+      [name](this: unknown, ...args: unknown[]): unknown {
+        return route.apply(this, args);
       },
     }[name]!;
-    copyMetadata(Reflect.getOwnMetadataKeys(route), route, own);
-    copyMetadata(added, controller, own);
-    Object.defineProperty(controller.prototype, name, { value: own, writable: true, configurable: true });
+    copyMetadata(Reflect.getOwnMetadataKeys(route), route, routeCopy);
+    copyMetadata(added, controller, routeCopy);
+    Object.defineProperty(controller.prototype, name, { value: routeCopy, writable: true, configurable: true });
   }
 }
 
@@ -52,12 +52,13 @@ export function injectsReflector(guard: Type<CanActivate> | CanActivate): boolea
   const parameters = (Reflect.getMetadata('design:paramtypes', type) ?? []) as unknown[];
   const tokens = (Reflect.getMetadata('self:paramtypes', type) ?? []) as { readonly param: unknown }[];
   const properties = (Reflect.getMetadata('self:properties_metadata', type) ?? []) as { readonly type: unknown }[];
-  const held = typeof guard === 'function' ? [] : Object.values(guard).map((value) => Object(value).constructor);
+  const fieldClasses =
+    typeof guard === 'function' ? [] : Object.values(guard).map((value) => Object(value).constructor);
   const injected = [
     ...parameters,
     ...tokens.map(({ param }) => param),
     ...properties.map(({ type: token }) => token),
-    ...held,
+    ...fieldClasses,
   ];
   if (injected.some(isReflector)) return true;
   // Earlier releases didn't notice it in a minified bundle, and such an application must still start.

@@ -25,7 +25,7 @@ export interface GivenGuards {
 }
 
 /** Returns the instance of one guard for a request. */
-type Find = (context: ExecutionContext) => CanActivate | Promise<CanActivate>;
+type GuardResolver = (context: ExecutionContext) => CanActivate | Promise<CanActivate>;
 
 /**
  * Runs the application's guards. It uses the instances that the application already has, whose dependencies its own
@@ -34,20 +34,20 @@ type Find = (context: ExecutionContext) => CanActivate | Promise<CanActivate>;
 @Injectable()
 export class HostGuards implements CanActivate, OnModuleInit {
   /** One function for each configured guard, which returns its instance for a request. */
-  private finders: readonly Find[] = [];
+  private resolvers: readonly GuardResolver[] = [];
 
   constructor(
     private readonly modules: ModuleRef,
-    @Inject(hostGuardsToken) private readonly given: GivenGuards,
+    @Inject(hostGuardsToken) private readonly configured: GivenGuards,
   ) {}
 
   async onModuleInit(): Promise<void> {
-    this.finders = await Promise.all(this.given.guards.map((guard) => this.finderOf(guard)));
+    this.resolvers = await Promise.all(this.configured.guards.map((guard) => this.createResolver(guard)));
   }
 
   async canActivate(context: ExecutionContext): Promise<boolean> {
-    for (const find of this.finders) {
-      const guard = await find(context);
+    for (const resolveGuard of this.resolvers) {
+      const guard = await resolveGuard(context);
       const answer = guard.canActivate(context);
       if (!(await (isObservable(answer) ? lastValueFrom(answer) : answer))) return false;
     }
@@ -55,11 +55,11 @@ export class HostGuards implements CanActivate, OnModuleInit {
   }
 
   /** Decides at startup how a guard's instance is obtained: as given, created here, shared, or resolved per request. */
-  private async finderOf(guard: Type<CanActivate> | CanActivate): Promise<Find> {
+  private async createResolver(guard: Type<CanActivate> | CanActivate): Promise<GuardResolver> {
     if (typeof guard !== 'function') return () => guard;
-    const scope = this.scopeOf(guard);
+    const scope = this.findScope(guard);
     if (scope === undefined) {
-      const created = await this.create(guard);
+      const created = await this.instantiateGuard(guard);
       return () => created;
     }
     if (scope === Scope.DEFAULT) {
@@ -75,7 +75,7 @@ export class HostGuards implements CanActivate, OnModuleInit {
   }
 
   /** Returns the injection scope of a guard, or undefined if no module of the application has this guard. */
-  private scopeOf(guard: Type<CanActivate>): Scope | undefined {
+  private findScope(guard: Type<CanActivate>): Scope | undefined {
     try {
       return this.modules.introspect(guard).scope ?? Scope.DEFAULT;
     } catch {
@@ -84,11 +84,11 @@ export class HostGuards implements CanActivate, OnModuleInit {
   }
 
   /** Instantiates a guard that no module of the application provides. */
-  private async create(guard: Type<CanActivate>): Promise<CanActivate> {
+  private async instantiateGuard(guard: Type<CanActivate>): Promise<CanActivate> {
     try {
       return await this.modules.create(guard);
     } catch (error) {
-      throw this.given.refuse(
+      throw this.configured.refuse(
         `the guard ${guard.name} can't be created, because a dependency is missing. Add the module that exports it, such as imports: ` +
           `[AuthModule]. ${(error as Error).message.split('\n')[0]}`,
         { cause: error },

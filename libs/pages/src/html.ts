@@ -29,7 +29,7 @@ const entities: Readonly<Record<string, string>> = {
  * visible. Always quote attributes: `<a href="${url}">`.
  */
 export function html(strings: TemplateStringsArray, ...values: readonly HtmlValue[]): Html {
-  const isFormValue = formValuesOf(strings);
+  const isFormValue = findFormValues(strings);
   let source = '';
   for (const [index, staysUnchanged] of isFormValue.entries()) {
     // No value follows the last part, so `render` gets undefined there.
@@ -45,41 +45,41 @@ export const raw = (source: string): Html => new Html(source);
 function render(value: HtmlValue, isFormValue: boolean): string {
   if (value instanceof Html) return value.toString();
   if (value === undefined || value === null || value === false) return '';
-  if (typeof value === 'object') return value.map((each) => render(each, isFormValue)).join('');
+  if (typeof value === 'object') return value.map((item) => render(item, isFormValue)).join('');
   const text = String(value);
-  const isSafe = isFormValue || !acting.test(text);
-  return (isSafe ? text : shown(text)).replace(/[&<>"']/g, (character) => entities[character]!);
+  const isSafe = isFormValue || !controlCharacter.test(text);
+  return (isSafe ? text : revealControlCharacters(text)).replace(/[&<>"']/g, (character) => entities[character]!);
 }
 
 /** Control characters other than white space, and characters that set the direction of the text after them. */
-const acting = /[^\P{Cc}\t\n\r]|[\u202a-\u202e\u2066-\u2069]/u;
+const controlCharacter = /[^\P{Cc}\t\n\r]|[\u202a-\u202e\u2066-\u2069]/u;
 /**
  * Matches a text between an opening direction mark and its closing mark. Translations need such pairs, and they change
  * nothing around them.
  */
-const closed =
+const balancedDirectionMarks =
   /[\u2066-\u2068][^\p{Cc}\u2028-\u202e\u2066-\u2069]*\u2069|[\u202a\u202b][^\p{Cc}\u2028-\u202e\u2066-\u2069]*\u202c/u;
 /** Matches a balanced pair of direction marks as its first group, or else a single control character. */
-const closedOrActing = new RegExp(`(${closed.source})|${acting.source}`, 'gu');
+const balancedMarksOrControl = new RegExp(`(${balancedDirectionMarks.source})|${controlCharacter.source}`, 'gu');
 
 /** Writes control characters as visible escapes, but keeps balanced pairs of direction marks. */
-const shown = (text: string): string =>
-  text.replaceAll(closedOrActing, (found, pair?: string) => pair ?? printable(found));
+const revealControlCharacters = (text: string): string =>
+  text.replaceAll(balancedMarksOrControl, (found, pair?: string) => pair ?? printable(found));
 
 /** Caches for each template which of its values a form sends back. */
-const formValues = new WeakMap<TemplateStringsArray, readonly boolean[]>();
+const formValueCache = new WeakMap<TemplateStringsArray, readonly boolean[]>();
 
 /**
  * Finds out for each value of a template whether a form sends it back, so that its control characters must stay as they
  * are. The template's own text alone decides this, because a value could imitate the start of an attribute.
  */
-function formValuesOf(template: TemplateStringsArray): readonly boolean[] {
-  let found = formValues.get(template);
+function findFormValues(template: TemplateStringsArray): readonly boolean[] {
+  let found = formValueCache.get(template);
   if (!found) {
     found = template.map((_part, at) =>
       /(\svalue="[^"]*|<textarea[^<]*>[^<]*)$/.test(template.slice(0, at + 1).join('')),
     );
-    formValues.set(template, found);
+    formValueCache.set(template, found);
   }
   return found;
 }

@@ -14,17 +14,17 @@ type Decorators = Pick<
 >;
 
 /** Replaces a decorator factory of `@nestjs/swagger` if that package is not installed. */
-const nothing = () => (): void => undefined;
+const noopDecorator = () => (): void => undefined;
 
 /** The decorators of `@nestjs/swagger`, or no-ops if it is not installed. */
-function load(): Decorators {
+function loadDecorators(): Decorators {
   try {
     // Not a static import, because the package is optional.
     return require('@nestjs/swagger') as typeof Swagger;
   } catch (error) {
     continueWithout('@nestjs/swagger', error);
     const names = ['Body', 'ExcludeController', 'OkResponse', 'Operation', 'Property', 'Query', 'Response', 'Tags'];
-    return Object.fromEntries(names.map((name) => [`Api${name}`, nothing])) as unknown as Decorators;
+    return Object.fromEntries(names.map((name) => [`Api${name}`, noopDecorator])) as unknown as Decorators;
   }
 }
 
@@ -37,4 +37,4 @@ export const {
   ApiQuery,
   ApiResponse,
   ApiTags,
-} = load();
+} = loadDecorators();

@@ -1,4 +1,4 @@
-import { isTracking } from '../../options/src';
+import { isTrackingParameter } from '../../options/src';
 
 /** The properties that Express and Fastify requests have in common. */
 export interface IncomingRequest {
@@ -11,14 +11,14 @@ export interface IncomingRequest {
 }
 
 /** The path and query that the client asked for, including the prefixes of routers. */
-const addressOf = ({ originalUrl, url }: IncomingRequest): string => originalUrl ?? url;
+const requestedUrl = ({ originalUrl, url }: IncomingRequest): string => originalUrl ?? url;
 
-export const pathOf = (request: IncomingRequest): string => addressOf(request).replace(/\?.*/s, '');
+export const pathOf = (request: IncomingRequest): string => requestedUrl(request).replace(/\?.*/s, '');
 
 /** Returns the query of a request, without the tracking parameters that chats and mail programs append to links. */
 export function queryOf(request: IncomingRequest): URLSearchParams {
-  const all = new URLSearchParams(addressOf(request).split('?').slice(1).join('?'));
-  return new URLSearchParams([...all].filter(([name]) => !isTracking(name)));
+  const all = new URLSearchParams(requestedUrl(request).split('?').slice(1).join('?'));
+  return new URLSearchParams([...all].filter(([name]) => !isTrackingParameter(name)));
 }
 
 /**

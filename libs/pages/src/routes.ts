@@ -57,7 +57,7 @@ export class SiteRoutes implements OnModuleInit {
    * @param route as it is declared below the site's path, such as `endpoints/:id`
    */
   pathOf(route: string): string {
-    return servedPath(this.config, this.inModule(joinSteps(this.site.path, route)), RequestMethod.GET);
+    return servedPath(this.config, this.withModulePath(joinPaths(this.site.path, route)), RequestMethod.GET);
   }
 
   /**
@@ -68,11 +68,11 @@ export class SiteRoutes implements OnModuleInit {
   folderFromStart(request: IncomingRequest): string {
     const requested = pathOf(request);
     // Nest compares exclusions with the trailing slash of `@Get()`.
-    const start = stepsOf(servedPath(this.config, `${this.inModule(this.site.path)}/`, RequestMethod.GET));
-    const folder = stepsOf(this.pathOf(this.site.firstPage)).slice(0, -1);
+    const start = pathSegments(servedPath(this.config, `${this.withModulePath(this.site.path)}/`, RequestMethod.GET));
+    const folder = pathSegments(this.pathOf(this.site.firstPage)).slice(0, -1);
     const hasSlash = requested.endsWith('/');
     if (start.join('/') === folder.join('/')) {
-      return hasSlash ? './' : `./${stepsOf(requested).at(-1)}/`;
+      return hasSlash ? './' : `./${pathSegments(requested).at(-1)}/`;
     }
     const toRoot = '../'.repeat(hasSlash ? start.length : start.length - 1) || './';
     return `${toRoot}${folder.join('/')}/`;
@@ -81,9 +81,9 @@ export class SiteRoutes implements OnModuleInit {
   /** Warns if only some pages are below the global prefix, because their relative links to the others lead nowhere. */
   onModuleInit(): void {
     const { controllers, logContext, name, path } = this.site;
-    const routes = controllers.flatMap(routesOf).filter((route) => route.path !== path);
+    const routes = controllers.flatMap(declaredRoutes).filter((route) => route.path !== path);
     const served = routes.map((route) => {
-      const declared = this.inModule(route.path);
+      const declared = this.withModulePath(route.path);
       const actual = servedPath(this.config, declared, route.method);
       return { text: `${RequestMethod[route.method]} ${actual}`, hasPrefix: actual !== declared };
     });
@@ -101,29 +101,29 @@ export class SiteRoutes implements OnModuleInit {
    * Prefixes a route with the path that `RouterModule` has given to the site's module. Nest stores that path under one
    * of two metadata keys.
    */
-  private inModule(route: string): string {
+  private withModulePath(route: string): string {
     const [controller] = this.site.controllers;
     const module = [...this.modules.values()].find(({ controllers }) => controller && controllers.has(controller));
     const type = module?.metatype ?? Object;
     const modulePath = (Reflect.getMetadata(`__module_path__${this.modules.applicationId}`, type) ??
       Reflect.getMetadata('__module_path__', type) ??
       '') as string;
-    return `/${joinSteps(modulePath, route)}`;
+    return `/${joinPaths(modulePath, route)}`;
   }
 }
 
-const stepsOf = (path: string): string[] => path.split('/').filter((step) => step !== '');
+const pathSegments = (path: string): string[] => path.split('/').filter((step) => step !== '');
 
-const joinSteps = (...paths: string[]): string => paths.flatMap(stepsOf).join('/');
+const joinPaths = (...paths: string[]): string => paths.flatMap(pathSegments).join('/');
 
 /** Lists the routes that a controller declares, from Nest's metadata. */
-function routesOf(controller: Type): Route[] {
+function declaredRoutes(controller: Type): Route[] {
   const prototype = controller.prototype as Record<string, object>;
   const base = String(Reflect.getMetadata('path', controller));
   return new MetadataScanner().getAllMethodNames(prototype).flatMap((name) => {
     const handler = prototype[name]!;
     const paths = [(Reflect.getMetadata('path', handler) ?? []) as string | string[]].flat();
     const method = Reflect.getMetadata('method', handler) as RequestMethod;
-    return paths.map((path) => ({ method, path: joinSteps(base, path) }));
+    return paths.map((path) => ({ method, path: joinPaths(base, path) }));
   });
 }

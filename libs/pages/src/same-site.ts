@@ -2,14 +2,14 @@ import { randomBytes, timingSafeEqual } from 'node:crypto';
 import { cookieOf, headerOf, type IncomingRequest } from './request';
 
 /** The name of the cookie that holds the CSRF token. */
-const cookieName = 'nest-deliveries-form';
+const csrfCookieName = 'nest-deliveries-form';
 
 /** The CSRF token for forms, and the cookie to set if the browser has none yet. */
 export function formToken(request: IncomingRequest): { token: string; cookie: string | undefined } {
-  const known = cookieOf(request, cookieName);
+  const known = cookieOf(request, csrfCookieName);
   if (known !== undefined && /^[\w-]{43}$/.test(known)) return { token: known, cookie: undefined };
   const token = randomBytes(32).toString('base64url');
-  return { token, cookie: `${cookieName}=${token}; Path=/; HttpOnly; SameSite=Strict` };
+  return { token, cookie: `${csrfCookieName}=${token}; Path=/; HttpOnly; SameSite=Strict` };
 }
 
 /**
@@ -22,7 +22,7 @@ export function formToken(request: IncomingRequest): { token: string; cookie: st
 export function whyForeign(request: IncomingRequest, form: URLSearchParams): 'other-site' | 'no-token' | undefined {
   const site = headerOf(request, 'sec-fetch-site');
   if (site === undefined ? !isOwnOrigin(request) : site !== 'same-origin') return 'other-site';
-  return hasToken(request, form) ? undefined : 'no-token';
+  return hasValidToken(request, form) ? undefined : 'no-token';
 }
 
 /** Whether the header `Origin` is missing or names the requested host. */
@@ -36,8 +36,8 @@ function isOwnOrigin(request: IncomingRequest): boolean {
 }
 
 /** Whether the CSRF token in a form equals the one in the cookie. */
-function hasToken(request: IncomingRequest, form: URLSearchParams): boolean {
-  const inCookie = Buffer.from(cookieOf(request, cookieName) ?? '');
+function hasValidToken(request: IncomingRequest, form: URLSearchParams): boolean {
+  const inCookie = Buffer.from(cookieOf(request, csrfCookieName) ?? '');
   const inForm = Buffer.from(form.get('token') ?? '');
   return inCookie.length === 43 && inCookie.length === inForm.length && timingSafeEqual(inCookie, inForm);
 }

@@ -11,13 +11,13 @@ import { WebhookConfigurationError, WebhookKeyring } from 'nest-deliveries/webho
 import { acceptForms, type GivenGuards, hostGuardsToken, injectsReflector, SiteRoutes } from '../../pages/src';
 import { PortalLinks } from './link/portal-links';
 import { portalControllers } from './serve/controllers';
-import { portalOptions, PortalServer } from './serve/portal-server';
+import { portalOptionsToken, PortalServer } from './serve/portal-server';
 import { WebhookPortal } from './webhook-portal';
 import {
   type EarlyPortalOptions,
   type LatePortalOptions,
-  readEarly,
-  readLate,
+  readEarlyOptions,
+  readLateOptions,
   type ResolvedPortalOptions,
   type ResolvedSession,
   type WebhookPortalOptions,
@@ -45,7 +45,7 @@ export class WebhookPortalModule implements OnModuleInit {
    * @throws WebhookConfigurationError at startup
    */
   static forRoot(options: WebhookPortalOptions): DynamicModule {
-    return build(options, { provide: portalOptions, useFactory: () => readLate(options) });
+    return buildModule(options, { provide: portalOptionsToken, useFactory: () => readLateOptions(options) });
   }
 
   /**
@@ -54,10 +54,10 @@ export class WebhookPortalModule implements OnModuleInit {
    * @throws WebhookConfigurationError at startup
    */
   static forRootAsync({ inject, useFactory, ...early }: WebhookPortalAsyncOptions): DynamicModule {
-    return build(early, {
-      provide: portalOptions,
+    return buildModule(early, {
+      provide: portalOptionsToken,
       inject: inject ?? [],
-      useFactory: async (...injected: never[]) => readLate(await useFactory(...injected)),
+      useFactory: async (...injected: never[]) => readLateOptions(await useFactory(...injected)),
     });
   }
 
@@ -68,8 +68,8 @@ export class WebhookPortalModule implements OnModuleInit {
 }
 
 /** Builds the module from the options that determine its routes, and the provider of the other options. */
-function build(given: EarlyPortalOptions, options: Provider): DynamicModule {
-  const early = readEarly(given);
+function buildModule(given: EarlyPortalOptions, options: Provider): DynamicModule {
+  const early = readEarlyOptions(given);
   const { path, session } = early;
   const controllers = portalControllers(early);
   return {
@@ -82,7 +82,7 @@ function build(given: EarlyPortalOptions, options: Provider): DynamicModule {
       { provide: pathToken, useValue: path },
       PortalServer,
       SiteRoutes.providerFor({ name: 'portal', logContext: 'Webhooks', path, firstPage: 'endpoints', controllers }),
-      ...(session ? [{ provide: hostGuardsToken, useValue: guardsOf(session) }] : []),
+      ...(session ? [{ provide: hostGuardsToken, useValue: sessionGuards(session) }] : []),
       {
         provide: PortalLinks,
         inject: [WebhookKeyring],
@@ -90,7 +90,7 @@ function build(given: EarlyPortalOptions, options: Provider): DynamicModule {
       },
       {
         provide: WebhookPortal,
-        inject: [PortalLinks, SiteRoutes, portalOptions],
+        inject: [PortalLinks, SiteRoutes, portalOptionsToken],
         useFactory: (links: PortalLinks, routes: SiteRoutes, { baseUrl }: ResolvedPortalOptions) =>
           new WebhookPortal(links, routes, { baseUrl }),
       },
@@ -104,7 +104,7 @@ function build(given: EarlyPortalOptions, options: Provider): DynamicModule {
  *
  * @throws WebhookConfigurationError if a guard injects `Reflector`, but `decorators` is not set
  */
-function guardsOf({ guards, decorators }: ResolvedSession): GivenGuards {
+function sessionGuards({ guards, decorators }: ResolvedSession): GivenGuards {
   const refuse = (advice: string, options?: { cause?: unknown }): Error =>
     new WebhookConfigurationError(`WebhookPortalModule: session: ${advice}`, options);
   if (decorators || !guards.some(injectsReflector)) return { guards, refuse };

@@ -14,7 +14,7 @@ import {
 } from '../../options/src';
 import { type PortalTheme, type ResolvedTheme, themeOptions } from './look/theme';
 import { canonicalTag, type Translations } from './texts/language';
-import { type PortalTranslation, problemIn } from './texts/phrases';
+import { type PortalTranslation, findTranslationProblem } from './texts/phrases';
 
 const isGuard = (guard: unknown): boolean =>
   typeof guard === 'function' || typeof (guard as Partial<CanActivate> | null)?.canActivate === 'function';
@@ -22,7 +22,7 @@ const isGuard = (guard: unknown): boolean =>
 const isFunction = (value: unknown): boolean => typeof value === 'function';
 
 /** Creates the rule for a list of decorators, with an example for its error. */
-const decorators = (example: string): Rule<readonly ClassDecorator[], readonly ClassDecorator[]> =>
+const decoratorsRule = (example: string): Rule<readonly ClassDecorator[], readonly ClassDecorator[]> =>
   like(
     (list) => Array.isArray(list) && list.every(isFunction),
     'must be a list of decorators',
@@ -54,7 +54,7 @@ const session = {
     'Write canManage: (request) => request.user.isAdmin',
   ),
   /** Decorators that your guards read, such as `[Roles(Role.Owner)]`. Required if a guard injects `Reflector`. */
-  decorators: decorators('Roles(Role.Owner)'),
+  decorators: decoratorsRule('Roles(Role.Owner)'),
   /** Modules that export the providers injected by the guards. Not needed for global modules. */
   imports: byDefault(
     [],
@@ -71,20 +71,24 @@ export interface PortalSession extends Given<typeof session> {}
 export interface ResolvedSession extends Resolved<typeof session> {}
 
 /** Matches a valid option `path`: plain segments, separated by slashes. */
-const path = /^[\w.~-]+(\/[\w.~-]+)*$/;
+const pathPattern = /^[\w.~-]+(\/[\w.~-]+)*$/;
 
 /** Options that determine the routes, and must be known before a factory runs. */
 const early = {
   /** Path of the pages, below the application's global prefix. */
   path: byDefault(
     'webhooks',
-    text(path, 'must be plain path segments separated by slashes', "Write, for example, path: 'settings/webhooks'"),
+    text(
+      pathPattern,
+      'must be plain path segments separated by slashes',
+      "Write, for example, path: 'settings/webhooks'",
+    ),
   ),
   /**
    * Decorators for the pages behind links. If a global guard protects all routes, pass the one that makes a route
    * public, such as `[Public()]`.
    */
-  linkDecorators: byDefault([], decorators('Public()')),
+  linkDecorators: byDefault([], decoratorsRule('Public()')),
   /**
    * Serves the pages at `path` also to users who are signed in with a cookie: `{ guards, tenantOf }`. Default: the
    * pages are only reached through links.
@@ -104,17 +108,17 @@ const isBaseUrl = (value: unknown): boolean => {
 };
 
 /** Matches a valid entry of `frameAncestors`: an origin, which may begin with a wildcard, or `'self'`. */
-const origin = /^(https?:\/\/(\*\.)?[\w.-]+(:\d+)?|'self')$/;
+const originPattern = /^(https?:\/\/(\*\.)?[\w.-]+(:\d+)?|'self')$/;
 
 /** The rule for the option `texts`. It checks each translation, and normalizes its language tag. */
-const texts: Rule<Translations, Translations> = {
+const textsRule: Rule<Translations, Translations> = {
   read(value, at) {
     const languages = object<Translations>('Write texts: { de: { … } }').read(value, at);
     const byTag: Record<string, PortalTranslation> = {};
     for (const [language, given] of Object.entries(languages)) {
       const refuse = (problem: string, advice: string): never => at.at(language).refuse(language, problem, advice);
       const tag = canonicalTag(language) ?? refuse('must be a language', 'Write a tag such as de, pt-BR or zh-TW');
-      const problem = problemIn(given);
+      const problem = findTranslationProblem(given);
       if (problem) refuse(problem, 'See the type PortalTranslation');
       byTag[tag] = { ...byTag[tag], ...given };
     }
@@ -135,7 +139,7 @@ const late = {
    * `session`, your own origin.
    */
   frameAncestors: like<readonly string[]>(
-    (list) => Array.isArray(list) && list.every((each) => typeof each === 'string' && origin.test(each)),
+    (list) => Array.isArray(list) && list.every((each) => typeof each === 'string' && originPattern.test(each)),
     'must be a list of origins',
     "Write scheme and host without a path, such as ['https://app.acme.example']",
   ),
@@ -147,7 +151,7 @@ const late = {
    * Your own texts by language, such as `de` or `pt-BR`: `{ de: { endpoints: 'Endpunkte' } }`. Missing ones are in
    * English.
    */
-  texts: byDefault({}, texts),
+  texts: byDefault({}, textsRule),
 };
 
 /** The options of the portal that the factory of `forRootAsync` returns. */
@@ -163,20 +167,20 @@ export type ResolvedEarlyOptions = Resolved<typeof early>;
 export type ResolvedPortalOptions = Resolved<typeof late>;
 
 /** The root of the portal's options, which names the module in configuration errors. */
-export const place = new OptionPath('WebhookPortalModule', WebhookConfigurationError);
+export const optionsRoot = new OptionPath('WebhookPortalModule', WebhookConfigurationError);
 
 /**
  * Checks the options that determine the routes, and adds their defaults.
  *
  * @throws WebhookConfigurationError
  */
-export const readEarly = (given: WebhookPortalOptions | EarlyPortalOptions): ResolvedEarlyOptions =>
-  place.read(early, given, undefined, Object.keys(webhookPortalOptions));
+export const readEarlyOptions = (given: WebhookPortalOptions | EarlyPortalOptions): ResolvedEarlyOptions =>
+  optionsRoot.read(early, given, undefined, Object.keys(webhookPortalOptions));
 
 /**
  * Checks the options that a factory may return, and adds their defaults.
  *
  * @throws WebhookConfigurationError
  */
-export const readLate = (given: LatePortalOptions): ResolvedPortalOptions =>
-  place.read(late, given, undefined, Object.keys(webhookPortalOptions));
+export const readLateOptions = (given: LatePortalOptions): ResolvedPortalOptions =>
+  optionsRoot.read(late, given, undefined, Object.keys(webhookPortalOptions));

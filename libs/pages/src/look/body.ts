@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { html, type Html, type HtmlValue } from '../html';
-import { indented } from './indented';
+import { indentJson } from './indented';
 
 /** The labels and button texts of the view of a message's body. */
 export interface BodyTexts {
@@ -21,7 +21,7 @@ function isJson(text: string): boolean {
 }
 
 /** Indents JSON, and leaves other text as it is. */
-export const readableText = (text: string): string => (isJson(text) ? indented(text) : text);
+export const readableText = (text: string): string => (isJson(text) ? indentJson(text) : text);
 
 /**
  * Renders a signed message body: indented, raw, and with its exact bytes to copy or download. The bytes are in the
@@ -29,11 +29,11 @@ export const readableText = (text: string): string => (isJson(text) ? indented(t
  *
  * @param maxLength the number of characters that are shown
  */
-export function bodyView(body: Buffer, texts: BodyTexts, most = Infinity): Html {
+export function bodyView(body: Buffer, texts: BodyTexts, maxLength = Infinity): Html {
   const isText = isUtf8(body);
   const text = body.toString();
-  const block = (shown: string, label: HtmlValue): Html =>
-    html`<pre tabindex="0" role="group" aria-label="${label}">${shown.length > most ? `${shown.slice(0, most)}…` : shown}</pre>`;
+  const block = (content: string, label: HtmlValue): Html =>
+    html`<pre tabindex="0" role="group" aria-label="${label}">${content.length > maxLength ? `${content.slice(0, maxLength)}…` : content}</pre>`;
   return html`<div class="signed">
     ${isText && block(readableText(text), texts.label)}
     <details ${!isText && html`open`}>

@@ -37,7 +37,7 @@ export interface TimeChart {
 }
 
 /** The width of one point in SVG units. The drawing is stretched to its box, so the labels are outside it. */
-const step = 10;
+const pointWidth = 10;
 
 /** The height of the drawing in SVG units. */
 const height = 100;
@@ -48,9 +48,9 @@ const height = 100;
  */
 export function timeChart(chart: TimeChart): Html {
   const { title, summary, kind, series, points, format } = chart;
-  const top = chart.top ?? roundTop(Math.max(0, ...points.map(({ values }) => highestOf(kind, values))));
+  const top = chart.top ?? roundTop(Math.max(0, ...points.map(({ values }) => pointHeight(kind, values))));
   const hasLinks = points.some(({ href }) => href !== undefined);
-  const width = Math.max(1, points.length) * step;
+  const width = Math.max(1, points.length) * pointWidth;
   return html`<figure class="time-chart">
     <figcaption>
       <span><b>${title}</b> <span class="dim" data-summary="${summary}">${summary}</span></span>
@@ -67,19 +67,19 @@ export function timeChart(chart: TimeChart): Html {
         ${hasLinks && html`data-chart`}
       >
         <path class="grid" d="${[0, height / 2, height].map((y) => `M0 ${y}H${width}`)}" />
-        ${series.map(({ tone }, nth) => (kind === 'bars' ? bars : line)(points, nth, tone, top))}
-        ${points.map((point, at) => target(chart, point, at))}
+        ${series.map(({ tone }, seriesIndex) => (kind === 'bars' ? drawBars : drawLine)(points, seriesIndex, tone, top))}
+        ${points.map((point, at) => drawHitArea(chart, point, at))}
       </svg>
-      <svg class="times" aria-hidden="true">${times(points)}</svg>
+      <svg class="times" aria-hidden="true">${drawTimeLabels(points)}</svg>
     </div>
-    ${valuesOf(chart)}
+    ${valueTable(chart)}
   </figure>`;
 }
 
 const sum = (values: Point['values']): number => values.reduce<number>((total, value) => total + (value ?? 0), 0);
 
 /** The height that a point reaches: the sum of its values for stacked bars, or else the highest value. */
-const highestOf = (kind: TimeChart['kind'], values: Point['values']): number =>
+const pointHeight = (kind: TimeChart['kind'], values: Point['values']): number =>
   kind === 'bars' ? sum(values) : Math.max(0, ...values.map((value) => value ?? 0));
 
 /** Returns the top of the scale: the next round number whose half is whole, for the label in the middle. */
@@ -90,18 +90,18 @@ function roundTop(highest: number): number {
 }
 
 /** Rounds an SVG coordinate to two decimals, which keeps the markup small. */
-const short = (value: number): number => Math.round(value * 100) / 100;
+const roundCoordinate = (value: number): number => Math.round(value * 100) / 100;
 
 /** Draws the bars of one series, stacked on those of the series before it. */
-function bars(points: readonly Point[], nth: number, tone: Tone, top: number): Html {
+function drawBars(points: readonly Point[], seriesIndex: number, tone: Tone, top: number): Html {
   // Even a single failure among thousands is visible.
   const toHeight = (value: number | null | undefined): number => (value ? Math.max(1.2, (value / top) * height) : 0);
   const shapes = points.map(({ values }, at) => {
-    const barHeight = toHeight(values[nth]);
-    const heightBelow = sum(values.slice(0, nth).map(toHeight));
+    const barHeight = toHeight(values[seriesIndex]);
+    const heightBelow = sum(values.slice(0, seriesIndex).map(toHeight));
     return (
       barHeight > 0 &&
-      `M${at * step + 1} ${short(height - heightBelow)}v${short(-barHeight)}h${step - 2}v${short(barHeight)}z`
+      `M${at * pointWidth + 1} ${roundCoordinate(height - heightBelow)}v${roundCoordinate(-barHeight)}h${pointWidth - 2}v${roundCoordinate(barHeight)}z`
     );
   });
   return html`<path class="bars ${tone}" d="${shapes}" />`;
@@ -111,36 +111,38 @@ function bars(points: readonly Point[], nth: number, tone: Tone, top: number): H
  * Draws one series as a line, with gaps where it has no value. Each value is also a dot, so that one between two gaps
  * is visible.
  */
-function line(points: readonly Point[], nth: number, tone: Tone, top: number): Html {
-  const places = points.map(({ values }, at) => {
-    const value = values[nth] ?? null;
-    return value === null ? null : `${at * step + step / 2} ${short(height - (Math.min(value, top) / top) * height)}`;
+function drawLine(points: readonly Point[], seriesIndex: number, tone: Tone, top: number): Html {
+  const coordinates = points.map(({ values }, at) => {
+    const value = values[seriesIndex] ?? null;
+    return value === null
+      ? null
+      : `${at * pointWidth + pointWidth / 2} ${roundCoordinate(height - (Math.min(value, top) / top) * height)}`;
   });
-  return html`<path class="curve ${tone}" d="${places.map((place, at) => place && `${places[at - 1] ? 'L' : 'M'}${place}`)}" />
-    <path class="dots ${tone}" d="${places.map((place) => place && `M${place}h0`)}" />`;
+  return html`<path class="curve ${tone}" d="${coordinates.map((coordinate, at) => coordinate && `${coordinates[at - 1] ? 'L' : 'M'}${coordinate}`)}" />
+    <path class="dots ${tone}" d="${coordinates.map((coordinate) => coordinate && `M${coordinate}h0`)}" />`;
 }
 
 const valueText = ({ format }: TimeChart, value: number | null | undefined): string =>
   value === null || value === undefined ? '–' : format(value);
 
 /** Draws the transparent area over a point, which shows its values under the pointer and may be a link. */
-function target(chart: TimeChart, { label, values, href }: Point, at: number): Html {
-  const text = `${label} · ${chart.series.map((each, nth) => `${each.label}: ${valueText(chart, values[nth])}`).join(' · ')}`;
-  const area = html`<rect class="hit" x="${at * step}" width="${step}" height="${height}"><title>${text}</title></rect>`;
+function drawHitArea(chart: TimeChart, { label, values, href }: Point, at: number): Html {
+  const text = `${label} · ${chart.series.map((each, seriesIndex) => `${each.label}: ${valueText(chart, values[seriesIndex])}`).join(' · ')}`;
+  const area = html`<rect class="hit" x="${at * pointWidth}" width="${pointWidth}" height="${height}"><title>${text}</title></rect>`;
   return href === undefined ? area : html`<a href="${href}" aria-label="${text}">${area}</a>`;
 }
 
 /** Draws up to five labels of the time axis at equal distances, counted from the newest point. Narrow charts hide some. */
-function times(points: readonly Point[]): HtmlValue {
-  const every = Math.max(1, Math.ceil((points.length - 1) / 5));
+function drawTimeLabels(points: readonly Point[]): HtmlValue {
+  const labelInterval = Math.max(1, Math.ceil((points.length - 1) / 5));
   return points.map(({ label }, at) => {
-    const nth = (points.length - 1 - at) / every;
+    const labelIndex = (points.length - 1 - at) / labelInterval;
     const share = ((at + 0.5) / points.length) * 100;
     const anchor = textAnchor(share);
     return (
-      Number.isInteger(nth) &&
-      nth < 5 &&
-      html`<text class="${nth % 2 === 1 ? 'minor' : nth === 2 && label.length > 8 && 'long'}" x="${anchor === 'end' ? 100 : short(share)}%" y="16" text-anchor="${anchor}">${label}</text>`
+      Number.isInteger(labelIndex) &&
+      labelIndex < 5 &&
+      html`<text class="${labelIndex % 2 === 1 ? 'minor' : labelIndex === 2 && label.length > 8 && 'long'}" x="${anchor === 'end' ? 100 : roundCoordinate(share)}%" y="16" text-anchor="${anchor}">${label}</text>`
     );
   });
 }
@@ -152,10 +154,10 @@ function textAnchor(positionPercent: number): 'start' | 'middle' | 'end' {
 }
 
 /** Renders the values of a chart as a collapsed table, newest first. */
-function valuesOf(chart: TimeChart): Html {
+function valueTable(chart: TimeChart): Html {
   const { title, series, points, texts = { table: 'Show as a table', time: 'Time' } } = chart;
   const row = ({ label, values }: Point): Html =>
-    html`<tr><th scope="row">${label}</th>${series.map((_, nth) => html`<td class="number">${valueText(chart, values[nth])}</td>`)}</tr>`;
+    html`<tr><th scope="row">${label}</th>${series.map((_, seriesIndex) => html`<td class="number">${valueText(chart, values[seriesIndex])}</td>`)}</tr>`;
   return html`<details>
     <summary>${texts.table}</summary>
     <div class="values" tabindex="0" role="group" aria-label="${title}">

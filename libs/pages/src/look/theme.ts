@@ -22,7 +22,7 @@ export const palette = {
 } as const;
 
 /** The CSS custom properties of all pages: colors, fonts and sizes. */
-const variables = `
+const variablesStyle = `
 :root {
   color-scheme: light dark;
 ${Object.entries(palette)
@@ -44,7 +44,7 @@ ${Object.entries(palette)
 `;
 
 /** The CSS for plain HTML elements, buttons and form fields. */
-const elements = `
+const elementsStyle = `
 *, ::before, ::after { box-sizing: border-box }
 [hidden] { display: none !important }
 html { -webkit-text-size-adjust: 100% }
@@ -119,4 +119,4 @@ progress::-moz-progress-bar { background: var(--accent) }
  * The style sheet that all pages share. Every color can be overridden as a variable; tints are mixed from them. It uses
  * logical properties, so that pages work from right to left.
  */
-export const theme: string = variables + elements + partsStyle + tableStyle + chartStyle + bodyStyle;
+export const theme: string = variablesStyle + elementsStyle + partsStyle + tableStyle + chartStyle + bodyStyle;

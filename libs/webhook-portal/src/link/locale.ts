@@ -1,7 +1,7 @@
 import { dayMs, hourMs, secondMs } from '../../../utils/src';
 
 /** Formats times and numbers for a visitor. */
-export interface Times {
+export interface Formatters {
   /** Formats a time to the minute, such as `Mon, Dec 21, 9:12 AM`. */
   moment(at: Date): string;
   /** Formats a time to the second, as attempts need it. */
@@ -20,7 +20,7 @@ export interface Times {
 }
 
 /** Creates the formatters of times and numbers for a visitor's language and time zone. */
-export function timesOf(locale: string, timeZone: string): Times {
+export function createFormatters(locale: string, timeZone: string): Formatters {
   const moment = new Intl.DateTimeFormat(locale, {
     timeZone,
     weekday: 'short',

@@ -22,16 +22,16 @@ export interface LinkedVisit extends PortalVisit {
 }
 
 /** How long one link is valid. */
-const lifetime = hourMs;
+const linkLifetimeMs = hourMs;
 
 /** How long after the first link a visit can be extended with renewed links. */
-const longestVisit = 24 * hourMs;
+const maxVisitMs = 24 * hourMs;
 
 /** The context with which links are encrypted, so that no other encrypted value can be used as a link. */
-const place = ['portal link'];
+const encryptionContext = ['portal link'];
 
 /** A link is cut into this many path segments, because Fastify rejects those of more than 100 characters. */
-export const linkSegments = 4;
+export const linkSegmentCount = 4;
 
 /** The route parameters that match the segments of a link's token. */
 export const linkRoute = ':a/:b/:c/:d';
@@ -45,12 +45,12 @@ export class PortalLinks {
 
   /** Creates the token of a link, as path segments. A renewed link passes the `openedAt` of the first one. */
   issue({ tenant, rights, locale, timeZone }: PortalVisit, openedAt: number = Date.now()): string {
-    const endsAt = Math.min(Date.now() + lifetime, openedAt + longestVisit);
+    const endsAt = Math.min(Date.now() + linkLifetimeMs, openedAt + maxVisitMs);
     const content = JSON.stringify([tenant, rights, openedAt, endsAt, locale ?? '', timeZone ?? '']);
-    const { key, nonce, data } = this.keyring.seal(place, Buffer.from(content));
+    const { key, nonce, data } = this.keyring.seal(encryptionContext, Buffer.from(content));
     const token = [key, nonce, data].join('~');
-    const size = Math.ceil(token.length / linkSegments);
-    return Array.from({ length: linkSegments }, (_, at) => token.slice(at * size, (at + 1) * size)).join('/');
+    const size = Math.ceil(token.length / linkSegmentCount);
+    return Array.from({ length: linkSegmentCount }, (_, at) => token.slice(at * size, (at + 1) * size)).join('/');
   }
 
   /** Decrypts the token of a link. Returns undefined if it has expired, or was not made with this keyring. */
@@ -58,7 +58,7 @@ export class PortalLinks {
     const [key, nonce, data] = path.replaceAll('/', '').split('~');
     try {
       const [tenant, rights, openedAt, endsAt, locale, timeZone] = JSON.parse(
-        this.keyring.open(place, { v: 1, key, nonce, data }).toString(),
+        this.keyring.open(encryptionContext, { v: 1, key, nonce, data }).toString(),
       ) as [string, PortalRights, number, number, string, string];
       if (endsAt <= Date.now()) return undefined;
       return { tenant, rights, openedAt, endsAt, locale: locale || undefined, timeZone: timeZone || undefined };
@@ -73,7 +73,7 @@ export class PortalLinks {
    * one.
    */
   isDue({ openedAt, endsAt }: LinkedVisit): boolean {
-    return endsAt - Date.now() < lifetime / 2 && endsAt < openedAt + longestVisit;
+    return endsAt - Date.now() < linkLifetimeMs / 2 && endsAt < openedAt + maxVisitMs;
   }
 }
 

@@ -18,25 +18,25 @@ export interface AssetNames {
 /** The static files that the portal's pages load: style sheet, script, and logo or icon. */
 export class PortalAssets {
   readonly names: AssetNames;
-  private readonly all: ReadonlyMap<string, Asset>;
+  private readonly assetsByName: ReadonlyMap<string, Asset>;
 
   /** @throws for a theme without contrast, or a logo that can't be read */
   constructor(name: string, theme: ResolvedTheme, logo: string | undefined, at: OptionPath) {
     const sheet = asset('portal', 'css', shared + themeCss(theme, at.at('theme')) + style);
     const code = asset('portal', 'js', script);
     const image = logo === undefined ? undefined : readLogo(logo, at.at('logo'));
-    const icon = image ?? asset('icon', 'svg', initialOf(name, theme.accent));
+    const icon = image ?? asset('icon', 'svg', letterIcon(name, theme.accent));
     this.names = { style: sheet.name, script: code.name, logo: image?.name, icon: icon.name };
-    this.all = new Map([sheet, code, icon].map((each) => [each.name, each]));
+    this.assetsByName = new Map([sheet, code, icon].map((file) => [file.name, file]));
   }
 
   byName(name: string): Asset | undefined {
-    return this.all.get(name);
+    return this.assetsByName.get(name);
   }
 }
 
 /** An icon with the first letter of the application's name. */
-const initialOf = (name: string, color = '#16181d'): string =>
+const letterIcon = (name: string, color = '#16181d'): string =>
   html`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><rect width="32" height="32" rx="7" fill="${color}"/><text x="16" y="23" font-family="system-ui, sans-serif" font-size="20" font-weight="700" text-anchor="middle" fill="#fff">${Array.from(name)[0]}</text></svg>`.toString();
 
 function readLogo(path: string, at: OptionPath): Asset {

@@ -32,11 +32,11 @@ export function mix(from: Color, to: Color, share: number): Color {
  * Mixes `from` with more and more of `to`, until it has the contrast `ratio` with all colors in `against`. Returns `to`
  * if no mix reaches that ratio.
  */
-export function readable(from: Color, to: Color, against: readonly Color[], ratio: number): Color {
+export function mixUntilReadable(from: Color, to: Color, against: readonly Color[], ratio: number): Color {
   for (let share = 0; share < 1; share += 0.02) {
     // Rounded like the color that is written.
     const mixed = readColor(writeColor(mix(from, to, share)));
-    if (against.every((each) => contrast(mixed, each) >= ratio)) return mixed;
+    if (against.every((background) => contrast(mixed, background) >= ratio)) return mixed;
   }
   return to;
 }

@@ -1,20 +1,24 @@
 import { byDefault, either, type Given, nested, type OptionPath, type Resolved, text } from '../../../options/src';
 import { palette } from '../../../pages/src';
-import { type Color, contrast, mix, readable, readColor, writeColor } from './color';
+import { type Color, contrast, mix, mixUntilReadable, readColor, writeColor } from './color';
 
 /** The rule for a color option of the theme. */
-const color = text(/^#([0-9a-f]{3}|[0-9a-f]{6})$/i, 'must be a color such as #3a5bdc', 'Write it as #rgb or #rrggbb');
+const colorRule = text(
+  /^#([0-9a-f]{3}|[0-9a-f]{6})$/i,
+  'must be a color such as #3a5bdc',
+  'Write it as #rgb or #rrggbb',
+);
 
 /** The color options that a theme can set for light mode, and again for dark mode. */
 const colors = {
   /** The main buttons. Needs a contrast of 4.5:1 with `background`. */
-  accent: color,
-  background: color,
+  accent: colorRule,
+  background: colorRule,
   /** Background of code and notices. */
-  surface: color,
-  text: color,
+  surface: colorRule,
+  text: colorRule,
   /** Lines between rows and around lists. */
-  border: color,
+  border: colorRule,
 };
 
 /** The rules for the portal's option `theme`. */
@@ -51,16 +55,16 @@ const black: Color = [0, 0, 0];
  */
 export function themeCss(theme: ResolvedTheme, at: OptionPath): string {
   const { radius, font, dark } = theme;
-  const light = complete(theme, 0, at);
+  const light = completePalette(theme, 0, at);
   // An accent that was chosen for a light background becomes lighter.
-  const lighter = (around: readonly Color[]): string | undefined =>
-    theme.accent && writeColor(readable(readColor(theme.accent), white, around, 4.5));
-  const night = dark === false ? light : complete(dark, 1, at.at('dark'), lighter);
+  const lighter = (backgrounds: readonly Color[]): string | undefined =>
+    theme.accent && writeColor(mixUntilReadable(readColor(theme.accent), white, backgrounds, 4.5));
+  const darkColors = dark === false ? light : completePalette(dark, 1, at.at('dark'), lighter);
   const names = Object.keys(palette) as ColorName[];
   const family = font && [...font.split(/, ?/).map((name) => `"${name}"`), 'system-ui', 'sans-serif'].join(', ');
   return `:root {
 ${dark === false ? '  color-scheme: light;\n' : ''}${radius ? `  --radius: ${radius};\n` : ''}${family ? `  --font: ${family};\n` : ''}${names
-    .map((name) => `  --${name}: light-dark(${light[name]}, ${night[name]});\n`)
+    .map((name) => `  --${name}: light-dark(${light[name]}, ${darkColors[name]});\n`)
     .join('')}}
 `;
 }
@@ -71,43 +75,45 @@ ${dark === false ? '  color-scheme: light;\n' : ''}${radius ? `  --radius: ${rad
  * @param mode 0 for light, 1 for dark
  * @param accentFor derives the accent from the backgrounds, if the theme sets none for this mode
  */
-function complete(
+function completePalette(
   given: Colors,
   mode: 0 | 1,
   at: OptionPath,
-  accentFor?: (around: readonly Color[]) => string | undefined,
+  accentFor?: (backgrounds: readonly Color[]) => string | undefined,
 ): Record<ColorName, string> {
-  const own = Object.fromEntries(Object.entries(palette).map(([name, pair]) => [name, pair[mode]])) as Record<
+  const defaults = Object.fromEntries(Object.entries(palette).map(([name, pair]) => [name, pair[mode]])) as Record<
     ColorName,
     string
   >;
-  const { background = own.background, text: ink = own.text } = given;
-  const isOwn = given.background === undefined && given.text === undefined && given.surface === undefined;
+  const { background = defaults.background, text: textColor = defaults.text } = given;
+  const usesDefaults = given.background === undefined && given.text === undefined && given.surface === undefined;
   const backgroundColor = readColor(background);
-  const surface = given.surface ?? (isOwn ? own.surface : writeColor(mix(backgroundColor, readColor(ink), 0.04)));
-  const around = [backgroundColor, readColor(surface)];
-  const accent = given.accent ?? accentFor?.(around) ?? (isOwn ? own.accent : ink);
-  requireContrast(ink, around, 'background and surface', at.at('text'));
+  const surface =
+    given.surface ?? (usesDefaults ? defaults.surface : writeColor(mix(backgroundColor, readColor(textColor), 0.04)));
+  const backgrounds = [backgroundColor, readColor(surface)];
+  const accent = given.accent ?? accentFor?.(backgrounds) ?? (usesDefaults ? defaults.accent : textColor);
+  requireContrast(textColor, backgrounds, 'background and surface', at.at('text'));
   requireContrast(accent, [backgroundColor], 'background', at.at('accent'));
-  const colorOf = (from: Color, ratio: number): string => writeColor(readable(from, readColor(ink), around, ratio));
-  const faded = (share: number): Color => mix(readColor(ink), backgroundColor, share);
-  const derived = isOwn
+  const readableColor = (from: Color, ratio: number): string =>
+    writeColor(mixUntilReadable(from, readColor(textColor), backgrounds, ratio));
+  const faded = (share: number): Color => mix(readColor(textColor), backgroundColor, share);
+  const derived = usesDefaults
     ? {}
     : {
-        dim: colorOf(faded(0.45), 4.6),
+        dim: readableColor(faded(0.45), 4.6),
         // Borders of fields need 3:1.
-        control: colorOf(faded(0.6), 3.1),
+        control: readableColor(faded(0.6), 3.1),
         border: writeColor(faded(0.87)),
-        good: colorOf(readColor(own.good), 4.6),
-        warn: colorOf(readColor(own.warn), 4.6),
-        bad: colorOf(readColor(own.bad), 4.6),
+        good: readableColor(readColor(defaults.good), 4.6),
+        warn: readableColor(readColor(defaults.warn), 4.6),
+        bad: readableColor(readColor(defaults.bad), 4.6),
       };
   return {
-    ...own,
+    ...defaults,
     ...derived,
     background,
     surface,
-    text: ink,
+    text: textColor,
     accent,
     'accent-text': writeColor(contrast(readColor(accent), white) >= 4.5 ? white : black),
     ...(given.border && { border: given.border }),
@@ -115,8 +121,8 @@ function complete(
 }
 
 /** Refuses a color option whose contrast with one of the backgrounds is below 4.5:1. */
-function requireContrast(value: string, around: readonly Color[], names: string, at: OptionPath): void {
-  const ratio = Math.min(...around.map((each) => contrast(readColor(value), each)));
+function requireContrast(value: string, backgrounds: readonly Color[], names: string, at: OptionPath): void {
+  const ratio = Math.min(...backgrounds.map((background) => contrast(readColor(value), background)));
   if (ratio >= 4.5) return;
   const rule = `must have a contrast of at least 4.5:1 with ${names}; it has ${(Math.floor(ratio * 10) / 10).toFixed(1)}:1`;
   at.refuse(value, rule, 'Choose a darker or lighter color');

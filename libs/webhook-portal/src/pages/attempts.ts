@@ -7,9 +7,9 @@ import type {
 } from 'nest-deliveries/webhooks';
 import { badge, type Column, html, type Html, type HtmlValue, raw, table, type Tone } from '../../../pages/src';
 import type { PlainPhraseName } from '../texts/phrases';
-import { adviceOf, answerOf, requestOf, resultBadge } from './causes';
+import { adviceText, responseDetails, requestHeadersDetail, resultBadge } from './causes';
 import { messageLink } from './names';
-import { given, time, type View } from './view';
+import { isolatedText, time, type View } from './view';
 
 /** Renders the table of an endpoint's attempts, each with a link to its message. */
 export function endpointAttempts(view: View, endpoint: WebhookEndpoint, attempts: readonly EndpointAttempt[]): Html {
@@ -17,8 +17,8 @@ export function endpointAttempts(view: View, endpoint: WebhookEndpoint, attempts
   const rows = attempts.map((attempt) => {
     const { messageId, type, subject } = attempt;
     const message = html`${messageLink(view, messageId, type, endpoint.format === undefined ? undefined : endpoint.id)}
-    ${subject !== undefined && html`<span class="dim">${given(subject)}</span>`}`;
-    return { cells: [message, ...outcomeOf(view, attempt, false), timeOf(view, attempt)] };
+    ${subject !== undefined && html`<span class="dim">${isolatedText(subject)}</span>`}`;
+    return { cells: [message, ...outcomeCells(view, attempt, false), timeCell(view, attempt)] };
   });
   const columns: Column[] = [
     { label: t.plain('type'), kind: 'main' },
@@ -32,7 +32,7 @@ export function endpointAttempts(view: View, endpoint: WebhookEndpoint, attempts
 export function messageAttempts(view: View, attempts: readonly WebhookAttempt[]): Html {
   const { t } = view;
   const rows = attempts.map((attempt, at) => ({
-    cells: [timeOf(view, attempt), ...outcomeOf(view, attempt, at === 0)],
+    cells: [timeCell(view, attempt), ...outcomeCells(view, attempt, at === 0)],
   }));
   const columns: Column[] = [{ label: t.plain('time'), kind: 'main' }, ...outcomeColumns(view)];
   return html`<div class="attempts">${table(t.plain('attempts'), columns, rows)}</div>`;
@@ -46,28 +46,28 @@ const outcomeColumns = ({ t }: View): Column[] => [
 ];
 
 /** The cells with the result, the details and the duration of an attempt. */
-const outcomeOf = (view: View, attempt: WebhookAttempt, isOpen: boolean): HtmlValue[] => [
+const outcomeCells = (view: View, attempt: WebhookAttempt, isOpen: boolean): HtmlValue[] => [
   resultBadge(view, attempt),
-  !attempt.accepted && detailsOf(view, attempt, isOpen),
+  !attempt.accepted && failureDetails(view, attempt, isOpen),
   attempt.duration !== undefined && view.times.duration(attempt.duration),
 ];
 
 /** The cell with the time of an attempt, and a note if it was started manually. */
-const timeOf = (view: View, { at, manual }: WebhookAttempt): Html =>
+const timeCell = (view: View, { at, manual }: WebhookAttempt): Html =>
   html`${time(view, at, 'exact')}${manual && html`<small>${view.t('byHand')}</small>`}`;
 
 /** Renders the advice for a failed attempt, which expands to the response and the request headers. */
-function detailsOf(view: View, attempt: WebhookAttempt, isOpen: boolean): Html {
-  const evidence = [...answerOf(view, attempt), requestOf(view, attempt)].filter(Boolean);
-  if (evidence.length === 0) return html`<span class="why">${adviceOf(view, attempt)}</span>`;
+function failureDetails(view: View, attempt: WebhookAttempt, isOpen: boolean): Html {
+  const evidence = [...responseDetails(view, attempt), requestHeadersDetail(view, attempt)].filter(Boolean);
+  if (evidence.length === 0) return html`<span class="why">${adviceText(view, attempt)}</span>`;
   return html`<details class="why" ${isOpen && raw('open')}>
-    <summary>${adviceOf(view, attempt)}</summary>
+    <summary>${adviceText(view, attempt)}</summary>
     ${evidence}
   </details>`;
 }
 
 /** The color and the text of the badge for each state of a message. */
-export const states: Record<MessageState, readonly [Tone, PlainPhraseName]> = {
+export const stateBadges: Record<MessageState, readonly [Tone, PlainPhraseName]> = {
   waiting: ['warn', 'waitingState'],
   accepted: ['good', 'acceptedState'],
   failed: ['bad', 'failedState'],
@@ -75,6 +75,6 @@ export const states: Record<MessageState, readonly [Tone, PlainPhraseName]> = {
 };
 
 export function stateBadge({ t }: View, { state, skipped }: Pick<MessageAtEndpoint, 'state' | 'skipped'>): Html {
-  const [tone, name] = states[state];
+  const [tone, name] = stateBadges[state];
   return badge(tone, t(skipped ? 'skipped' : name));
 }

@@ -2,16 +2,16 @@ import type { AttemptReason, TlsProblem, WebhookAttempt } from 'nest-deliveries/
 import { type Failure, readFailure } from '../../../operations/src';
 import { badge, html, type Html, type HtmlValue } from '../../../pages/src';
 import type { PlainPhraseName } from '../texts/phrases';
-import { block, code, type View } from './view';
+import { codeBlock, code, type View } from './view';
 
 /** The fields of an attempt that say how it ended. */
 export type Cause = Pick<WebhookAttempt, 'reason' | 'status' | 'tls'>;
 
 /** The keys of the two texts for a failure: what happened, and what to do. */
-type Wording = readonly [result: PlainPhraseName, advice: PlainPhraseName];
+type FailureTexts = readonly [result: PlainPhraseName, advice: PlainPhraseName];
 
 /** The texts for attempts that got no HTTP response, by their reason. */
-const reasons: Record<Exclude<AttemptReason, 'answered' | 'certificate'>, Wording> = {
+const textsByReason: Record<Exclude<AttemptReason, 'answered' | 'certificate'>, FailureTexts> = {
   no_answer: ['no_answer', 'adviceNoAnswer'],
   not_connected: ['not_connected', 'adviceNotConnected'],
   closed: ['closed', 'adviceClosed'],
@@ -20,7 +20,7 @@ const reasons: Record<Exclude<AttemptReason, 'answered' | 'certificate'>, Wordin
 };
 
 /** The texts for attempts that failed because of TLS. */
-const tlsProblems: Record<TlsProblem, Wording> = {
+const textsByTlsProblem: Record<TlsProblem, FailureTexts> = {
   expired: ['tls_expired', 'adviceExpired'],
   not_yet_valid: ['tls_not_yet_valid', 'adviceNotYetValid'],
   self_signed: ['tls_self_signed', 'adviceAuthority'],
@@ -33,7 +33,7 @@ const tlsProblems: Record<TlsProblem, Wording> = {
 };
 
 /** The key of the advice for each kind of HTTP status that fails an attempt. */
-const statuses: Partial<Record<Failure['detail'], PlainPhraseName>> = {
+const adviceByStatus: Partial<Record<Failure['detail'], PlainPhraseName>> = {
   redirect: 'adviceRedirect',
   rejected: 'adviceRefused',
   unauthorized: 'adviceUnauthorized',
@@ -46,49 +46,49 @@ const statuses: Partial<Record<Failure['detail'], PlainPhraseName>> = {
 };
 
 /** Returns the texts for an attempt without an HTTP response, or undefined if the endpoint answered. */
-function wordingOf({ reason, tls = 'other' }: Cause): Wording | undefined {
+function findFailureTexts({ reason, tls = 'other' }: Cause): FailureTexts | undefined {
   if (reason === 'answered') return undefined;
-  return reason === 'certificate' ? tlsProblems[tls] : reasons[reason];
+  return reason === 'certificate' ? textsByTlsProblem[tls] : textsByReason[reason];
 }
 
 /** The result of an attempt in a few words, such as "Answered 500". */
-export function resultOf({ t }: View, cause: Cause): Html {
-  const wording = wordingOf(cause);
+export function resultText({ t }: View, cause: Cause): Html {
+  const wording = findFailureTexts(cause);
   return wording ? t(wording[0]) : t('answered', { status: String(cause.status) });
 }
 
 /** The text that tells the customer what to do about a failed attempt. */
-export const adviceOf = ({ t }: View, cause: Cause): Html =>
-  t(wordingOf(cause)?.[1] ?? statuses[readFailure(cause.status ?? '').detail] ?? 'adviceOtherStatus');
+export const adviceText = ({ t }: View, cause: Cause): Html =>
+  t(findFailureTexts(cause)?.[1] ?? adviceByStatus[readFailure(cause.status ?? '').detail] ?? 'adviceOtherStatus');
 
 export function resultBadge(view: View, attempt: Cause & { readonly accepted?: boolean }): Html {
   const wasSent = attempt.reason !== 'interrupted' && attempt.reason !== 'disabled';
   const failureTone = wasSent ? 'bad' : 'plain';
-  return badge(attempt.accepted ? 'good' : failureTone, resultOf(view, attempt));
+  return badge(attempt.accepted ? 'good' : failureTone, resultText(view, attempt));
 }
 
 /** Renders a detail of an attempt, such as its response, below a small label. */
-const labelled = (label: Html, content: Html): Html =>
+const labelledDetail = (label: Html, content: Html): Html =>
   html`<div class="evidence"><span>${label}</span>${content}</div>`;
 
 /**
  * Renders the endpoint's response: the target of a redirect, and the body. The target is not a link, because the
  * endpoint chose it.
  */
-export function answerOf({ t }: View, { location, response }: Partial<WebhookAttempt>): HtmlValue[] {
+export function responseDetails({ t }: View, { location, response }: Partial<WebhookAttempt>): HtmlValue[] {
   return [
-    location !== undefined && labelled(t('redirectsTo'), code(location)),
-    response && labelled(t(response.truncated ? 'responseStart' : 'response'), block(response.text)),
+    location !== undefined && labelledDetail(t('redirectsTo'), code(location)),
+    response && labelledDetail(t(response.truncated ? 'responseStart' : 'response'), codeBlock(response.text)),
   ].filter(Boolean);
 }
 
 /** Renders the request headers of an attempt, with dots for hidden values. Returns false if there are none. */
-export function requestOf({ t }: View, { requestHeaders = [] }: WebhookAttempt): Html | false {
+export function requestHeadersDetail({ t }: View, { requestHeaders = [] }: WebhookAttempt): Html | false {
   const lines = requestHeaders.map(({ name, value = '••••••' }) => `${name}: ${value}`);
-  return lines.length > 0 && labelled(t('requestHeaders'), block(lines.join('\n')));
+  return lines.length > 0 && labelledDetail(t('requestHeaders'), codeBlock(lines.join('\n')));
 }
 
 /** Renders the result of a failed attempt, the advice for it, and the endpoint's response. */
 export const diagnosis = (view: View, failure: Cause & Partial<WebhookAttempt>): Html =>
-  html`<p>${resultBadge(view, failure)} ${adviceOf(view, failure)}</p>
-    ${answerOf(view, failure)}`;
+  html`<p>${resultBadge(view, failure)} ${adviceText(view, failure)}</p>
+    ${responseDetails(view, failure)}`;

@@ -1,11 +1,11 @@
 import type { EndpointCondition, EndpointSummary } from 'nest-deliveries/webhooks';
 import { badge, html, type Html, type HtmlValue, type Tone } from '../../../pages/src';
 import type { PlainPhraseName } from '../texts/phrases';
-import { answerOf, diagnosis, resultOf } from './causes';
+import { responseDetails, diagnosis, resultText } from './causes';
 import { button, code, notice, paragraph, time, type View } from './view';
 
 /** The color and the text of the badge for each condition of an endpoint. */
-const labels: Record<EndpointCondition['label'], readonly [Tone, PlainPhraseName]> = {
+const conditionBadges: Record<EndpointCondition['label'], readonly [Tone, PlainPhraseName]> = {
   disabled: ['plain', 'disabled'],
   failing: ['bad', 'failing'],
   rejecting: ['warn', 'rejecting'],
@@ -17,13 +17,13 @@ const labels: Record<EndpointCondition['label'], readonly [Tone, PlainPhraseName
 };
 
 export function conditionBadge({ t }: View, { condition }: EndpointSummary): Html {
-  const [tone, name] = labels[condition.label];
+  const [tone, name] = conditionBadges[condition.label];
   return badge(tone, t(name));
 }
 
 /** Says in a few words why an endpoint is failing, blocked or rejecting, for the list of endpoints. */
 export function causeLines(view: View, { condition: { label, lastFailure, rejected } }: EndpointSummary): Html[] {
-  if ((label === 'failing' || label === 'blocked') && lastFailure) return [resultOf(view, lastFailure)];
+  if ((label === 'failing' || label === 'blocked') && lastFailure) return [resultText(view, lastFailure)];
   if (label !== 'rejecting') return [];
   return rejected.slice(0, 3).map(({ type, status }) => view.t('rejects', { type, status: String(status) }));
 }
@@ -38,28 +38,28 @@ export function conditionNotice(view: View, endpoint: EndpointSummary, hasTest: 
   const { label, lastFailure, rejected, since, blocked = 0, delayedBy } = endpoint.condition;
   const blockedText = t('blockedCount', { count: blocked });
   const alsoBlocked = blocked > 0 && paragraph(blockedText);
-  const why = lastFailure && !hasTest && diagnosis(view, lastFailure);
+  const failureDiagnosis = lastFailure && !hasTest && diagnosis(view, lastFailure);
   switch (label) {
     case 'disabled':
-      return disabledNotice(view, endpoint, endpoint.disabledReason !== 'manual' && why);
+      return disabledNotice(view, endpoint, endpoint.disabledReason !== 'manual' && failureDiagnosis);
     case 'failing': {
       const start = { since: time(view, since!) };
       const { disablesAt } = endpoint;
       const title = disablesAt
         ? t('failingUntil', { ...start, until: time(view, disablesAt) })
         : t('failingSince', start);
-      return notice({ tone: 'bad', title }, why, alsoBlocked);
+      return notice({ tone: 'bad', title }, failureDiagnosis, alsoBlocked);
     }
     case 'rejecting': {
       const [title, ...others] = rejected.map(({ type, status, messages: count, since: first }) =>
         t('rejectsSince', { type: code(type), status: String(status), count, since: time(view, first) }),
       );
       const isRejection = lastFailure && rejected.some(({ status }) => status === lastFailure.status);
-      const answer = isRejection && answerOf(view, lastFailure);
+      const answer = isRejection && responseDetails(view, lastFailure);
       return notice({ tone: 'warn', title }, others.map(paragraph), paragraph(t('rejectsAdvice')), answer, alsoBlocked);
     }
     case 'blocked':
-      return notice({ tone: 'warn', title: blockedText }, paragraph(t('blockedAdvice')), why);
+      return notice({ tone: 'warn', title: blockedText }, paragraph(t('blockedAdvice')), failureDiagnosis);
     case 'behind': {
       const adviceName = delayedBy === 'rate_limit' ? 'behindAtLimit' : 'behindAdvice';
       const advice = delayedBy === 'sender' ? t('behindAtSender', { name: view.name }) : t(adviceName);
@@ -76,7 +76,11 @@ export function conditionNotice(view: View, endpoint: EndpointSummary, hasTest: 
 const disabledTexts = { manual: 'disabledByYou', gone: 'disabledGone', failing: 'disabledFailing' } as const;
 
 /** Renders the notice that says why an endpoint is disabled, with the button that enables it. */
-function disabledNotice(view: View, { id, disabledReason, disabledAt }: EndpointSummary, why: HtmlValue): Html {
+function disabledNotice(
+  view: View,
+  { id, disabledReason, disabledAt }: EndpointSummary,
+  failureDiagnosis: HtmlValue,
+): Html {
   const { t, canManage } = view;
   const at = time(view, disabledAt!);
   // The older text names five days, and has been translated by applications.
@@ -85,5 +89,9 @@ function disabledNotice(view: View, { id, disabledReason, disabledAt }: Endpoint
     ? t('disabledFailingFor', { days: view.disableAfterDays, at })
     : t(disabledTexts[disabledReason ?? 'manual'], { at });
   const actions = canManage && button(view, `endpoints/${id}/enable`, t('enable'), 'key');
-  return notice({ tone: 'warn', title, actions }, html`<p>${t('thenResend')}</p>`, disabledReason === 'failing' && why);
+  return notice(
+    { tone: 'warn', title, actions },
+    html`<p>${t('thenResend')}</p>`,
+    disabledReason === 'failing' && failureDiagnosis,
+  );
 }

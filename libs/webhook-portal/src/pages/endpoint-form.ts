@@ -3,7 +3,7 @@ import { card, heading, html, type Html, type HtmlValue, raw } from '../../../pa
 import { errorSummary, field, option } from './field';
 import { endpointLink } from './names';
 import { typeFields } from './type-fields';
-import { button, form, hidden, type Page, type View } from './view';
+import { button, form, hiddenField, type Page, type View } from './view';
 
 /** The values of the endpoint form as the customer has entered them, valid or not. */
 export interface EndpointInput {
@@ -33,31 +33,35 @@ export interface EndpointForm {
  *
  * @param id the id of the new endpoint, so that sending the form twice creates only one
  */
-export function newEndpointPage(view: View, id: string, given: EndpointForm): Page {
+export function newEndpointPage(view: View, id: string, formState: EndpointForm): Page {
   const { t, root } = view;
   const title = t('addEndpoint');
-  const fields = html`${hidden('id', id)}${fieldsOf(view, given, true)}${buttons(view, title, 'endpoints')}`;
+  const fields = html`${hiddenField('id', id)}${endpointFields(view, formState, true)}${submitButtons(view, title, 'endpoints')}`;
   const above = html`<a href="${root}endpoints">${t('endpoints')}</a>`;
-  return page(view, { title, above }, given, card({}, form(view, 'endpoints', fields)));
+  return formPage(view, { title, above }, formState, card({}, form(view, 'endpoints', fields)));
 }
 
-export function editEndpointPage(view: View, endpoint: EndpointSummary, given: EndpointForm): Page {
+export function editEndpointPage(view: View, endpoint: EndpointSummary, formState: EndpointForm): Page {
   const { t } = view;
   const path = `endpoints/${endpoint.id}`;
-  const fields = html`${fieldsOf(view, given, false)}${buttons(view, t('save'), path)}`;
+  const fields = html`${endpointFields(view, formState, false)}${submitButtons(view, t('save'), path)}`;
   const remove = html`<details>
     <summary class="bad">${t('removeEndpoint')}</summary>
     <p>${t('removeText')}</p>
     <div class="buttons">${button(view, `${path}/remove`, t('removeEndpoint'), 'danger')}</div>
   </details>`;
   const top = { title: t('editEndpoint'), above: endpointLink(view, endpoint) };
-  return page(view, top, given, [card({}, form(view, path, fields)), card({}, remove)]);
+  return formPage(view, top, formState, [card({}, form(view, path, fields)), card({}, remove)]);
 }
 
 /** Wraps the endpoint form in a page with a heading and a summary of its errors. With errors, the status is 400. */
-function page({ t }: View, top: { title: Html; above: Html }, { errors }: EndpointForm, content: HtmlValue): Page {
+function formPage({ t }: View, top: { title: Html; above: Html }, { errors }: EndpointForm, content: HtmlValue): Page {
   const summary = errorSummary(
-    (Object.keys(labels) as EndpointField[]).map((name) => ({ name, label: t(labels[name]), error: errors[name] })),
+    (Object.keys(fieldLabels) as EndpointField[]).map((name) => ({
+      name,
+      label: t(fieldLabels[name]),
+      error: errors[name],
+    })),
   );
   return {
     title: top.title,
@@ -68,7 +72,7 @@ function page({ t }: View, top: { title: Html; above: Html }, { errors }: Endpoi
 }
 
 /** The key of the label of each field of the endpoint form. */
-const labels = {
+const fieldLabels = {
   url: 'url',
   description: 'description',
   eventTypes: 'whichEvents',
@@ -78,46 +82,46 @@ const labels = {
 } as const satisfies Record<EndpointField, string>;
 
 /** Renders the submit button of a form, and the link that cancels it. */
-const buttons = ({ t, root }: View, label: Html, back: string): Html =>
+const submitButtons = ({ t, root }: View, label: Html, back: string): Html =>
   html`<div class="buttons">
     <button class="key">${label}</button><a class="button" href="${root}${back}">${t('cancel')}</a>
   </div>`;
 
 /** The attributes of input fields for technical values such as URLs: left to right, without spelling aids. */
-const technical = raw('dir="ltr" autocomplete="off" autocapitalize="off" spellcheck="false"');
+const technicalInputAttributes = raw('dir="ltr" autocomplete="off" autocapitalize="off" spellcheck="false"');
 
 /** Renders the fields of the endpoint form. A secret can only be entered for a new endpoint. */
-function fieldsOf(view: View, { input, errors, catalog }: EndpointForm, isNew: boolean): Html {
+function endpointFields(view: View, { input, errors, catalog }: EndpointForm, isNew: boolean): Html {
   const { t } = view;
-  const isMore = Boolean(input.headers || input.perSecond || input.secret || errors.headers);
-  const about = (name: EndpointField, hint?: HtmlValue) => ({
+  const hasAdvancedValues = Boolean(input.headers || input.perSecond || input.secret || errors.headers);
+  const describeField = (name: EndpointField, hint?: HtmlValue) => ({
     name,
-    label: [t(labels[name]), name !== 'url' && html` <small>${t('optional')}</small>`],
+    label: [t(fieldLabels[name]), name !== 'url' && html` <small>${t('optional')}</small>`],
     hint,
     error: errors[name],
   });
-  const line = (name: EndpointField, attributes: Html, hint?: HtmlValue): Html =>
+  const textField = (name: EndpointField, attributes: Html, hint?: HtmlValue): Html =>
     field(
-      about(name, hint),
+      describeField(name, hint),
       (described) => html`<input id="${name}" name="${name}" value="${input[name]}" ${attributes}${described} />`,
     );
   const headers = field(
-    about('headers', t('headersHint')),
+    describeField('headers', t('headersHint')),
     (described) =>
-      html`<textarea id="headers" name="headers" rows="3" ${technical}${described}>
+      html`<textarea id="headers" name="headers" rows="3" ${technicalInputAttributes}${described}>
 ${input.headers}</textarea>`,
   );
   const ordered = { type: 'checkbox', name: 'ordered', value: 'on', isChecked: input.ordered } as const;
   // The URL is a text field: browsers would refuse spellings that the server accepts, and not name the cause.
   return html`
-    ${line('url', html`inputmode="url" required ${technical}`, t('urlHint'))}
-    ${line('description', html`maxlength="200" dir="auto"`)}
+    ${textField('url', html`inputmode="url" required ${technicalInputAttributes}`, t('urlHint'))}
+    ${textField('description', html`maxlength="200" dir="auto"`)}
     ${typeFields(view, input.eventTypes, catalog, errors.eventTypes)}
     <div class="described">${option(ordered, t('inOrder'), t('inOrderHint'))}</div>
-    <details ${isMore && raw('open')}>
+    <details ${hasAdvancedValues && raw('open')}>
       <summary>${t('more')}</summary>
-      ${headers}${line('perSecond', html`inputmode="decimal" ${technical}`)}
-      ${isNew && line('secret', technical, t(view.hasOwnSignature ? 'ownTextSecretHint' : 'ownSecretHint'))}
+      ${headers}${textField('perSecond', html`inputmode="decimal" ${technicalInputAttributes}`)}
+      ${isNew && textField('secret', technicalInputAttributes, t(view.hasOwnSignature ? 'ownTextSecretHint' : 'ownSecretHint'))}
     </details>
   `;
 }

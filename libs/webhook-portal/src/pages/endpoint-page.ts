@@ -12,13 +12,13 @@ import { card, heading, html, type Html, type HtmlValue, tabs } from '../../../p
 import { endpointAttempts } from './attempts';
 import { diagnosis, resultBadge } from './causes';
 import { conditionBadge, conditionNotice } from './condition';
-import { typesOf, urlOf } from './endpoints-page';
-import { titleOf } from './names';
+import { subscribedTypes, endpointUrl } from './endpoints-page';
+import { endpointTitle } from './names';
 import { blockingCard } from './order';
 import { missedNotice, recoveryNotice, resendNotice } from './recovery';
 import { overlapText } from './rotate-page';
-import { performance, type Performance } from './statistics';
-import { button, form, given, joined, live, news, notice, type Page, paragraph, type View } from './view';
+import { performanceCard, type Performance } from './statistics';
+import { button, form, isolatedText, joined, live, liveStatus, notice, type Page, paragraph, type View } from './view';
 
 /** The data that the page of one endpoint shows. */
 export interface EndpointView extends Performance {
@@ -40,40 +40,40 @@ export interface EndpointView extends Performance {
   readonly blocking: WebhookPage<MessageSummary> | undefined;
 }
 
-export function endpointPage(view: View, shown: EndpointView): Page {
+export function endpointPage(view: View, data: EndpointView): Page {
   const { t, root } = view;
-  const { endpoint, test, recovery, progress, blocking } = shown;
+  const { endpoint, test, recovery, progress, blocking } = data;
   const isSending = recovery?.state === 'sending' || progress?.state === 'sending';
   const top = heading({
     above: html`<a href="${root}endpoints">${t('endpoints')}</a>`,
-    title: given(titleOf(endpoint)),
+    title: isolatedText(endpointTitle(endpoint)),
     badge: conditionBadge(view, endpoint),
-    details: [urlOf(view, endpoint), settingsOf(view, endpoint)],
-    actions: view.canManage && actionsOf(view, endpoint, shown.catalog),
+    details: [endpointUrl(view, endpoint), settingsSummary(view, endpoint)],
+    actions: view.canManage && endpointButtons(view, endpoint, data.catalog),
     isLive: true,
   });
-  const notices = news(
+  const notices = liveStatus(
     'notices',
     testNotice(view, test),
     conditionNotice(view, endpoint, typeof test === 'object'),
     // The later of the two makes the result of the other outdated.
     (progress?.startedAt ?? 0) > (recovery?.startedAt ?? 0)
-      ? resendNotice(view, progress, shown.hasResent)
+      ? resendNotice(view, progress, data.hasResent)
       : recoveryNotice(view, recovery),
     !isSending && missedNotice(view, endpoint),
   );
   const isUnused = endpoint.condition.label === 'nothing_sent';
   const body = html`${top}${notices}${live('blocking', blocking && blockingCard(view, endpoint, blocking))}
-  ${live('performance', !isUnused && performance(view, endpoint, shown))}${live('attempts', attemptsCard(view, shown))}`;
-  return { title: titleOf(endpoint), nav: 'endpoints', body, isWaiting: test === 'pending' || isSending };
+  ${live('performance', !isUnused && performanceCard(view, endpoint, data))}${live('attempts', attemptsCard(view, data))}`;
+  return { title: endpointTitle(endpoint), nav: 'endpoints', body, isWaiting: test === 'pending' || isSending };
 }
 
 /** Summarizes the settings of an endpoint in one line, for its heading. */
-function settingsOf(view: View, endpoint: EndpointSummary): Html {
+function settingsSummary(view: View, endpoint: EndpointSummary): Html {
   const { t } = view;
   const { ordered, perSecond, headerNames } = endpoint;
   const all = [
-    typesOf(view, endpoint, 8),
+    subscribedTypes(view, endpoint, 8),
     ordered && t('inOrder'),
     perSecond !== undefined && t('perSecondLimit', { count: perSecond }),
     headerNames.length > 0 && t('headerNames', { names: headerNames.join(', ') }),
@@ -83,7 +83,7 @@ function settingsOf(view: View, endpoint: EndpointSummary): Html {
 }
 
 /** Renders the buttons that test, edit and disable an endpoint, and rotate its secret. */
-function actionsOf(view: View, { id, status }: EndpointSummary, catalog: readonly CatalogEntry[]): HtmlValue {
+function endpointButtons(view: View, { id, status }: EndpointSummary, catalog: readonly CatalogEntry[]): HtmlValue {
   const { t, root } = view;
   const path = `endpoints/${id}`;
   const types = html`<select id="type" name="type" aria-label="${t('testEvent')}">

@@ -1,8 +1,8 @@
 import type { EndpointSummary } from 'nest-deliveries/webhooks';
 import { card, heading, html, type Html, type HtmlValue, type Row, table } from '../../../pages/src';
 import { causeLines, conditionBadge } from './condition';
-import { endpointLink, namesOf } from './names';
-import { code, empty, joined, type Page, paragraph, time, type View } from './view';
+import { endpointLink, endpointNames } from './names';
+import { code, emptyState, joined, type Page, paragraph, time, type View } from './view';
 
 /** Builds the page that lists the tenant's endpoints. */
 export function endpointsPage(
@@ -14,14 +14,14 @@ export function endpointsPage(
   const add = canManage && !isFull && html`<a class="button key" href="${root}endpoints/new">${t('addEndpoint')}</a>`;
   const title = t('endpoints');
   if (endpoints.length === 0) {
-    const first = empty(
+    const first = emptyState(
       html`<h2>${t('noEndpointsTitle')}</h2>`,
       paragraph(t('noEndpoints', { name })),
       html`<div class="buttons">${add}<a class="button" href="${root}events">${t('seeEvents')}</a></div>`,
     );
     return { title, nav: 'endpoints', body: html`${heading({ title })}${first}` };
   }
-  const names = namesOf(endpoints);
+  const names = endpointNames(endpoints);
   const list = table(
     t.plain('endpoints'),
     [
@@ -31,7 +31,7 @@ export function endpointsPage(
       { label: t.plain('successRate'), isLabelled: true },
       { label: t.plain('lastAttemptLabel'), kind: 'fit', isLabelled: true },
     ],
-    endpoints.map((endpoint) => row(view, endpoint, names.get(endpoint.id))),
+    endpoints.map((endpoint) => endpointRow(view, endpoint, names.get(endpoint.id))),
   );
   const details = [isFull ? t('limitReached', { count: limit }) : t('endpointsText', { name })];
   const more = next && html`<footer><a href="${root}endpoints?after=${next}">${t('nextPage')}</a></footer>`;
@@ -40,21 +40,24 @@ export function endpointsPage(
   return { title, nav: 'endpoints', body };
 }
 
-function row(view: View, endpoint: EndpointSummary, name: string | undefined): Row {
+function endpointRow(view: View, endpoint: EndpointSummary, name: string | undefined): Row {
   const { lastAttempt } = endpoint;
   return {
     cells: [
-      html`${endpointLink(view, endpoint, name)}<small>${urlOf(view, endpoint)}</small>`,
+      html`${endpointLink(view, endpoint, name)}<small>${endpointUrl(view, endpoint)}</small>`,
       [conditionBadge(view, endpoint), causeLines(view, endpoint).map((line) => html`<small>${line}</small>`)],
-      typesOf(view, endpoint, 1),
-      recentOf(view, endpoint),
+      subscribedTypes(view, endpoint, 1),
+      recentSuccessRate(view, endpoint),
       lastAttempt && time(view, lastAttempt.at),
     ],
   };
 }
 
 /** Renders an endpoint's success rate over its recent attempts, with their counts. */
-function recentOf({ t, times }: View, { status, recent: { accepted, failed, capped } }: EndpointSummary): HtmlValue {
+function recentSuccessRate(
+  { t, times }: View,
+  { status, recent: { accepted, failed, capped } }: EndpointSummary,
+): HtmlValue {
   // The counts include what was not sent to a disabled endpoint.
   if (accepted + failed === 0 || status === 'disabled') return false;
   const attempts = joined([
@@ -66,7 +69,7 @@ function recentOf({ t, times }: View, { status, recent: { accepted, failed, capp
 }
 
 /** Renders the URL of an endpoint, or a note that it can't be read. */
-export const urlOf = ({ t }: View, { url }: EndpointSummary): Html =>
+export const endpointUrl = ({ t }: View, { url }: EndpointSummary): Html =>
   url === undefined ? t('unreadableUrl') : code(url);
 
 /**
@@ -74,9 +77,9 @@ export const urlOf = ({ t }: View, { url }: EndpointSummary): Html =>
  *
  * @param maxNamed how many types are named before "and N more". A single further type is named too
  */
-export function typesOf({ t }: View, { eventTypes }: EndpointSummary, most: number): Html {
+export function subscribedTypes({ t }: View, { eventTypes }: EndpointSummary, maxNamed: number): Html {
   if (eventTypes === '*') return t('allEvents');
-  const named = eventTypes.slice(0, eventTypes.length > most + 1 ? most : undefined);
+  const named = eventTypes.slice(0, eventTypes.length > maxNamed + 1 ? maxNamed : undefined);
   const others = eventTypes.length - named.length;
   return html`<bdi>${named.join(', ')}</bdi> ${others > 0 && t('moreTypes', { count: others })}`;
 }

@@ -1,31 +1,31 @@
 import type { CatalogEntry } from 'nest-deliveries/webhooks';
 import { badge, card, heading, html, type Html, type HtmlValue, readableText } from '../../../pages/src';
-import { block, empty, type Page, paragraph, type View } from './view';
+import { codeBlock, emptyState, type Page, paragraph, type View } from './view';
 
 /**
  * Returns the headers with which the application's default format sends an event type, or undefined without such a
  * format.
  */
-export type ExampleOf = (
+export type FindExampleHeaders = (
   type: string,
 ) => { readonly contentType: string; readonly headerNames: readonly string[] | undefined } | undefined;
 
 /** Builds the page with the catalogue of event types. */
-export function eventsPage(view: View, catalog: readonly CatalogEntry[], exampleOf: ExampleOf): Page {
+export function eventsPage(view: View, catalog: readonly CatalogEntry[], findExampleHeaders: FindExampleHeaders): Page {
   const { t, name } = view;
   const entries =
     catalog.length > 0
       ? card(
           { isFlush: true },
-          catalog.map((each) => entry(view, each, exampleOf)),
+          catalog.map((catalogEntry) => eventTypeArticle(view, catalogEntry, findExampleHeaders)),
         )
-      : empty(paragraph(t('noEvents')));
+      : emptyState(paragraph(t('noEvents')));
   const top = heading({ title: t('events'), details: [t('eventsText', { name })] });
   return { title: t('events'), nav: 'events', body: html`${top}${entries}` };
 }
 
 /** Renders one event type of the catalogue, with its examples and the button that subscribes to it. */
-function entry(view: View, catalogEntry: CatalogEntry, exampleOf: ExampleOf): Html {
+function eventTypeArticle(view: View, catalogEntry: CatalogEntry, findExampleHeaders: FindExampleHeaders): Html {
   const { t, root, canManage } = view;
   const { type, description, deprecated } = catalogEntry;
   const subscribe =
@@ -38,15 +38,15 @@ function entry(view: View, catalogEntry: CatalogEntry, exampleOf: ExampleOf): Ht
       ${subscribe}
     </header>
     <p><bdi>${description}</bdi></p>
-    ${bodySections(view, catalogEntry)}${headersSection(view, exampleOf(type))}
+    ${bodySections(view, catalogEntry)}${headersSection(view, findExampleHeaders(type))}
   </article>`;
 }
 
 /** Renders a block of code that is collapsed behind its label. */
-const section = (label: Html, text: string): Html =>
+const collapsedCode = (label: Html, text: string): Html =>
   html`<details>
     <summary>${label}</summary>
-    ${block(text)}
+    ${codeBlock(text)}
   </details>`;
 
 /**
@@ -54,17 +54,17 @@ const section = (label: Html, text: string): Html =>
  * catalogue only describes `data`.
  */
 function bodySections({ t }: View, { type, example, exampleBody, schema }: CatalogEntry): HtmlValue {
-  if (exampleBody !== undefined) return exampleBody !== null && section(t('example'), readableText(exampleBody));
+  if (exampleBody !== undefined) return exampleBody !== null && collapsedCode(t('example'), readableText(exampleBody));
   const envelope = { type, timestamp: '2026-01-31T12:00:00.000Z', data: example };
   return [
-    section(t('example'), JSON.stringify(envelope, undefined, 2)),
-    schema && section(t('schema'), JSON.stringify(schema, undefined, 2)),
+    collapsedCode(t('example'), JSON.stringify(envelope, undefined, 2)),
+    schema && collapsedCode(t('schema'), JSON.stringify(schema, undefined, 2)),
   ];
 }
 
 /** Renders the request headers of an event type. Their values are left out, because they can be secrets. */
-function headersSection({ t }: View, request: ReturnType<ExampleOf>): HtmlValue {
+function headersSection({ t }: View, request: ReturnType<FindExampleHeaders>): HtmlValue {
   if (!request?.headerNames) return false;
   const lines = [`Content-Type: ${request.contentType}`, ...request.headerNames.map((name) => `${name}: …`)];
-  return section(t('requestHeaders'), lines.join('\n'));
+  return collapsedCode(t('requestHeaders'), lines.join('\n'));
 }

@@ -39,7 +39,7 @@ export function layout(page: Page, frame: Frame): string {
     script: assets + names.script,
     icon: assets + names.icon,
     ...(isWaiting && { head: html`<noscript><meta http-equiv="refresh" content="3" /></noscript>` }),
-    body: html`${header(page, frame)}
+    body: html`${topBar(page, frame)}
       <main
         id="content"
         class="stack"
@@ -55,11 +55,11 @@ export function layout(page: Page, frame: Frame): string {
 }
 
 /** Renders the bar at the top of each page, with logo, navigation and search. */
-function header({ nav, isOutside, hasSearch }: Page, { view, assets, names, isEmbedded }: Frame): Html | false {
+function topBar({ nav, isOutside, hasSearch }: Page, { view, assets, names, isEmbedded }: Frame): Html | false {
   const { t, root, name } = view;
   if (isOutside && isEmbedded) return false;
-  const entry = (each: NonNullable<Page['nav']>): Html =>
-    html`<a href="${root}${each}" ${nav === each && raw('aria-current="page"')}>${t(each)}</a>`;
+  const entry = (section: NonNullable<Page['nav']>): Html =>
+    html`<a href="${root}${section}" ${nav === section && raw('aria-current="page"')}>${t(section)}</a>`;
   const logo = names.logo === undefined ? name : html`<img src="${assets}${names.logo}" alt="${name}" />`;
   const links = html`<nav aria-label="${t('navigation')}">
     ${entry('endpoints')}${entry('messages')}${entry('events')}

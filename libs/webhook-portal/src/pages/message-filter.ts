@@ -1,6 +1,6 @@
 import type { CatalogEntry } from 'nest-deliveries/webhooks';
 import { html, type Html, type HtmlValue, raw } from '../../../pages/src';
-import { states } from './attempts';
+import { stateBadges } from './attempts';
 import { field, timeField } from './field';
 import type { View } from './view';
 
@@ -41,15 +41,15 @@ export const searchField = ({ t }: View, value: string, described?: Html): Html 
   />`;
 
 /** The options of a `select` element. */
-type Options = (readonly [value: string, label: HtmlValue])[];
+type SelectOptions = (readonly [value: string, label: HtmlValue])[];
 
 export function filterForm(view: View, { input, errors, names, hasOrder, catalog }: FilterForm): Html {
   const { t, root } = view;
-  const select = (name: 'type' | 'endpoint' | 'state', known: Options): Html => {
+  const select = (name: 'type' | 'endpoint' | 'state', known: SelectOptions): Html => {
     const chosen = input[name];
     // The form shows the value from the URL even if it is invalid.
     const isOther = chosen !== '' && !known.some(([value]) => value === chosen);
-    const options: Options = [['', t('any')], ...known, ...(isOther ? [[chosen, chosen] as const] : [])];
+    const options: SelectOptions = [['', t('any')], ...known, ...(isOther ? [[chosen, chosen] as const] : [])];
     return field(
       { name, label: t(name), error: errors[name] },
       (described) =>
@@ -68,7 +68,7 @@ export function filterForm(view: View, { input, errors, names, hasOrder, catalog
     )}
     ${(names.size > 1 || input.endpoint !== '') && select('endpoint', [...names])}
     ${select('state', [
-      ...Object.entries(states).map(([state, [, name]]) => [state, t(name)] as const),
+      ...Object.entries(stateBadges).map(([state, [, name]]) => [state, t(name)] as const),
       ...(hasOrder ? [['blocking', t('blocking')] as const] : []),
     ])}
     ${timeField({ name: 'day', label: t('day'), error: errors.day }, 'date', input.day)}

@@ -1,10 +1,22 @@
 import type { EndpointSummary, MessageDetail, WebhookAttempt } from 'nest-deliveries/webhooks';
 import { bodyView, card, facts, heading, html, type Html } from '../../../pages/src';
 import { messageAttempts, stateBadge } from './attempts';
-import { urlOf } from './endpoints-page';
-import { endpointLink, messageLink, namesOf } from './names';
-import { messageActions, orderOf } from './order';
-import { code, given, hidden, joined, live, news, notice, type Page, paragraph, time, type View } from './view';
+import { endpointUrl } from './endpoints-page';
+import { endpointLink, messageLink, endpointNames } from './names';
+import { messageActions, blockingText } from './order';
+import {
+  code,
+  isolatedText,
+  hiddenField,
+  joined,
+  live,
+  liveStatus,
+  notice,
+  type Page,
+  paragraph,
+  time,
+  type View,
+} from './view';
 
 /** The data that the page of one message shows. */
 export interface MessageView {
@@ -18,38 +30,38 @@ export interface MessageView {
 }
 
 /** When the newest manual attempt began, in ms since 1970; 0 without one. */
-export const lastByHand = (attempts: readonly WebhookAttempt[]): number =>
+export const lastManualAttemptAt = (attempts: readonly WebhookAttempt[]): number =>
   attempts.find(({ manual }) => manual)?.at.getTime() ?? 0;
 
 /** Builds the page that shows what happened to a message at each endpoint. */
-export function messagePage(view: View, shown: MessageView): Page {
-  const { message, endpoints, isPending } = shown;
+export function messagePage(view: View, data: MessageView): Page {
+  const { message, endpoints, isPending } = data;
   const { t, root } = view;
   const { id, type, subject, key, createdAt } = message;
-  const names = namesOf(endpoints);
-  const cards = message.endpoints.flatMap((at) => {
-    const endpoint = endpoints.find((each) => each.id === at.endpointId);
-    return endpoint ? [endpointCard(view, message, at, endpoint, names.get(endpoint.id))] : [];
+  const names = endpointNames(endpoints);
+  const cards = message.endpoints.flatMap((atEndpoint) => {
+    const endpoint = endpoints.find((candidate) => candidate.id === atEndpoint.endpointId);
+    return endpoint ? [endpointCard(view, message, atEndpoint, endpoint, names.get(endpoint.id))] : [];
   });
   const about = facts([
     [t('messageId'), code(id)],
     [
       t('subject'),
       subject !== undefined &&
-        html`<a href="${root}messages?search=${encodeURIComponent(subject)}">${given(subject)}</a>`,
+        html`<a href="${root}messages?search=${encodeURIComponent(subject)}">${isolatedText(subject)}</a>`,
     ],
     [t('key'), key !== undefined && code(key)],
     [t('created'), time(view, createdAt, 'exact')],
   ]);
   const body = html`${heading({
     above: html`<a href="${root}messages">${t('messages')}</a>`,
-    title: [given(type), subject !== undefined && html` <span class="dim">${given(subject)}</span>`],
+    title: [isolatedText(type), subject !== undefined && html` <span class="dim">${isolatedText(subject)}</span>`],
   })}
-    ${news('notices', isPending && notice({ tone: 'info', title: t('resendPending') }))}
+    ${liveStatus('notices', isPending && notice({ tone: 'info', title: t('resendPending') }))}
     ${live('endpoints', cards.length > 0 ? cards : notice({ tone: 'plain', title: t('notSent') }))}
     <div class="columns">
       ${card({ title: t('details') }, about)}
-      ${contentCard(view, shown, names)}
+      ${contentCard(view, data, names)}
     </div>`;
   return { title: type, nav: 'messages', body, isWaiting: isPending };
 }
@@ -68,14 +80,14 @@ function contentCard(
   const nameOf = ({ id }: EndpointSummary): string => names.get(id) ?? id;
   const current = endpoints.find(({ id }) => id === bodyEndpointId);
   const others = endpoints.filter(
-    (each) => each !== current && message.endpoints.some(({ endpointId }) => endpointId === each.id),
+    (candidate) => candidate !== current && message.endpoints.some(({ endpointId }) => endpointId === candidate.id),
   );
-  const mayDiffer = others.length > 0 && [current, ...others].some((each) => each?.format !== undefined);
-  const links = joined(others.map((each) => messageLink(view, message.id, nameOf(each), each.id)));
+  const mayDiffer = others.length > 0 && [current, ...others].some((candidate) => candidate?.format !== undefined);
+  const links = joined(others.map((candidate) => messageLink(view, message.id, nameOf(candidate), candidate.id)));
   const choice =
     mayDiffer &&
     current &&
-    html`<p class="dim">${t('contentFor', { endpoint: given(nameOf(current)) })} ${t('contentForOthers', { endpoints: links })}</p>`;
+    html`<p class="dim">${t('contentFor', { endpoint: isolatedText(nameOf(current)) })} ${t('contentForOthers', { endpoints: links })}</p>`;
   const missing = current?.format === undefined ? 'unreadable' : 'contentUnavailable';
   const content = message.body === undefined ? paragraph(t(missing)) : bodyView(Buffer.from(message.body), texts);
   return card({ title: t('content') }, choice ? html`<div class="stack">${choice}${content}</div>` : content);
@@ -85,20 +97,26 @@ function contentCard(
 function endpointCard(
   view: View,
   message: MessageDetail,
-  at: MessageDetail['endpoints'][number],
+  atEndpoint: MessageDetail['endpoints'][number],
   endpoint: EndpointSummary,
   name: string | undefined,
 ): Html {
   const { t, canManage } = view;
-  const { state, attempts, nextAttemptAt, blocks } = at;
-  const actions = messageActions(view, message.id, at, endpoint, hidden('after', lastByHand(attempts)));
+  const { state, attempts, nextAttemptAt, blocks } = atEndpoint;
+  const actions = messageActions(
+    view,
+    message.id,
+    atEndpoint,
+    endpoint,
+    hiddenField('after', lastManualAttemptAt(attempts)),
+  );
   const next = state === 'waiting' && nextAttemptAt && t('nextAttempt', { at: time(view, nextAttemptAt, 'exact') });
-  const order = orderOf(view, message, at);
+  const order = blockingText(view, message, atEndpoint);
   return html`<section class="card flush">
     <header>
       <div>
-        <h2>${endpointLink(view, endpoint, name)} ${stateBadge(view, at)}</h2>
-        <span class="hint">${joined([urlOf(view, endpoint), next], ' · ')}</span>
+        <h2>${endpointLink(view, endpoint, name)} ${stateBadge(view, atEndpoint)}</h2>
+        <span class="hint">${joined([endpointUrl(view, endpoint), next], ' · ')}</span>
       </div>
       <div class="buttons">${actions}</div>
     </header>

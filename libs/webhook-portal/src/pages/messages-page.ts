@@ -3,8 +3,8 @@ import { card, heading, html, type Html, type HtmlValue, type Row, table } from 
 import { stateBadge } from './attempts';
 import { filterForm, type FilterForm } from './message-filter';
 import { messageLink } from './names';
-import { orderOf } from './order';
-import { code, empty, given, notice, type Page, paragraph, time, type View } from './view';
+import { blockingText } from './order';
+import { code, emptyState, isolatedText, notice, type Page, paragraph, time, type View } from './view';
 
 /** The data that the page with the list of messages shows. */
 export interface MessagesView extends FilterForm {
@@ -18,39 +18,39 @@ export interface MessagesView extends FilterForm {
   readonly similar: string | undefined;
 }
 
-export function messagesPage(view: View, shown: MessagesView): Page {
+export function messagesPage(view: View, data: MessagesView): Page {
   const { t, root } = view;
-  const { messages, input, warnings } = shown;
+  const { messages, input, warnings } = data;
   const query = new URLSearchParams(Object.entries(input).filter(([, value]) => value));
   const hasMessages = messages !== undefined && (messages.items.length > 0 || messages.next !== undefined);
-  const csv = html`<a class="button" href="${root}messages.csv${withMark(query)}" download>${t('exportCsv')}</a>`;
+  const csv = html`<a class="button" href="${root}messages.csv${querySuffix(query)}" download>${t('exportCsv')}</a>`;
   const body = html`${heading({ title: t('messages'), actions: hasMessages && csv })}
   ${warnings.map((title) => notice({ tone: 'warn', title }))}
-  ${(query.size > 0 || hasMessages) && filterForm(view, shown)}${messages && list(view, shown, messages, query)}`;
+  ${(query.size > 0 || hasMessages) && filterForm(view, data)}${messages && messageList(view, data, messages, query)}`;
   return { title: t('messages'), nav: 'messages', hasSearch: true, body, status: messages ? 200 : 400 };
 }
 
 /** Writes a query with its leading question mark, or an empty text if it has no parameters. */
-const withMark = (query: URLSearchParams): string => (query.size > 0 ? `?${query.toString()}` : '');
+const querySuffix = (query: URLSearchParams): string => (query.size > 0 ? `?${query.toString()}` : '');
 
 /** Renders the table of messages with its paging links, or says that no message was found. */
-function list(
+function messageList(
   view: View,
-  shown: MessagesView,
+  data: MessagesView,
   { items, next }: WebhookPage<MessageSummary>,
   query: URLSearchParams,
 ): Html {
   const { t, root } = view;
-  const { input, names, isOlder, similar } = shown;
-  const onwards = next && `${root}messages${withMark(new URLSearchParams([...query, ['before', next]]))}`;
+  const { input, names, isOlder, similar } = data;
+  const olderUrl = next && `${root}messages${querySuffix(new URLSearchParams([...query, ['before', next]]))}`;
   const links = [
-    isOlder && html`<a href="${root}messages${withMark(query)}">${t('newest')}</a>`,
-    onwards && html`<a href="${onwards}">${items.length > 0 ? t('older') : t('lookFurther')}</a>`,
+    isOlder && html`<a href="${root}messages${querySuffix(query)}">${t('newest')}</a>`,
+    olderUrl && html`<a href="${olderUrl}">${items.length > 0 ? t('older') : t('lookFurther')}</a>`,
   ];
   if (items.length === 0) {
-    if (query.size === 0 && !isOlder) return empty(paragraph(t('noMessages')));
+    if (query.size === 0 && !isOlder) return emptyState(paragraph(t('noMessages')));
     const suggestion = similar && html`<a href="${root}messages?type=${similar}">${code(similar)}</a>`;
-    return empty(
+    return emptyState(
       html`<h2>${t(next || isOlder ? 'noneSoFar' : 'noneFound')}</h2>`,
       paragraph(suggestion ? t('didYouMean', { name: suggestion }) : input.search !== '' && t('searchAdvice')),
       links.map(paragraph),
@@ -64,24 +64,26 @@ function list(
       { label: t.plain('state') },
       { label: t.plain('created'), kind: 'fit' },
     ],
-    items.map((message) => row(view, message, names)),
+    items.map((message) => messageRow(view, message, names)),
   );
   const footer = links.some(Boolean) && html`<footer>${links}</footer>`;
   return html`<div class="messages">${card({ isFlush: true }, rows, footer)}</div>`;
 }
 
-function row(view: View, message: MessageSummary, names: ReadonlyMap<string, string>): Row {
+function messageRow(view: View, message: MessageSummary, names: ReadonlyMap<string, string>): Row {
   const { id, type, subject, createdAt, endpoints } = message;
-  const results = endpoints.map((at) => {
+  const results = endpoints.map((atEndpoint) => {
     // With a single endpoint, its name would be the same in each row.
-    const name = names.size > 1 && names.get(at.endpointId);
-    const order = (at.blocks ?? at.waitsFor) !== undefined && html`<small>${orderOf(view, message, at)}</small>`;
-    return html`<li>${stateBadge(view, at)} ${name && given(name)} ${order}</li>`;
+    const name = names.size > 1 && names.get(atEndpoint.endpointId);
+    const order =
+      (atEndpoint.blocks ?? atEndpoint.waitsFor) !== undefined &&
+      html`<small>${blockingText(view, message, atEndpoint)}</small>`;
+    return html`<li>${stateBadge(view, atEndpoint)} ${name && isolatedText(name)} ${order}</li>`;
   });
   return {
     cells: [
       html`${messageLink(view, id, type)}<small>${code(id)}</small>`,
-      subject !== undefined && given(subject),
+      subject !== undefined && isolatedText(subject),
       results.length > 0 ? html`<ul class="results">${results}</ul>` : stateBadge(view, { state: 'not_sent' }),
       time(view, createdAt, 'exact'),
     ],

@@ -1,29 +1,29 @@
 import type { WebhookEndpoint } from 'nest-deliveries/webhooks';
 import { html, type Html } from '../../../pages/src';
-import { given, type View } from './view';
+import { isolatedText, type View } from './view';
 
 /** The fields from which the display name of an endpoint is made. */
-type Named = Pick<WebhookEndpoint, 'description' | 'url' | 'id'>;
+type NameableEndpoint = Pick<WebhookEndpoint, 'description' | 'url' | 'id'>;
 
 /** Returns the host and path of an endpoint's URL, or its id if the URL can't be read. */
-function addressOf({ url, id }: Named): string {
+function hostAndPath({ url, id }: NameableEndpoint): string {
   if (url === undefined) return id;
   const { host, pathname } = new URL(url);
   return host + pathname.replace(/^\/$/, '');
 }
 
 /** The title of an endpoint: its description, or else the host and path of its URL. */
-export const titleOf = (endpoint: Named): string => endpoint.description || addressOf(endpoint);
+export const endpointTitle = (endpoint: NameableEndpoint): string => endpoint.description || hostAndPath(endpoint);
 
 /** Returns a distinct display name for each endpoint, by id. Equal titles get the address, or else the end of the id. */
-export function namesOf(endpoints: readonly Named[]): ReadonlyMap<string, string> {
-  const withAddress = (each: Named): string =>
-    each.description ? `${each.description} (${addressOf(each)})` : addressOf(each);
-  const titles = endpoints.map(titleOf);
+export function endpointNames(endpoints: readonly NameableEndpoint[]): ReadonlyMap<string, string> {
+  const withAddress = (endpoint: NameableEndpoint): string =>
+    endpoint.description ? `${endpoint.description} (${hostAndPath(endpoint)})` : hostAndPath(endpoint);
+  const titles = endpoints.map(endpointTitle);
   const longTitles = endpoints.map(withAddress);
   const isUnique = (name: string, names: readonly string[]): boolean => names.indexOf(name) === names.lastIndexOf(name);
-  const distinctName = (endpoint: Named): string => {
-    const title = titleOf(endpoint);
+  const distinctName = (endpoint: NameableEndpoint): string => {
+    const title = endpointTitle(endpoint);
     if (isUnique(title, titles)) return title;
     const longTitle = withAddress(endpoint);
     return isUnique(longTitle, longTitles) ? longTitle : `${title} (…${endpoint.id.slice(-6)})`;
@@ -31,8 +31,11 @@ export function namesOf(endpoints: readonly Named[]): ReadonlyMap<string, string
   return new Map(endpoints.map((endpoint) => [endpoint.id, distinctName(endpoint)]));
 }
 
-export const endpointLink = ({ root }: View, endpoint: Named, name: string = titleOf(endpoint)): Html =>
-  html`<a href="${root}endpoints/${endpoint.id}">${given(name)}</a>`;
+export const endpointLink = (
+  { root }: View,
+  endpoint: NameableEndpoint,
+  name: string = endpointTitle(endpoint),
+): Html => html`<a href="${root}endpoints/${endpoint.id}">${isolatedText(name)}</a>`;
 
 /**
  * Renders a link to the page of a message.
@@ -40,4 +43,4 @@ export const endpointLink = ({ root }: View, endpoint: Named, name: string = tit
  * @param endpointId the endpoint in whose format that page shows the body
  */
 export const messageLink = ({ root }: View, id: string, label: string = id, endpointId?: string): Html =>
-  html`<a href="${root}messages/${id}${endpointId && `?endpoint=${endpointId}`}">${given(label)}</a>`;
+  html`<a href="${root}messages/${id}${endpointId && `?endpoint=${endpointId}`}">${isolatedText(label)}</a>`;

@@ -2,25 +2,30 @@ import type { EndpointSummary, MessageAtEndpoint, MessageSummary, WebhookPage } 
 import { card, html, type Html, type HtmlValue, table } from '../../../pages/src';
 import { stateBadge } from './attempts';
 import { messageLink } from './names';
-import { form, given, hidden, type View } from './view';
+import { form, isolatedText, hiddenField, type View } from './view';
 
 /** The maximum number of blocking messages that the page of an endpoint lists. */
-const most = 5;
+const maxBlockingRows = 5;
 
 /** Renders the card with the messages for which others wait at an ordered endpoint. */
 export function blockingCard(view: View, endpoint: EndpointSummary, page: WebhookPage<MessageSummary>): HtmlValue {
   const { t, root, canManage } = view;
   if (page.items.length === 0) return false;
-  const rows = page.items.slice(0, most).map((message) => {
-    const at = message.endpoints.find(({ endpointId }) => endpointId === endpoint.id)!;
-    const actions = html`<div class="buttons">${messageActions(view, message.id, at, endpoint)}</div>`;
+  const rows = page.items.slice(0, maxBlockingRows).map((message) => {
+    const atEndpoint = message.endpoints.find(({ endpointId }) => endpointId === endpoint.id)!;
+    const actions = html`<div class="buttons">${messageActions(view, message.id, atEndpoint, endpoint)}</div>`;
     return {
-      cells: [messageLink(view, message.id, message.type), stateBadge(view, at), orderOf(view, message, at), actions],
+      cells: [
+        messageLink(view, message.id, message.type),
+        stateBadge(view, atEndpoint),
+        blockingText(view, message, atEndpoint),
+        actions,
+      ],
     };
   });
   const all = html`<a href="${root}messages?endpoint=${endpoint.id}&state=blocking">${t('showAll')}</a>`;
   return card(
-    { title: t('blockingTitle'), beside: (page.items.length > most || page.next) && all, isFlush: true },
+    { title: t('blockingTitle'), beside: (page.items.length > maxBlockingRows || page.next) && all, isFlush: true },
     table(
       t.plain('blockingTitle'),
       [
@@ -36,13 +41,13 @@ export function blockingCard(view: View, endpoint: EndpointSummary, page: Webhoo
 }
 
 /** Says how many messages wait for this one at an ordered endpoint, or for which message this one waits. */
-export function orderOf(
+export function blockingText(
   view: View,
   { subject = '' }: MessageSummary,
   { blocks, waitsFor }: MessageAtEndpoint,
 ): HtmlValue {
   if (waitsFor !== undefined) return view.t('waitsFor', { message: messageLink(view, waitsFor) });
-  return blocks !== undefined && view.t('blocks', { count: blocks, subject: given(subject) });
+  return blocks !== undefined && view.t('blocks', { count: blocks, subject: isolatedText(subject) });
 }
 
 /**
@@ -63,7 +68,7 @@ export function messageActions(
     form(
       view,
       `messages/${id}/${name}`,
-      html`${hidden('endpoint', endpointId)}${more}<button class="slim">${label}</button>`,
+      html`${hiddenField('endpoint', endpointId)}${more}<button class="slim">${label}</button>`,
     );
   const label = state === 'waiting' && blocks === undefined ? t('sendNow') : t('resend');
   return [

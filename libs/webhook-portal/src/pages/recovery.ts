@@ -35,20 +35,20 @@ export function recoveryNotice(view: View, recovery: Recovery | undefined): Html
   if (state === 'sending') {
     const title = t('recovering', { count });
     const bar = html`<progress max="${count}" value="${count - left}" aria-label="${title}"></progress>`;
-    return notice({ tone: 'info', title }, bar, paragraph(countsOf(view, recovery)));
+    return notice({ tone: 'info', title }, bar, paragraph(recoveryCounts(view, recovery)));
   }
   const ended = endedAt && html` <span class="dim">${time(view, endedAt)}</span>`;
   if (accepted === count) return notice({ tone: 'good', title: [t('recovered', { count }), ended] });
   return notice(
     { tone: 'warn', title: [t(state === 'stopped' ? 'recoveryStopped' : 'recoveredPartly'), ended] },
-    paragraph(countsOf(view, recovery)),
+    paragraph(recoveryCounts(view, recovery)),
     lastFailure && diagnosis(view, lastFailure),
     state === 'stopped' && paragraph(t('recoveryAdvice')),
   );
 }
 
 /** Lists how many messages of a recovery were accepted, have failed, are left and were skipped. */
-const countsOf = ({ t }: View, { accepted, failed, left, skipped }: Recovery): Html =>
+const recoveryCounts = ({ t }: View, { accepted, failed, left, skipped }: Recovery): Html =>
   joined([
     t('accepted', { count: accepted }),
     failed > 0 && t('failedCount', { count: failed }),

@@ -3,32 +3,32 @@ import { card, heading, html, type Html, type HtmlValue } from '../../../pages/s
 import { timeField } from './field';
 import { endpointLink } from './names';
 import { missedNotice } from './recovery';
-import { button, form, hidden, notice, type Page, type View } from './view';
+import { button, form, hiddenField, notice, type Page, type View } from './view';
 
 /** The name of one of the two fields that limit the time span of a resend. */
-type End = 'from' | 'until';
+type SpanField = 'from' | 'until';
 
 /** The data that the page for resending failed messages shows. */
 export interface ResendView {
   readonly endpoint: EndpointSummary;
   /** The values of the fields. */
-  readonly input: Readonly<Record<End, string>>;
-  readonly errors: Readonly<Partial<Record<End, HtmlValue>>>;
+  readonly input: Readonly<Record<SpanField, string>>;
+  readonly errors: Readonly<Partial<Record<SpanField, HtmlValue>>>;
   /** The number of failed messages in the time span. Undefined for a disabled endpoint, and if a field is invalid. */
-  readonly counted: (FailedCount & Readonly<Record<End, Date>>) | undefined;
+  readonly counted: (FailedCount & Readonly<Record<SpanField, Date>>) | undefined;
 }
 
 /**
  * The most messages that are resent at once. More are spread over ten minutes, so that they don't overload a receiver
  * that has just recovered.
  */
-const few = 50;
+const maxResentAtOnce = 50;
 
 /** Builds the page that counts the failed messages of a time span, and offers to resend them. */
 export function resendPage(view: View, { endpoint, input, errors, counted }: ResendView): Page {
   const { t, root } = view;
   const path = `endpoints/${endpoint.id}`;
-  const end = (name: End): Html =>
+  const end = (name: SpanField): Html =>
     timeField({ name, label: t(name), error: errors[name] }, 'datetime-local', input[name]);
   const span = html`<form class="filter" action="${root}${path}/resend">
     ${end('from')}${end('until')}
@@ -48,14 +48,14 @@ export function resendPage(view: View, { endpoint, input, errors, counted }: Res
 function resendForm(view: View, path: string, counted: NonNullable<ResendView['counted']>): Html {
   const { t, root } = view;
   const { count } = counted;
-  const fields = (['from', 'until', 'asOf'] as const).map((name) => hidden(name, counted[name].toISOString()));
+  const fields = (['from', 'until', 'asOf'] as const).map((name) => hiddenField(name, counted[name].toISOString()));
   return form(
     view,
     `${path}/resend`,
     html`${fields}
       <div class="buttons">
-        <button class="key" name="over" value="${count > few ? '10m' : '0ms'}">
-          ${t(count > few ? 'resendOver' : 'resendNow', { count })}</button
+        <button class="key" name="over" value="${count > maxResentAtOnce ? '10m' : '0ms'}">
+          ${t(count > maxResentAtOnce ? 'resendOver' : 'resendNow', { count })}</button
         ><a class="button" href="${root}${path}">${t('cancel')}</a>
       </div>`,
   );

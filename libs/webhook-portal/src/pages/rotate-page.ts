@@ -2,7 +2,7 @@ import type { EndpointSummary, WebhookEndpoint } from 'nest-deliveries/webhooks'
 import { card, heading, html, type Html } from '../../../pages/src';
 import { option } from './field';
 import { endpointLink } from './names';
-import { button, form, hidden, notice, type Page, time, type View } from './view';
+import { button, form, hiddenField, notice, type Page, time, type View } from './view';
 
 /**
  * Whether the endpoint's custom format signs its requests. Such a format uses one secret, while Standard Webhooks signs
@@ -38,7 +38,7 @@ export function rotatePage(view: View, endpoint: EndpointSummary, hasRevoked: bo
   const choice = (value: string, label: Html, hint: Html): Html =>
     option({ type: 'radio', name: 'old', value, isChecked: value === 'keep' }, label, hint);
   const keepHint = t(hasOwnSignature(endpoint) ? 'keepOldSigningHint' : 'keepOldSecretHint');
-  const fields = html`${hidden('replaces', secretId)}
+  const fields = html`${hiddenField('replaces', secretId)}
     <fieldset class="described">
       <legend>${t('whyRotate')}</legend>
       ${choice('keep', t('keepOldSecret'), keepHint)}${choice('end', t('endOldSecret'), t('endOldSecretHint'))}

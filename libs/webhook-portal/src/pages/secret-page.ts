@@ -21,15 +21,17 @@ export function secretPage(view: View, { endpoint, secrets, aboutOld }: SecretVi
   const { t, root, name } = view;
   const canSwitch = hasOwnSignature(endpoint) && endpoint.oldSecretsExpireAt !== undefined;
   const hasStandardSignature = secrets.secret !== undefined && !hasOwnSignature(endpoint);
-  const onwards = html`<div class="buttons">
+  const buttons = html`<div class="buttons">
     <a class="button key" href="${root}endpoints/${endpoint.id}">${t('done')}</a>${canSwitch && revokeButton(view, endpoint)}
   </div>`;
   const known = Object.entries(secrets) as [keyof ShownSecrets, string][];
-  const fields = known.map(([each, value]) => secretField(view, each, value, known.length > 1));
+  const fields = known.map(([secretName, value]) => secretField(view, secretName, value, known.length > 1));
   const text = known.length > 0 ? html`<p id="once">${t('secretOnce')} ${aboutOld}</p>` : paragraph(t('secretShown'));
-  const examples = Object.entries(verification).map(([language, code], at) => example(language, code, at === 0));
+  const examples = Object.entries(verification).map(([language, code], at) =>
+    verificationExample(language, code, at === 0),
+  );
   const body = html`<div class="stack narrow">
-    ${heading({ title: t('secret') })}${card({}, html`<div class="stack">${text}${fields}${onwards}</div>`)}
+    ${heading({ title: t('secret') })}${card({}, html`<div class="stack">${text}${fields}${buttons}</div>`)}
     ${hasStandardSignature && card({ title: t('verify') }, paragraph(t('verifyText', { name })), examples)}
   </div>`;
   return { title: t('secret'), nav: 'endpoints', body };
@@ -50,7 +52,7 @@ const secretField = ({ t }: View, name: keyof ShownSecrets, value: string, isLab
   </div>`;
 
 /** Renders the collapsible code that verifies a signature in one programming language. */
-const example = (language: string, code: string, isOpen: boolean): Html =>
+const verificationExample = (language: string, code: string, isOpen: boolean): Html =>
   html`<details name="language" ${isOpen && html` open`}>
     <summary>${language}</summary>
     <pre tabindex="0">${code}</pre>

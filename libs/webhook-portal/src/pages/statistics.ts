@@ -14,26 +14,26 @@ export interface Performance {
 }
 
 /** Renders the card with an endpoint's key figures, and the charts of its success rate and response time. */
-export function performance(view: View, endpoint: EndpointSummary, { period, statistics }: Performance): Html {
+export function performanceCard(view: View, endpoint: EndpointSummary, { period, statistics }: Performance): Html {
   const { t, root } = view;
-  const choices = periods.map((each) => ({
-    label: t(`period${each}`),
-    href: `${root}endpoints/${endpoint.id}?period=${each}`,
-    isCurrent: each === period,
+  const choices = periods.map((choice) => ({
+    label: t(`period${choice}`),
+    href: `${root}endpoints/${endpoint.id}?period=${choice}`,
+    isCurrent: choice === period,
   }));
   const { successRate } = statistics;
   return card(
     { title: t('performance'), beside: tabs(t.plain('period'), choices), isFlush: true },
-    figures(view, endpoint, statistics),
+    keyFigures(view, endpoint, statistics),
     successRate === undefined
       ? html`<p class="dim">${t('noAttemptsInPeriod')}</p>`
-      : charts(view, statistics, successRate),
+      : performanceCharts(view, statistics, successRate),
     statistics.capped && paragraph(t('onlySince', { since: time(view, statistics.from) })),
   );
 }
 
 /** Renders an endpoint's success rate, its response time, and its numbers of waiting and failed messages. */
-function figures(view: View, { id, condition }: EndpointSummary, statistics: EndpointStatistics): Html {
+function keyFigures(view: View, { id, condition }: EndpointSummary, statistics: EndpointStatistics): Html {
   const { t, root, times } = view;
   const { successRate, accepted, failed, medianMs, p95Ms } = statistics;
   const messages = (state: 'waiting' | 'failed') => ({
@@ -59,12 +59,16 @@ function figures(view: View, { id, condition }: EndpointSummary, statistics: End
 }
 
 /** Renders the charts of an endpoint's success rate and response time. */
-function charts({ t, times }: View, { buckets, stepMs, medianMs }: EndpointStatistics, successRate: number): Html {
+function performanceCharts(
+  { t, times }: View,
+  { buckets, stepMs, medianMs }: EndpointStatistics,
+  successRate: number,
+): Html {
   const texts = { table: t.plain('showTable'), time: t.plain('time') };
-  const pointsOf = (valuesOf: (bucket: (typeof buckets)[number]) => (number | undefined)[]) =>
+  const toPoints = (pickValues: (bucket: (typeof buckets)[number]) => (number | undefined)[]) =>
     buckets.map((bucket) => ({
       label: times.step(bucket.at, stepMs),
-      values: valuesOf(bucket).map((value) => value ?? null),
+      values: pickValues(bucket).map((value) => value ?? null),
     }));
   const success = timeChart({
     title: t.plain('successRate'),
@@ -72,7 +76,7 @@ function charts({ t, times }: View, { buckets, stepMs, medianMs }: EndpointStati
     kind: 'line',
     top: 1,
     series: [{ label: t.plain('successRate'), tone: 'good' }],
-    points: pointsOf((bucket) => [bucket.successRate]),
+    points: toPoints((bucket) => [bucket.successRate]),
     format: (share) => times.percent(share),
     texts,
   });
@@ -88,7 +92,7 @@ function charts({ t, times }: View, { buckets, stepMs, medianMs }: EndpointStati
       { label: t.plain('median'), tone: 'info' },
       { label: t.plain('percentile95'), tone: 'warn' },
     ],
-    points: pointsOf((bucket) => [bucket.medianMs, bucket.p95Ms]),
+    points: toPoints((bucket) => [bucket.medianMs, bucket.p95Ms]),
     format: (ms) => times.duration(ms),
     texts,
   });

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { card, html, type Html, type HtmlValue, type Tone } from '../../../pages/src';
-import type { Times } from '../link/locale';
+import type { Formatters } from '../link/locale';
 import type { Phrases, PlainPhraseName } from '../texts/phrases';
 
 /** The context in which each page is rendered: the visitor's language, time zone and rights, and the portal's settings. */
@@ -9,7 +9,7 @@ export interface View {
   readonly name: string;
   /** Translates a text into the visitor's language. */
   readonly t: Phrases;
-  readonly times: Times;
+  readonly times: Formatters;
   /** Relative path to the first page, with a trailing slash. */
   readonly root: string;
   readonly canManage: boolean;
@@ -38,7 +38,7 @@ export interface Page {
 }
 
 /** The redirect with which an action answers. Its target is relative to the first page. */
-export interface GoTo {
+export interface Redirect {
   readonly goTo: string;
 }
 
@@ -47,24 +47,24 @@ export const time = ({ times }: View, at: Date, kind: 'moment' | 'exact' = 'mome
   html`<time datetime="${at.toISOString()}" dir="auto">${times[kind](at)}</time>`;
 
 /** Isolates a text of a customer or of the application, whose writing direction may differ from that of the page. */
-export const given = (text: string): Html => html`<bdi>${text}</bdi>`;
+export const isolatedText = (text: string): Html => html`<bdi>${text}</bdi>`;
 
 export const code = (text: string): Html => html`<code>${text}</code>`;
 
 /** Renders preformatted text that can be scrolled with the keyboard. */
-export const block = (text: string): Html => html`<pre tabindex="0">${text}</pre>`;
+export const codeBlock = (text: string): Html => html`<pre tabindex="0">${text}</pre>`;
 
 /** Puts a separator between the parts that are shown. */
 export const joined = (parts: readonly HtmlValue[], separator = ', '): Html =>
   html`${parts.filter(Boolean).map((part, at) => [at > 0 && separator, part])}`;
 
-export const hidden = (name: string, value: HtmlValue): Html =>
+export const hiddenField = (name: string, value: HtmlValue): Html =>
   html`<input type="hidden" name="${name}" value="${value}" />`;
 
 /** Renders a form that changes something. Its field `once` is an idempotency key, so that a double click acts once. */
 export const form = ({ root, formToken }: View, action: string, content: Html): Html =>
   html`<form method="post" action="${root}${action}">
-    ${formToken && hidden('token', formToken)}${hidden('once', randomUUID())}${content}
+    ${formToken && hiddenField('token', formToken)}${hiddenField('once', randomUUID())}${content}
   </form>`;
 
 /** A form with nothing but a button. */
@@ -76,7 +76,7 @@ export const live = (name: string, ...content: HtmlValue[]): Html =>
   html`<div class="stack" data-live="${name}">${content}</div>`;
 
 /** A part of the page that is replaced while the page waits for a result, and whose changes screen readers announce. */
-export const news = (name: string, ...content: HtmlValue[]): Html =>
+export const liveStatus = (name: string, ...content: HtmlValue[]): Html =>
   html`<div class="stack" data-live="${name}" role="status">${content}</div>`;
 
 /** The color, headline and buttons of a notice. */
@@ -100,10 +100,10 @@ export const notice = ({ tone, title, actions }: Notice, ...details: HtmlValue[]
 export const paragraph = (text: HtmlValue): HtmlValue => text && html`<p>${text}</p>`;
 
 /** Renders the card that is shown instead of an empty list. */
-export const empty = (...content: HtmlValue[]): Html =>
+export const emptyState = (...content: HtmlValue[]): Html =>
   card({ isFlush: true }, html`<div class="empty">${content}</div>`);
 
 /** Builds an error page with a title, an explanation and an HTTP status. */
 export function problemPage({ t }: View, title: PlainPhraseName, text: HtmlValue, status: number): Page {
-  return { title: t(title), status, body: empty(html`<h1>${t(title)}</h1>`, paragraph(text)) };
+  return { title: t(title), status, body: emptyState(html`<h1>${t(title)}</h1>`, paragraph(text)) };
 }

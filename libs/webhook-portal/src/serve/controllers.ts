@@ -25,11 +25,11 @@ import {
   whyForeign,
 } from '../../../pages/src';
 import { knownZone } from '../link/locale';
-import { type LinkedVisit, linkRoute, linkSegments, PortalLinks } from '../link/portal-links';
+import { type LinkedVisit, linkRoute, linkSegmentCount, PortalLinks } from '../link/portal-links';
 import { problemPage } from '../pages/view';
 import type { ResolvedSession, ResolvedEarlyOptions, ResolvedPortalOptions } from '../webhook-portal.options';
 import { PortalRoutes } from './portal-routes';
-import { type Address, portalOptions, PortalServer, type Visitor } from './portal-server';
+import { type PageAddress, portalOptionsToken, PortalServer, type Visitor } from './portal-server';
 import type { Action } from './visit';
 
 /** The name of the cookie that remembers the time zone of a signed-in user's browser. */
@@ -37,12 +37,12 @@ const zoneCookie = 'nest-deliveries-zone';
 
 /** Creates the controllers of a portal module. Each module gets its own classes, because paths and guards differ. */
 export function portalControllers({ path, linkDecorators, session }: ResolvedEarlyOptions): Type[] {
-  const open = [linkController(path), assetController(path)];
-  for (const controller of open) for (const decorate of linkDecorators) decorate(controller);
-  if (!session) return open;
+  const publicControllers = [linkController(path), assetController(path)];
+  for (const controller of publicControllers) for (const decorate of linkDecorators) decorate(controller);
+  if (!session) return publicControllers;
   const signedIn = sessionController(path, session);
   decorateRoutes(signedIn, session.decorators ?? []);
-  return [...open, signedIn];
+  return [...publicControllers, signedIn];
 }
 
 /** Creates the controller that serves the style sheet, the script and the logo. */
@@ -54,7 +54,7 @@ function assetController(path: string): Type {
 
     @Get(':name')
     asset(@Param('name') name: string, @Res() response: unknown): void {
-      this.server.asset(response, name);
+      this.server.sendAsset(response, name);
     }
   }
   return PortalAssetController;
@@ -68,7 +68,7 @@ function linkController(path: string): Type {
     constructor(
       @Inject(PortalServer) private readonly server: PortalServer,
       @Inject(PortalLinks) private readonly links: PortalLinks,
-      @Inject(portalOptions) private readonly options: ResolvedPortalOptions,
+      @Inject(portalOptionsToken) private readonly options: ResolvedPortalOptions,
     ) {
       super();
     }
@@ -76,19 +76,19 @@ function linkController(path: string): Type {
     /** Answers with a new token, for a page that stays open. */
     @Get('renew')
     renew(@Req() request: IncomingRequest, @Res() response: unknown): void {
-      const visit = this.links.read(linkOf(request, 1));
-      if (visit) this.server.text(response, this.links.issue(visit, visit.openedAt));
-      else this.server.ended(request, response, addressOf(1));
+      const visit = this.links.read(linkToken(request, 1));
+      if (visit) this.server.sendText(response, this.links.issue(visit, visit.openedAt));
+      else this.server.sendExpired(request, response, linkPageAddress(1));
     }
 
     protected async serve(request: IncomingRequest, response: unknown, depth: number, action: Action): Promise<void> {
-      const visit = this.links.read(linkOf(request, depth));
-      const address = addressOf(depth);
-      if (!visit) return this.server.ended(request, response, address);
+      const visit = this.links.read(linkToken(request, depth));
+      const address = linkPageAddress(depth);
+      if (!visit) return this.server.sendExpired(request, response, address);
       if (request.method === 'GET') {
         const next = this.nextLink(request, visit);
-        const page = stepsOf(request).slice(-depth).join('/') + queryWithoutZone(request);
-        if (next) return this.server.goTo(response, `${rootOf(request, depth)}${aboveLink}${next}/${page}`);
+        const page = pathSegments(request).slice(-depth).join('/') + queryWithoutZone(request);
+        if (next) return this.server.redirect(response, `${rootOf(request, depth)}${pathAboveToken}${next}/${page}`);
       }
       const visitor: Visitor = { ...visit, canManage: visit.rights === 'manage', endsAt: new Date(visit.endsAt) };
       return this.server.serve(
@@ -110,21 +110,21 @@ function linkController(path: string): Type {
   return PortalLinkController;
 }
 
-const stepsOf = (request: IncomingRequest): string[] => pathOf(request).split('/').filter(Boolean);
+const pathSegments = (request: IncomingRequest): string[] => pathOf(request).split('/').filter(Boolean);
 
 /** Extracts the link's token from the path of a request for a page with `depth` segments. */
-const linkOf = (request: IncomingRequest, depth: number): string =>
+const linkToken = (request: IncomingRequest, depth: number): string =>
   decodeURIComponent(
-    stepsOf(request)
-      .slice(-depth - linkSegments, -depth)
+    pathSegments(request)
+      .slice(-depth - linkSegmentCount, -depth)
       .join('/'),
   );
 
 /** The relative path from the root of a link's pages to the folder above the token. */
-const aboveLink = '../'.repeat(linkSegments);
+const pathAboveToken = '../'.repeat(linkSegmentCount);
 
 /** Describes where a page behind a link is: its depth, and the way to the assets. */
-const addressOf = (depth: number): Address => ({ depth, assets: `${aboveLink}../assets/` });
+const linkPageAddress = (depth: number): PageAddress => ({ depth, assets: `${pathAboveToken}../assets/` });
 
 function queryWithoutZone(request: IncomingRequest): string {
   const query = queryOf(request);
@@ -141,7 +141,7 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
     constructor(
       @Inject(PortalServer) private readonly server: PortalServer,
       @Inject(SiteRoutes) private readonly routes: SiteRoutes,
-      @Inject(portalOptions) private readonly options: ResolvedPortalOptions,
+      @Inject(portalOptionsToken) private readonly options: ResolvedPortalOptions,
     ) {
       super();
     }
@@ -149,21 +149,21 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
     /** Redirects from the portal's own path to the list of endpoints. */
     @Get()
     start(@Req() request: IncomingRequest, @Res() response: unknown): void {
-      this.server.goTo(response, `${this.routes.folderFromStart(request)}endpoints`);
+      this.server.redirect(response, `${this.routes.folderFromStart(request)}endpoints`);
     }
 
     protected async serve(request: IncomingRequest, response: unknown, depth: number, action: Action): Promise<void> {
       const tenant = await tenantOf(request);
       if (!tenant) throw new ForbiddenException('This user has no webhooks.');
       const { token, cookie } = formToken(request);
-      if (cookie) this.server.cookie(response, cookie);
-      const asked = knownZone(queryOf(request).get('zone'));
-      if (asked) this.server.cookie(response, `${zoneCookie}=${asked}; Path=/; SameSite=Strict`);
+      if (cookie) this.server.setCookie(response, cookie);
+      const reportedZone = knownZone(queryOf(request).get('zone'));
+      if (reportedZone) this.server.setCookie(response, `${zoneCookie}=${reportedZone}; Path=/; SameSite=Strict`);
       const visitor: Visitor = {
         // `Webhooks.of` checks it.
         tenant: integerAsText(tenant) as string,
         canManage: (await canManage?.(request)) ?? true,
-        timeZone: asked ?? knownZone(cookieOf(request, zoneCookie)),
+        timeZone: reportedZone ?? knownZone(cookieOf(request, zoneCookie)),
         formToken: token,
       };
       const address = { depth, assets: 'assets/', ancestors: this.options.frameAncestors ?? ["'self'"] };

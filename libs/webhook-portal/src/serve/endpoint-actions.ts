@@ -6,11 +6,11 @@ import { endpointPage, type EndpointView } from '../pages/endpoint-page';
 import { endpointsPage } from '../pages/endpoints-page';
 import { secretPage } from '../pages/secret-page';
 import { periods } from '../pages/statistics';
-import type { GoTo, Page } from '../pages/view';
-import { enteredInput, settingsOf, storedInput, withErrors } from './endpoint-input';
-import { longestWait, nextAttempt } from './outcome';
+import type { Redirect, Page } from '../pages/view';
+import { enteredInput, toEndpointSettings, storedInput, withErrors } from './endpoint-input';
+import { maxPendingMs, waitForManualAttempt } from './outcome';
 import { read } from './read';
-import { onceOf, type Visit } from './visit';
+import { idempotencyOption, type Visit } from './visit';
 
 export async function showEndpoints({ view, webhooks, maxEndpoints, query }: Visit): Promise<Page> {
   const { items, next } = await webhooks.endpoints(query.get('after') || undefined);
@@ -34,10 +34,10 @@ export async function createEndpoint({ view, webhooks, catalog, form }: Visit): 
   const input = enteredInput(form);
   const id = form.get('id') ?? uuidv7();
   try {
-    const { description, perSecond, headers, ...settings } = settingsOf(input);
+    const { description, perSecond, headers, ...settings } = toEndpointSettings(input);
     const { endpoint, secrets } = await webhooks.create({
       id,
-      ...onceOf(form),
+      ...idempotencyOption(form),
       ...settings,
       // A new endpoint has no values to keep, which the API checks.
       headers: headers as NonNullable<NewEndpoint['headers']>,
@@ -51,16 +51,16 @@ export async function createEndpoint({ view, webhooks, catalog, form }: Visit): 
   }
 }
 
-export async function showEndpoint({ view, webhooks, catalog, query }: Visit, given: string): Promise<Page> {
+export async function showEndpoint({ view, webhooks, catalog, query }: Visit, enteredId: string): Promise<Page> {
   const onlyFailed = query.has('failed') && booleanIn(query.get('failed')) !== false;
   const period = read.choice(query.get('period') || '24h', 'period', periods);
   const before = query.get('before');
   const sent = query.get('sent');
   // What the page waits for is read first, so that on its last reload the other data is at least as new.
-  const test = sent ? await testOf(webhooks, sent) : undefined;
-  const recovery = await webhooks.recovery(given);
-  const progress = await webhooks.resendProgress(given);
-  const endpoint = await webhooks.endpoint(given);
+  const test = sent ? await findTestResult(webhooks, sent) : undefined;
+  const recovery = await webhooks.recovery(enteredId);
+  const progress = await webhooks.resendProgress(enteredId);
+  const endpoint = await webhooks.endpoint(enteredId);
   const { id } = endpoint;
   return endpointPage(view, {
     endpoint,
@@ -79,7 +79,7 @@ export async function showEndpoint({ view, webhooks, catalog, query }: Visit, gi
 }
 
 /** Returns the endpoint and the result of a test message, or undefined if the message no longer exists. */
-async function testOf(
+async function findTestResult(
   webhooks: TenantWebhooks,
   messageId: string,
 ): Promise<{ readonly endpointId: string; readonly result: EndpointView['test'] } | undefined> {
@@ -91,7 +91,7 @@ async function testOf(
     if (at && !attempt && at.state === 'failed' && at.attempts.length > 0) {
       return { endpointId: at.endpointId, result: 'interrupted' };
     }
-    const isPending = at?.state !== 'not_sent' && Date.now() - createdAt.getTime() < longestWait;
+    const isPending = at?.state !== 'not_sent' && Date.now() - createdAt.getTime() < maxPendingMs;
     return at && { endpointId: at.endpointId, result: attempt ?? (isPending ? 'pending' : 'not_sent') };
   } catch (error) {
     if (error instanceof WebhookNotFoundError) return undefined;
@@ -104,18 +104,18 @@ export async function editEndpoint({ view, webhooks, catalog }: Visit, id: strin
   return editEndpointPage(view, endpoint, { input: storedInput(endpoint), errors: {}, catalog });
 }
 
-export async function updateEndpoint({ view, webhooks, catalog, form }: Visit, id: string): Promise<Page | GoTo> {
+export async function updateEndpoint({ view, webhooks, catalog, form }: Visit, id: string): Promise<Page | Redirect> {
   const input = enteredInput(form);
   try {
-    await webhooks.update(id, settingsOf(input));
-    return toEndpoint(id);
+    await webhooks.update(id, toEndpointSettings(input));
+    return redirectToEndpoint(id);
   } catch (error) {
     const refused = withErrors(view, input, error);
     return editEndpointPage(view, await webhooks.endpoint(id), { ...refused, catalog });
   }
 }
 
-export async function removeEndpoint({ webhooks, form }: Visit, id: string): Promise<GoTo> {
+export async function removeEndpoint({ webhooks, form }: Visit, id: string): Promise<Redirect> {
   try {
     await webhooks.remove(id);
   } catch (error) {
@@ -125,24 +125,24 @@ export async function removeEndpoint({ webhooks, form }: Visit, id: string): Pro
   return { goTo: 'endpoints' };
 }
 
-export async function disableEndpoint({ webhooks }: Visit, id: string): Promise<GoTo> {
+export async function disableEndpoint({ webhooks }: Visit, id: string): Promise<Redirect> {
   await webhooks.disable(id);
-  return toEndpoint(id);
+  return redirectToEndpoint(id);
 }
 
-export async function enableEndpoint({ webhooks }: Visit, id: string): Promise<GoTo> {
+export async function enableEndpoint({ webhooks }: Visit, id: string): Promise<Redirect> {
   await webhooks.enable(id);
-  return toEndpoint(id);
+  return redirectToEndpoint(id);
 }
 
 /** Sends a test event to an endpoint, waits briefly for its attempt, and redirects to the result. */
-export async function sendTest({ webhooks, catalog, form }: Visit, id: string): Promise<GoTo> {
+export async function sendTest({ webhooks, catalog, form }: Visit, id: string): Promise<Redirect> {
   const enteredType = form.get('type') || undefined;
   const knownTypes = catalog.map((entry) => entry.type);
   const type = choiceIn(enteredType, knownTypes) ?? enteredType;
-  const { messageId } = await webhooks.sendTest(id, type, onceOf(form));
-  await nextAttempt(webhooks, messageId, read.id(id, 'id'), 0);
-  return toEndpoint(id, `?sent=${messageId}`);
+  const { messageId } = await webhooks.sendTest(id, type, idempotencyOption(form));
+  await waitForManualAttempt(webhooks, messageId, read.id(id, 'id'), 0);
+  return redirectToEndpoint(id, `?sent=${messageId}`);
 }
 
 /**
@@ -151,4 +151,6 @@ export async function sendTest({ webhooks, catalog, form }: Visit, id: string): 
  * @param id in any spelling that the API accepts
  * @param suffix a further path or a query
  */
-export const toEndpoint = (id: string, rest = ''): GoTo => ({ goTo: `endpoints/${read.id(id, 'id')}${rest}` });
+export const redirectToEndpoint = (id: string, suffix = ''): Redirect => ({
+  goTo: `endpoints/${read.id(id, 'id')}${suffix}`,
+});

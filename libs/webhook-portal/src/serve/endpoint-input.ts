@@ -1,12 +1,12 @@
 import { type EndpointChanges, WebhookInputError, type EndpointSummary } from 'nest-deliveries/webhooks';
 import type { EndpointField, EndpointForm, EndpointInput } from '../pages/endpoint-form';
 import type { View } from '../pages/view';
-import { causeOf } from './field-errors';
-import { headerLinesIn } from './header-lines';
+import { fieldErrorText } from './field-errors';
+import { parseHeaderLines } from './header-lines';
 import { read } from './read';
 
 /** The placeholder for the stored value of a header, which can't be read. If it is sent back unchanged, the value stays. */
-const hidden = '••••••';
+const hiddenValue = '••••••';
 
 /** Converts the stored settings of an endpoint to the values of its form. */
 export const storedInput = ({
@@ -21,7 +21,7 @@ export const storedInput = ({
   description,
   eventTypes: eventTypes === '*' ? ['*'] : eventTypes,
   ordered,
-  headers: headerNames.map((name) => `${name}: ${hidden}`).join('\n'),
+  headers: headerNames.map((name) => `${name}: ${hiddenValue}`).join('\n'),
   perSecond: perSecond === undefined ? '' : String(perSecond),
   secret: '',
 });
@@ -48,7 +48,7 @@ export function enteredInput(form: URLSearchParams): EndpointInput {
  *
  * @throws WebhookInputError
  */
-export function settingsOf({
+export function toEndpointSettings({
   url,
   description,
   eventTypes,
@@ -61,14 +61,14 @@ export function settingsOf({
     description: description || null,
     eventTypes: eventTypes.includes('*') ? '*' : eventTypes,
     ordered,
-    headers: headersOf(headers),
+    headers: parseHeadersField(headers),
     perSecond: perSecond === '' ? null : read.number(perSecond, 'perSecond', 0.1, 1_000),
   };
 }
 
 /** Parses the field with the headers. A header that still has the placeholder gets `true`, which keeps its value. */
-const headersOf = (text: string): NonNullable<EndpointChanges['headers']> =>
-  Object.fromEntries(headerLinesIn(text).map(([name, value]) => [name, value === hidden || value]));
+const parseHeadersField = (text: string): NonNullable<EndpointChanges['headers']> =>
+  Object.fromEntries(parseHeaderLines(text).map(([name, value]) => [name, value === hiddenValue || value]));
 
 /**
  * Returns the entered values with the error at its field, so that the form can be shown again.
@@ -82,5 +82,5 @@ export function withErrors(view: View, input: EndpointInput, error: unknown): Pi
   if (field === 'eventTypes' && input.eventTypes.length === 0) {
     return { input, errors: { eventTypes: view.t('chooseOne') } };
   }
-  return { input, errors: { [field]: causeOf(view, error) } };
+  return { input, errors: { [field]: fieldErrorText(view, error) } };
 }

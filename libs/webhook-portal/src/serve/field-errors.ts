@@ -4,7 +4,7 @@ import { code, type View } from '../pages/view';
 import type { PlainPhraseName } from '../texts/phrases';
 
 /** The key of the error text for each reason why a URL is refused. */
-const aboutUrl: Partial<Record<WebhookInputReason, PlainPhraseName>> = {
+const urlErrorTexts: Partial<Record<WebhookInputReason, PlainPhraseName>> = {
   empty: 'urlMalformed',
   malformed: 'urlMalformed',
   'not-https': 'urlNotHttps',
@@ -18,8 +18,8 @@ const aboutUrl: Partial<Record<WebhookInputReason, PlainPhraseName>> = {
 };
 
 /** Says what is wrong with a field, in the visitor's language. Rules without a reason are in English. */
-export function causeOf({ t }: View, { field, reason, header, line, rule }: WebhookInputError): Html {
-  if (field === 'url') return t((reason && aboutUrl[reason]) ?? 'urlRefused');
+export function fieldErrorText({ t }: View, { field, reason, header, line, rule }: WebhookInputError): Html {
+  if (field === 'url') return t((reason && urlErrorTexts[reason]) ?? 'urlRefused');
   if (reason === 'header-line' && line !== undefined) return t('headerLine', { line });
   if (reason === 'header-name') return t('headerName');
   if (reason === 'too-long' && field === 'headers') return t('headersTooLong');
@@ -48,7 +48,7 @@ export class FieldErrors<Name extends string> {
       return value.trim() === '' ? undefined : reader(value);
     } catch (error) {
       if (!(error instanceof WebhookInputError)) throw error;
-      this.all[name] = causeOf(this.view, error);
+      this.all[name] = fieldErrorText(this.view, error);
       return undefined;
     }
   }

@@ -1,21 +1,21 @@
 import { csvFile, WebhookInputError } from 'nest-deliveries/webhooks';
 import { numberIn, uuidIn } from '../../../options/src';
-import { lastByHand, messagePage } from '../pages/message-page';
+import { lastManualAttemptAt, messagePage } from '../pages/message-page';
 import { messagesPage } from '../pages/messages-page';
-import { namesOf } from '../pages/names';
-import type { GoTo, Page } from '../pages/view';
-import { causeOf } from './field-errors';
+import { endpointNames } from '../pages/names';
+import type { Redirect, Page } from '../pages/view';
+import { fieldErrorText } from './field-errors';
 import { readMessageQuery } from './message-query';
-import { attemptsAt, longestWait, nextAttempt } from './outcome';
-import { allEndpoints, type Download, onceOf, type Visit } from './visit';
+import { attemptsAtEndpoint, maxPendingMs, waitForManualAttempt } from './outcome';
+import { allEndpoints, type Download, idempotencyOption, type Visit } from './visit';
 
 export async function showMessages(visit: Visit): Promise<Page> {
   const { view, webhooks, catalog, query } = visit;
   const endpoints = await allEndpoints(webhooks);
-  const names = namesOf(endpoints);
+  const names = endpointNames(endpoints);
   const { filter, ...read } = readMessageQuery(visit, [...names.keys()]);
   const before = query.get('before');
-  const shown = {
+  const data = {
     ...read,
     names,
     catalog,
@@ -24,16 +24,16 @@ export async function showMessages(visit: Visit): Promise<Page> {
   };
   try {
     const messages = filter && (await webhooks.messages({ ...filter, ...(before && { before }) }));
-    return messagesPage(view, { ...shown, messages });
+    return messagesPage(view, { ...data, messages });
   } catch (error) {
     if (!(error instanceof WebhookInputError) || error.field === 'before') throw error;
     const field = error.field === 'from' || error.field === 'until' ? 'day' : error.field!;
-    return messagesPage(view, { ...shown, messages: undefined, errors: { [field]: causeOf(view, error) } });
+    return messagesPage(view, { ...data, messages: undefined, errors: { [field]: fieldErrorText(view, error) } });
   }
 }
 
 /** Answers with a CSV file of all messages that match the filter. */
-export async function exportMessages(visit: Visit): Promise<Download | GoTo> {
+export async function exportMessages(visit: Visit): Promise<Download | Redirect> {
   const endpoints = (await allEndpoints(visit.webhooks)).map(({ id }) => id);
   const { filter, warnings } = readMessageQuery(visit, endpoints);
   // The page with the list shows what is wrong with the filter.
@@ -48,32 +48,34 @@ export async function exportMessages(visit: Visit): Promise<Download | GoTo> {
 export async function showMessage({ view, webhooks, query }: Visit, id: string): Promise<Page> {
   const endpoints = await allEndpoints(webhooks);
   // A link may name an endpoint that has been removed since.
-  const chosenId = endpoints.find((each) => each.id === uuidIn(query.get('endpoint')))?.id;
+  const chosenId = endpoints.find((candidate) => candidate.id === uuidIn(query.get('endpoint')))?.id;
   const message = await webhooks.message(id, { endpoint: chosenId });
   const bodyEndpointId = chosenId ?? message.endpoints[0]?.endpointId;
   const [endpoint = '', after, asked] = (query.get('pending') ?? '').split('.');
   // A resend that the endpoint's format filters ends without an attempt.
   const mayBeSent = message.endpoints.some(({ endpointId, state }) => endpointId === endpoint && state !== 'not_sent');
   const isPending =
-    mayBeSent && lastByHand(attemptsAt(message, endpoint)) <= Number(after) && Date.now() - Number(asked) < longestWait;
+    mayBeSent &&
+    lastManualAttemptAt(attemptsAtEndpoint(message, endpoint)) <= Number(after) &&
+    Date.now() - Number(asked) < maxPendingMs;
   return messagePage(view, { message, endpoints, bodyEndpointId, isPending });
 }
 
 /** Sends a message to one endpoint again, waits briefly for the attempt, and redirects to the message. */
-export async function resendMessage({ webhooks, form }: Visit, given: string): Promise<GoTo> {
+export async function resendMessage({ webhooks, form }: Visit, enteredId: string): Promise<Redirect> {
   const endpoint = uuidIn(form.get('endpoint')) ?? '';
-  const message = await webhooks.message(given);
+  const message = await webhooks.message(enteredId);
   const { id } = message;
   // The form's value is older than the attempt of the first click of a double click.
-  const after = numberIn(form.get('after')) ?? lastByHand(attemptsAt(message, endpoint));
-  await webhooks.resend(id, endpoint, onceOf(form));
-  const isOver = await nextAttempt(webhooks, id, endpoint, after);
+  const after = numberIn(form.get('after')) ?? lastManualAttemptAt(attemptsAtEndpoint(message, endpoint));
+  await webhooks.resend(id, endpoint, idempotencyOption(form));
+  const isOver = await waitForManualAttempt(webhooks, id, endpoint, after);
   return { goTo: `messages/${id}${isOver ? '' : `?pending=${endpoint}.${after}.${Date.now()}`}` };
 }
 
 /** Gives up a message that blocks others at an ordered endpoint. */
-export async function skipMessage({ webhooks, form }: Visit, given: string): Promise<GoTo> {
-  const { id } = await webhooks.message(given);
+export async function skipMessage({ webhooks, form }: Visit, enteredId: string): Promise<Redirect> {
+  const { id } = await webhooks.message(enteredId);
   await webhooks.skip(id, form.get('endpoint') ?? '');
   return { goTo: `messages/${id}` };
 }

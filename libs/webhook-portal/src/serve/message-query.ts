@@ -1,7 +1,7 @@
 import type { MessageFilter, MessageState } from 'nest-deliveries/webhooks';
-import { choiceIn, similarTo, uuidIn } from '../../../options/src';
+import { choiceIn, findSimilarName, uuidIn } from '../../../options/src';
 import type { HtmlValue } from '../../../pages/src';
-import { states } from '../pages/attempts';
+import { stateBadges } from '../pages/attempts';
 import type { FilterErrors, FilterInput } from '../pages/message-filter';
 import { code, joined } from '../pages/view';
 import { FieldErrors } from './field-errors';
@@ -22,10 +22,10 @@ export interface MessageQuery {
 }
 
 /** The query parameters that the list of messages knows. Others cause a warning. */
-const parameters = ['search', 'q', 'type', 'endpoint', 'state', 'day', 'before', 'zone'];
+const knownParameters = ['search', 'q', 'type', 'endpoint', 'state', 'day', 'before', 'zone'];
 
 /** The values that the filter `state` accepts. */
-const choices = [...(Object.keys(states) as MessageState[]), 'blocking'] as const;
+const stateChoices = [...(Object.keys(stateBadges) as MessageState[]), 'blocking'] as const;
 
 /**
  * Reads the filter of the list of messages.
@@ -36,30 +36,35 @@ export function readMessageQuery({ view, query, catalog }: Visit, endpoints: rea
   const { t, times } = view;
   const errors = new FieldErrors<keyof FilterInput>(view);
   // `q` is the name in the dashboard.
-  const given = (name: string): string => query.get(name) ?? (name === 'search' ? given('q') : '');
+  const entered = (name: string): string => query.get(name) ?? (name === 'search' ? entered('q') : '');
   const suggestion = (value: string, known: readonly string[]): HtmlValue => {
-    const name = similarTo(value, known);
+    const name = findSimilarName(value, known);
     return name && t('didYouMean', { name: code(name) });
   };
-  const unknown = (name: keyof FilterInput, known: readonly string[] = []): undefined => {
-    errors.all[name] = joined([t('unknownChoice', { value: code(given(name)) }), suggestion(given(name), known)], ' ');
+  const reportUnknown = (name: keyof FilterInput, known: readonly string[] = []): undefined => {
+    errors.all[name] = joined(
+      [t('unknownChoice', { value: code(entered(name)) }), suggestion(entered(name), known)],
+      ' ',
+    );
   };
   const types = [...catalog.map(({ type }) => type), 'webhook.test'];
-  const search = errors.read('search', given('search'), (text) => read.text(text, 'search'));
+  const search = errors.read('search', entered('search'), (text) => read.text(text, 'search'));
   // Old messages may have a type that has left the catalogue.
   const type = errors.read(
     'type',
-    given('type'),
-    (text) => choiceIn(text, types) ?? (/^[\w.:-]{1,128}$/.test(text) ? text : unknown('type', types)),
+    entered('type'),
+    (text) => choiceIn(text, types) ?? (/^[\w.:-]{1,128}$/.test(text) ? text : reportUnknown('type', types)),
   );
   const endpoint = errors.read(
     'endpoint',
-    given('endpoint'),
-    (text) => endpoints.find((id) => id === uuidIn(text)) ?? unknown('endpoint'),
+    entered('endpoint'),
+    (text) => endpoints.find((id) => id === uuidIn(text)) ?? reportUnknown('endpoint'),
   );
-  const state = errors.read('state', given('state'), (text) => read.choice(text, 'state', choices));
-  if (errors.all.state) unknown('state', choices);
-  const day = errors.read('day', given('day'), (text) => times.field(read.time(text, 'day', times.zone)).slice(0, 10));
+  const state = errors.read('state', entered('state'), (text) => read.choice(text, 'state', stateChoices));
+  if (errors.all.state) reportUnknown('state', stateChoices);
+  const day = errors.read('day', entered('day'), (text) =>
+    times.field(read.time(text, 'day', times.zone)).slice(0, 10),
+  );
   const span = errors.read('day', day ?? '', (text) => ({
     from: read.time(text, 'day', times.zone),
     until: read.time(`${text} 24:00`, 'day', times.zone),
@@ -70,23 +75,23 @@ export function readMessageQuery({ view, query, catalog }: Visit, endpoints: rea
     ...(endpoint && { endpoint }),
     ...(state && { state }),
   };
-  const wrong = (name: keyof FilterInput): string => (errors.all[name] ? given(name) : '');
+  const invalidValue = (name: keyof FilterInput): string => (errors.all[name] ? entered(name) : '');
   const misspelled = type ?? search;
   return {
     filter: errors.isEmpty ? { ...found, ...span } : undefined,
     input: {
-      search: wrong('search'),
-      type: wrong('type'),
-      endpoint: wrong('endpoint'),
-      state: wrong('state'),
-      day: wrong('day') || (day ?? ''),
+      search: invalidValue('search'),
+      type: invalidValue('type'),
+      endpoint: invalidValue('endpoint'),
+      state: invalidValue('state'),
+      day: invalidValue('day') || (day ?? ''),
       ...found,
     },
     errors: errors.all,
     warnings: [...new Set(query.keys())]
-      .filter((name) => !parameters.includes(name))
+      .filter((name) => !knownParameters.includes(name))
       .slice(0, 3)
-      .map((name) => joined([t('unknownParameter', { name: code(name) }), suggestion(name, parameters)], ' ')),
-    similar: choiceIn(misspelled, types) ? undefined : similarTo(misspelled, types),
+      .map((name) => joined([t('unknownParameter', { name: code(name) }), suggestion(name, knownParameters)], ' ')),
+    similar: choiceIn(misspelled, types) ? undefined : findSimilarName(misspelled, types),
   };
 }

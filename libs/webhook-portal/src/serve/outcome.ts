@@ -1,16 +1,16 @@
 import { setTimeout as wait } from 'node:timers/promises';
 import type { MessageDetail, TenantWebhooks, WebhookAttempt } from 'nest-deliveries/webhooks';
-import { lastByHand } from '../pages/message-page';
+import { lastManualAttemptAt } from '../pages/message-page';
 
 /** How long a request waits for the attempt of a test or resend before it answers. */
-const patience = 2_000;
+const attemptWaitMs = 2_000;
 
 /** How long a page keeps reloading for an attempt that doesn't come, such as while an operator has paused the endpoint. */
-export const longestWait = 120_000;
+export const maxPendingMs = 120_000;
 
 /** Returns the attempts of a message at one endpoint, newest first. */
-export const attemptsAt = ({ endpoints }: MessageDetail, endpointId: string): readonly WebhookAttempt[] =>
-  endpoints.find((each) => each.endpointId === endpointId)?.attempts ?? [];
+export const attemptsAtEndpoint = ({ endpoints }: MessageDetail, endpointId: string): readonly WebhookAttempt[] =>
+  endpoints.find((atEndpoint) => atEndpoint.endpointId === endpointId)?.attempts ?? [];
 
 /**
  * Waits up to two seconds for a manual attempt, so that the next page usually has its result.
@@ -21,17 +21,17 @@ export const attemptsAt = ({ endpoints }: MessageDetail, endpointId: string): re
  * @param after when the previous manual attempt began, in ms since 1970
  * @returns whether the attempt has ended
  */
-export async function nextAttempt(
+export async function waitForManualAttempt(
   webhooks: TenantWebhooks,
   messageId: string,
   endpointId: string,
   after: number,
 ): Promise<boolean> {
-  const end = Date.now() + patience;
+  const deadline = Date.now() + attemptWaitMs;
   for (;;) {
-    const attempts = attemptsAt(await webhooks.message(messageId), endpointId);
-    const isOver = lastByHand(attempts) > after;
-    if ((isOver && attempts[0]?.reason !== 'not_connected') || Date.now() >= end) return isOver;
+    const attempts = attemptsAtEndpoint(await webhooks.message(messageId), endpointId);
+    const isOver = lastManualAttemptAt(attempts) > after;
+    if ((isOver && attempts[0]?.reason !== 'not_connected') || Date.now() >= deadline) return isOver;
     await wait(100);
   }
 }

@@ -29,7 +29,7 @@ export abstract class PortalRoutes {
 
   @Get('endpoints/new')
   add(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, 2, managing(endpoints.newEndpoint));
+    return this.serve(request, response, 2, requireManageRight(endpoints.newEndpoint));
   }
 
   @Get('endpoints/:id')
@@ -48,7 +48,7 @@ export abstract class PortalRoutes {
       request,
       response,
       3,
-      managing((visit) => endpoints.editEndpoint(visit, id)),
+      requireManageRight((visit) => endpoints.editEndpoint(visit, id)),
     );
   }
 
@@ -63,7 +63,7 @@ export abstract class PortalRoutes {
       request,
       response,
       3,
-      managing((visit) => secrets.askRotate(visit, id)),
+      requireManageRight((visit) => secrets.showRotatePage(visit, id)),
     );
   }
 
@@ -98,7 +98,7 @@ export abstract class PortalRoutes {
       request,
       response,
       3,
-      managing((visit) => resends.countFailed(visit, id)),
+      requireManageRight((visit) => resends.countFailed(visit, id)),
     );
   }
 
@@ -139,7 +139,9 @@ export abstract class PortalRoutes {
 
   @Get('events')
   events(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, 1, ({ view, catalog, exampleOf }) => eventsPage(view, catalog, exampleOf));
+    return this.serve(request, response, 1, ({ view, catalog, findExampleHeaders }) =>
+      eventsPage(view, catalog, findExampleHeaders),
+    );
   }
 }
 
@@ -147,7 +149,7 @@ export abstract class PortalRoutes {
  * Wraps the action of a page that only holds a form, so that read-only visitors get 403. Submitted forms need no
  * wrapper, because the server always refuses them for such visitors.
  */
-const managing =
+const requireManageRight =
   (action: Action): Action =>
   (visit) =>
     visit.view.canManage ? action(visit) : problemPage(visit.view, 'failed', visit.view.t('notAllowed'), 403);

@@ -3,18 +3,18 @@ import { HttpAdapterHost } from '@nestjs/core';
 import { WebhookError, Webhooks } from 'nest-deliveries/webhooks';
 import { addCookie, headerOf, type IncomingRequest, queryOf, readForm, rootOf } from '../../../pages/src';
 import { dayMs } from '../../../utils/src';
-import { timesOf } from '../link/locale';
+import { createFormatters } from '../link/locale';
 import { PortalAssets } from '../look/assets';
 import { layout } from '../pages/layout';
 import { type Page, problemPage, type View } from '../pages/view';
-import { languageOf } from '../texts/language';
-import { type Language, phrasesOf } from '../texts/phrases';
-import { place, type ResolvedPortalOptions } from '../webhook-portal.options';
+import { chooseLanguage } from '../texts/language';
+import { type Language, createPhrases } from '../texts/phrases';
+import { optionsRoot, type ResolvedPortalOptions } from '../webhook-portal.options';
 import { assetHeaders, downloadHeaders, pageHeaders } from './headers';
 import type { Action, Answer } from './visit';
 
 /** The injection token of the portal's resolved options. */
-export const portalOptions = Symbol('nest-deliveries webhook portal options');
+export const portalOptionsToken = Symbol('nest-deliveries webhook portal options');
 
 /** The visitor who sent a request, as a link or the application's session identifies them. */
 export interface Visitor {
@@ -28,7 +28,7 @@ export interface Visitor {
 }
 
 /** The position of a page in the URL, from which its relative links are built. */
-export interface Address {
+export interface PageAddress {
   /** Number of path segments of the page. */
   readonly depth: number;
   /** The folder of the style sheet, relative to the first page. */
@@ -47,9 +47,9 @@ export class PortalServer {
   constructor(
     private readonly host: HttpAdapterHost,
     private readonly webhooks: Webhooks<any>,
-    @Inject(portalOptions) private readonly options: ResolvedPortalOptions,
+    @Inject(portalOptionsToken) private readonly options: ResolvedPortalOptions,
   ) {
-    this.assets = new PortalAssets(options.name, options.theme, options.logo, place);
+    this.assets = new PortalAssets(options.name, options.theme, options.logo, optionsRoot);
   }
 
   /**
@@ -61,39 +61,39 @@ export class PortalServer {
     request: IncomingRequest,
     response: unknown,
     visitor: Visitor,
-    at: Address & { readonly ancestors: readonly string[] },
+    at: PageAddress & { readonly ancestors: readonly string[] },
     action: Action,
   ): Promise<void> {
-    const view = this.viewOf(request, visitor, at.depth);
-    const answer = await this.answerOf(request, visitor, view, action);
-    if ('goTo' in answer) return this.goTo(response, view.root + answer.goTo);
+    const view = this.createView(request, visitor, at.depth);
+    const answer = await this.runAction(request, visitor, view, action);
+    if ('goTo' in answer) return this.redirect(response, view.root + answer.goTo);
     if ('file' in answer) return this.send(response, 200, answer.file, downloadHeaders);
-    this.show(request, response, answer, view, visitor, at);
+    this.sendPage(request, response, answer, view, visitor, at);
   }
 
   /** Answers 410 with the page for visitors whose link has expired. */
-  ended(request: IncomingRequest, response: unknown, at: Address): void {
+  sendExpired(request: IncomingRequest, response: unknown, at: PageAddress): void {
     const visitor = { tenant: '', canManage: false, timeZone: 'UTC' };
-    const view = this.viewOf(request, visitor, at.depth);
+    const view = this.createView(request, visitor, at.depth);
     const { t, name } = view;
     const page = { ...problemPage(view, 'timedOut', t('openAgain', { name }), 410), isOutside: true };
-    this.show(request, response, page, view, visitor, { ...at, ancestors: this.options.frameAncestors ?? [] });
+    this.sendPage(request, response, page, view, visitor, { ...at, ancestors: this.options.frameAncestors ?? [] });
   }
 
   /** Redirects with status 303 to a location that is relative to the URL of the request. */
-  goTo(response: unknown, where: string): void {
-    this.send(response, 303, '', { Location: where, 'Cache-Control': 'no-store' });
+  redirect(response: unknown, location: string): void {
+    this.send(response, 303, '', { Location: location, 'Cache-Control': 'no-store' });
   }
 
-  cookie(response: unknown, cookie: string): void {
+  setCookie(response: unknown, cookie: string): void {
     addCookie(this.host, response, cookie);
   }
 
-  text(response: unknown, body: string): void {
+  sendText(response: unknown, body: string): void {
     this.send(response, 200, body, { 'Content-Type': 'text/plain; charset=utf-8', 'Cache-Control': 'no-store' });
   }
 
-  asset(response: unknown, name: string): void {
+  sendAsset(response: unknown, name: string): void {
     const asset = this.assets.byName(name);
     if (!asset) return this.send(response, 404, '', {});
     const { content, type } = asset;
@@ -103,15 +103,15 @@ export class PortalServer {
   }
 
   /** Builds the context in which a visitor's page is rendered. */
-  private viewOf(request: IncomingRequest, visitor: Visitor, depth: number): View & { language: Language } {
+  private createView(request: IncomingRequest, visitor: Visitor, depth: number): View & { language: Language } {
     const { name, texts } = this.options;
     const { formats, disableAfterMs } = this.webhooks.parts;
-    const language = languageOf(visitor.locale, headerOf(request, 'accept-language'), texts);
+    const language = chooseLanguage(visitor.locale, headerOf(request, 'accept-language'), texts);
     return {
       name,
       language,
-      t: phrasesOf(language),
-      times: timesOf(language.locale, visitor.timeZone ?? 'UTC'),
+      t: createPhrases(language),
+      times: createFormatters(language.locale, visitor.timeZone ?? 'UTC'),
       root: rootOf(request, depth),
       canManage: visitor.canManage,
       hasOwnSignature: formats.has(formats.defaultName, 'headers'),
@@ -121,7 +121,7 @@ export class PortalServer {
   }
 
   /** Checks the visitor's rights, reads the form, and runs the action. An error becomes an error page. */
-  private async answerOf(request: IncomingRequest, visitor: Visitor, view: View, action: Action): Promise<Answer> {
+  private async runAction(request: IncomingRequest, visitor: Visitor, view: View, action: Action): Promise<Answer> {
     const { t } = view;
     const isForm = request.method === 'POST';
     if (isForm && !visitor.canManage) return problemPage(view, 'failed', t('notAllowed'), 403);
@@ -130,18 +130,18 @@ export class PortalServer {
         view,
         webhooks: this.webhooks.of(visitor.tenant, { limited: true }),
         catalog: this.webhooks.catalog,
-        exampleOf: (type) => this.webhooks.parts.examples.requestOf(type),
+        findExampleHeaders: (type) => this.webhooks.parts.examples.requestOf(type),
         maxEndpoints: this.webhooks.maxPerTenant,
         query: queryOf(request),
         form: isForm ? await readForm(request) : new URLSearchParams(),
       });
     } catch (error) {
-      return this.problemOf(view, error);
+      return this.errorPage(view, error);
     }
   }
 
   /** Builds the page for an error that an action has thrown, and logs the error if it is unexpected. */
-  private problemOf(view: View, error: unknown): Page {
+  private errorPage(view: View, error: unknown): Page {
     const { t } = view;
     const status = error instanceof HttpException ? error.getStatus() : 500;
     if (status === 404) return problemPage(view, 'notFound', t('notFoundText'), status);
@@ -153,13 +153,13 @@ export class PortalServer {
   }
 
   /** Renders a page in the portal's layout, and sends it. */
-  private show(
+  private sendPage(
     request: IncomingRequest,
     response: unknown,
     page: Page,
     view: View & { language: Language },
     visitor: Visitor,
-    { assets, ancestors }: Address & { readonly ancestors: readonly string[] },
+    { assets, ancestors }: PageAddress & { readonly ancestors: readonly string[] },
   ): void {
     const document = layout(page, {
       view,

@@ -1,12 +1,12 @@
 import { WebhookStateError } from 'nest-deliveries/webhooks';
 import { hasOwnSignature, rotatePage } from '../pages/rotate-page';
 import { secretPage } from '../pages/secret-page';
-import { type GoTo, type Page, time } from '../pages/view';
-import { toEndpoint } from './endpoint-actions';
+import { type Redirect, type Page, time } from '../pages/view';
+import { redirectToEndpoint } from './endpoint-actions';
 import { read } from './read';
-import { onceOf, type Visit } from './visit';
+import { idempotencyOption, type Visit } from './visit';
 
-export async function askRotate({ view, webhooks, query }: Visit, id: string): Promise<Page> {
+export async function showRotatePage({ view, webhooks, query }: Visit, id: string): Promise<Page> {
   return rotatePage(view, await webhooks.endpoint(id), query.has('revoked'));
 }
 
@@ -16,7 +16,7 @@ export async function rotateSecret({ view, webhooks, form }: Visit, id: string):
   const replaces = form.get('replaces') ?? '';
   const overlap = read.choice(form.get('old') ?? 'keep', 'old', ['keep', 'end']) === 'keep' ? '1d' : 0;
   try {
-    const secrets = await webhooks.rotateSecret(id, { overlap, replaces, ...onceOf(form) });
+    const secrets = await webhooks.rotateSecret(id, { overlap, replaces, ...idempotencyOption(form) });
     const endpoint = await webhooks.endpoint(id);
     const until = endpoint.oldSecretsExpireAt;
     const duringOverlap = hasOwnSignature(endpoint) ? 'oldSecretSignsUntil' : 'secretRotated';
@@ -31,7 +31,7 @@ export async function rotateSecret({ view, webhooks, form }: Visit, id: string):
   }
 }
 
-export async function revokeOldSecrets({ webhooks }: Visit, id: string): Promise<GoTo> {
+export async function revokeOldSecrets({ webhooks }: Visit, id: string): Promise<Redirect> {
   await webhooks.revokeOldSecrets(id);
-  return toEndpoint(id, '/rotate?revoked');
+  return redirectToEndpoint(id, '/rotate?revoked');
 }

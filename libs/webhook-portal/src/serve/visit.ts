@@ -1,7 +1,7 @@
 import type { StreamableFile } from '@nestjs/common';
 import type { CatalogEntry, EndpointSummary, TenantWebhooks } from 'nest-deliveries/webhooks';
-import type { ExampleOf } from '../pages/events-page';
-import type { GoTo, Page, View } from '../pages/view';
+import type { FindExampleHeaders } from '../pages/events-page';
+import type { Redirect, Page, View } from '../pages/view';
 
 /** A request to the portal, with everything that an action needs. */
 export interface Visit {
@@ -9,7 +9,7 @@ export interface Visit {
   /** The webhooks API, limited to the endpoints and messages of the visitor's tenant. */
   readonly webhooks: TenantWebhooks;
   readonly catalog: readonly CatalogEntry[];
-  readonly exampleOf: ExampleOf;
+  readonly findExampleHeaders: FindExampleHeaders;
   readonly maxEndpoints: number;
   readonly query: URLSearchParams;
   /** The fields of the submitted form. Empty for a GET request. */
@@ -22,13 +22,13 @@ export interface Download {
 }
 
 /** The result of an action: a page, a redirect or a file. */
-export type Answer = Page | GoTo | Download;
+export type Answer = Page | Redirect | Download;
 
 /** Handles one route of the portal for an identified visitor. */
 export type Action = (visit: Visit) => Answer | Promise<Answer>;
 
 /** The idempotency key of a form, as an option. Forms that an earlier release showed have none. */
-export function onceOf(form: URLSearchParams): { readonly idempotencyKey?: string } {
+export function idempotencyOption(form: URLSearchParams): { readonly idempotencyKey?: string } {
   const idempotencyKey = form.get('once');
   return idempotencyKey ? { idempotencyKey } : {};
 }

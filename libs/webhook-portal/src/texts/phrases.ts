@@ -60,7 +60,7 @@ export interface Phrases {
 }
 
 /** Matches a placeholder such as `{count}` in a text, and captures its name. */
-const placeholder = /\{(\w+)\}/;
+const placeholderPattern = /\{(\w+)\}/;
 
 const englishPlurals = new Intl.PluralRules('en');
 
@@ -68,38 +68,38 @@ const englishPlurals = new Intl.PluralRules('en');
  * The Unicode character that starts an isolate, which keeps the direction of a text from reordering what is around it.
  * Unlike `bdi`, it works in attributes.
  */
-const open = raw('\u2068');
+const isolateStart = raw('\u2068');
 
 /** The Unicode character that ends a directional isolate. */
-const close = raw('\u2069');
+const isolateEnd = raw('\u2069');
 
 /** Creates the function `t` for a language. Missing texts fall back to English. */
-export function phrasesOf({ texts, locale, direction }: Language): Phrases {
+export function createPhrases({ texts, locale, direction }: Language): Phrases {
   const plurals = new Intl.PluralRules(locale);
   const numbers = new Intl.NumberFormat(locale);
   const isolated = (parts: HtmlValue[], isNeeded: boolean): HtmlValue[] =>
-    direction === 'rtl' && isNeeded ? [open, ...parts, close] : parts;
-  const partsOf = (name: PhraseName, values: Readonly<Record<string, HtmlValue>> = {}): HtmlValue[] => {
+    direction === 'rtl' && isNeeded ? [isolateStart, ...parts, isolateEnd] : parts;
+  const textParts = (name: PhraseName, values: Readonly<Record<string, HtmlValue>> = {}): HtmlValue[] => {
     const isTranslated = texts[name] !== undefined;
     const text: string | PluralTexts = texts[name] ?? english[name];
     const rules = isTranslated ? plurals : englishPlurals;
     const chosen = typeof text === 'string' ? text : (text[rules.select(values.count as number)] ?? text.other);
     // Every second part is the name of a value.
-    const parts = chosen.split(placeholder).flatMap((part, at) => {
+    const parts = chosen.split(placeholderPattern).flatMap((part, at) => {
       if (at % 2 === 0) return [part];
       const value = values[part];
       return typeof value === 'number' ? [numbers.format(value)] : isolated([value], isTranslated);
     });
     return isolated(parts, !isTranslated);
   };
-  type Given = Parameters<typeof partsOf>;
-  return Object.assign((...given: Given) => html`${partsOf(...given)}`, {
-    plain: (...given: Given) => (partsOf(...given) as string[]).join(''),
+  type Given = Parameters<typeof textParts>;
+  return Object.assign((...args: Given) => html`${textParts(...args)}`, {
+    plain: (...args: Given) => (textParts(...args) as string[]).join(''),
   }) as Phrases;
 }
 
 /** Checks a translation, and returns its first problem, such as `has the unknown value {cuont} in accepted`. */
-export function problemIn(texts: PortalTranslation): string | undefined {
+export function findTranslationProblem(texts: PortalTranslation): string | undefined {
   for (const [name, text] of Object.entries(texts)) {
     if (!Object.hasOwn(english, name)) return `has the unknown text ${name}`;
     const original: string | PluralTexts = english[name as PhraseName];
@@ -107,15 +107,15 @@ export function problemIn(texts: PortalTranslation): string | undefined {
     if (isPlural ? typeof Object(text).other !== 'string' : typeof text !== 'string') {
       return `needs ${isPlural ? 'an object such as { one: "…", other: "…" }' : 'a string'} for ${name}`;
     }
-    const known = namesIn(original);
-    const unknown = namesIn(text).find((each) => !known.includes(each));
+    const known = placeholderNames(original);
+    const unknown = placeholderNames(text).find((each) => !known.includes(each));
     if (unknown !== undefined) return `has the unknown value {${unknown}} in ${name}`;
   }
   return undefined;
 }
 
 /** Lists the names of the placeholders in a text, in all its plural forms. */
-const namesIn = (text: string | PluralTexts): string[] =>
+const placeholderNames = (text: string | PluralTexts): string[] =>
   Object.values(typeof text === 'string' ? [text] : text).flatMap((each: string) =>
-    [...each.matchAll(new RegExp(placeholder, 'g'))].flatMap((match) => match.slice(1)),
+    [...each.matchAll(new RegExp(placeholderPattern, 'g'))].flatMap((match) => match.slice(1)),
   );
