@@ -56,7 +56,7 @@ const timeLimitMs = Date.UTC(10_000, 0);
 /** The longest accepted duration. With a longer one, `now() - duration` would be out of range in PostgreSQL. */
 const maxDurationMs = 1_000 * 365 * dayMs;
 
-/** Groups of words that mean the same delivery state, because operators, customers and the tables use different ones. */
+/** Groups of words for the same delivery state, because operators, customers and the tables use different ones. */
 const synonyms: readonly (readonly string[])[] = [
   ['pending', 'waiting'],
   ['succeeded', 'delivered', 'accepted'],
@@ -219,7 +219,7 @@ export class InputReader {
     this.refuse(endName, `must be later than ${startName}: a day means its start, so give the next day`);
   }
 
-  /** Lists the names and values of an input. A repeated name gets a list, as from the parsers of Express and Fastify. */
+  /** Lists the names and values of an input. A repeated name gets a list, as in Express and Fastify. */
   private listEntries(given: unknown): [string, unknown][] {
     if (given instanceof URLSearchParams) {
       const byName = new Map<string, string | string[]>();

@@ -37,6 +37,7 @@ export type Shape = Readonly<Record<string, Rule>>;
 type RequiredNames<S extends Shape> = {
   [K in keyof S]: S[K] extends { readonly isRequired: true } ? K : never;
 }[keyof S];
+
 /** Maps each option to the type that users write. */
 type GivenValues<S extends Shape> = { readonly [K in keyof S]: S[K] extends Rule<infer G> ? G : never };
 
@@ -55,8 +56,8 @@ export type Resolved<S extends Shape> = {
 const reportedMaps = new WeakSet<object>();
 
 /**
- * The location of an option, such as `retry.delay` of a module. It checks the values there, and throws errors that name
- * the option, the rule, the given value and what to do.
+ * The location of an option, such as `session.guards` of a module. It checks the values there, and throws errors that
+ * name the option, the rule, the given value and what to do.
  */
 export class OptionPath {
   constructor(

@@ -120,9 +120,10 @@ function sumDurationParts(text: string): number | undefined {
   let totalMs = 0;
   let previousUnitMs = Infinity;
   for (const [, number, name] of parts) {
-    const unitMs = durationUnits.find(([spellings]) => spellings.test(name!))?.[1];
+    if (number === undefined || name === undefined) return undefined;
+    const unitMs = durationUnits.find(([spellings]) => spellings.test(name))?.[1];
     if (unitMs === undefined || unitMs >= previousUnitMs) return undefined;
-    totalMs += Number(number!.replace(',', '.')) * unitMs;
+    totalMs += Number(number.replace(',', '.')) * unitMs;
     previousUnitMs = unitMs;
   }
   return totalMs;

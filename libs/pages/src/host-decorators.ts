@@ -25,8 +25,8 @@ export function decorateRoutes(controller: Type, decorators: readonly ClassDecor
   );
   const inherited = Object.getPrototypeOf(controller.prototype) as Record<string, RouteHandler>;
   for (const name of new MetadataScanner().getAllMethodNames(inherited)) {
-    const route = inherited[name]!;
-    if (!Reflect.hasOwnMetadata('path', route)) continue;
+    const route = inherited[name];
+    if (!route || !Reflect.hasOwnMetadata('path', route)) continue;
     // Keeps the method name, which is part of the operation ids in OpenAPI.
     const routeCopy = {
       [name](this: unknown, ...args: unknown[]): unknown {

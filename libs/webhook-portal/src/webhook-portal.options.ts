@@ -139,7 +139,7 @@ const late = {
    * `session`, your own origin.
    */
   frameAncestors: like<readonly string[]>(
-    (list) => Array.isArray(list) && list.every((each) => typeof each === 'string' && originPattern.test(each)),
+    (list) => Array.isArray(list) && list.every((origin) => typeof origin === 'string' && originPattern.test(origin)),
     'must be a list of origins',
     "Write scheme and host without a path, such as ['https://app.acme.example']",
   ),

@@ -132,7 +132,7 @@ function drawHitArea(chart: TimeChart, { label, values, href }: Point, at: numbe
   return href === undefined ? area : html`<a href="${href}" aria-label="${text}">${area}</a>`;
 }
 
-/** Draws up to five labels of the time axis at equal distances, counted from the newest point. Narrow charts hide some. */
+/** Draws up to five time labels at equal distances, counted from the newest point. Narrow charts hide some. */
 function drawTimeLabels(points: readonly Point[]): HtmlValue {
   const labelInterval = Math.max(1, Math.ceil((points.length - 1) / 5));
   return points.map(({ label }, at) => {

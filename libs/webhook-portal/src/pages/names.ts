@@ -15,7 +15,7 @@ function hostAndPath({ url, id }: NameableEndpoint): string {
 /** The title of an endpoint: its description, or else the host and path of its URL. */
 export const endpointTitle = (endpoint: NameableEndpoint): string => endpoint.description || hostAndPath(endpoint);
 
-/** Returns a distinct display name for each endpoint, by id. Equal titles get the address, or else the end of the id. */
+/** Maps endpoint ids to distinct display names. Equal titles get the address, or else the end of the id. */
 export function endpointNames(endpoints: readonly NameableEndpoint[]): ReadonlyMap<string, string> {
   const withAddress = (endpoint: NameableEndpoint): string =>
     endpoint.description ? `${endpoint.description} (${hostAndPath(endpoint)})` : hostAndPath(endpoint);

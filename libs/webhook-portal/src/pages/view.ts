@@ -3,7 +3,7 @@ import { card, html, type Html, type HtmlValue, type Tone } from '../../../pages
 import type { Formatters } from '../link/locale';
 import type { Phrases, PlainPhraseName } from '../texts/phrases';
 
-/** The context in which each page is rendered: the visitor's language, time zone and rights, and the portal's settings. */
+/** The context for rendering a page: the visitor's language, time zone and rights, and the portal's settings. */
 export interface View {
   /** The application's name. */
   readonly name: string;

@@ -60,7 +60,7 @@ function assetController(path: string): Type {
   return PortalAssetController;
 }
 
-/** Creates the controller of the pages behind links. The URL identifies the visitor, so forms need no CSRF protection. */
+/** Creates the controller of the pages behind links. The URL identifies the visitor, so forms need no CSRF token. */
 function linkController(path: string): Type {
   @ApiExcludeController()
   @Controller({ path: `${path}/link/${linkRoute}`, version: VERSION_NEUTRAL })
@@ -100,7 +100,7 @@ function linkController(path: string): Type {
       );
     }
 
-    /** Issues a new token if the current one expires soon, or lacks the time zone that the browser has just reported. */
+    /** Issues a new token if the current one expires soon, or lacks the time zone that the browser has reported. */
     private nextLink(request: IncomingRequest, visit: LinkedVisit): string | undefined {
       const timeZone = visit.timeZone ?? knownZone(queryOf(request).get('zone'));
       if (timeZone === visit.timeZone && !this.links.isDue(visit)) return undefined;

@@ -5,7 +5,7 @@ import { fieldErrorText } from './field-errors';
 import { parseHeaderLines } from './header-lines';
 import { read } from './read';
 
-/** The placeholder for the stored value of a header, which can't be read. If it is sent back unchanged, the value stays. */
+/** The placeholder for a header's stored value, which can't be read. Sending it back unchanged keeps the value. */
 const hiddenValue = '••••••';
 
 /** Converts the stored settings of an endpoint to the values of its form. */

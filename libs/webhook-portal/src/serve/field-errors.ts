@@ -42,7 +42,7 @@ export class FieldErrors<Name extends string> {
     return Object.keys(this.all).length === 0;
   }
 
-  /** Parses a field, and records its error instead of throwing it. Returns undefined if the field is empty or invalid. */
+  /** Parses a field, and records its error instead of throwing it. Returns undefined if it is empty or invalid. */
   read<T>(name: Name, value: string, reader: (value: string) => T): T | undefined {
     try {
       return value.trim() === '' ? undefined : reader(value);

@@ -62,7 +62,8 @@ function splitLine(line: string): string[] {
   // A command continues on the next line after one of these.
   const command = line.replace(/\s[\\^`]$/, '');
   const found = [...command.matchAll(curlArgument)];
-  return found.map(([whole]) => whole).join('') === command ? found.map(([, part]) => unquoted(part!)) : [''];
+  const isFullyMatched = found.map(([whole]) => whole).join('') === command;
+  return isFullyMatched ? found.flatMap((match) => match.slice(1)).map(unquoted) : [''];
 }
 
 function unquoted(text: string): string {

@@ -5,7 +5,7 @@ import { lastManualAttemptAt } from '../pages/message-page';
 /** How long a request waits for the attempt of a test or resend before it answers. */
 const attemptWaitMs = 2_000;
 
-/** How long a page keeps reloading for an attempt that doesn't come, such as while an operator has paused the endpoint. */
+/** How long a page keeps reloading for a pending attempt, such as while an operator has paused the endpoint. */
 export const maxPendingMs = 120_000;
 
 /** Returns the attempts of a message at one endpoint, newest first. */
