@@ -8,7 +8,7 @@ import type { ShopReceivers } from './shop/shop-receivers';
 /** The settings of the application. */
 export interface Configuration {
   readonly databaseUrl: string;
-  /** Whether this process started the database, so that it contains nothing but the data of `npm start`. Default: false. */
+  /** Whether this process started the database, so that it only contains the data of `npm start`. Default: false. */
   readonly ownsDatabase?: boolean;
   /** Whether the database supports `LISTEN`, which PGlite doesn't. Default: true. */
   readonly canListen?: boolean;
@@ -16,7 +16,7 @@ export interface Configuration {
   readonly replica: string;
   /** The token for operators. Without it, the operators' routes are not served. */
   readonly operatorToken?: string | undefined;
-  /** The public URL of the application, without a trailing slash, used in emails. Default: port 3000 on this machine. */
+  /** The public URL that emails link to, without a trailing slash. Default: port 3000 on this machine. */
   readonly publicUrl?: string;
   /**
    * The keys for links, OpenID tokens and webhooks. Default: new random ones, which invalidate links and tokens of
@@ -60,7 +60,7 @@ export interface Environment {
    */
   readonly operatorToken: string | undefined;
   readonly publicUrl: string;
-  /** The content of `SECRETS`, which is required in production. Without it, the secrets stored on this machine are used. */
+  /** The content of `SECRETS`, which production requires. Without it, the secrets stored on this machine are used. */
   readonly secrets: Secrets | undefined;
   readonly testLogin: boolean;
   /** Whether to simulate stores and customers, if the application starts its own database. */

@@ -172,7 +172,7 @@ export class AddressesService {
     );
   }
 
-  /** Moves the primary flag to an address. This takes two statements, since PostgreSQL checks a unique index row by row. */
+  /** Moves the primary flag to an address. It takes two statements, as PostgreSQL checks a unique index row by row. */
   private async setPrimary(tx: EntityManager, accountId: string, id: string): Promise<void> {
     await tx.query('UPDATE addresses SET is_primary = false WHERE account_id = $1 AND is_primary', [accountId]);
     await tx.query('UPDATE addresses SET is_primary = true WHERE id = $1', [id]);

@@ -64,7 +64,7 @@ interface SessionOfCode {
   readonly sid: string;
 }
 
-/** Authorization codes, reduced to what the demo needs: the signed-in user approves, and the client redeems the code. */
+/** Authorization codes, reduced to what the demo needs: the signed-in user approves, and the client redeems. */
 @ApiTags('oidc')
 @Controller('oidc')
 export class CodesController {

@@ -51,7 +51,7 @@ const receiverLabel = (name: Receiver['name']): Html =>
     ? html`${name}`
     : html`<a href="/shop/webhooks?store=${tenantOf(name)}">${name}</a>`;
 
-/** Formats a line of the dashboard as text. Times are in this machine's time zone, since only local browsers see them. */
+/** Formats a line of the dashboard as text. Times are local, since only browsers on this machine see them. */
 const formatLine = (line: Line): string =>
   line.map((part) => (part instanceof Date ? part.toLocaleTimeString('en-GB', { timeStyle: 'short' }) : part)).join('');
 
