@@ -3,6 +3,7 @@ import { byDefault, flag, type Given, like, OptionPath, required } from '../../o
 import { DeliveriesOptionsError } from '../../queue/src';
 import { injectsReflector } from '../../pages/src';
 
+/** Declares an option whose value is a callback that receives the HTTP request. */
 const functionOfRequest = <T>(name: string) =>
   like<(request: any) => T | Promise<T>>(
     (value) => typeof value === 'function',
@@ -13,9 +14,11 @@ const functionOfRequest = <T>(name: string) =>
 const isGuard = (guard: unknown): boolean =>
   typeof guard === 'function' || typeof (guard as Partial<CanActivate> | null)?.canActivate === 'function';
 
+/** Valid values of the option `path`: plain URL segments separated by slashes. */
 const path = /^\/?[A-Za-z0-9._~-]+(\/[A-Za-z0-9._~-]+)*\/?$/;
 const example = 'decorators: [Roles(Role.Admin)]';
 
+/** The schema of the option `admin`, which validates it and supplies defaults. */
 export const adminOptions = {
   /** Nest guards that protect all routes, including read-only ones: classes or instances, at least one. */
   guards: required(
@@ -84,10 +87,14 @@ export const adminOptions = {
  */
 export interface AdminOptions extends Given<typeof adminOptions> {}
 
-/** The options with defaults applied. */
+/** The admin options with defaults applied. */
 export type ResolvedAdminOptions = Required<Omit<AdminOptions, 'actor'>> & Pick<AdminOptions, 'actor'>;
 
-/** @throws DeliveriesOptionsError for an unknown or invalid option */
+/**
+ * Validates the admin options and applies their defaults.
+ *
+ * @throws DeliveriesOptionsError for an unknown or invalid option
+ */
 export function resolveAdminOptions(given: AdminOptions, defaultPath: string): ResolvedAdminOptions {
   const place = new OptionPath('DeliveriesModule: admin', DeliveriesOptionsError);
   const options = place.read(adminOptions, given);
@@ -101,7 +108,11 @@ export function resolveAdminOptions(given: AdminOptions, defaultPath: string): R
   };
 }
 
-/** @throws DeliveriesOptionsError if a guard may need decorators */
+/**
+ * Returns the default of the option `decorators`, an empty list, if that is safe with these guards.
+ *
+ * @throws DeliveriesOptionsError if a guard injects `Reflector`, and so may need decorators
+ */
 function noDecorators(guards: AdminOptions['guards']): [] {
   const reader = guards.find(injectsReflector);
   if (reader === undefined) return [];

@@ -31,10 +31,10 @@ import {
 import { Operators } from './operators';
 
 /**
- * The controllers and providers of the admin routes.
+ * Creates the imports, controllers and providers that add the admin routes to `DeliveriesModule`.
  *
  * @param module the module's name, if it has one. Several modules of an application can have admin routes.
- * @throws DeliveriesOptionsError
+ * @throws DeliveriesOptionsError for an unknown or invalid option
  */
 export function adminParts(
   options: AdminOptions,
@@ -77,7 +77,7 @@ function dashboardProviders(controller: Type, path: string): Provider[] {
   ];
 }
 
-/** Creates a new class for each module, because modules can have different guards and paths. */
+/** Creates the JSON API's controller. Each module needs a new class, because its guards and path can differ. */
 function guardedController({ path, openApi }: ResolvedAdminOptions, module: string | undefined): Type {
   class GuardedAdminController extends DeliveriesAdminController {}
   // The name is part of the operation ids, which must be unique in an OpenAPI document.
@@ -95,4 +95,5 @@ function guardedController({ path, openApi }: ResolvedAdminOptions, module: stri
   return GuardedAdminController;
 }
 
+/** The OpenAPI tag of a module's admin routes, which is also the last segment of their default path. */
 const tagOf = (module: string | undefined): string => (module === undefined ? 'deliveries' : `deliveries-${module}`);

@@ -13,6 +13,7 @@ import type { DashboardResponder } from './dashboard/dashboard-responder';
 import { messageHref, withQuery } from './dashboard/view/links';
 import { type Operators, requireOwnRights } from './operators';
 
+/** Marks a route as deprecated in the OpenAPI document, and names its replacement. */
 const replacedBy = (route: string): MethodDecorator => ApiOperation({ deprecated: true, summary: `Use ${route}` });
 
 /** The routes of the JSON API that only programs written for 0.1.0 need. */
@@ -51,7 +52,7 @@ export abstract class DeprecatedApiRoutes {
     return this.operations.cancelMatching(...(await this.readBulk(body, request)));
   }
 
-  /** The actor is the user of the request; the body can't name another. */
+  /** Reads the arguments of a deprecated bulk route. The actor is the user of the request; the body can't name another. */
   private async readBulk(body: unknown, request: unknown): Promise<[DeliveryConditions, { actor: string }]> {
     const { conditions, options } = readOperation(body);
     refuseUnknownKeys(options, ['asOf', 'limit', 'after', 'spreadOver', 'restartAgeBehind']);
@@ -101,6 +102,7 @@ export abstract class DeprecatedPages {
     return this.redirect(request, response, 1, (query) => withQuery('receiver', query));
   }
 
+  /** Redirects a URL of 0.1.0 to the current page that `buildHref` derives from its query. */
   private redirect(
     request: IncomingRequest,
     response: unknown,
@@ -115,9 +117,13 @@ export abstract class DeprecatedPages {
   }
 }
 
-/** The position in a list, the operation to confirm and the notice after one. They mean nothing to today's list. */
+/**
+ * The query parameters of 0.1.0 that the current list doesn't have: the cursor, the operation to confirm, and the
+ * notice after one.
+ */
 const dropped = ['after', 'operation', 'done', 'changed', 'busy'];
 
+/** Translates the query of a list in 0.1.0 to the URL of the current list of deliveries. */
 function listHref(query: Record<string, string>): string {
   const entries = Object.entries(query)
     .filter(([key]) => !dropped.includes(key))
@@ -125,5 +131,5 @@ function listHref(query: Record<string, string>): string {
   return withQuery('messages', Object.fromEntries(entries));
 }
 
-/** In 0.1.0, dates and times without a zone were in UTC. */
+/** Marks a date or time without a zone as UTC, which it was in 0.1.0. */
 const inUtc = (time: string): string => (time.endsWith('Z') ? time : `${time}${time.includes('T') ? '' : 'T00:00'}Z`);

@@ -35,7 +35,10 @@ export class ErrorsInterceptor implements NestInterceptor {
   }
 }
 
-/** Returns `undefined` for unexpected errors. Nest logs them and responds without details. */
+/**
+ * Converts an expected error to its HTTP exception. Returns `undefined` for others, which Nest logs and answers without
+ * details.
+ */
 function httpErrorOf(error: unknown): HttpException | undefined {
   if (error instanceof InvalidRequestError) return new BadRequestException(bodyOf(400, error, { path: error.path }));
   if (error instanceof DeliveryNotFoundError) {

@@ -3,7 +3,7 @@ import type { DeliveryConditions } from '../../operations/src';
 import type { ResolvedAdminOptions } from './admin-options';
 
 /**
- * Who may not see recipients can't select by them either: the result would tell who receives a delivery.
+ * Rejects a filter by customer if the user may not see recipients, because the result would reveal them.
  *
  * @throws ForbiddenException
  */
@@ -12,11 +12,15 @@ export function requireOwnRights(conditions: DeliveryConditions, canSeePayload: 
   throw new ForbiddenException('Nothing was done: you may not see recipients, so you can’t search for customers.');
 }
 
-/** Identifies the user of a request, as configured in the application's options. */
+/** Determines the name and the rights of a request's user, with the callbacks in the admin options. */
 export class Operators {
   constructor(private readonly options: Pick<ResolvedAdminOptions, 'actor' | 'canSeePayload' | 'canAct'>) {}
 
-  /** @throws ForbiddenException if the user may not change anything, or is unknown, because the audit trail needs a name */
+  /**
+   * Returns the user's name, which the audit trail records with a change.
+   *
+   * @throws ForbiddenException if the user may not change anything, or is unknown
+   */
   async actorOf(request: unknown): Promise<string> {
     if (!(await this.canAct(request))) throw new ForbiddenException('Nothing was done: you may only look.');
     const { actor } = this.options;
@@ -28,6 +32,7 @@ export class Operators {
     );
   }
 
+  /** Whether the request's user may change anything, such as retry or cancel deliveries. */
   async canAct(request: unknown): Promise<boolean> {
     const answer: unknown = await this.options.canAct(request);
     return answer === true;
@@ -40,7 +45,7 @@ export class Operators {
   }
 }
 
-/** The properties in which common authentication strategies store the user's name, the most descriptive first. */
+/** Returns a user's name from the properties that common authentication strategies set, the most descriptive first. */
 function nameOf(user: unknown): string | undefined {
   if (typeof user === 'string') return user;
   const { email, username, name, id, sub } = Object(user) as Record<string, unknown>;

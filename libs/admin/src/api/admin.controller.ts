@@ -11,7 +11,7 @@ import {
 import { DeprecatedApiRoutes } from '../deprecated';
 import { Operators, requireOwnRights } from '../operators';
 import * as model from './api-model';
-import { conditionQueries, documented, pageQueries } from './documented';
+import { conditionQueries, documented, limitQuery, pageQueries } from './documented';
 import * as handlers from './handler-model';
 import { HandlerModel } from './handler-table-model';
 import { readBody, readOperation, readQuery } from './read-request';
@@ -49,7 +49,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @Get('failures')
   @documented('Groups what has failed or is being retried by error and place; messages only if you may see payloads', {
     type: [model.FailureGroupModel],
-    queries: [{ name: 'channel' }, { name: 'lane' }, pageQueries[0]!],
+    queries: [{ name: 'channel' }, { name: 'lane' }, limitQuery],
   })
   async failures(@Query() query: unknown, @Req() request: unknown): Promise<model.FailureGroupModel[]> {
     const filter = known(readQuery(query), ['channel', 'lane', 'limit']);
@@ -96,7 +96,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @Get('operations')
   @documented('Lists operations on many deliveries, newest first', {
     type: [model.OperationModel],
-    queries: [{ name: 'active', enum: ['true', 'false'] }, { name: 'deliveryId' }, pageQueries[0]!],
+    queries: [{ name: 'active', enum: ['true', 'false'] }, { name: 'deliveryId' }, limitQuery],
   })
   operationList(@Query() query: unknown): Promise<model.OperationModel[]> {
     return this.operations.operationList(readQuery(query));
@@ -170,7 +170,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @Get('replays')
   @documented('Lists replays: those that run, then the newest', {
     type: [handlers.ReplayModel],
-    queries: [{ name: 'handler' }, pageQueries[0]!],
+    queries: [{ name: 'handler' }, limitQuery],
   })
   replays(@Query() query: unknown): Promise<handlers.ReplayModel[]> {
     return this.operations.replays(readQuery(query));
@@ -260,7 +260,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @Get('receivers')
   @documented('Lists receivers, those that fail first', {
     type: [model.ReceiverModel],
-    queries: [{ name: 'channel' }, { name: 'failing', enum: ['true', 'false'] }, pageQueries[0]!],
+    queries: [{ name: 'channel' }, { name: 'failing', enum: ['true', 'false'] }, limitQuery],
   })
   receivers(@Query() query: unknown): Promise<model.ReceiverModel[]> {
     return this.operations.receivers(readQuery(query));
@@ -337,13 +337,22 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
     return this.operations.audit(readQuery(query));
   }
 
-  /** @throws ForbiddenException */
+  /**
+   * Returns the conditions if the user may filter by them.
+   *
+   * @throws ForbiddenException if they name a customer and the user may not see recipients
+   */
   private async allowed<T extends DeliveryConditions>(conditions: T, request: unknown): Promise<T> {
     requireOwnRights(conditions, await this.operators.canSeePayload(request));
     return conditions;
   }
 }
 
+/**
+ * Returns the fields of a request unchanged.
+ *
+ * @throws InvalidRequestError if a field is not one of `keys`
+ */
 function known<T extends object>(given: T, keys: readonly string[]): T {
   refuseUnknownKeys(given, keys);
   return given;

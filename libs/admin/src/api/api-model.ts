@@ -62,8 +62,10 @@ import { ApiProperty } from '../../../pages/src';
 const instant = { type: String, format: 'date-time' } as const;
 const instantOrNull = { ...instant, nullable: true } as const;
 const textOrNull = { type: String, nullable: true } as const;
+/** The OpenAPI schema of arbitrary JSON that is hidden from users who may not see payloads. */
 const anything = { nullable: true, description: 'Any JSON; null if hidden' } as const;
 
+/** A delivery as lists show it, without its payload and attempts. */
 export class DeliverySummaryModel implements DeliverySummary {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: String, format: 'uuid' }) eventId: string;
@@ -94,6 +96,7 @@ export class DeliverySummaryModel implements DeliverySummary {
   @ApiProperty({ type: String }) receiverName?: string;
 }
 
+/** The OpenAPI schema of the cursor that leads to the next page of a list. */
 const next = {
   type: String,
   required: false,
@@ -108,6 +111,7 @@ export class DeliveryPageModel implements DeliveryPage {
   @ApiProperty({ ...instant, description: 'Pass it to an operation to leave out later deliveries' }) asOf: Date;
 }
 
+/** One finished attempt of a delivery, with its outcome and error. */
 export class AttemptModel implements AttemptView {
   @ApiProperty({ type: Number }) number: number;
   @ApiProperty(instant) startedAt: Date;
@@ -121,6 +125,7 @@ export class AttemptModel implements AttemptView {
   @ApiProperty({ type: String, required: false, description: 'If you may see payloads' }) stack?: string;
 }
 
+/** A recorded event: the one that caused a delivery, or an entry of the audit trail. */
 export class EventModel implements EventView {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: String }) type: string;
@@ -129,6 +134,7 @@ export class EventModel implements EventView {
   @ApiProperty(instant) occurredAt: Date;
 }
 
+/** The earlier delivery with the same ordering key that a delivery waits for. */
 export class BlockerModel implements BlockerView {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ enum: deliveryStatuses }) status: DeliveryStatus;
@@ -138,12 +144,14 @@ export class BlockerModel implements BlockerView {
   @ApiProperty(instant) dueAt: Date;
 }
 
+/** Identifies a receiver by channel and lane, and gives its display name. */
 export class ReceiverNameModel implements Receiver {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty(textOrNull) lane: string | null;
   @ApiProperty({ type: String }) name: string;
 }
 
+/** The state of a message's delivery to one receiver. */
 export class MessageDeliveryModel implements MessageDelivery {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: ReceiverNameModel }) receiver: ReceiverNameModel;
@@ -160,6 +168,7 @@ export class MessageDeliveryModel implements MessageDelivery {
   @ApiProperty({ type: String, format: 'uuid', required: false }) replacedBy?: string;
 }
 
+/** A message with its deliveries to all receivers. */
 export class MessageViewModel implements MessageView {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String, description: 'The id by which receivers know it' }) id: string;
@@ -171,6 +180,7 @@ export class MessageViewModel implements MessageView {
   @ApiProperty({ type: [MessageDeliveryModel] }) deliveries: readonly MessageDeliveryModel[];
 }
 
+/** A delivery with its payload, attempts, event and history. */
 export class DeliveryDetailModel extends DeliverySummaryModel implements DeliveryDetail {
   @ApiProperty({ type: Boolean, description: 'Whether you may see payloads and recipients' }) payloadShown: boolean;
   @ApiProperty(anything) payload: unknown;
@@ -195,6 +205,7 @@ export class DeliveryDetailModel extends DeliverySummaryModel implements Deliver
   @ApiProperty({ type: MessageViewModel, nullable: true }) message?: MessageViewModel | null;
 }
 
+/** The number of deliveries that match a request's conditions. */
 export class CountModel implements CappedCount {
   @ApiProperty({ type: Number }) count: number;
   @ApiProperty({ type: Boolean, description: 'Whether counting took too long: there are more than `count`' })
@@ -207,16 +218,20 @@ export class CountModel implements CappedCount {
   asOf?: Date;
 }
 
+/** The response to retrying a failed delivery. */
 export class RetriedModel implements RetriedDelivery {
   @ApiProperty(instant) dueAt: Date;
+  /** How many deliveries behind it in its ordering key had their age restarted. */
   @ApiProperty({ type: Number }) restartedBehind: number;
 }
 
+/** The response to cancelling a delivery, with the state that it had before. */
 export class CancelledModel implements CancelledDelivery {
   @ApiProperty({ enum: deliveryStatuses }) was: DeliveryStatus;
   @ApiProperty({ type: Boolean }) wasInFlight: boolean;
 }
 
+/** A current pause of a channel or of one of its lanes. */
 export class PauseModel implements PauseView {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty(textOrNull) lane: string | null;
@@ -231,6 +246,7 @@ export class PauseResultModel extends PauseModel implements PauseResult {
   @ApiProperty({ type: String, required: false, description: 'No such receiver is known' }) warning?: string;
 }
 
+/** The due deliveries of a channel, with a forecast of when they will have been sent. */
 export class BacklogModel implements Backlog {
   @ApiProperty({ type: Number }) due: number;
   @ApiProperty({ type: Number, nullable: true, description: 'Change per minute; null if it is not known yet' })
@@ -238,6 +254,7 @@ export class BacklogModel implements Backlog {
   @ApiProperty({ ...instantOrNull, description: 'When it will be gone; null while it grows' }) goneAt: Date | null;
 }
 
+/** The state of a channel: its pauses, counts of deliveries and backlog. */
 export class ChannelModel implements ChannelState {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: Boolean }) known: boolean;
@@ -251,10 +268,12 @@ export class ChannelModel implements ChannelState {
   @ApiProperty({ type: BacklogModel, nullable: true }) backlog: BacklogModel | null;
 }
 
+/** The health of a receiver, with counts of its waiting and failed deliveries. */
 export class ReceiverModel extends ReceiverNameModel implements ReceiverHealth {
   @ApiProperty(instantOrNull) failingSince: Date | null;
   @ApiProperty({ enum: [...errorCauses], nullable: true }) cause?: ErrorCause | null;
   @ApiProperty(textOrNull) lastError: string | null;
+  /** Whether all failures of the current outage had the same error. */
   @ApiProperty({ type: Boolean }) sameError: boolean;
   @ApiProperty({ type: Boolean, description: 'Whether its messages fail immediately instead of being retried' })
   refuses: boolean;
@@ -267,16 +286,20 @@ export class ReceiverModel extends ReceiverNameModel implements ReceiverHealth {
   @ApiProperty({ type: [PauseModel] }) pauses: readonly PauseModel[];
 }
 
+/** A part of a total, such as 3 failing receivers of 20. */
 class CountOfModel {
   @ApiProperty({ type: Number }) count: number;
   @ApiProperty({ type: Number }) of: number;
 }
 
+/** The deliveries that succeeded in the last hour. */
 class LastHourModel {
   @ApiProperty({ type: Number }) delivered: number;
+  /** The median time until a delivery succeeded, in ms. */
   @ApiProperty({ type: Number, nullable: true }) halfWithinMs: number | null;
 }
 
+/** A problem that the health checks found, with its severity, its extent and the actions that may solve it. */
 export class ProblemModel implements Omit<Situation, 'further'> {
   @ApiProperty({ enum: [...situationKinds] }) kind: SituationKind;
   @ApiProperty({ enum: ['critical', 'warning', 'note', 'ok'] }) severity: Severity;
@@ -317,6 +340,7 @@ export class ProblemModel implements Omit<Situation, 'further'> {
   @ApiProperty(instant) at: Date;
 }
 
+/** The overall health of the queue: the worst problem, with its text and all other problems. */
 export class SituationModel extends ProblemModel implements Situation {
   @ApiProperty({ type: String, description: 'The sentence at the top of the dashboard, with times in UTC' })
   line: string;
@@ -325,6 +349,7 @@ export class SituationModel extends ProblemModel implements Situation {
   @ApiProperty({ type: [ProblemModel], description: 'The other problems, worst first' }) further: readonly Situation[];
 }
 
+/** The counts of attempts in one time interval of a chart. */
 export class BucketModel implements ChartBucket {
   @ApiProperty(instant) from: Date;
   @ApiProperty(instant) until: Date;
@@ -335,6 +360,7 @@ export class BucketModel implements ChartBucket {
   averageMs?: number;
 }
 
+/** A period in which a receiver was failing. */
 export class OutageModel extends ReceiverNameModel implements Outage {
   @ApiProperty(instant) from: Date;
   @ApiProperty(instantOrNull) until: Date | null;
@@ -342,6 +368,7 @@ export class OutageModel extends ReceiverNameModel implements Outage {
   @ApiProperty({ type: Number }) failed: number;
 }
 
+/** Counts of attempts over time, and the outages of receivers in that time. */
 export class ChartModel implements Chart {
   @ApiProperty(instant) from: Date;
   @ApiProperty(instant) until: Date;
@@ -350,6 +377,7 @@ export class ChartModel implements Chart {
   @ApiProperty({ type: [OutageModel] }) outages: readonly OutageModel[];
 }
 
+/** One result of a search, such as a message, a receiver or a customer. */
 export class HitModel {
   @ApiProperty({ enum: ['delivery', 'message', 'event', 'receiver', 'ordering_key', 'customer', 'destination'] })
   kind: SearchHit['kind'];
@@ -365,6 +393,7 @@ export class HitModel {
   @ApiProperty({ type: String, required: false, description: 'Pass it as `after` for older messages' }) next?: string;
 }
 
+/** One event or message in the timeline of a subject, with its deliveries. */
 export class StoryEntryModel implements StoryEntry {
   @ApiProperty({ enum: ['received', 'recorded', 'published', 'enqueued'] }) kind: StoryEntry['kind'];
   @ApiProperty({ type: String, description: 'Of the event, or of the published message' }) id: string;
@@ -372,6 +401,7 @@ export class StoryEntryModel implements StoryEntry {
   @ApiProperty(textOrNull) title: string | null;
   @ApiProperty(textOrNull) subject: string | null;
   @ApiProperty({ ...textOrNull, description: "The sender's id, or the idempotency key" }) key: string | null;
+  /** The name of the inbox sender from which the message was received. */
   @ApiProperty(textOrNull) sender: string | null;
   @ApiProperty({ ...textOrNull, description: 'The delivery whose handler recorded it' }) causedBy: string | null;
   @ApiProperty({ type: [MessageDeliveryModel] }) deliveries: readonly MessageDeliveryModel[];
@@ -386,6 +416,7 @@ export class StoryEntryModel implements StoryEntry {
   @ApiProperty({ type: Number, description: 'Deliveries that are no longer kept' }) deleted: number;
 }
 
+/** The timeline of a subject, such as an order, across all channels. */
 export class StoryModel implements Story {
   @ApiProperty({ type: String }) text: string;
   @ApiProperty({ type: [StoryEntryModel], description: 'Oldest first' }) entries: readonly StoryEntryModel[];
@@ -393,6 +424,7 @@ export class StoryModel implements Story {
   @ApiProperty({ type: Boolean, description: 'It is too large to list all of it' }) isCut: boolean;
 }
 
+/** The outcome of the immediate attempt that an operator asked for. */
 export class SentNowModel implements SentNow {
   @ApiProperty({ ...textOrNull, format: 'uuid' }) id: string | null;
   @ApiProperty({ enum: ['succeeded', 'failed', 'waiting', 'nothing'] }) outcome: SentNow['outcome'];
@@ -400,6 +432,7 @@ export class SentNowModel implements SentNow {
   @ApiProperty(instantOrNull) nextAttemptAt: Date | null;
 }
 
+/** A receiver that a bulk operation stopped sending to, because it kept failing. */
 export class GivenUpModel extends ReceiverNameModel implements GivenUp {
   @ApiProperty(textOrNull) error: string | null;
   @ApiProperty({ type: Number }) tried: number;
@@ -407,6 +440,7 @@ export class GivenUpModel extends ReceiverNameModel implements GivenUp {
   @ApiProperty({ type: String, required: false, description: 'How to go on with those' }) advice?: string;
 }
 
+/** Failed and retrying deliveries of one receiver that share an error and the source location that threw it. */
 export class FailureGroupModel implements FailureGroup {
   @ApiProperty(textOrNull) handler?: string | null;
   @ApiProperty({ type: ReceiverNameModel }) receiver: ReceiverNameModel;
@@ -425,6 +459,7 @@ export class FailureGroupModel implements FailureGroup {
   conditions: DeliveryConditions;
 }
 
+/** The outcomes of the deliveries that a bulk operation retried or sent. */
 export class OperationResultsModel implements OperationResults {
   @ApiProperty({ type: Number }) succeeded: number;
   @ApiProperty({ type: Number, description: 'Failed again' }) failed: number;
@@ -432,6 +467,7 @@ export class OperationResultsModel implements OperationResults {
   @ApiProperty({ type: Boolean, description: 'Whether only 2,000 were counted' }) capped: boolean;
 }
 
+/** A bulk operation that retries, sends, cancels or restores deliveries in the background, with its progress. */
 export class OperationModel implements Operation {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ enum: [...operationKinds] }) kind: OperationKind;
@@ -463,6 +499,7 @@ export class AuditPageModel implements AuditPage {
   @ApiProperty(next) next: string | undefined;
 }
 
+/** The body of an error response of the JSON API. */
 export class ErrorModel {
   @ApiProperty({ type: Number }) statusCode: number;
   @ApiProperty({ type: String, example: 'DELIVERIES_STATE' }) code: string;
@@ -478,7 +515,7 @@ export class ErrorModel {
 const optional = { type: String, required: false } as const;
 const optionalInstant = { ...instant, required: false } as const;
 
-/** The conditions with a single value are added below. */
+/** The conditions that select deliveries. The loop below adds those that have a single value. */
 export class ConditionsModel {
   @ApiProperty({ type: [String], required: false }) ids?: readonly string[];
 }
@@ -495,6 +532,7 @@ export class RetryBody {
   restartAgeBehind?: boolean;
 }
 
+/** The request body that begins a bulk operation. */
 export class BeginBody {
   @ApiProperty({ enum: ['retry', 'send', 'cancel'] }) kind: OperationKind;
   @ApiProperty({ type: ConditionsModel, description: 'At least one' }) conditions: DeliveryConditions;

@@ -3,6 +3,7 @@ import { conditionNames, conditionTexts } from '../../../operations/src';
 import { ErrorModel } from './api-model';
 import { ApiBody, ApiOkResponse, ApiOperation, ApiQuery, ApiResponse } from '../../../pages/src';
 
+/** A query parameter of a route, as the OpenAPI document describes it. */
 interface QueryDescription {
   readonly name: string;
   readonly description?: string;
@@ -10,13 +11,18 @@ interface QueryDescription {
   readonly enum?: readonly string[];
 }
 
+/** The query parameters that filter deliveries, for the OpenAPI document. */
 export const conditionQueries: readonly QueryDescription[] = conditionNames.map((name) => {
   const { description, example, choices } = conditionTexts[name];
   return { name, description, ...(example && { example }), ...(choices && { enum: choices }) };
 });
 
+/** The query parameter that limits the length of a list, for the OpenAPI document. */
+export const limitQuery: QueryDescription = { name: 'limit', example: 100, description: '1 to 1,000' };
+
+/** The query parameters of cursor pagination, for the OpenAPI document. */
 export const pageQueries: readonly QueryDescription[] = [
-  { name: 'limit', example: 100, description: '1 to 1,000' },
+  limitQuery,
   { name: 'after', description: 'The `next` of the previous page' },
 ];
 

@@ -15,6 +15,7 @@ const optionalInstant = { ...instant, required: false } as const;
 const textOrNull = { type: String, nullable: true } as const;
 const optional = { type: String, required: false } as const;
 
+/** A handler as one process reports it. */
 class ProcessHandlerModel {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String }) name: string;
@@ -23,6 +24,7 @@ class ProcessHandlerModel {
   @ApiProperty({ type: Boolean, description: 'False if the process only records its deliveries' }) runs: boolean;
 }
 
+/** A process of an application that uses the database, with what it runs and records. */
 export class ProcessModel implements ProcessView {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: String }) application: string;
@@ -43,12 +45,14 @@ export class UnsubscribeBody {
   @ApiProperty({ type: String }) handler: string;
 }
 
+/** The response to ending the subscriptions of a removed handler. */
 export class UnsubscribedModel implements Unsubscribed {
   @ApiProperty({ type: [String], description: 'Event types' }) ended: readonly string[];
   @ApiProperty({ type: [String], description: 'Those that a live process subscribes to' }) kept: readonly string[];
   @ApiProperty({ type: Number }) cancelled: number;
 }
 
+/** The numbers of events that a replay skips, by reason. */
 class ReplaySkipsModel implements ReplaySkips {
   @ApiProperty({ type: Number, description: 'The handler already got them' }) handled: number;
   @ApiProperty({ type: Number, description: 'It may already have got them' }) unknown: number;
@@ -56,6 +60,7 @@ class ReplaySkipsModel implements ReplaySkips {
   @ApiProperty({ type: Number }) purged: number;
 }
 
+/** How many stored events a replay would give to a handler, and how many it would skip. */
 export class ReplayPreviewModel implements ReplayPreview {
   @ApiProperty({ type: Number }) count: number;
   @ApiProperty({ type: Boolean, description: 'Whether there may be more' }) capped: boolean;
@@ -64,6 +69,7 @@ export class ReplayPreviewModel implements ReplayPreview {
   @ApiProperty({ type: [String] }) warnings: readonly string[];
 }
 
+/** A replay of stored events to one handler, with its progress. */
 export class ReplayModel implements Replay {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: String }) channel: string;

@@ -5,11 +5,13 @@ import { ScheduleModel } from './schedule-model';
 
 const instantOrNull = { type: String, format: 'date-time', nullable: true } as const;
 
+/** The numbers of a handler's successful and failed attempts in one interval of ten minutes. */
 class RunsModel {
   @ApiProperty({ type: Number }) succeeded: number;
   @ApiProperty({ type: Number }) failed: number;
 }
 
+/** A handler with its settings, health, counts of deliveries and recent runs. */
 export class HandlerModel implements HandlerView {
   @ApiProperty({ type: String }) name: string;
   @ApiProperty({ type: String }) channel: string;

@@ -2,18 +2,24 @@ import { InvalidRequestError } from '../../../queue/src';
 import { conditionKinds, read } from '../../../operations/src';
 import type { FieldKinds } from '../../../options/src';
 
+/** The fields of a query string or JSON body before validation. */
 type Given = Readonly<Record<string, unknown>>;
 
+/** The bulk operations that a request can begin or preview. */
 const changes = ['retry', 'send', 'cancel'];
+/** How to parse the request fields whose names are known here. */
 const kinds: FieldKinds = { ...conditionKinds, asOf: 'time', operation: changes, kind: changes };
 
-/** All names are let through: the call that gets them knows which it takes, and reads numbers, flags and durations. */
-const kindsOf = (given: Given, others: 'text' | 'any'): FieldKinds =>
+/**
+ * Returns how to parse each field of a request. Unknown names are accepted, because the operation that receives them
+ * checks its own arguments, and parses numbers, flags and durations.
+ */
+const kindsOf = (given: Given, defaultKind: 'text' | 'any'): FieldKinds =>
   Object.fromEntries(
-    Object.keys(given).map((name) => [
-      name,
-      Object.hasOwn(kinds, name) && kinds[name] !== 'text' ? kinds[name]! : others,
-    ]),
+    Object.keys(given).map((name) => {
+      const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
+      return [name, kind === undefined || kind === 'text' ? defaultKind : kind];
+    }),
   );
 
 /**
@@ -37,7 +43,7 @@ export function readBody(body: unknown): Record<string, never> {
 }
 
 /**
- * Like {@link readBody}, with `conditions` separate from the other fields.
+ * Reads the JSON body of a bulk operation like {@link readBody}, and separates `conditions` from the other fields.
  *
  * @throws InvalidRequestError
  */

@@ -1,6 +1,7 @@
 import type { ExtraRun, ScheduleView } from '../../../operations/src';
 import { ApiProperty } from '../../../pages/src';
 
+/** The cron schedule of a handler, with the times of its last and next run. */
 export class ScheduleModel implements ScheduleView {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String }) handler: string;
@@ -25,6 +26,7 @@ export class RunNowBody {
   @ApiProperty({ type: String, required: false, description: 'Only if two channels have it' }) channel?: string;
 }
 
+/** The response to queuing a run of a scheduled handler outside its schedule. */
 export class ExtraRunModel implements ExtraRun {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String }) handler: string;

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { DeliveryStateError, everyChannel, hasHandlers, InvalidRequestError } from '../../../queue/src';
+import { DeliveryStateError, hasHandlers, InvalidRequestError } from '../../../queue/src';
 import {
   DeliveryOperations,
   handlerOf,
@@ -12,6 +12,7 @@ import {
 import { milliseconds } from '../../../options/src';
 import type { Answer } from './answer';
 import { replayRequestOf } from './handler-pages';
+import { findPause, pausedName } from './pauses';
 import { answered } from './pages/message-words';
 import { pauseLengths, spreads } from './pages/situation-view';
 import { conditionsOf, onlyOne } from './read-conditions';
@@ -20,20 +21,26 @@ import type { Sentence } from './view/clock';
 import type { Notice, View } from './view/view';
 import { numberText } from './view/words';
 
+/** Performs the action of a submitted form, and returns the notice to show on the next page. */
 type Act = (form: URLSearchParams, actor: string, view: View) => Promise<Notice | undefined>;
 
-/** What the forms of the dashboard do. Each returns to the page of its form. */
+/** Performs the actions of the dashboard's forms, such as retry, cancel and pause. */
 @Injectable()
 export class DashboardActions {
   constructor(private readonly operations: DeliveryOperations) {}
 
-  /** @param action the last part of the form's address */
+  /**
+   * Performs a form's action, and redirects to the page that had the form.
+   *
+   * @param action the last segment of the form's URL
+   */
   async run(action: string, form: URLSearchParams, actor: string, view: View): Promise<Answer> {
-    const act = Object.hasOwn(this.acts, action) ? this.acts[action]! : undefined;
+    const act = Object.hasOwn(this.acts, action) ? this.acts[action] : undefined;
     if (!act) throw new InvalidRequestError('the address', `must end in one of ${Object.keys(this.acts).join(', ')}`);
     return { goTo: view.here, notice: await act(form, actor, view).catch(refusal) };
   }
 
+  /** The handler of each form, by the last segment of its URL. */
   private readonly acts: Readonly<Record<string, Act>> = {
     'send-now': async (form, actor) => {
       const id = onlyOne(form, 'id');
@@ -61,14 +68,12 @@ export class DashboardActions {
     },
     'retry-group': async (form, actor, view) => {
       const conditions = conditionsOf(form, view);
-      const [waiting, failed] = [
-        await this.operations.preview('send', conditions),
-        await this.operations.preview('retry', conditions),
-      ];
+      const waiting = await this.operations.preview('send', conditions);
+      const failed = await this.operations.preview('retry', conditions);
       if (waiting.count + failed.count === 0) {
         return { tone: 'plain', text: ['Nothing of this group is left to retry.'] };
       }
-      // Waiting ones first, since retried ones would match again.
+      // Waiting deliveries come first, because retried ones would match the conditions again.
       if (waiting.count > 0) await this.operations.begin('send', conditions, { actor });
       if (failed.count > 0) await this.operations.begin('retry', conditions, { actor, restartAgeBehind: true });
       return undefined;
@@ -122,7 +127,7 @@ export class DashboardActions {
     retry: async (form, actor) => {
       const id = onlyOne(form, 'id');
       const delivery = await this.operations.show(id);
-      // Those behind it waited only for this one, so their age starts again as well.
+      // The later deliveries of its ordering key waited only for this one, so their age restarts as well.
       await this.operations.retry(id, { actor, restartAgeBehind: delivery.orderingKey !== null });
       return (
         (await this.stillPaused('Queued again', delivery)) ?? { tone: 'good', text: ['Queued for another attempt.'] }
@@ -147,12 +152,13 @@ export class DashboardActions {
       return { tone: 'good', text: [...text, ' Deliveries are kept and wait.'] };
     },
     resume: async (form, actor) => {
-      const resumed = await this.operations.resume(targetOf(form), { actor });
-      if (resumed.length === 0) return { tone: 'plain', text: ['Nothing was changed: it was not paused separately.'] };
-      return (await this.stillPaused('Resumed', resumed[0]!)) ?? { tone: 'good', text: ['Resumed.'] };
+      const [endedPause] = await this.operations.resume(targetOf(form), { actor });
+      if (!endedPause) return { tone: 'plain', text: ['Nothing was changed: it was not paused separately.'] };
+      return (await this.stillPaused('Resumed', endedPause)) ?? { tone: 'good', text: ['Resumed.'] };
     },
   };
 
+  /** Sends the next waiting delivery of one receiver now, and returns a notice with the outcome. */
   private async sendTo(target: { channel: string; lane?: string | null }, actor: string): Promise<Notice> {
     const { channel, lane } = target;
     const given = lane === null || lane === undefined ? { channel } : { channel, lane };
@@ -163,6 +169,7 @@ export class DashboardActions {
     return this.sentNotice(name, sent);
   }
 
+  /** Describes the outcome of an immediate attempt to the receiver `name`. */
   private async sentNotice(name: string, { id, outcome, error, nextAttemptAt }: SentNow): Promise<Notice> {
     if (outcome === 'nothing') return { tone: 'plain', text: ['Nothing waits to be sent.'] };
     if (outcome === 'waiting') {
@@ -184,21 +191,23 @@ export class DashboardActions {
       : { tone: 'plain', text: [`${handler ?? 'The channel'} skipped the delivery: ${lastError}.`] };
   }
 
-  /** A warning if a pause keeps these messages from being sent. */
+  /**
+   * Returns a warning if a pause still keeps the deliveries of this channel and lane from being sent.
+   *
+   * @param done the start of the warning, such as `Resumed`
+   */
   private async stillPaused(
     done: string,
     { channel, lane }: { channel: string; lane?: string | null },
   ): Promise<Notice | undefined> {
-    const pause = (await this.operations.pauses()).find(
-      (each) =>
-        each.channel === everyChannel || (each.channel === channel && (each.lane === null || each.lane === lane)),
-    );
+    const pause = findPause(await this.operations.pauses(), channel, lane);
     if (!pause) return undefined;
-    const [happens, one] = hasHandlers(channel) ? ['runs', lane] : ['is sent', 'the receiver'];
-    const what = pause.channel === everyChannel ? 'everything' : pause.lane === null ? channel : one;
-    return { tone: 'warn', text: [`${done}, but nothing ${happens} while ${what} is paused.`] };
+    const verb = hasHandlers(channel) ? 'runs' : 'is sent';
+    const laneName = hasHandlers(channel) ? String(lane) : 'the receiver';
+    return { tone: 'warn', text: [`${done}, but nothing ${verb} while ${pausedName(pause, laneName)} is paused.`] };
   }
 
+  /** Sends one waiting delivery to each of these failing receivers, and reports how many succeeded. */
   private async tryEach(
     receivers: readonly { channel: string; lane: string | null }[],
     actor: string,
@@ -207,7 +216,7 @@ export class DashboardActions {
       receivers.map(({ channel, lane }) => {
         const target: SendNowTarget = lane === null ? { channel } : { channel, lane };
         return this.operations.sendNow(target, { actor }).catch((error: unknown) => {
-          // One that is paused, for example, must not hide the answers of the others.
+          // A receiver that is paused, for example, must not hide the outcomes of the others.
           if (error instanceof DeliveryStateError) return undefined;
           throw error;
         });
@@ -215,22 +224,26 @@ export class DashboardActions {
     );
     const sent = all.filter((each) => each !== undefined && each.outcome !== 'nothing');
     if (sent.length === 0) return { tone: 'plain', text: ['Nothing waits to be sent.'] };
-    const works = hasHandlers(receivers[0]!.channel) ? 'handlers succeed' : 'receivers answer';
-    const back = sent.filter((each) => each?.outcome === 'succeeded').length;
+    const [first] = receivers;
+    const phrase = first && hasHandlers(first.channel) ? 'handlers succeed' : 'receivers answer';
+    const successCount = sent.filter((each) => each?.outcome === 'succeeded').length;
     return {
-      tone: back > 0 ? 'good' : 'bad',
-      text: [`${numberText(back)} of ${numberText(sent.length)} ${works} again.`],
+      tone: successCount > 0 ? 'good' : 'bad',
+      text: [`${numberText(successCount)} of ${numberText(sent.length)} ${phrase} again.`],
     };
   }
 }
 
-/** A second click, or a colleague, was faster. The page shows the current state. */
+/**
+ * Turns a `DeliveryStateError` into a notice, and rethrows other errors. The usual cause is that a second click or
+ * another operator was faster, and the page then shows the current state.
+ */
 function refusal(error: unknown): Notice {
   if (error instanceof DeliveryStateError) return { tone: 'bad', text: [`Nothing was changed. ${error.message}`] };
   throw error;
 }
 
-/** One of the durations that the form offers, in any spelling. The empty one stands for none. */
+/** Reads a form field that must equal one of the offered durations, in any spelling. An empty value means none. */
 function durationOf<T extends string>(
   form: URLSearchParams,
   name: string,
@@ -242,6 +255,7 @@ function durationOf<T extends string>(
   return values.find((value) => ms !== undefined && milliseconds(value) === ms) ?? read.choice(given, name, values);
 }
 
+/** Reads the channel, and the lane if there is one, that a form acts on. */
 function targetOf(form: URLSearchParams): { channel: string; lane?: string } {
   const lane = onlyOne(form, 'lane');
   return { channel: onlyOne(form, 'channel'), ...(lane === '' ? {} : { lane }) };

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { everyChannel, handlersChannel, InvalidRequestError } from '../../../queue/src';
+import { handlersChannel, InvalidRequestError } from '../../../queue/src';
 import {
   ChannelList,
   type DeliveryConditions,
@@ -29,16 +29,18 @@ import { messagesPage } from './pages/messages-page';
 import { nowPage, nowWindows } from './pages/now-page';
 import { runAgainPage } from './pages/run-again-page';
 import { onlyPlaceOf, searchPage } from './pages/search-page';
+import { findPause, pausedName } from './pauses';
 import { conditionsOf, onlyOne } from './read-conditions';
 import { planRunAgain } from './run-again';
 import type { View } from './view/view';
 
+/** Rows on one page of the delivery list or the audit log. */
 const pageSize = 50;
 
-/** The heading of a list counts no further, which takes about 2 ms. Operations count exactly. */
+/** The heading of a list counts at most this many deliveries, which takes about 2 ms. Bulk operations count exactly. */
 const mostCounted = 10_000;
 
-/** Collects the data of each page. */
+/** Loads the data of the overview, delivery, log and search pages, and renders them. */
 @Injectable()
 export class DashboardPages {
   constructor(
@@ -50,9 +52,10 @@ export class DashboardPages {
     private readonly descriptions: Descriptions,
   ) {}
 
+  /** Renders the overview page "Now". */
   async now(view: View, query: URLSearchParams): Promise<Answer> {
     const { window = '1h' } = read.fields(query, { window: nowWindows });
-    // Asked at the same moment, all three come from one reading, so the numbers agree with the first line.
+    // Calls that start together share one reading of the database, so the numbers agree with the headline.
     const numbers = Promise.all([this.operations.channelStates(), this.channels.lastHour()]);
     const slow = new SlowParts();
     const table = slow.unlessSlow('the handlers', this.operations.handlers(), undefined);
@@ -72,6 +75,7 @@ export class DashboardPages {
     return { page: slow.notedOn(nowPage(view, { situation, window, chart, outages, channels, handlers, operations })) };
   }
 
+  /** Renders the list of deliveries, or the filter form with an error if the query is invalid. */
   async messages(view: View, query: URLSearchParams): Promise<Answer> {
     const bare = [...query].filter(([, value]) => value !== '');
     // Redirects to an address without the empty fields of the form, which is easier to share.
@@ -85,6 +89,7 @@ export class DashboardPages {
     }
   }
 
+  /** Renders the page of one delivery. */
   async message(view: View, id: string): Promise<Answer> {
     const found = await this.operations.show(id);
     const delivery = view.canSeePayload ? found : withoutPayload(found);
@@ -94,28 +99,27 @@ export class DashboardPages {
       this.operations.operationList({ deliveryId: delivery.id }),
       this.finder.hindrancesOf(delivery.message?.deliveries ?? [delivery]),
     ]);
-    const pause = pauses.find(
-      (each) =>
-        each.channel === everyChannel || (each.channel === channel && (each.lane === null || each.lane === lane)),
-    );
-    const name = handlerOf(delivery) ?? (lane === null ? delivery.destination : (delivery.receiverName ?? lane));
-    const stopped = pause && (pause.channel === everyChannel ? 'everything' : pause.lane === null ? channel : name);
+    const pause = findPause(pauses, channel, lane);
+    const receiverName = lane === null ? delivery.destination : (delivery.receiverName ?? lane);
+    const name = handlerOf(delivery) ?? receiverName;
     return {
       page: messagePage(view, {
         delivery,
         hindrances,
         name,
-        paused: pause && { ...pause, name: stopped! },
+        paused: pause && { ...pause, name: pausedName(pause, name) },
         operations,
       }),
     };
   }
 
+  /** Renders the page that asks whether to run a handler again for one event. */
   async runAgain(view: View, query: URLSearchParams): Promise<Answer> {
     const { id } = read.fields(query, { id: 'text' });
     return { page: runAgainPage(view, await planRunAgain(this.operations, read.id(id, 'id'))) };
   }
 
+  /** Renders the audit log. */
   async log(view: View, query: URLSearchParams): Promise<Answer> {
     const filter = read.fields(query, { actor: 'text', type: 'text', deliveryId: 'id', after: 'text' });
     const [page, operations] = await Promise.all([
@@ -126,6 +130,7 @@ export class DashboardPages {
     return { page: logPage(view, { filter, page, operations, nameOf: (place) => names.named(place).name }) };
   }
 
+  /** Renders the search results, or redirects to the only result. */
   async search(view: View, query: URLSearchParams): Promise<Answer> {
     const fields = read.fields(query, { q: 'text', customer: 'text', after: 'text', before: 'id' });
     const { q: text = '', customer, after, before } = fields;
@@ -148,7 +153,7 @@ export class DashboardPages {
     return { page: searchPage(view, { text: story?.text ?? text.trim(), customer, story, hits, hindrances }) };
   }
 
-  /** The handlers with this name that the search lacks: it only knows those that have a lane and have run. */
+  /** Finds the handlers with this name that the search missed: it only knows those that have a lane and have run. */
   private async handlerHits(text: string, others: readonly SearchHit[]): Promise<SearchHit[]> {
     const found = others.flatMap((hit) => (hit.kind === 'receiver' ? hit.receiver : []));
     return (await this.handlers.all())
@@ -157,6 +162,11 @@ export class DashboardPages {
       .map(({ channel, name }) => ({ kind: 'receiver', receiver: { channel, lane: name, name }, isExact: true }));
   }
 
+  /**
+   * Renders the list of the deliveries that match the query.
+   *
+   * @throws InvalidRequestError for an invalid filter
+   */
   private async filtered(view: View, query: URLSearchParams): Promise<Answer> {
     const conditions = await this.channels.spelled(conditionsOf(query, view, ['after']));
     const after = onlyOne(query, 'after') || undefined;
@@ -197,7 +207,10 @@ export class DashboardPages {
     };
   }
 
-  /** No index has the successes of one handler, so the last one of a daily job may be many empty pages away. */
+  /**
+   * Returns the time of the selected handler's last success, if the list's search stopped before reaching it. No index
+   * has the successes of one handler, so the last one of a daily job may be many empty pages away.
+   */
   private async successBeyond({ searchedTo }: DeliveryPage, conditions: DeliveryConditions): Promise<Date | undefined> {
     const { handler, channel = handlersChannel } = conditions;
     if (!searchedTo || handler === undefined || !statesIn(conditions).includes('succeeded')) return undefined;
@@ -206,8 +219,9 @@ export class DashboardPages {
   }
 
   /**
-   * Of an ordering key, the first page has what is unfinished, since a failed message blocks the others, however old it
-   * is. There is no index on what was delivered: finding the newest of a rare key could take thousands of pages.
+   * Loads one page of matching deliveries. With a filter by ordering key, the first page has the unfinished deliveries,
+   * because a failed one blocks the others however old it is. Successes have no index: finding the newest of a rare key
+   * could take thousands of pages.
    */
   private async list(conditions: DeliveryConditions, after: string | undefined): Promise<DeliveryPage> {
     const { orderingKey, status, state } = conditions;

@@ -27,7 +27,10 @@ import { isPage } from './view/links';
 import { noNotice, noticeCookie, noticeOf } from './view/notice-cookie';
 import type { View } from './view/view';
 
-/** Sends responses through Nest's HTTP adapter, so that it works with Express and Fastify and bypasses interceptors. */
+/**
+ * Sends the dashboard's responses through Nest's HTTP adapter, which works with Express and Fastify and bypasses
+ * interceptors.
+ */
 @Injectable()
 export class DashboardResponder {
   private readonly logger = new Logger('Deliveries');
@@ -40,7 +43,11 @@ export class DashboardResponder {
     private readonly routes: SiteRoutes,
   ) {}
 
-  /** @param depth number of path segments of the page below the root of the dashboard */
+  /**
+   * Renders a page and sends it, or sends the redirect that `work` returns. Errors become error pages.
+   *
+   * @param depth number of path segments of the page below the root of the dashboard
+   */
   async page(
     request: IncomingRequest,
     response: unknown,
@@ -109,11 +116,16 @@ export class DashboardResponder {
     this.goTo(response, `${this.routes.folderFromStart(request)}now`);
   }
 
-  /** @param where relative to the URL of the request */
+  /**
+   * Sends a redirect with the status 303.
+   *
+   * @param where relative to the URL of the request
+   */
   goTo(response: unknown, where: string): void {
     this.send(response, 303, '', { Location: where });
   }
 
+  /** Sends the style sheet, script or icon with this file name. */
   asset(response: unknown, name: string): void {
     const asset = assetOf(name);
     if (!asset) {
@@ -125,6 +137,7 @@ export class DashboardResponder {
     this.send(response, 200, asset.content.toString(), headers);
   }
 
+  /** Runs `work`, and turns any error into an error page. */
   private async answerOf(request: IncomingRequest, view: View, work: () => Promise<Answer>): Promise<Answer> {
     try {
       return await work();
@@ -151,7 +164,7 @@ const problem = (view: View, found: Problem): Answer => ({
   status: found.status,
 });
 
-/** The address of a page below the root of the dashboard. */
+/** The path and query of the requested page, relative to the root of the dashboard. */
 function hereOf(request: IncomingRequest, depth: number): string {
   const path = pathOf(request).replace(/\/$/, '').split('/').slice(-depth).join('/');
   const query = queryOf(request).toString();

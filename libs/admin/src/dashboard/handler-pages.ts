@@ -26,6 +26,7 @@ import { replayPage } from './pages/replay-page';
 import { handlerHref, handlersPath } from './view/links';
 import type { View } from './view/view';
 
+/** The fields of the replay form, and how to parse each. */
 const replayFields = {
   handler: 'text',
   channel: 'text',
@@ -36,7 +37,9 @@ const replayFields = {
 } as const;
 
 /**
- * @param button the name of the form's button
+ * Parses the replay form into a request, with times in the user's time zone.
+ *
+ * @param button the name of the form's submit button, whose value is ignored
  * @throws InvalidRequestError
  */
 export function replayRequestOf(form: URLSearchParams, { clock }: View, button: string): ReplayRequest {
@@ -44,14 +47,17 @@ export function replayRequestOf(form: URLSearchParams, { clock }: View, button: 
   return { handler: '', ...read.fields(fields, replayFields, { zone: clock.zone ?? 'UTC' }) };
 }
 
-/** Deliveries, and groups of failures, on the page of a handler. */
+/** Maximum number of deliveries, and of failure groups, on the page of a handler. */
 const mostRows = 10;
-/** Running deliveries that are added to those, which leaves room for some that have ended. */
+/** Maximum number of running deliveries that are fetched for a handler's page, to leave rows for ended ones. */
 const mostRunning = 5;
-/** How long after a run its outcome is usually stored, in ms. */
+/** The time after a handler's run within which its outcome is usually stored. */
 const storedWithin = 2_000;
 
-/** 42501, insufficient_privilege: a role without rights on replays or processes still gets the rest of the page. */
+/**
+ * Ignores the error 42501 (insufficient_privilege) and rethrows others, so that a database role without rights on
+ * replays or processes still gets the rest of the page.
+ */
 function withoutRight(error: unknown): undefined {
   if (codeOf(error) !== '42501') throw error;
 }
@@ -67,6 +73,7 @@ export class HandlerPages {
     private readonly descriptions: Descriptions,
   ) {}
 
+  /** Renders the table of all handlers, filtered by name or event type. */
   async all(view: View, query: URLSearchParams): Promise<Answer> {
     const { event, name: typed = '' } = read.fields(query, { event: 'text', name: 'text' });
     const name = pasted(typed) || undefined;
@@ -80,16 +87,18 @@ export class HandlerPages {
     return { page: new SlowParts().notedOn(page, situation) };
   }
 
+  /** Renders the page of the handler that the query names. */
   async one(view: View, query: URLSearchParams): Promise<Answer> {
     const given = read.fields(query, { name: 'text', channel: handlerChannels, window: handlerWindows });
     if (given.name === undefined) return { goTo: handlersPath };
     const all = await this.table.list();
     const name = choiceIn(given.name, [...new Set(all.map((each) => each.name))]) ?? given.name;
-    const named = all.filter((each) => each.name === name);
-    const channel = given.channel ?? (named.length === 1 ? named[0]!.channel : handlersChannel);
+    const [match, secondMatch] = all.filter((each) => each.name === name);
+    const channel = given.channel ?? (match && !secondMatch ? match.channel : handlersChannel);
     return this.pageOf(view, { channel, name }, given.window);
   }
 
+  /** Loads the data of one handler's page, and renders it. */
   async pageOf(view: View, key: Pick<HandlerView, 'channel' | 'name'>, window: Window = '1h'): Promise<Answer> {
     const { channel, name } = key;
     const { operations } = this;
@@ -107,7 +116,7 @@ export class HandlerPages {
       slow.unlessSlow('replays', operations.replays({ handler: name, limit: 5 }).catch(withoutRight), []),
       slow.unlessSlow('the processes', operations.processes().catch(withoutRight), undefined),
     ]);
-    // The page also has the address of a receiver, which offers other periods.
+    // The page can also be opened under a receiver's URL, which accepts other periods, so its links use the handler's.
     const here = `${handlerHref(key)}${window === '1h' ? '' : `&window=${window}`}`;
     const content = handlerPage(
       { ...view, here },
@@ -131,7 +140,10 @@ export class HandlerPages {
     return { page: slow.notedOn(content, situation) };
   }
 
-  /** Running deliveries come first. They are the oldest of a backlog, so the newest ones may lack them. */
+  /**
+   * Loads the rows of a handler's "Latest deliveries", running ones first. Those are the oldest of a backlog, so the
+   * newest deliveries may not include them.
+   */
   private async latestOf({ canSeePayload }: View, handler: HandlerView): Promise<DeliveryRow[]> {
     const newest = await this.newestOf(handler);
     let running = newest.filter(({ state }) => state === 'running');
@@ -144,8 +156,8 @@ export class HandlerPages {
   }
 
   /**
-   * A list searches only the newest successes of all handlers. So for one that runs rarely, it looks again at the time
-   * of its last run.
+   * Loads the newest deliveries of a handler. A list searches only the newest successes of all handlers, so for a
+   * handler that runs rarely, this searches again at the time of its last run.
    */
   private async newestOf(handler: HandlerView): Promise<readonly DeliverySummary[]> {
     const filter = { ...deliveriesOf(handler), limit: mostRows };
@@ -155,18 +167,23 @@ export class HandlerPages {
     return (await this.finder.list({ ...filter, until })).deliveries;
   }
 
-  /** Emails may have no lane. A group that several email handlers share is only on the page of all failures. */
+  /**
+   * Loads the failure groups of one handler. Emails may have no lane, and a group that several email handlers share
+   * appears only on the page of all failures.
+   */
   private async failuresOf(view: View, { channel, name }: HandlerView): Promise<FailureGroup[]> {
     const lane = hasLanePerHandler(channel) ? name : undefined;
     const groups = await this.operations.failures({ channel, lane, details: view.canSeePayload });
     return groups.filter(({ handler }) => handler === name).slice(0, mostRows);
   }
 
+  /** Renders the list of processes. */
   async processes(view: View, query: URLSearchParams): Promise<Answer> {
     read.fields(query, {});
     return { page: processesPage(view, await this.operations.processes()) };
   }
 
+  /** Renders the form for replaying events to a handler, with a preview if the query asks for one. */
   async replay(view: View, query: URLSearchParams): Promise<Answer> {
     const named = await this.handlers.named(query.get('handler'));
     const handler = named.find(({ channel }) => channel === query.get('channel')) ?? named[0]!;

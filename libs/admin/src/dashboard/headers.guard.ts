@@ -2,7 +2,7 @@ import { Injectable, type CanActivate, type ExecutionContext } from '@nestjs/com
 import { HttpAdapterHost } from '@nestjs/core';
 import { type IncomingRequest, refuseForeignReads } from '../../../pages/src';
 
-/** Allows only scripts and styles of the dashboard itself, and no embedding in frames. */
+/** The Content Security Policy. It allows only the dashboard's own scripts and styles, and no embedding in frames. */
 const policy = [
   "default-src 'none'",
   "script-src 'self'",
@@ -14,6 +14,7 @@ const policy = [
   "base-uri 'none'",
 ].join('; ');
 
+/** The security and cache headers of every dashboard page. */
 export const pageHeaders = {
   'Cache-Control': 'no-store',
   'Content-Security-Policy': policy,
@@ -26,7 +27,10 @@ export const pageHeaders = {
   'X-Robots-Tag': 'noindex',
 } as const;
 
-/** Runs before the application's guards, so that their error responses have these headers as well. */
+/**
+ * Sets the dashboard's security headers, and rejects reads from other sites. It runs before the application's guards,
+ * so that their error responses have these headers as well.
+ */
 @Injectable()
 export class HeadersGuard implements CanActivate {
   constructor(private readonly host: HttpAdapterHost) {}

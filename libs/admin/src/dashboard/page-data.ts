@@ -3,22 +3,28 @@ import { html } from '../../../pages/src';
 import { RequestTimeoutError } from '../../../queue/src';
 import { live, type PageContent, type View } from './view/view';
 
-/** How long an operation stays on the page after it has ended, in ms. */
+/** How long a bulk operation or replay stays on the page after it has ended. */
 const shownFor = 120_000;
 
+/** Whether a bulk operation or replay is still running, or ended so recently that pages show it. */
 export const isRecent = ({ endedAt }: Pick<Operation, 'endedAt'>, { clock }: View): boolean =>
   endedAt === null || clock.now.getTime() - endedAt.getTime() < shownFor;
 
-/** Operations that are running, or have just ended. */
+/** Loads the bulk operations that are running or have just ended. */
 export async function recentOperations(operations: DeliveryOperations, view: View): Promise<readonly Operation[]> {
   const latest = await operations.operationList({ limit: 5 });
   return latest.filter((each) => isRecent(each, view));
 }
 
-/** The parts of a page that take too long. They must neither hide the rest, nor look as if they were empty. */
+/**
+ * Tracks the parts of a page whose queries timed out. Such a part must neither hide the rest of the page, nor look as
+ * if it were empty.
+ */
 export class SlowParts {
+  /** The names of the parts that timed out, as the warning lists them. */
   private readonly names = new Set<string>();
 
+  /** Returns the data of a page's part. If its query times out, records the part's name and returns the fallback. */
   unlessSlow<T, Other>(name: string, answer: Promise<T>, otherwise: Other): Promise<T | Other> {
     return answer.catch((error: unknown) => {
       if (!(error instanceof RequestTimeoutError)) throw error;
@@ -28,9 +34,9 @@ export class SlowParts {
   }
 
   /**
-   * Names them at the top of the page.
+   * Adds a warning to the top of the page that names the parts that timed out.
    *
-   * @param situation if the page relies on it without showing it
+   * @param situation the result of the health checks, if the page relies on it without showing it
    */
   notedOn(page: PageContent, situation?: Situation): PageContent {
     const findings = situation ? [situation, ...situation.further] : [];

@@ -27,7 +27,7 @@ export function problemOf(error: unknown): Problem | undefined {
   return undefined;
 }
 
-/** Details of unexpected errors are only logged, because their messages may contain sensitive data. */
+/** The error page for unexpected errors. Their details are only logged, because they may contain sensitive data. */
 export const unexpected: Problem = {
   status: 500,
   title: 'Something went wrong',
@@ -35,13 +35,16 @@ export const unexpected: Problem = {
   again: true,
 };
 
-/** A form can't be loaded again. After an error of the server, its change may or may not have been committed. */
+/**
+ * Adapts an error page to a submitted form, which can't be loaded again. After an error of the server, its change may
+ * or may not have been committed.
+ */
 export const afterForm = (problem: Problem): Problem =>
   problem.again
     ? { ...problem, text: `${problem.text} Check the log to see whether your change was made.`, again: false }
     : problem;
 
-/** The form was sent by another site, or its token is missing or outdated. */
+/** The error page for a form that fails the CSRF checks: another site sent it, or its token is missing or outdated. */
 export const foreignForm = (why: 'other-site' | 'no-token'): Problem =>
   why === 'other-site'
     ? {

@@ -6,8 +6,9 @@ import type { View } from './view/view';
  * Reads conditions from a query or a form. Unknown keys are rejected: if a misspelled condition were ignored, an
  * operation would change too many deliveries.
  *
- * @param others other keys that are allowed
- * @throws InvalidRequestError; ForbiddenException for a customer, unless the user may see recipients
+ * @param otherKeys keys that are allowed but are not conditions
+ * @throws InvalidRequestError for an unknown key or an invalid value
+ * @throws ForbiddenException for a customer, unless the user may see recipients
  */
 export function conditionsOf(
   query: URLSearchParams,

@@ -16,8 +16,10 @@ import { mostReceivers, receiversPage } from './pages/receivers-page';
 import { recentOperations, SlowParts } from './page-data';
 import type { View } from './view/view';
 
-/** Groups of failures on their own page, and on that of a receiver. */
-const [mostGroups, mostOfReceiver] = [50, 10];
+/** Maximum number of failure groups on the page "Failures". */
+const mostGroups = 50;
+/** Maximum number of failure groups on the page of a receiver. */
+const mostOfReceiver = 10;
 
 /** Collects the data of the pages about receivers. */
 @Injectable()
@@ -30,6 +32,7 @@ export class ReceiverPages {
     private readonly handlerPages: HandlerPages,
   ) {}
 
+  /** Renders the list of receivers, or that of handlers if there can be no other receivers. */
   async all(view: View, query: URLSearchParams): Promise<Answer> {
     const given = read.fields(query, { channel: 'text', failing: 'flag', limit: 'number' });
     const { channel, failing = false } = given;
@@ -45,6 +48,7 @@ export class ReceiverPages {
     return { page: new SlowParts().notedOn(page, situation) };
   }
 
+  /** Renders the page that groups failed and retrying deliveries by error. */
   async failures(view: View, query: URLSearchParams): Promise<Answer> {
     const given = await this.channels.spelled(read.fields(query, { channel: 'text', lane: 'text' }));
     const [all, operations] = await Promise.all([
@@ -56,6 +60,7 @@ export class ReceiverPages {
     };
   }
 
+  /** Renders the page of the receiver or channel that the query names. */
   async one(view: View, query: URLSearchParams): Promise<Answer> {
     const given = read.fields(query, { channel: 'text', lane: 'text', window: receiverWindows });
     const { channel = '', lane, window = '1d' } = given;
@@ -91,7 +96,7 @@ export class ReceiverPages {
     return { page: slow.notedOn(receiverPage(view, facts), situation) };
   }
 
-  /** A channel with lanes has the counts of all of them. */
+  /** Loads the health of a channel and its first receivers. The counts of a channel with lanes include all of them. */
   private async channel(channel: string): Promise<{ receiver: ReceiverHealth; others: readonly ReceiverHealth[] }> {
     const receiver = await this.operations.receiver({ channel });
     const [all, channels] = await Promise.all([

@@ -37,27 +37,34 @@ import { isPage } from './view/links';
 /** Whether the sign-in page has set the token of this request. */
 export const hasSignedIn = (request: IncomingRequest): boolean => Boolean(cookieOf(request, cookieName));
 
-/** Sent only to the pages of the dashboard: without `Path`, a cookie applies to the folder of the page that sets it. */
+/**
+ * The cookie that holds the access token. Browsers send it only to the dashboard: without `Path`, a cookie applies to
+ * the folder of the page that sets it.
+ */
 const cookieName = 'nest-deliveries-access';
 
 /** The characters of tokens in an `Authorization` header (RFC 6750). */
 const tokenPattern = /^[\w.~+/-]+=*$/;
 
-/** Browsers drop larger cookies. */
+/** Maximum length of an access token, in characters. Browsers drop larger cookies. */
 const longest = 3_800;
 
+/** Node's own response object, which the sign-in middleware gets on both Express and Fastify. */
 type Answer = ServerResponse & { readonly req: IncomingMessage };
 
-/** Runs before all guards, global ones included. */
+/**
+ * Serves the sign-in page, sign-out and assets, and gives all other requests an `Authorization` header from the cookie.
+ * It runs before all guards, global ones included.
+ */
 async function middleware(
   request: IncomingMessage & IncomingRequest,
   response: Answer,
   next: (error?: unknown) => void,
 ): Promise<void> {
   const path = pathOf(request);
-  const asset = /\/assets\/([^/]+)$/.exec(path);
+  const assetName = /\/assets\/([^/]+)$/.exec(path)?.[1];
   try {
-    if (asset && request.method === 'GET') sendAsset(response, asset[1]!);
+    if (assetName !== undefined && request.method === 'GET') sendAsset(response, assetName);
     else if (request.method === 'POST' && /\/sign-out\/?$/.test(path)) await signOut(request, response);
     else if (!/\/sign-in\/?$/.test(path)) {
       const token = cookieOf(request, cookieName);
@@ -80,6 +87,7 @@ function sendAsset(response: Answer, name: string): void {
   response.end(asset?.content);
 }
 
+/** Handles the sign-in form: stores the pasted access token in a cookie, and redirects to the dashboard. */
 async function signIn(request: IncomingMessage & IncomingRequest, response: Answer): Promise<void> {
   const form = await readForm(request);
   const access = (form.get('access') ?? '').trim().replace(/^bearer\s+/i, '');
@@ -95,6 +103,7 @@ async function signOut(request: IncomingMessage & IncomingRequest, response: Ans
   goTo(request, response, { cookie: '; Max-Age=0', page: 'sign-in' });
 }
 
+/** Sets or clears the cookie with the access token, and redirects to a page of the dashboard. */
 function goTo(
   request: IncomingMessage & IncomingRequest,
   response: Answer,
@@ -108,6 +117,7 @@ function goTo(
   response.end();
 }
 
+/** Sends the sign-in page, with the status 401 if there is a problem to show. */
 function showForm(request: IncomingRequest, response: Answer, problem: string | undefined): void {
   const { token, cookie } = formToken(request);
   const view = {
@@ -127,6 +137,7 @@ function showForm(request: IncomingRequest, response: Answer, problem: string | 
   response.end(documentWith(signInPage(view), view));
 }
 
+/** The page to open after signing in: `back` if it is a page of the dashboard, and otherwise the overview. */
 const pageIn = (back: string | null): string => (back !== null && isPage(back) ? back : 'now');
 
 /** Sends browsers that a guard refused to the sign-in page. */
@@ -144,7 +155,8 @@ export class SignInFilter extends BaseExceptionFilter implements ExceptionFilter
     const request = context.switchToHttp().getRequest<IncomingRequest>();
     const wantsPage =
       headerOf(request, 'accept')?.includes('text/html') && headerOf(request, 'sec-fetch-dest') !== 'empty';
-    // It takes this for the `catch` of a promise.
+    // The linter mistakes this for the `catch` of a promise.
+    // oxlint-disable-next-line promise/valid-params
     // oxlint-disable-next-line promise/valid-params
     if (!wantsPage) return super.catch(exception, context);
     const path = pathOf(request);
@@ -166,7 +178,7 @@ export class SignInFilter extends BaseExceptionFilter implements ExceptionFilter
   }
 }
 
-/** A module that installs the middleware for the routes of the dashboard. */
+/** Creates a module that installs the sign-in middleware for the routes of the dashboard. */
 export function signInModule(controller: Type): Type {
   @Module({})
   class SignInModule implements NestModule {

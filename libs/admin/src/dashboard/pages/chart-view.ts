@@ -4,9 +4,11 @@ import { hasHandlers } from '../../../../queue/src';
 import { messagesHref, withQuery } from '../view/links';
 import { link, type View } from '../view/view';
 import { durationText, deliveriesText, numberText, percentText } from '../view/words';
+import { hourMs, minuteMs } from '../../../../utils/src';
 
 const attemptsOf = ({ succeeded, retried, failed }: ChartBucket): number => succeeded + retried + failed;
 
+/** The sums and averages over all buckets of a chart. */
 export interface Totals {
   readonly succeeded: number;
   readonly attempts: number;
@@ -17,8 +19,10 @@ export interface Totals {
 }
 
 export function totalsOf({ buckets }: Chart): Totals {
-  const sum = (of: (bucket: ChartBucket) => number): number => buckets.reduce((total, each) => total + of(each), 0);
-  const [succeeded, attempts] = [sum((each) => each.succeeded), sum(attemptsOf)];
+  const sum = (getValue: (bucket: ChartBucket) => number): number =>
+    buckets.reduce((total, bucket) => total + getValue(bucket), 0);
+  const succeeded = sum((bucket) => bucket.succeeded);
+  const attempts = sum(attemptsOf);
   if (attempts === 0) return { succeeded, attempts, rate: undefined, latency: undefined };
   const took = sum((each) => (each.averageMs ?? 0) * attemptsOf(each));
   return {
@@ -29,15 +33,19 @@ export function totalsOf({ buckets }: Chart): Totals {
   };
 }
 
+/** Maps each bucket to a point of a chart, labelled with the bucket's start time. */
 const pointsOf = (view: View, { buckets }: Chart, of: (bucket: ChartBucket) => Omit<Point, 'label'>): Point[] =>
   buckets.map((bucket) => ({ label: view.clock.text(bucket.from), ...of(bucket) }));
 
+/** The length of a chart's bucket in words, such as `hour` or `10 minutes`. */
 function stepText(ms: number): string {
-  const [count, unit] = ms % 3_600_000 === 0 ? [ms / 3_600_000, 'hour'] : [ms / 60_000, 'minute'];
+  const isWholeHours = ms % hourMs === 0;
+  const count = ms / (isWholeHours ? hourMs : minuteMs);
+  const unit = isWholeHours ? 'hour' : 'minute';
   return count === 1 ? unit : `${count} ${unit}s`;
 }
 
-/** A bar for each bucket, which leads to its messages. Dragging across several selects their time. */
+/** Renders attempts over time as bars that link to their deliveries. Dragging across several selects their period. */
 export function attemptsChart(view: View, chart: Chart, conditions: DeliveryConditions = {}): Html {
   const { succeeded, attempts } = totalsOf(chart);
   return timeChart({
@@ -86,10 +94,13 @@ export const latencyChart = (view: View, chart: Chart, title = 'Latency'): Html 
 
 /** The periods that a page can show, with their labels. */
 export const windows = { '1h': 'Hour', '6h': '6 hours', '1d': 'Day', '2d': '2 days', '7d': 'Week' } as const;
+/** The period that a page's charts cover. */
 export type Window = keyof typeof windows;
 
+/** Names the period of a chart in a sentence, such as `last 6 hours`. */
 export const lastText = (window: Window): string => `last ${windows[window].toLowerCase()}`;
 
+/** Renders the tabs that switch the period of a page's charts. */
 export const windowTabs = (view: View, offered: readonly Window[], current: Window): Html => {
   const [path, query] = view.here.split('?');
   const kept = Object.fromEntries(new URLSearchParams(query));
@@ -103,7 +114,7 @@ export const windowTabs = (view: View, offered: readonly Window[], current: Wind
   );
 };
 
-/** Outages as links to the messages that failed in them. */
+/** Renders outages as links to the deliveries that failed during them. */
 export const outagesView = (view: View, outages: readonly Outage[]): Html | false =>
   outages.length > 0 &&
   html`<section class="card flush">

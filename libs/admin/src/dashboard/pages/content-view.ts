@@ -3,12 +3,13 @@ import type { DeliveryDetail } from '../../../../operations/src';
 import { jsonExcerpt, mostShown } from '../view/json-excerpt';
 import type { View } from '../view/view';
 
-/** In bytes. The page is fetched again at each refresh. */
+/** The size up to which a delivery's page shows its body. It is limited because each refresh fetches the page again. */
 const largestBody = 2 * 1_024 * 1_024;
 
+/** The labels of the viewer for a delivery's body. */
 const texts = { label: 'Content', raw: 'Raw', copy: 'Copy', copied: 'Copied', download: 'Download' };
 
-/** The body as it was sent or received, or else the payload. */
+/** Renders a delivery's body as it was sent or received, or else its payload. */
 export function contentView({ canSeePayload }: View, { content, payload, body }: DeliveryDetail): Html {
   if (!canSeePayload) {
     return html`<p class="dim">

@@ -11,26 +11,31 @@ import { hasHandlers } from '../../../../queue/src';
 import { handlerHref, handlersPath, messageHref, messagesHref, queryOf, receiverHref } from '../view/links';
 import { empty, form, link, live, type PageContent, type View } from '../view/view';
 import { isolated, numberText } from '../view/words';
-import { isActive, operationsView } from './operation-view';
+import { operationsView, refreshIntervalMs } from './operation-view';
 
+/** The details of the error of an attempt or of a failure group. */
 type Thrown = Pick<FailureGroup, 'error' | 'statusCode' | 'message' | 'stack'> & {
   readonly errorClass?: string | null;
   readonly place?: string | null;
 };
 
-/** The attempt that threw the delivery's last error, if that was thrown. */
+/** Returns the attempt that caused the delivery's last error, if that error was a thrown exception. */
 export function lastThrown({ attemptRows, lastError }: DeliveryDetail): AttemptView | undefined {
   const last = attemptRows.findLast(({ error }) => error === lastError);
   return last?.place === undefined ? undefined : last;
 }
 
-/** Such as `TypeError`, or `TypeError (ECONNREFUSED)`. */
+/** The display name of an error, such as `TypeError` or `TypeError (ECONNREFUSED)`. */
 export function errorName({ error, errorClass }: Thrown): string {
   if (!errorClass) return causeOf(error) === 'answer' ? `Answered ${error}` : errorInWords(error);
   return errorClass === error ? error : `${errorClass} (${error})`;
 }
 
-/** @param isExample the status and the message are those of one among several deliveries */
+/**
+ * Renders the name, message and status code of an error.
+ *
+ * @param isExample whether the status and the message are those of one among several deliveries
+ */
 function summaryOf(thrown: Thrown, isExample: boolean): Html {
   const { message, statusCode } = thrown;
   const status = statusCode !== undefined && `status ${statusCode}`;
@@ -42,6 +47,7 @@ function summaryOf(thrown: Thrown, isExample: boolean): Html {
     : html`<p>${name}${said && html`: ${said}`}</p>`;
 }
 
+/** Renders an error with its source location and stack. `below` goes between the two. */
 const thrownView = (thrown: Thrown, below: HtmlValue, isExample = false): Html =>
   html`<div class="thrown">
     ${summaryOf(thrown, isExample)}
@@ -55,9 +61,10 @@ const thrownView = (thrown: Thrown, below: HtmlValue, isExample = false): Html =
     }
   </div>`;
 
+/** The hint for errors whose message and stack were not stored. */
 const detailsHint = html`The module option <code>errorDetails</code> keeps the message and the stack.`;
 
-/** Why a delivery failed, if its code threw. */
+/** Renders the card with a delivery's last error, if its code threw one. */
 export function errorCard(view: View, delivery: DeliveryDetail): Html | undefined {
   const thrown = lastThrown(delivery);
   if (!thrown) return undefined;
@@ -71,6 +78,7 @@ export function errorCard(view: View, delivery: DeliveryDetail): Html | undefine
   );
 }
 
+/** Renders a link to the handler or receiver that a failure group belongs to. */
 function ownerLink(view: View, { receiver, handler }: FailureGroup): Html {
   const { channel, name } = receiver;
   if (handler) return link(view, handlerHref({ channel, name: handler }), handler);
@@ -79,17 +87,18 @@ function ownerLink(view: View, { receiver, handler }: FailureGroup): Html {
     : link(view, receiverHref(receiver), isolated(name));
 }
 
+/** Renders one failure group with its error, its counts and a retry button. */
 function groupView(view: View, group: FailureGroup): Html {
   const { retrying, failed, capped, lastAt, deliveryId, conditions } = group;
   const counts = (
     [
-      [retrying, 'pending', 'being retried'],
-      [failed, 'failed', 'failed'],
+      { count: retrying, status: 'pending', text: 'being retried' },
+      { count: failed, status: 'failed', text: 'failed' },
     ] as const
   )
-    .filter(([count]) => count > 0)
-    .map(([count, status, words]) =>
-      link(view, messagesHref({ ...conditions, status }), `${capped ? 'At least ' : ''}${numberText(count)} ${words}`),
+    .filter(({ count }) => count > 0)
+    .map(({ count, status, text }) =>
+      link(view, messagesHref({ ...conditions, status }), `${capped ? 'At least ' : ''}${numberText(count)} ${text}`),
     );
   const facts = [
     ownerLink(view, group),
@@ -109,14 +118,16 @@ export const groupList = (view: View, groups: readonly FailureGroup[]): Html =>
   </ul>
   ${view.canSeePayload && lackMessages(groups) && html`<footer><span>${detailsHint}</span></footer>`}`;
 
+/** Whether there are groups with thrown errors, and none of them has a stored error message. */
 function lackMessages(groups: readonly FailureGroup[]): boolean {
   const thrown = groups.filter(({ place }) => place !== null);
   return thrown.length > 0 && thrown.every(({ message }) => message === undefined);
 }
 
+/** The data of the page "Failures". */
 export interface FailuresFacts {
   readonly groups: readonly FailureGroup[];
-  /** Whether there are smaller groups too. */
+  /** Whether there are more, smaller failure groups than the page lists. */
   readonly hasMore: boolean;
   readonly operations: readonly Operation[];
 }
@@ -127,7 +138,7 @@ export function failuresPage(view: View, { groups, hasMore, operations }: Failur
   return {
     title: 'Failures',
     nav: 'failures',
-    refresh: operations.some(isActive) ? 1_000 : 5_000,
+    refresh: refreshIntervalMs(operations),
     main: html`${heading({
       title: 'Failures',
       details: [

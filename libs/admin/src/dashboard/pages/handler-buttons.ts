@@ -7,7 +7,7 @@ import { channelText } from '../view/words';
 import { deliveriesOf } from './handler-table';
 import { oneFirstText, pauseMenu, spreads } from './situation-view';
 
-/** What an operator can do with a handler. */
+/** Renders the action buttons of a handler's page: run, retry, and pause or resume. */
 export function handlerButtons(view: View, handler: HandlerView): HtmlValue[] {
   const { channel, name, schedule, pauses, retrying, failed } = handler;
   const stop = pauses.find(({ reason }) => !isHold(reason));

@@ -24,19 +24,22 @@ import { settingsCard } from './handler-settings';
 import { deliveriesOf, handlerBadge, soonText, sourcesView, stateStats, takesText } from './handler-table';
 import { messageTable, rowOf, subjectHint } from './message-table';
 import type { Hindrances } from './message-words';
-import { isActive, operationsView } from './operation-view';
+import { operationsView, refreshIntervalMs } from './operation-view';
 import { replayLink } from './processes-page';
 import { replaysView } from './replay-page';
 import { pauseSentence } from './situation-view';
 
+/** The data of one handler's page. */
 export interface HandlerFacts {
   readonly handler: HandlerView;
-  /** Missing if no process has reported it. */
+  /** The handler as processes report it. Missing if none has reported it. */
   readonly listed: ListedHandler | undefined;
   readonly situation: Situation;
-  /** Missing if it took too long, like the next two. */
+  /** The handler's attempts over time. Missing if the query timed out. */
   readonly chart: Chart | undefined;
+  /** The handler's latest deliveries. Missing if the query timed out. */
   readonly latest: readonly DeliveryRow[] | undefined;
+  /** The processes of all applications. Missing if the query timed out or was not permitted. */
   readonly processes: readonly ProcessView[] | undefined;
   readonly window: Window;
   readonly hindrances: Hindrances;
@@ -45,19 +48,20 @@ export interface HandlerFacts {
   readonly replays: readonly Replay[];
 }
 
-/** Counts of handlers are kept for two days. */
+/** The periods that a handler's charts offer. Counts of handlers are kept for two days. */
 export const handlerWindows = ['1h', '6h', '1d', '2d'] as const;
 
+/** Maximum number of processes that a handler's page lists. */
 const mostProcesses = 10;
 
-/** One handler: its deliveries, settings and processes. */
+/** Renders the page of one handler, with its deliveries, settings and processes. */
 export function handlerPage(view: View, facts: HandlerFacts): PageContent {
   const { handler, listed, operations, failures, processes } = facts;
   const takes = { label: 'Average', value: takesText(handler) ?? '–', note: 'per run' };
   return {
     title: handler.name,
     nav: handlersPath,
-    refresh: operations.some(isActive) ? 1_000 : 5_000,
+    refresh: refreshIntervalMs(operations),
     main: html`${heading({
       above: link(view, handlersPath, 'Handlers'),
       title: isolated(handler.name),
@@ -79,6 +83,7 @@ export function handlerPage(view: View, facts: HandlerFacts): PageContent {
   };
 }
 
+/** Renders the sentence that says which events or which schedule trigger a handler. */
 function runsOn(view: View, handler: HandlerView): HtmlValue {
   const { application, schedule, events, senders } = handler;
   if (application === null) return 'No process has reported a handler with this name.';
@@ -99,6 +104,7 @@ function runsOn(view: View, handler: HandlerView): HtmlValue {
   ${lastAt && html`The last one was due at ${view.clock.time(lastAt)}.`}`;
 }
 
+/** One sentence for each current problem and pause of the handler. */
 const troubleOf = ({ handler, situation }: HandlerFacts): Sentence[] => [
   ...problemsOfHandler(handler, situation)
     .filter(({ kind }) => kind !== 'paused')
@@ -120,6 +126,7 @@ function latestCard(view: View, { handler, latest, hindrances }: HandlerFacts): 
   );
 }
 
+/** Renders the cards with a handler's attempts and durations over time. */
 const charts = (view: View, { handler, chart, window }: HandlerFacts): HtmlValue =>
   chart && [
     card(
@@ -129,6 +136,7 @@ const charts = (view: View, { handler, chart, window }: HandlerFacts): HtmlValue
     chart.buckets.some(({ averageMs }) => averageMs !== undefined) && card({}, latencyChart(view, chart, 'Duration')),
   ];
 
+/** Renders the card with the live processes that run a handler. */
 function processesCard(view: View, { channel, name }: HandlerView, all: readonly ProcessView[]): Html {
   const running = all.filter(
     ({ status, handlers }) =>

@@ -2,19 +2,20 @@ import { type HandlerSettings, type HandlerView, rateText, settingText } from '.
 import { card, type Fact, facts, html, type Html, type HtmlValue } from '../../../../pages/src';
 import { isolated, numberText } from '../view/words';
 
-const retryText = (retry: NonNullable<HandlerSettings['retry']>): string =>
-  'first' in retry
-    ? `Within ${settingText(retry.first)}, doubling up to ${settingText(retry.max)}`
-    : retry.length > 0
-      ? `After ${retry.map((ms) => settingText(ms).replace(' ', '\u00a0')).join(', ')}`
-      : 'Never';
-
-function attemptsText({ maxAttempts = Infinity, retry }: HandlerSettings): string {
-  const most = Math.min(maxAttempts, Array.isArray(retry) ? retry.length + 1 : Infinity);
-  return most === Infinity ? 'No limit' : numberText(most);
+/** Describes a handler's retry delays: an exponential backoff or a fixed list. */
+function retryText(retry: NonNullable<HandlerSettings['retry']>): string {
+  if ('first' in retry) return `Within ${settingText(retry.first)}, doubling up to ${settingText(retry.max)}`;
+  if (retry.length === 0) return 'Never';
+  return `After ${retry.map((ms) => settingText(ms).replace(' ', '\u00a0')).join(', ')}`;
 }
 
-/** The options in force, by the names that they have in code. */
+/** The effective limit of a handler's attempts, which a list of retry delays also caps. */
+function attemptsText({ maxAttempts = Infinity, retry }: HandlerSettings): string {
+  const limit = Math.min(maxAttempts, Array.isArray(retry) ? retry.length + 1 : Infinity);
+  return limit === Infinity ? 'No limit' : numberText(limit);
+}
+
+/** Renders the card with a handler's effective options, under the names that they have in code. */
 export function settingsCard({ application, schedule, subscribed, settings }: HandlerView): Html {
   const { method, delay, perSecond, concurrency, globalConcurrency, sendTimeout, retry, maxAge, lateAfter } = settings;
   const isComplete = sendTimeout !== undefined;

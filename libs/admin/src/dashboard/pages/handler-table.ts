@@ -12,6 +12,7 @@ import { handlerHref, handlersPath, messagesHref, withQuery } from '../view/link
 import { link, type View } from '../view/view';
 import { durationText, isolated, numberText, spanText } from '../view/words';
 
+/** The delivery states for which the table of handlers shows counts. */
 const counted = [...pendingStates, 'failed'] as const;
 type Counted = (typeof counted)[number];
 
@@ -20,21 +21,25 @@ const labels = { running: 'Running', due: 'Due', retrying: 'Retrying', scheduled
 /** Selects the deliveries of a handler. An email handler may have the name of another handler. */
 export const deliveriesOf = ({ channel, name }: HandlerView): DeliveryConditions => ({ channel, handler: name });
 
+/** The URL of the list of the matching deliveries in one state. */
 const listHref = (of: DeliveryConditions, state: Counted): string =>
   messagesHref({ ...of, ...(state === 'failed' ? { status: state } : { state }) });
 
+/** Adds up the deliveries of these handlers in one state. */
 const sumOf = (handlers: readonly HandlerView[], of: Counted | 'blocked'): number =>
   handlers.reduce((sum, each) => sum + each[of], 0);
 
+/** Formats the number of these handlers' deliveries in one state, with `about` before an estimate. */
 const countText = (handlers: readonly HandlerView[], of: Counted | 'blocked'): string =>
   `${handlers.some((each) => each.capped && each[of] > 0) ? 'about ' : ''}${numberText(sumOf(handlers, of))}`;
 
-/** Such as `in 9 h`, or `now` for a time that has come. */
+/** The time left until `at`, such as `in 9 h`, or `now` for a time that has come. */
 export function soonText({ clock }: View, at: Date): string {
   const left = at.getTime() - clock.now.getTime();
   return left < 1_000 ? 'now' : `in ${spanText(clock.now, at)}`;
 }
 
+/** Says how many of the handlers' due deliveries wait behind a failed one, such as `all blocked`. */
 function blockedText(handlers: readonly HandlerView[]): string | undefined {
   const blocked = sumOf(handlers, 'blocked');
   if (blocked === 0) return undefined;
@@ -42,7 +47,7 @@ function blockedText(handlers: readonly HandlerView[]): string | undefined {
   return blocked === 1 ? 'blocked' : 'all blocked';
 }
 
-/** The time that matters in a state, or why its deliveries wait. */
+/** The remark below a count of deliveries: how long they have run, when the next is due, or why they wait. */
 function noteOf(view: View, handlers: readonly HandlerView[], state: Counted): string | undefined {
   const first = (of: 'runningSince' | 'nextRetryAt' | 'nextScheduledAt'): Date | undefined =>
     handlers.flatMap((each) => each[of] ?? []).toSorted((a, b) => a.getTime() - b.getTime())[0];
@@ -56,7 +61,10 @@ function noteOf(view: View, handlers: readonly HandlerView[], state: Counted): s
   return next && (soonText(view, next) === 'now' ? 'due now' : `next ${soonText(view, next)}`);
 }
 
-/** A schedule has no delivery until its time has come, so no count includes its next run. */
+/**
+ * Renders the next run of the handlers' schedules. A schedule has no delivery until its time has come, so no count
+ * includes that run.
+ */
 function nextTick(view: View, handlers: readonly HandlerView[]): Html | undefined {
   const [next] = handlers
     .flatMap(({ name, schedule }) =>
@@ -66,16 +74,18 @@ function nextTick(view: View, handlers: readonly HandlerView[]): Html | undefine
   return next && html`<span class="own-line">${isolated(next.name)} ${soonText(view, next.at)}</span>`;
 }
 
+/** The remark below the key figure of one delivery state. */
 function statNote(view: View, handlers: readonly HandlerView[], state: Counted): HtmlValue {
   if (state === 'failed') return sumOf(handlers, state) > 0 && 'and given up';
-  const [note, tick] = [noteOf(view, handlers, state), state === 'scheduled' && nextTick(view, handlers)];
-  return tick ? html`${note} ${tick}` : note;
+  const note = noteOf(view, handlers, state);
+  const nextRun = state === 'scheduled' && nextTick(view, handlers);
+  return nextRun ? html`${note} ${nextRun}` : note;
 }
 
 /**
- * A key figure for each state.
+ * Returns a key figure for each delivery state, summed over the handlers.
  *
- * @param of selects the deliveries of exactly these handlers
+ * @param conditions selects the deliveries of exactly these handlers
  */
 export const stateStats = (view: View, handlers: readonly HandlerView[], of: DeliveryConditions): Stat[] =>
   counted.map((state) => ({
@@ -88,10 +98,11 @@ export const stateStats = (view: View, handlers: readonly HandlerView[], of: Del
 export function handlerBadge({ severity, label }: HandlerView): Html {
   if (severity === 'critical') return badge('bad', label);
   if (severity === 'warning' || label === 'Retrying') return badge('warn', label);
-  return badge(label === 'Healthy' ? 'good' : label === 'Running' ? 'info' : 'plain', label);
+  if (label === 'Healthy') return badge('good', label);
+  return badge(label === 'Running' ? 'info' : 'plain', label);
 }
 
-/** Each event leads to all handlers that run on it. */
+/** Renders what triggers a handler. Each event type links to all handlers that run on it. */
 export function sourcesView(view: View, handler: HandlerView): HtmlValue {
   const events = handler.events.map((event) =>
     link(view, withQuery(handlersPath, { event }), isolated(eventText(event))),
@@ -128,11 +139,16 @@ export function handlerTable(view: View, handlers: readonly HandlerView[]): Html
   return html`<div class="handler-table">${table('Handlers', columns, rows)}</div>`;
 }
 
-export const takesText = ({ averageMs }: HandlerView): string | undefined =>
-  averageMs === null ? undefined : averageMs < 1 ? '< 1 ms' : durationText(averageMs);
+/** Formats the average duration of a handler's runs, if it is known. */
+export function takesText({ averageMs }: HandlerView): string | undefined {
+  if (averageMs === null) return undefined;
+  return averageMs < 1 ? '< 1 ms' : durationText(averageMs);
+}
 
+/** Renders a small remark below the content of a table cell. */
 const below = (text: string | undefined): HtmlValue => text && html` <small>${isolated(text)}</small>`;
 
+/** Says when a handler runs: the state of its schedule, or else its timing options. */
 function whenText(view: View, handler: HandlerView): string {
   const { schedule } = handler;
   if (!schedule) return timingWords(handler).join(', ');
@@ -144,7 +160,8 @@ function whenText(view: View, handler: HandlerView): string {
 
 function countCell(view: View, handler: HandlerView, state: Counted): HtmlValue {
   if (handler[state] === 0) return false;
-  const [text, href] = [countText([handler], state), listHref(deliveriesOf(handler), state)];
+  const text = countText([handler], state);
+  const href = listHref(deliveriesOf(handler), state);
   return html`<a href="${view.root}${href}" aria-label="${text} ${state} of ${handler.name}">${text}</a>${below(noteOf(view, [handler], state))}`;
 }
 
@@ -155,6 +172,7 @@ function lastHourCell({ clock }: View, handler: HandlerView): Html {
   return html`<span class="dim">${running > 0 ? 'none finished' : 'no runs'}</span>${lastRunAt && html` <small>last at ${clock.time(lastRunAt)}</small>`}`;
 }
 
+/** Renders a handler's successes and failures of the last hour as a tiny bar chart. */
 function sparkline({ lastHour }: HandlerView): Html {
   const top = Math.max(...lastHour.map(({ succeeded, failed }) => succeeded + failed));
   const height = (count: number): number => count && Math.max(2, Math.round((count / top) * 14));

@@ -6,32 +6,39 @@ import { empty, link, live, type PageContent, type View } from '../view/view';
 import { channelText, isolated, numberText } from '../view/words';
 import { handlerTable } from './handler-table';
 
+/** The data of the page "Handlers". */
 export interface HandlersFacts {
   readonly handlers: readonly HandlerView[];
-  /** A part of the name that was asked for. */
+  /** The text that the names of the listed handlers must contain. */
   readonly name: string | undefined;
-  /** The chosen event type, and those of all handlers. */
+  /** The event type by which the list is filtered. */
   readonly event: string | undefined;
+  /** The event types of all handlers, which the filter offers. */
   readonly events: readonly string[];
 }
 
-/** Handlers that other pages show. */
+/** Maximum number of rows in the card of handlers that other pages show. */
 const mostInCard = 10;
 
+/** Whether a handler has a problem, or running or due deliveries. */
 const isUrgent = ({ severity, running, due }: HandlerView): boolean => severity !== 'ok' || running + due > 0;
 
-/** Handlers with work get a place, but not a higher one, so that rows don't jump with each run. */
+/**
+ * Chooses the handlers for the card, preferring urgent ones. It keeps their order, so that rows don't jump with each
+ * run.
+ */
 function firstOf(handlers: readonly HandlerView[]): HandlerView[] {
-  const chosen = handlers.toSorted((a, b) => Number(isUrgent(b)) - Number(isUrgent(a))).slice(0, mostInCard);
+  const urgentFirst = [...handlers.filter(isUrgent), ...handlers.filter((handler) => !isUrgent(handler))];
+  const chosen = urgentFirst.slice(0, mostInCard);
   return handlers.filter((each) => chosen.includes(each));
 }
 
-/** All handlers, or those with a name or an event type. */
+/** Renders the page that lists all handlers, or those that match a name or an event type. */
 export function handlersPage(view: View, facts: HandlersFacts): PageContent {
   const { handlers, name, event } = facts;
   const isEmpty = handlers.length === 0 && (name ?? event) === undefined;
-  const count =
-    handlers.length === 1 ? '1 handler' : `${handlers.length === 0 ? 'No' : numberText(handlers.length)} handlers`;
+  const number = handlers.length === 0 ? 'No' : numberText(handlers.length);
+  const count = handlers.length === 1 ? '1 handler' : `${number} handlers`;
   const title = [count, event !== undefined && `for ${eventText(event)}`, name && `with “${name}” in the name`]
     .filter(Boolean)
     .join(' ');
@@ -82,7 +89,7 @@ const filter = (view: View, { name, event, events }: HandlersFacts): Html =>
     <button>Filter</button>
   </form>`;
 
-/** The first handlers, with a link to all. */
+/** Renders a card with the most relevant handlers and a link to all. */
 export const handlersCard = (view: View, handlers: readonly HandlerView[]): HtmlValue =>
   handlers.length > 0 &&
   card(
@@ -101,6 +108,7 @@ const example = `export const orderPaid = deliveryEvent<{ orderId: string }>('or
 @DeliveryHandler(orderPaid, { name: 'loyalty' })
 async addPoints({ orderId }: { orderId: string }) { … }`;
 
+/** The card that shows how to write a handler, for an application that has none yet. */
 export const firstHandler = card(
   { title: 'Add the first handler' },
   html`<p>A handler is a method of a provider. It is listed here once its application has started.</p>

@@ -11,17 +11,18 @@ import { deliveriesText, numberText } from '../view/words';
 import { statesIn, tabName } from './list-tabs';
 import { spreads } from './situation-view';
 
+/** The filter of a list of deliveries, with its total and its counts by state. */
 interface Listed {
   readonly conditions: DeliveryConditions;
   readonly count: CappedCount | undefined;
   readonly counts: StateCounts | undefined;
 }
 
-/** Whether a list can only have deliveries of handlers. */
+/** Whether a list with these conditions can only contain deliveries of handlers. */
 export const isOfHandlers = (view: View, conditions: DeliveryConditions): boolean =>
   view.hasOnlyHandlers === true || selectsHandlers(conditions);
 
-/** Actions on everything that matched at `asOf`, not only on the visible rows. */
+/** Renders the bulk buttons of a list. They act on everything that matched at `asOf`, not only on the visible rows. */
 export function listActions(view: View, listed: Listed, asOf: Date): HtmlValue[] {
   const { conditions, count } = listed;
   const tab = tabName(conditions);
@@ -44,11 +45,12 @@ export function listActions(view: View, listed: Listed, asOf: Date): HtmlValue[]
   const ofHandlers = isOfHandlers(view, conditions);
   // Sending due deliveries only ends the holds of their receivers.
   const canStart = ['failed', 'retrying', 'waiting', 'pending'].includes(tab) || (tab === 'due' && !ofHandlers);
-  const [now, order] = ofHandlers
-    ? ['Run all now', 'One runs first; the others follow when it has succeeded.']
-    : ['Send all', 'One goes first to each receiver; the others follow when it has arrived.'];
+  const sendLabel = ofHandlers ? 'Run all now' : 'Send all';
+  const order = ofHandlers
+    ? 'One runs first; the others follow when it has succeeded.'
+    : 'One goes first to each receiver; the others follow when it has arrived.';
   const start = menu(view, {
-    label: tab === 'failed' ? 'Retry all' : now,
+    label: tab === 'failed' ? 'Retry all' : sendLabel,
     isKey: true,
     action: 'begin',
     fields: { ...fields, kind: tab === 'failed' ? 'retry' : 'send' },
@@ -59,7 +61,7 @@ export function listActions(view: View, listed: Listed, asOf: Date): HtmlValue[]
   return [canStart && start, cancel];
 }
 
-/** Undefined if the list has no scheduled deliveries. */
+/** The warning that "Cancel all" also cancels scheduled deliveries. Undefined if the list has none. */
 function aboutScheduled({ conditions, counts }: Listed): string | undefined {
   const states = statesIn(conditions);
   if (!states.includes('scheduled')) return undefined;

@@ -11,18 +11,20 @@ import { messagesHref, waitingOnes } from '../view/links';
 import { live, type View } from '../view/view';
 import { capitalized, numberText } from '../view/words';
 
+/** A tab of the list of deliveries, identified by the status or state that it selects. */
 type Tab = Pick<DeliveryConditions, 'status' | 'state'>;
 
 const endings = ['failed', 'succeeded', 'cancelled'] as const;
+/** The tabs of the list of deliveries that select exactly one state or status. */
 const singles: readonly Tab[] = [
   ...pendingStates.map((state) => ({ state })),
   ...endings.map((status) => ({ status })),
 ];
 
-/** A tab says `1,000+` instead of a count that was cut short. */
+/** A tab shows a count that was cut short as `1,000+`, if it has reached this number. */
 const many = 1_000;
 
-/** The states of the deliveries that a list can have. */
+/** Returns the delivery states that a tab includes. */
 export function statesIn({ status, state }: Tab): readonly CountedState[] {
   const states = statesOf({ status, state });
   if (states) return states;
@@ -30,22 +32,23 @@ export function statesIn({ status, state }: Tab): readonly CountedState[] {
   return status === 'pending' ? pendingStates : [status];
 }
 
-/** Such as `failed`, `waiting` or `running or due`. */
+/** The name of a list's tab, such as `failed`, `waiting` or `running or due`. */
 export function tabName(tab: Tab): string {
   if (!statesOf(tab)) return tab.status ?? 'all';
   return statesIn(tab).join() === waitingOnes.state.join() ? 'waiting' : statesIn(tab).join(' or ');
 }
 
+/** Adds up the counts of the delivery states that a tab includes. */
 export function tabCount(tab: Tab, counts: StateCounts): CappedCount {
   const parts = statesIn(tab).map((state) => counts[state]);
   return { count: parts.reduce((sum, { count }) => sum + count, 0), capped: parts.some(({ capped }) => capped) };
 }
 
-/** A small lower limit would look like the count, so it is left out. */
+/** Formats the count on a tab. A small count that was cut short is left out, because it would look exact. */
 const countText = ({ count, capped }: CappedCount): string | false =>
   capped ? count >= many && `${numberText(many)}+` : numberText(count);
 
-/** A list of several pending states, which links can ask for, gets a further tab. */
+/** Renders the state tabs of a list. A combination of pending states, which a link can select, gets an extra tab. */
 export function listTabs(view: View, conditions: DeliveryConditions, counts: StateCounts | undefined): Html {
   const { status, state, ...others } = conditions;
   const isCurrent = (tab: Tab): boolean => tabName(tab) === tabName(conditions);

@@ -14,6 +14,7 @@ import { empty, link, type PageContent, type View } from '../view/view';
 import { isolated, deliveriesText } from '../view/words';
 import { isActive, operationsView, progressOf } from './operation-view';
 
+/** The text of a log entry, by the type of its audit event. */
 const types: Readonly<Record<string, string>> = {
   delivery_retried: 'Retried a delivery',
   delivery_cancelled: 'Cancelled a delivery',
@@ -24,17 +25,19 @@ const types: Readonly<Record<string, string>> = {
   channel_deleted: 'Deleted the deliveries of',
 };
 
+/** The data of the page with the audit log. */
 export interface LogFacts {
   readonly filter: AuditFilter;
   readonly page: AuditPage;
-  /** The latest operations on many messages. */
+  /** The latest bulk operations. */
   readonly operations: readonly Operation[];
+  /** Returns the display name of a receiver. */
   readonly nameOf: (receiver: ReceiverKey) => string;
 }
 
 type ReceiverKey = Pick<Receiver, 'channel' | 'lane'>;
 
-/** The channel or receiver that an entry is about, if any. */
+/** Returns the channel or receiver that an audit event is about, if any. */
 export function placeOf({ payload }: AuditEvent): ReceiverKey | undefined {
   const about = Object(payload) as Record<string, unknown>;
   const { channel, lane } = Object(about.conditions ?? about) as Record<string, unknown>;
@@ -43,7 +46,7 @@ export function placeOf({ payload }: AuditEvent): ReceiverKey | undefined {
     : undefined;
 }
 
-/** Who changed what. */
+/** Renders the audit log, which shows who changed what. */
 export function logPage(view: View, facts: LogFacts): PageContent {
   const { filter, page, operations } = facts;
   const { after, limit: _, ...conditions } = filter;
@@ -82,7 +85,10 @@ export function logPage(view: View, facts: LogFacts): PageContent {
   };
 }
 
-/** An entry is written when an operation begins. If it was stopped, the row says how far it came. */
+/**
+ * The text of a log entry, by the kind of its bulk operation. The entry is written when the operation begins. If that
+ * was stopped, the row also shows its progress.
+ */
 const begun: Readonly<Record<string, string>> = {
   retry: 'Began to retry',
   send: 'Began to send',
@@ -106,7 +112,7 @@ function row(view: View, event: AuditEvent, { operations, nameOf }: LogFacts): R
   };
 }
 
-/** An operation on many messages, with a link to its conditions. By now, those may select another number. */
+/** Describes a bulk operation in the log, with a link to its conditions. By now, those may select other deliveries. */
 function ofMany(view: View, { operation, deliveries, conditions }: Record<string, unknown>, receiver?: Receiver): Html {
   const query = Object.fromEntries(
     Object.entries(Object(conditions) as object).map(([name, value]) => [name, String(value)]),
@@ -121,8 +127,10 @@ function ofMany(view: View, { operation, deliveries, conditions }: Record<string
     <small>${link(view, withQuery('messages', ids === undefined ? others : { ids }), 'See what matches now')}</small>`;
 }
 
+/** Describes a log entry about a handler: a replay, its stop, or the end of a subscription. */
 function ofHandler(view: View, type: string, about: Record<string, unknown>): Html {
-  const [name, events] = [String(about.handler), eventsText(Number(about.events))];
+  const name = String(about.handler);
+  const events = eventsText(Number(about.events));
   if (type === 'handler_unsubscribed') {
     return link(view, 'processes', `Unsubscribed ${name}, and cancelled ${deliveriesText(Number(about.cancelled))}`);
   }
@@ -134,6 +142,7 @@ function ofHandler(view: View, type: string, about: Record<string, unknown>): Ht
     ${about.again === true && html`<span class="dim">also those that it already got</span>`}`;
 }
 
+/** Describes a log entry about a single delivery, handler, receiver or channel. */
 function ofOne(view: View, { type, actor, deliveryId, payload }: AuditEvent, receiver?: Receiver): Html {
   if (['events_replayed', 'replay_stopped', 'handler_unsubscribed'].includes(type)) {
     return ofHandler(view, type, Object(payload));

@@ -29,18 +29,19 @@ import { progressOf } from './operation-view';
 import { isTick, withTickNamed } from './ticks';
 import { timelineView } from './timeline';
 
+/** The data of one delivery's page. */
 export interface MessageFacts {
   readonly delivery: DeliveryDetail;
   readonly hindrances: Hindrances;
-  /** The receiver, as operators know it. */
+  /** The display name of the delivery's receiver or handler. */
   readonly name: string;
-  /** The paused channel or receiver that keeps it from being sent. */
+  /** The paused channel or receiver that keeps the delivery from being sent. */
   readonly paused: { readonly channel: string; readonly lane: string | null; readonly name: string } | undefined;
-  /** The operations on many that changed it. */
+  /** The bulk operations that changed the delivery. */
   readonly operations: readonly Operation[];
 }
 
-/** A message with its state at each receiver, and the attempts of one of its deliveries. */
+/** Renders the page of one delivery: its attempts, and the state of its message at each receiver. */
 export function messagePage(view: View, facts: MessageFacts): PageContent {
   const { delivery, name, paused, operations, hindrances } = facts;
   const all = delivery.message?.deliveries ?? [];
@@ -97,20 +98,30 @@ export function messagePage(view: View, facts: MessageFacts): PageContent {
   };
 }
 
+/** The display name of a delivery's handler or receiver. */
 const nameOf = ({ receiver, destination }: MessageDelivery): string =>
   handlerOf({ ...receiver, destination }) ?? (receiver.lane === null ? (destination ?? receiver.name) : receiver.name);
 
+/** Whether a delivery succeeded and was not skipped. */
 const hasArrived = ({ status, lastError }: MessageDelivery): boolean => status === 'succeeded' && lastError === null;
 
-/** A receiver has the message if any delivery to it arrived, even if a later one failed. */
+/**
+ * The headline that says how many receivers have a message. A receiver has it if any delivery to it arrived, even if a
+ * later one failed.
+ */
 function reachOf(all: readonly MessageDelivery[]): string {
-  const count = (some: readonly MessageDelivery[]): number =>
-    new Set(some.map((each) => JSON.stringify([each.receiver.channel, each.receiver.lane ?? nameOf(each)]))).size;
-  const [reached, receivers] = [count(all.filter(hasArrived)), count(all)];
-  if (receivers === 1) return `${nameOf(all[0]!)} ${reached === 1 ? 'received' : 'has not received'} this delivery`;
+  const receiverKey = (delivery: MessageDelivery): string =>
+    JSON.stringify([delivery.receiver.channel, delivery.receiver.lane ?? nameOf(delivery)]);
+  const reached = new Set(all.filter(hasArrived).map(receiverKey)).size;
+  const receivers = new Set(all.map(receiverKey)).size;
+  const [first] = all;
+  if (first && receivers === 1) {
+    return `${nameOf(first)} ${reached === 1 ? 'received' : 'has not received'} this delivery`;
+  }
   return `Delivered to ${reached} of ${receivers} receivers`;
 }
 
+/** Renders the table of all deliveries of a message, and marks the one that the page is about. */
 function deliveryTable(view: View, all: readonly MessageDelivery[], { delivery, hindrances }: MessageFacts): Html {
   const ofHandlers = all.every(({ receiver }) => hasHandlers(receiver.channel));
   return table(
@@ -139,6 +150,7 @@ function deliveryTable(view: View, all: readonly MessageDelivery[], { delivery, 
   );
 }
 
+/** Explains why a handler's delivery can't be run again. Undefined if it can, or if it is not a handler's. */
 function whyNotAgain(delivery: DeliveryDetail): string | undefined {
   if (!hasHandlers(delivery.channel)) return undefined;
   if (isTick(delivery)) {
@@ -150,6 +162,7 @@ function whyNotAgain(delivery: DeliveryDetail): string | undefined {
     : undefined;
 }
 
+/** Renders the button that repeats a handler's ended delivery, or starts an extra run of its schedule. */
 function againButton(view: View, { delivery, name }: MessageFacts): HtmlValue {
   const { id, channel } = delivery;
   if (!view.canAct || !hasHandlers(channel)) return false;
@@ -162,6 +175,7 @@ function againButton(view: View, { delivery, name }: MessageFacts): HtmlValue {
   );
 }
 
+/** Renders the action buttons that fit a delivery's state, such as retry, cancel or resume. */
 function buttons(view: View, facts: MessageFacts): HtmlValue[] {
   const { delivery, paused } = facts;
   const { id, status, orderingKey, blockedBy, inFlight } = delivery;
@@ -200,12 +214,15 @@ function buttons(view: View, facts: MessageFacts): HtmlValue[] {
   ];
 }
 
+/** Explains what cancelling a delivery means for its ordering key. */
 function aboutCancel(delivery: DeliveryDetail): string {
   if (hasLatestOnlyKey(delivery)) return 'It cannot be retried afterwards, and no older event of its key runs instead.';
-  const [goes, retried] = hasHandlers(delivery.channel) ? ['runs', 'retried'] : ['goes out', 'sent'];
+  const goes = hasHandlers(delivery.channel) ? 'runs' : 'goes out';
+  const retried = hasHandlers(delivery.channel) ? 'retried' : 'sent';
   return `The next delivery of ${orderOf(delivery)} ${goes} instead. This one cannot be ${retried} afterwards.`;
 }
 
+/** The rows of the card "Details" about a handler's run: when, how long and in which process. */
 function runFacts(
   view: View,
   { delivery: { channel, startedAt, waitedMs, durationMs, process }, name }: MessageFacts,
@@ -219,6 +236,7 @@ function runFacts(
   ];
 }
 
+/** The rows of the card "Details" about a delivery's receiver, destination and channel. */
 function receiverFacts(view: View, { delivery: { channel, lane, destination }, name }: MessageFacts): Fact[] {
   // A destination that only repeats the id of its receiver says nothing new.
   const repeatsLane = lane !== null && name !== lane && destination.includes(lane);
@@ -229,7 +247,7 @@ function receiverFacts(view: View, { delivery: { channel, lane, destination }, n
   ];
 }
 
-/** Each value leads to everything that shares it. */
+/** The rows of a delivery's card "Details". Each value links to the deliveries that share it. */
 function detailsOf(view: View, facts: MessageFacts): Fact[] {
   const { delivery } = facts;
   const { id, eventId, event, channel, orderingKey, lastError, deadline, recipient, message } = delivery;

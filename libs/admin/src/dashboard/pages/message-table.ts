@@ -15,7 +15,7 @@ import { isTick, withTickNamed } from './ticks';
 /** A delivery in a table, from a list or from a search. */
 export interface MessageRow {
   readonly id: string;
-  /** False if clean-up has deleted the delivery. */
+  /** Whether the delivery has a page to link to. False if clean-up has deleted it. */
   readonly hasPage: boolean;
   /** The event type, if it is known. Otherwise the destination or the id. */
   readonly title: string;
@@ -24,8 +24,9 @@ export interface MessageRow {
   readonly receiver: Receiver;
   readonly destination: string | null;
   readonly state: State;
+  /** When the delivery ended, or else when it was created. */
   readonly at: Date;
-  /** Only in lists. */
+  /** The delivery's attempts and timing. Rows of lists have them, and rows of search results don't. */
   readonly progress?: Pick<
     DeliveryRow,
     'status' | 'state' | 'attempts' | 'dueAt' | 'startedAt' | 'durationMs' | 'process' | 'preview' | 'priority'
@@ -48,7 +49,7 @@ export function rowOf(delivery: DeliveryRow, hindrances: Hindrances): MessageRow
   };
 }
 
-/** A row for each receiver of a message. Only the last delivery to a receiver says whether it has the message. */
+/** Returns a row for each receiver of a message. Only the last delivery to a receiver says whether it has the message. */
 export const rowsOf = (
   { id, title, subject, customer, createdAt, deliveries }: MessageView,
   hindrances: Hindrances,
@@ -67,70 +68,96 @@ export const rowsOf = (
       at: delivery.settledAt ?? createdAt,
     }));
 
+/** Renders a state as a badge, followed by its reason. */
 export const stateView = (view: View, { tone, label, detail, newer }: State): Html =>
   html`${badge(tone, label)} ${detail.length > 0 && html`<span class="detail">${view.clock.sentence(detail)}${newer !== undefined && link(view, messageHref(newer), 'a newer delivery')}</span>`}`;
 
 interface TableOptions {
-  /** Adds checkboxes for the form with the id `chosen`. */
+  /** Whether rows have checkboxes, which belong to the form with the id `chosen`. */
   readonly canSelect?: boolean;
-  /** Leaves out what is the same in all rows of a receiver. */
+  /** Whether to leave out the columns that are the same in all rows of one receiver. */
   readonly isOfOneReceiver?: boolean;
   readonly showsProcess?: boolean;
 }
 
+/** A column of the table of deliveries, which appears only if `isShown` is true. */
+interface OptionalColumn {
+  readonly isShown: boolean;
+  readonly column: Column;
+  readonly cell: (row: MessageRow) => HtmlValue;
+}
+
+/** Renders a table of deliveries, without the columns for which no row has a value. */
 export function messageTable(view: View, given: readonly MessageRow[], options: TableOptions = {}): Html {
   const { canSelect = false, isOfOneReceiver = false, showsProcess = false } = options;
   const rows = given.map(withTickNamed);
   const nameless = new Set(given.filter(lacksSubject).map(({ id }) => id));
   const has = (name: 'subject' | 'customer'): boolean => rows.some((row) => row[name] !== null);
-  const all: readonly [boolean, Column, (row: MessageRow) => HtmlValue][] = [
-    [canSelect, { label: 'Select', kind: 'control' }, checkbox],
-    [true, { label: 'Delivery', kind: 'main' }, (row) => [titleOf(view, row), nameless.has(row.id) && marksOf(row)]],
-    [has('subject'), { label: 'Subject' }, ({ subject }) => clipped(subject)],
-    [has('customer') && !isOfOneReceiver, { label: 'Customer' }, ({ customer }) => clipped(customer)],
-    [
-      !isOfOneReceiver || rows.some(needsDestination),
-      { label: rows.every(handlerIn) ? 'Handler' : 'Receiver' },
-      (row) => receiverOf(view, row),
-    ],
-    [
-      true,
-      { label: 'Status', kind: 'status' },
-      ({ id, state }) => html`<span data-live="state-${id}">${stateView(view, state)}</span>`,
-    ],
-    [rows.some(priorityOf), { label: 'Priority', kind: 'number' }, priorityOf],
-    [rows.some(hasStruggled), { label: 'Attempts', kind: 'number' }, ({ progress }) => progress?.attempts || false],
-    [showsProcess && rows.some(processOf), { label: 'Process' }, processOf],
-    [rows.some(tookOf), { label: 'Took', kind: 'number' }, tookOf],
-    [
-      true,
-      { label: 'Time', kind: 'fit' },
-      (row) => html`<span class="dim" data-live="time-${row.id}">${timeOf(view, row)}</span>`,
-    ],
+  const columns: readonly OptionalColumn[] = [
+    { isShown: canSelect, column: { label: 'Select', kind: 'control' }, cell: checkbox },
+    {
+      isShown: true,
+      column: { label: 'Delivery', kind: 'main' },
+      cell: (row) => [titleOf(view, row), nameless.has(row.id) && marksOf(row)],
+    },
+    { isShown: has('subject'), column: { label: 'Subject' }, cell: ({ subject }) => clipped(subject) },
+    {
+      isShown: has('customer') && !isOfOneReceiver,
+      column: { label: 'Customer' },
+      cell: ({ customer }) => clipped(customer),
+    },
+    {
+      isShown: !isOfOneReceiver || rows.some(needsDestination),
+      column: { label: rows.every(handlerIn) ? 'Handler' : 'Receiver' },
+      cell: (row) => receiverOf(view, row),
+    },
+    {
+      isShown: true,
+      column: { label: 'Status', kind: 'status' },
+      cell: ({ id, state }) => html`<span data-live="state-${id}">${stateView(view, state)}</span>`,
+    },
+    { isShown: rows.some(priorityOf), column: { label: 'Priority', kind: 'number' }, cell: priorityOf },
+    {
+      isShown: rows.some(hasStruggled),
+      column: { label: 'Attempts', kind: 'number' },
+      cell: ({ progress }) => progress?.attempts || false,
+    },
+    { isShown: showsProcess && rows.some(processOf), column: { label: 'Process' }, cell: processOf },
+    { isShown: rows.some(tookOf), column: { label: 'Took', kind: 'number' }, cell: tookOf },
+    {
+      isShown: true,
+      column: { label: 'Time', kind: 'fit' },
+      cell: (row) => html`<span class="dim" data-live="time-${row.id}">${timeOf(view, row)}</span>`,
+    },
   ];
-  const shown = all.filter(([isShown]) => isShown);
+  const visibleColumns = columns.filter(({ isShown }) => isShown);
   return table(
     'Deliveries',
-    shown.map(([, column]) => column),
+    visibleColumns.map(({ column }) => column),
     rows.map((row) => ({
-      cells: shown.map(([, , cell]) => cell(row)),
+      cells: visibleColumns.map(({ cell }) => cell(row)),
       ...(row.hasPage && { attributes: html`data-row="${row.id}"` }),
     })),
   );
 }
 
+/** Whether a row of a list has no subject that tells it from others. Scheduled runs need none. */
 const lacksSubject = (row: MessageRow): boolean => row.subject === null && row.progress !== undefined && !isTick(row);
 
-/** Ids begin with their time, so their end tells them apart. */
+/** Shortens an id to its end, which tells ids apart because they begin with their time. */
 const shortId = (id: string): string => `…${id.slice(-8)}`;
 
+/** Renders the short id and the payload preview that identify a delivery without a subject. */
 const marksOf = ({ id, progress }: MessageRow): Html =>
   html` <small class="marks"><code title="${id}">${shortId(id)}</code> ${progress?.preview && html`<bdi>${progress.preview}</bdi>`}</small>`;
 
 const hasStruggled = ({ progress }: MessageRow): boolean =>
   progress !== undefined && (progress.attempts > 1 || progress.status === 'failed');
 
-/** For a table with several failed jobs that only their ids and payloads tell apart. */
+/**
+ * Renders the advice to give events a subject, if the table has several failed or retried jobs that only their ids and
+ * payloads tell apart.
+ */
 export const subjectHint = (rows: readonly MessageRow[]): HtmlValue =>
   rows.filter((row) => lacksSubject(row) && hasStruggled(row) && handlerIn(row) !== undefined).length > 1 &&
   html`<footer><span>To see and search what these jobs are about, give their event a <code>subject</code>.</span></footer>`;
@@ -141,21 +168,22 @@ const handlerIn = ({ receiver: { channel }, destination }: MessageRow): string |
 const processOf = ({ progress }: MessageRow): HtmlValue =>
   progress?.process && html`<span class="own-line">${progress.process}</span>`;
 
-/** It only matters until the delivery has ended. */
+/** The priority of a pending delivery. It is not shown afterwards, because it no longer matters. */
 const priorityOf = ({ progress }: MessageRow): number | false =>
   progress?.status === 'pending' && (progress.priority ?? false);
 
 const tookOf = ({ progress }: MessageRow): string | false =>
   typeof progress?.durationMs === 'number' && durationText(progress.durationMs);
 
-/** The time that matters in the row's state. */
+/** Renders the time that matters in the row's state: when it ended, how long it has run, or when it is due. */
 function timeOf({ clock }: View, { at, progress, state: { newer } }: MessageRow): HtmlValue {
   if (!progress?.state) return clock.time(at);
   if (newer !== undefined) return 'will not run';
   const { state, dueAt, startedAt } = progress;
   // Processes of 1.1.0 and older don't store when an attempt begins.
   if (state === 'running') return startedAt && clock.described(startedAt, `for ${spanText(startedAt, clock.now)}`);
-  const [ahead, past] = state === 'retrying' ? ['again in', 'due for'] : ['in', 'for'];
+  const ahead = state === 'retrying' ? 'again in' : 'in';
+  const past = state === 'retrying' ? 'due for' : 'for';
   return clock.described(
     dueAt,
     dueAt > clock.now ? `${ahead} ${spanText(clock.now, dueAt)}` : `${past} ${spanText(dueAt, clock.now)}`,
@@ -165,11 +193,11 @@ function timeOf({ clock }: View, { at, progress, state: { newer } }: MessageRow)
 const titleOf = (view: View, { id, title, hasPage }: MessageRow): HtmlValue =>
   hasPage ? html`<a class="to" href="${view.root}${messageHref(id)}">${title}</a>` : title;
 
-/** Long ids would take the room of the other columns. */
+/** Renders text that is cut with an ellipsis, because long ids would take the width of the other columns. */
 const clipped = (text: string | null): HtmlValue =>
   text !== null && html`<bdi class="clipped" ${text.length > 24 && html`title="${text}"`}>${text}</bdi>`;
 
-/** Without a lane, only the destination says where a message goes. */
+/** Whether a row must show its destination. Without a lane, nothing else says where a message goes. */
 const needsDestination = ({ receiver, destination, title, customer }: MessageRow): boolean =>
   receiver.lane === null && destination !== null && destination !== title && destination !== customer;
 
@@ -180,7 +208,7 @@ function receiverOf(view: View, row: MessageRow): Html {
   return needsDestination(row) ? html`${clipped(row.destination)} <span class="detail">${own}</span>` : own;
 }
 
-/** Operations don't change what was delivered. */
+/** Renders the checkbox that selects a row. Successful deliveries have none, because operations don't change them. */
 function checkbox({ id, title, subject, receiver, destination, state }: MessageRow): Html | false {
   if (state.tone === 'good') return false;
   const name = [title, subject, 'to', receiver.lane === null ? destination : receiver.name].filter(Boolean).join(' ');

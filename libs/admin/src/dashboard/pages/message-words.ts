@@ -12,7 +12,11 @@ import type { Sentence } from '../view/clock';
 import { spanText } from '../view/words';
 import { errorName, lastThrown } from './failure-view';
 
-/** Completes "Hooli …". An error is a status code or a word such as `timeout`. */
+/**
+ * Describes a failed attempt as a phrase that follows the receiver's name, such as `answered 503`.
+ *
+ * @param error a status code, or a word such as `timeout`
+ */
 export function answered(error: string | null): string {
   if (error === null) return 'did not accept it';
   const cause = causeOf(error);
@@ -21,18 +25,19 @@ export function answered(error: string | null): string {
   return cause === 'timeout' ? 'did not answer in time' : `did not get it: ${errorInWords(error)}`;
 }
 
-/** The state of a delivery as a badge, with its reason. */
+/** The state of a delivery or receiver as a badge shows it, with its reason. */
 export interface State {
   readonly tone: Tone;
   readonly label: string;
   readonly detail: Sentence;
-  /** The id of the delivery that replaces it. A link to that ends the detail. */
+  /** The id of the newer delivery that replaces this one. A link to it follows the detail. */
   readonly newer?: string;
 }
 
-/** What keeps the deliveries on a page from running, by id. */
+/** The reasons why the deliveries on a page wait, such as a pause or an earlier delivery, by delivery id. */
 export type Hindrances = ReadonlyMap<string, Hindrance>;
 
+/** The fields of a delivery that determine its status badge. */
 type Progress = Pick<MessageDelivery, 'id' | 'status' | 'lastError' | 'nextAttemptAt' | 'scheduledFor'> & {
   readonly statusCode?: number | null;
 };
@@ -41,10 +46,11 @@ type Progress = Pick<MessageDelivery, 'id' | 'status' | 'lastError' | 'nextAttem
 const replacementOf = ({ id, message }: DeliveryDetail): string | undefined =>
   message?.deliveries.find((each) => each.id === id)?.replacedBy;
 
-/** Whether its receiver has cancelled it. */
+/** Whether the delivery's receiver has cancelled it, which pages call "skipped". */
 export const wasSkipped = ({ status, lastError }: Pick<Progress, 'status' | 'lastError'>): boolean =>
   status === 'cancelled' && lastError === skippedError;
 
+/** Chooses the colour, label and reason of a delivery's status badge. */
 export function stateOf(delivery: Progress, hindrances: Hindrances): State {
   const { id, status, lastError, nextAttemptAt, scheduledFor, statusCode } = delivery;
   const { state, isBlocked, isPaused, isHeld, postponedUntil, replacedBy } = hindrances.get(id) ?? {};
@@ -80,6 +86,7 @@ type Words = Readonly<
   Record<'skipped' | 'whySkipped' | 'succeeded' | 'failed' | 'running' | 'erred' | 'waits', string>
 >;
 
+/** The headlines of a delivery's page, if it goes to an external receiver. */
 const receiverWords = ({ lastError }: DeliveryDetail, name: string): Words => ({
   skipped: `Not sent: ${lastError}`,
   whySkipped: 'The channel decided that nothing had to be sent.',
@@ -90,6 +97,7 @@ const receiverWords = ({ lastError }: DeliveryDetail, name: string): Words => ({
   waits: `This delivery waits to be sent to ${name}`,
 });
 
+/** The headlines of a delivery's page, if it runs a handler. */
 const handlerWords = ({ lastError, startedAt, state, dueAt }: DeliveryDetail, name: string, now: Date): Words => ({
   skipped: `${name} skipped this event: ${lastError}`,
   whySkipped: 'That counts as a success.',
@@ -101,10 +109,10 @@ const handlerWords = ({ lastError, startedAt, state, dueAt }: DeliveryDetail, na
 });
 
 /**
- * The state of a message, and what happens next. The first part is the answer; the second explains it.
+ * Returns the headline of a delivery's page, which gives its state, and the details that say why and what happens next.
  *
- * @param name the receiver, as operators know it
- * @param paused the paused channel or receiver that keeps it from being sent
+ * @param name the display name of the receiver or handler
+ * @param paused the name of the paused channel or receiver that keeps the delivery from being sent
  */
 export function answerOf(
   delivery: DeliveryDetail,
@@ -166,9 +174,13 @@ export function answerOf(
   };
 }
 
-/** Names the ordering key. With a subject it doesn't, because the keys of webhooks are long digests. */
+/**
+ * Names a delivery's ordering key in a sentence. If the delivery has a subject, the key is not spelled out, because the
+ * keys of webhooks are long digests.
+ */
 export const orderOf = ({ subject, orderingKey }: DeliveryDetail): string =>
   subject ? 'its ordering key' : `${orderingKey}`;
 
+/** The sentence that says with which error a failed delivery's last attempt ended. */
 const failedBecause = (error: string | null, attempts: number): string =>
   `${attempts === 1 ? 'The only attempt' : `The last of ${attempts} attempts`} ended with ${error === null ? 'a failure' : errorInWords(error)}.`;

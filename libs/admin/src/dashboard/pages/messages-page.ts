@@ -1,4 +1,4 @@
-import { card, heading, html, type Html } from '../../../../pages/src';
+import { card, heading, html, type Html, type HtmlValue } from '../../../../pages/src';
 import {
   type CappedCount,
   type DeliveryConditions,
@@ -17,26 +17,28 @@ import { isOfHandlers, listActions } from './list-actions';
 import { listTabs, tabName } from './list-tabs';
 import { type MessageRow, messageTable, rowOf, subjectHint } from './message-table';
 import type { Hindrances } from './message-words';
-import { isActive, operationsView } from './operation-view';
+import { operationsView, refreshIntervalMs } from './operation-view';
 
+/** The data of the page that lists deliveries. */
 export interface MessagesFacts {
   readonly conditions: DeliveryConditions;
   /** The name of the receiver that the conditions select. */
   readonly receiverName: string | undefined;
   readonly page: DeliveryPage;
   readonly hindrances: Hindrances;
-  /** Of all pages. Undefined if counting could take long. */
+  /** The number of matching deliveries on all pages. Undefined if counting could take long. */
   readonly count: CappedCount | undefined;
-  /** For the tabs. Undefined if counting took too long. */
+  /** The counts that the tabs show. Undefined if counting timed out. */
   readonly counts: StateCounts | undefined;
-  /** Of the selected handler, if the search has stopped before it. */
+  /** When the selected handler last succeeded, if the list's search stopped before reaching that time. */
   readonly lastSuccessAt: Date | undefined;
-  /** Whether this is not the first page. */
+  /** Whether this is a page of the list after the first. */
   readonly isLater: boolean;
   readonly channels: readonly string[];
   readonly operations: readonly Operation[];
 }
 
+/** Renders the list of deliveries with its tabs, filter and bulk actions. */
 export function messagesPage(view: View, facts: MessagesFacts): PageContent {
   const { conditions, page, count, counts, operations, isLater, channels } = facts;
   const title = titleOf(count, tabName(conditions));
@@ -46,7 +48,7 @@ export function messagesPage(view: View, facts: MessagesFacts): PageContent {
   return {
     title,
     nav: 'messages',
-    refresh: isLater ? undefined : operations.some(isActive) ? 1_000 : 5_000,
+    refresh: isLater ? undefined : refreshIntervalMs(operations),
     main: html`${heading({ title, actions, isLive: true })} ${operationsView(view, operations)}
     ${card(
       { isFlush: true },
@@ -61,18 +63,21 @@ export function messagesPage(view: View, facts: MessagesFacts): PageContent {
   };
 }
 
-/** The conditions besides that of the tab. */
+/** Returns the names of the conditions that are set, except the status and state that the tab selects. */
 const filtersIn = (conditions: DeliveryConditions): (keyof DeliveryConditions)[] =>
   (Object.keys(conditions) as (keyof DeliveryConditions)[]).filter((name) => name !== 'status' && name !== 'state');
 
-const nothing = ({ conditions, page }: MessagesFacts): Html =>
-  page.next !== undefined
-    ? empty('No match so far', 'Older deliveries have not been searched yet.')
-    : filtersIn(conditions).length > 0
-      ? empty('Nothing matches', 'Remove a filter to see more.')
-      : empty('Nothing here', 'Deliveries are listed until clean-up deletes them.');
+/** Explains why a page of the list has no deliveries. */
+function nothing({ conditions, page }: MessagesFacts): Html {
+  if (page.next !== undefined) return empty('No match so far', 'Older deliveries have not been searched yet.');
+  if (filtersIn(conditions).length > 0) return empty('Nothing matches', 'Remove a filter to see more.');
+  return empty('Nothing here', 'Deliveries are listed until clean-up deletes them.');
+}
 
-/** Workers report a success a moment before or after they store it. */
+/**
+ * Renders the link that jumps to a handler's last success. It allows two more seconds, because workers report a success
+ * a moment before or after they store it.
+ */
 function skipLink(view: View, conditions: DeliveryConditions, at: Date): Html {
   const href = messagesHref({ ...conditions, status: 'succeeded', until: new Date(at.getTime() + 2_000) });
   return html`<a class="button slim" href="${view.root}${href}">Skip to its last success</a>`;
@@ -91,12 +96,18 @@ const footer = (
       ${
         next !== undefined &&
         html`<a class="button slim" rel="next" href="${view.root}${messagesHref(conditions, { after: next })}"
-          >${next === listStart ? 'Successful ones, too' : conditions.state === 'scheduled' ? 'Later' : 'Older'}</a
+          >${nextPageLabel(next, conditions)}</a
         >`
       }
     </div>
   </footer>`;
 
+function nextPageLabel(cursor: string, { state }: DeliveryConditions): string {
+  if (cursor === listStart) return 'Successful ones, too';
+  return state === 'scheduled' ? 'Later' : 'Older';
+}
+
+/** The heading of a list, such as `3 failed deliveries`. */
 function titleOf(count: CappedCount | undefined, tab: string): string {
   const adjective = tab === 'all' ? '' : `${tab.replace('succeeded', 'successful')} `;
   if (!count) return capitalized(`${adjective}deliveries`);
@@ -105,22 +116,22 @@ function titleOf(count: CappedCount | undefined, tab: string): string {
   return `${numberText(count.count)} ${adjective}${count.count === 1 ? 'delivery' : 'deliveries'}`;
 }
 
-/** The conditions, each with a link that removes it. */
+/** Renders the active filters as chips, each with a link that removes it. */
 function chips(view: View, { conditions, receiverName }: MessagesFacts): Html | false {
   // The channel of a handler only tells it from an email handler of the same name, so the two share a chip.
   const isPair = conditions.handler !== undefined && hasHandlers(conditions.channel ?? '');
+  const valueView = (name: keyof DeliveryConditions, value: unknown): HtmlValue => {
+    if (name === 'ids') return `${(value as string[]).length} selected`;
+    if (isInstant(name)) return view.clock.time(value as Date);
+    return isolated(name === 'lane' ? (receiverName ?? String(value)) : String(value));
+  };
   const shown = filtersIn(conditions).filter((name) => !isPair || name !== 'channel');
   return (
     shown.length > 0 &&
     html`<ul class="chips">
       ${shown.map((name) => {
         const { [name]: value, ...others } = conditions;
-        const text =
-          name === 'ids'
-            ? `${(value as string[]).length} selected`
-            : isInstant(name)
-              ? view.clock.time(value as Date)
-              : isolated(name === 'lane' ? (receiverName ?? String(value)) : String(value));
+        const text = valueView(name, value);
         return html`<li>
           <span class="dim">${labelOf(view, name)}</span> ${text}
           <a href="${view.root}${messagesHref(isPair && name === 'handler' ? { ...others, channel: undefined } : others)}" aria-label="Remove the filter ${labelOf(view, name)}"
@@ -132,6 +143,7 @@ function chips(view: View, { conditions, receiverName }: MessagesFacts): Html | 
   );
 }
 
+/** Renders the table of deliveries, and the form that sends or cancels the selected rows. */
 const list = (view: View, { conditions }: MessagesFacts, rows: readonly MessageRow[]): Html =>
   html`${messageTable(view, rows, { canSelect: view.canAct })}
   ${

@@ -18,23 +18,26 @@ import { numberText } from '../view/words';
 import { attemptsChart, lastText, outagesView, totalsOf, type Window, windowTabs } from './chart-view';
 import { stateStats } from './handler-table';
 import { firstHandler, handlersCard } from './handlers-page';
-import { isActive, operationsView } from './operation-view';
+import { operationsView, refreshIntervalMs } from './operation-view';
 import { situationView } from './situation-view';
 
+/** The data of the overview page "Now". */
 export interface NowFacts {
   readonly situation: Situation;
   readonly operations: readonly Operation[];
-  /** Missing if the database doesn't respond, or not in time. */
+  /** The attempts over time. Missing if the database doesn't respond, or not in time. */
   readonly chart: Chart | undefined;
   readonly window: Window;
   readonly outages: readonly Outage[];
   readonly channels: readonly ChannelState[];
-  /** Missing if they took too long. */
+  /** All handlers. Missing if the query timed out. */
   readonly handlers: readonly HandlerView[] | undefined;
 }
 
+/** The periods that the chart of the overview page offers. */
 export const nowWindows = ['1h', '1d', '7d'] as const;
 
+/** Renders the overview page "Now": the worst problem, key figures, handlers, activity and channels. */
 export function nowPage(view: View, facts: NowFacts): PageContent {
   const { situation, operations, outages, handlers } = facts;
   const channels = facts.channels.filter(({ channel }) => !hasHandlers(channel));
@@ -42,7 +45,7 @@ export function nowPage(view: View, facts: NowFacts): PageContent {
   const page = {
     title: view.clock.plain(explain(situation).headline),
     nav: 'now',
-    refresh: operations.some(isActive) ? 1_000 : 5_000,
+    refresh: refreshIntervalMs(operations),
   } as const;
   if (situation.kind === 'database_down') {
     const problem = `the database ${databaseTrouble(situation)}`;
@@ -58,6 +61,7 @@ export function nowPage(view: View, facts: NowFacts): PageContent {
   };
 }
 
+/** Renders the key figures of the overview page, such as the numbers of waiting and failed deliveries. */
 function numbers(view: View, { chart, window, channels, handlers }: NowFacts): Html | false {
   if (!chart || channels.length === 0) return false;
   const { succeeded, attempts, rate } = totalsOf(chart);
@@ -84,7 +88,10 @@ function numbers(view: View, { chart, window, channels, handlers }: NowFacts): H
   ]);
 }
 
-/** Messages to an endpoint that its customer has switched off keep failing, and that is no task for operators. */
+/**
+ * The remark below the number of failed deliveries. It names those to endpoints that their customers have disabled,
+ * because these keep failing and operators need not act.
+ */
 function failedNote(channels: readonly ChannelState[]): string {
   const failed = channels.reduce((total, each) => total + each.failed, 0);
   const atDisabled = channels.reduce((total, each) => total + (each.failedAtDisabled ?? 0), 0);
@@ -125,7 +132,7 @@ function channelTable(view: View, situation: Situation, channels: readonly Chann
   );
 }
 
-/** Follows the problems above the table, so that the two can't disagree. */
+/** Renders a channel's status. It is derived from the problems above the table, so that the two can't disagree. */
 function channelBadge({ channel, pauses, delivered, waiting }: ChannelState, situation: Situation): Html {
   const all = [situation, ...situation.further];
   if (pauses.some(({ reason }) => reason !== 'operator')) return badge('bad', 'Cannot send');
@@ -138,6 +145,7 @@ function channelBadge({ channel, pauses, delivered, waiting }: ChannelState, sit
   return badge('plain', waiting > 0 ? 'Waiting' : 'Idle');
 }
 
+/** Describes a channel's backlog: when it will be gone, how fast it grows, or how old it is. */
 function backlogText({ backlog, oldestWaitingSince, waiting }: ChannelState): Sentence {
   if (waiting === 0) return [];
   // The forecast covers only what is due, and not what waits for a retry.
@@ -147,6 +155,7 @@ function backlogText({ backlog, oldestWaitingSince, waiting }: ChannelState): Se
   return oldestWaitingSince ? ['Oldest from ', oldestWaitingSince] : [];
 }
 
+/** The card that shows how to record an event, for an application that has no deliveries yet. */
 const firstEvent = card(
   { title: 'Record the first event' },
   html`<p>Record an event in the transaction that causes it. Its deliveries begin after the commit.</p>

@@ -5,6 +5,7 @@ import { messagesHref } from '../view/links';
 import { form, live, type View } from '../view/view';
 import { deliveriesText, numberText } from '../view/words';
 
+/** The verb forms that describe the progress of each kind of bulk operation. */
 const verbs = {
   retry: { now: 'Retrying', past: 'retried' },
   send: { past: 'queued' },
@@ -12,25 +13,28 @@ const verbs = {
   restore: { now: 'Bringing back', past: 'brought back' },
 } as const;
 
+/** Whether a bulk operation has not ended yet. */
 export const isActive = ({ status }: Operation): boolean => ['starting', 'trying', 'running'].includes(status);
 
+/** How often a page refreshes itself: more often while it shows the progress of a bulk operation. */
+export const refreshIntervalMs = (operations: readonly Operation[]): number =>
+  operations.some(isActive) ? 1_000 : 5_000;
+
+/** Renders the progress of bulk operations, as a part of the page that refreshes itself. */
 export const operationsView = (view: View, operations: readonly Operation[]): Html =>
   live(
     'operations',
     operations.map((operation) => operationView(view, operation)),
   );
 
-/** The progress of an operation, with the button that ends or reverses it. */
+/** Renders the progress of a bulk operation, with the button that stops or reverses it. */
 const operationView = (view: View, operation: Operation): Html => {
   const { id, status, done, expected, canRestore, conditions } = operation;
   const stop = form(view, 'stop', { operation: id }, html`<button>${status === 'starting' ? 'Undo' : 'Stop'}</button>`);
   const restore = canRestore && form(view, 'restore', { operation: id }, html`<button>Bring them back</button>`);
   const button = isActive(operation) ? stop : restore;
-  const tone = isActive(operation)
-    ? 'info'
-    : operation.gaveUp.length > 0 || operation.results?.failed
-      ? 'warn'
-      : 'plain';
+  const endedTone = operation.gaveUp.length > 0 || operation.results?.failed ? 'warn' : 'plain';
+  const tone = isActive(operation) ? 'info' : endedTone;
   return html`<div class="notice operation ${tone}" data-live="operation-${id}">
     <div>
       <p role="status">
@@ -46,12 +50,13 @@ const operationView = (view: View, operation: Operation): Html => {
   </div>`;
 };
 
+/** Describes the progress or the result of a bulk operation in words. */
 export function progressOf(view: View, operation: Operation): Sentence {
   const { kind, status, expected, ordered, done, skipped, endsAt, gaveUp, stoppedBy } = operation;
-  const [starting, started, works] =
+  const { starting, started, works } =
     selectsHandlers(operation.conditions) || view.hasOnlyHandlers
-      ? ['Running', 'run', 'succeeds']
-      : ['Sending', 'sent', 'arrives'];
+      ? { starting: 'Running', started: 'run', works: 'succeeds' }
+      : { starting: 'Sending', started: 'sent', works: 'arrives' };
   const now = kind === 'send' ? starting : verbs[kind].now;
   const past = kind === 'send' && (hasSucceeded(operation) || expected === 0) ? started : verbs[kind].past;
   const results = ` ${resultsText(operation)}`.trimEnd();
@@ -79,6 +84,8 @@ export function progressOf(view: View, operation: Operation): Sentence {
   return [`${status === 'done' ? `${changed} ${cause}` : `Stopped: ${cause} ${tried}`} ${first.advice}`];
 }
 
-/** Completes "Hooli …". */
-const failureText = (error: string | null): string =>
-  error === null ? 'fails' : causeOf(error) === 'answer' ? `answers ${error}` : `fails (${error})`;
+/** Describes an ongoing failure as a phrase that follows the receiver's name, such as `answers 503`. */
+function failureText(error: string | null): string {
+  if (error === null) return 'fails';
+  return causeOf(error) === 'answer' ? `answers ${error}` : `fails (${error})`;
+}

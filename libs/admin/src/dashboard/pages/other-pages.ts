@@ -1,7 +1,7 @@
 import { heading, html } from '../../../../pages/src';
 import type { PageContent, View } from '../view/view';
 
-/** A problem that replaces the page. */
+/** The HTTP status and the texts of an error page. */
 export interface Problem {
   readonly status: number;
   readonly title: string;
@@ -10,7 +10,7 @@ export interface Problem {
   readonly again: boolean;
 }
 
-/** Its heading also replaces that of a page which is open when the problem begins. */
+/** Renders an error page. The script also copies its heading into a page that is open when the problem begins. */
 export const problemPage = (view: View, { title, text, again }: Problem): PageContent => ({
   title,
   problem: title.charAt(0).toLowerCase() + title.slice(1),
@@ -27,7 +27,7 @@ export const problemPage = (view: View, { title, text, again }: Problem): PageCo
   </section>`,
 });
 
-/** For browsers, which don't send a bearer token by themselves. */
+/** Renders the form that asks for an access token, because browsers don't send a bearer token by themselves. */
 export const signInPage = (view: View): PageContent => ({
   title: 'Sign in',
   isBare: true,

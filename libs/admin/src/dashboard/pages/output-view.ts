@@ -2,7 +2,10 @@ import { card, html, type Html } from '../../../../pages/src';
 import type { DeliveryDetail } from '../../../../operations/src';
 import { jsonExcerpt } from '../view/json-excerpt';
 
-/** What the handler has set, with a bar for a numeric `percent`. Users who may not see the payload get no output either. */
+/**
+ * Renders the output that a handler has set, with a progress bar for a numeric `percent`. Users who may not see the
+ * payload get no output either.
+ */
 export function outputCard({ output = null }: DeliveryDetail): Html | false {
   if (output === null) return false;
   const { percent } = Object(output) as { percent?: unknown };

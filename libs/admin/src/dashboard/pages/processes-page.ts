@@ -4,10 +4,12 @@ import { replayHref } from '../view/links';
 import { empty, live, type PageContent, type View } from '../view/view';
 import { isolated, numberText } from '../view/words';
 
-/** Ended processes that the page lists, and names that a cell shows at first. */
-const [mostEnded, mostNames] = [20, 6];
+/** Maximum number of stopped or silent processes that the page lists. */
+const mostEnded = 20;
+/** Maximum number of names that a table cell shows before it is expanded. */
+const mostNames = 6;
 
-/** Who uses this database. */
+/** Renders the page that lists the processes that use this database. */
 export function processesPage(view: View, processes: readonly ProcessView[]): PageContent {
   const running = processes.filter(({ status }) => status === 'live');
   const ended = processes.filter(({ status }) => status !== 'live');
@@ -66,12 +68,15 @@ function processRow({ clock }: View, process: ProcessView): Row {
   };
 }
 
+/** Renders names separated by commas, and collapses the rest of a long list. */
 function names(all: readonly string[]): HtmlValue {
   if (all.length <= mostNames) return all.join(', ') || '–';
-  const [first, rest] = [all.slice(0, mostNames), all.slice(mostNames)];
+  const first = all.slice(0, mostNames);
+  const rest = all.slice(mostNames);
   return html`${first.join(', ')} <details><summary>${rest.length} more</summary>${rest.join(', ')}</details>`;
 }
 
+/** Renders the button that leads to a handler's replay form, if the user may replay its events. */
 export const replayLink = (view: View, handler: ListedHandler): HtmlValue =>
   view.canAct &&
   whyNoReplay(handler) === undefined &&

@@ -32,36 +32,37 @@ import { groupList } from './failure-view';
 import { handlersCard } from './handlers-page';
 import { messageTable, rowOf } from './message-table';
 import type { Hindrances } from './message-words';
-import { isActive, operationsView } from './operation-view';
+import { operationsView, refreshIntervalMs } from './operation-view';
 import { healthOf, problemsOf, receiverTable } from './receiver-table';
 import { oneFirstText, pauseMenu, pauseSentence, sendAllLabel, spreads } from './situation-view';
 
+/** The data of the page of one receiver or channel. */
 export interface ReceiverFacts {
   readonly receiver: ReceiverHealth;
   readonly situation: Situation;
-  /** Missing if it took too long. */
+  /** The attempts over time. Missing if the query timed out. */
   readonly chart: Chart | undefined;
   readonly window: Window;
   readonly latest: readonly DeliverySummary[];
   readonly hindrances: Hindrances;
   readonly operations: readonly Operation[];
   readonly failures: readonly FailureGroup[];
-  /** Of a channel of handlers. */
+  /** The channel's handlers, if the page shows a channel of handlers. */
   readonly handlers: readonly HandlerView[];
-  /** Of a channel: its first receivers, those that fail first. */
+  /** The channel's first receivers, failing ones first, if the page shows a whole channel. */
   readonly others: readonly ReceiverHealth[];
 }
 
-/** Counts of receivers are kept for two days. */
+/** The periods that a receiver's charts offer. Counts of receivers are kept for two days. */
 export const receiverWindows = ['6h', '1d', '2d'] as const;
 
-/** Receivers that the page of a channel reads. It lists the first ten. */
+/** Maximum number of receivers that the page of a channel loads. It lists the first ten. */
 export const receiversRead = 50;
 
-/** Outages that the page lists. */
+/** Maximum number of outages that a receiver's page lists. */
 const mostOutages = 5;
 
-/** A receiver, or a whole channel with its receivers. */
+/** Renders the page of a receiver, or of a whole channel with its receivers. */
 export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
   const { receiver, situation, chart, window, latest, operations, others } = facts;
   const { channel, lane } = receiver;
@@ -75,7 +76,7 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
   return {
     title: name,
     nav: isOfHandlers ? handlersPath : 'receivers',
-    refresh: operations.some(isActive) ? 1_000 : 5_000,
+    refresh: refreshIntervalMs(operations),
     main: html`${heading({
       above: isOfHandlers
         ? link(view, handlersPath, 'Handlers')
@@ -116,9 +117,11 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
   };
 }
 
+/** Selects the deliveries of a receiver, or of the whole channel if it has no lane. */
 export const conditionsOf = ({ channel, lane }: ReceiverHealth): DeliveryConditions =>
   lane === null ? { channel } : { channel, lane };
 
+/** Renders a receiver's key figures: its counts of deliveries, success rate and latency. */
 function numbers(view: View, { receiver, chart, window }: ReceiverFacts): Html {
   const { waiting, failed, oldestWaitingSince } = receiver;
   const href = (status: 'pending' | 'failed'): string =>
@@ -142,6 +145,7 @@ function numbers(view: View, { receiver, chart, window }: ReceiverFacts): Html {
   ]);
 }
 
+/** Renders the action buttons of a receiver's page: send, retry, and pause or resume. */
 function buttons(view: View, receiver: ReceiverHealth): HtmlValue[] {
   const { channel, lane, name, waiting, failed, pauses, failingSince } = receiver;
   const stop = pauses.find(({ reason }) => !isHold(reason));
@@ -175,6 +179,7 @@ function buttons(view: View, receiver: ReceiverHealth): HtmlValue[] {
   ];
 }
 
+/** The sentences below a receiver's name: its health, its problems and its pauses. */
 function detailsOf({ receiver, others, situation }: ReceiverFacts): Sentence[] {
   const { pauses, nextAttemptAt, failingSince } = receiver;
   // The page itself says what fails and what is paused.
@@ -186,7 +191,8 @@ function detailsOf({ receiver, others, situation }: ReceiverFacts): Sentence[] {
     .map((each) => explain({ ...each, isOnly: false, further: [] }))
     .map(({ headline, details }): Sentence => [...headline, '. ', ...details]);
   const isRetried = failingSince !== null && nextAttemptAt !== null && pauses.every(({ reason }) => isHold(reason));
-  const health = others.length > 0 ? healthOfAll(others) : told.length > 0 ? [] : healthText(receiver);
+  const receiverHealth = told.length > 0 ? [] : healthText(receiver);
+  const health = others.length > 0 ? healthOfAll(others) : receiverHealth;
   return [
     [
       ...(hasHandlers(receiver.channel) ? [] : health),
@@ -197,6 +203,7 @@ function detailsOf({ receiver, others, situation }: ReceiverFacts): Sentence[] {
   ].filter((text) => text.length > 0);
 }
 
+/** Says how many of a channel's receivers are failing. */
 function healthOfAll(others: readonly ReceiverHealth[]): Sentence {
   const down = others.filter(({ failingSince }) => failingSince !== null);
   const failing = down.filter(({ cause }) => cause !== 'disabled').length;
@@ -206,6 +213,7 @@ function healthOfAll(others: readonly ReceiverHealth[]): Sentence {
   return [failing === 1 ? '1 receiver is failing.' : `${isCut ? 'At least ' : ''}${failing} receivers are failing.`];
 }
 
+/** Says since when a receiver has been failing, or else when it last accepted a delivery. */
 function healthText({ failingSince, lastError, sameError, lastSuccessAt, cause }: ReceiverHealth): Sentence {
   if (cause === 'disabled') return ['It is turned off, so nothing is sent to it.'];
   if (failingSince === null) {

@@ -7,10 +7,11 @@ import { isolated, numberText } from '../view/words';
 import { stateView } from './message-table';
 import type { State } from './message-words';
 
-/** The problems that the first page reports about this receiver, worst first. */
+/** Returns the problems that the overview page reports about this receiver, worst first. */
 export const problemsOf = ({ channel, lane }: ReceiverHealth, situation: Situation): Situation[] =>
   [situation, ...situation.further].filter(({ receiver }) => receiver?.channel === channel && receiver.lane === lane);
 
+/** Chooses the colour, label and reason of a receiver's status badge. */
 export function healthOf(receiver: ReceiverHealth, situation: Situation): State {
   const { pauses, failingSince, lastError, lastSuccessAt, cause } = receiver;
   const problem = (kind: Situation['kind']): Situation | undefined =>

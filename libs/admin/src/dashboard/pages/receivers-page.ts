@@ -6,18 +6,20 @@ import { empty, link, live, type PageContent, type View } from '../view/view';
 import { numberText } from '../view/words';
 import { receiverTable } from './receiver-table';
 
+/** The data of the page "Receivers". */
 export interface ReceiversFacts {
   readonly channel: string | undefined;
+  /** Whether the list is limited to failing receivers. */
   readonly isFailing: boolean;
   readonly limit: number;
   readonly receivers: readonly ReceiverHealth[];
   readonly situation: Situation;
 }
 
-/** The limit of `DeliveryOperations.receivers`. */
+/** The largest `limit` that `DeliveryOperations.receivers` accepts. */
 export const mostReceivers = 1_000;
 
-/** All receivers, or those that fail. */
+/** Renders the page that lists all receivers, or those that fail. */
 export function receiversPage(
   view: View,
   { channel, isFailing, limit, receivers: all, situation }: ReceiversFacts,
@@ -31,15 +33,14 @@ export function receiversPage(
   const href = (failing: boolean, more: Readonly<Record<string, string>> = {}): string =>
     view.root +
     withQuery('receivers', { ...(channel !== undefined && { channel }), ...(failing && { failing: 'true' }), ...more });
+  const emptyList = isFailing
+    ? empty(
+        'No receiver is failing',
+        'A receiver is listed here from its first failure until a delivery succeeds again.',
+      )
+    : empty('Nothing has been sent yet', 'A receiver is listed after its first attempt.');
   const list = [
-    receivers.length > 0
-      ? receiverTable(view, receivers, situation)
-      : isFailing
-        ? empty(
-            'No receiver is failing',
-            'A receiver is listed here from its first failure until a delivery succeeds again.',
-          )
-        : empty('Nothing has been sent yet', 'A receiver is listed after its first attempt.'),
+    receivers.length > 0 ? receiverTable(view, receivers, situation) : emptyList,
     isCut &&
       html`<footer>
         <span>These are the first ${numberText(limit)}. Search for a customer to find its receivers.</span>

@@ -12,15 +12,17 @@ import { form, hidden, link, live, type PageContent, type View } from '../view/v
 import { isolated } from '../view/words';
 import { spreads } from './situation-view';
 
+/** A replay that has been previewed but not begun. */
 interface Planned {
   readonly request: ReplayRequest;
   readonly preview: ReplayPreview;
 }
 
+/** The data of a handler's replay page. */
 export interface ReplayFacts {
   readonly handler: ListedHandler;
   readonly replays: readonly Replay[];
-  /** The form as it was filled in. */
+  /** The values of the replay form as it was filled in. */
   readonly values: Readonly<Record<string, string>>;
   readonly planned?: Planned | undefined;
   readonly error?: { readonly path: string; readonly message: string };
@@ -28,7 +30,7 @@ export interface ReplayFacts {
 
 export const isRunning = ({ status }: Replay): boolean => status === 'running';
 
-/** The form for a replay, its preview, and the latest replays of the handler. */
+/** Renders the form for a replay, its preview, and the latest replays of the handler. */
 export function replayPage(view: View, facts: ReplayFacts): PageContent {
   const { handler, replays, planned, error } = facts;
   const title = `Replay events for ${handler.name}`;
@@ -48,10 +50,11 @@ export function replayPage(view: View, facts: ReplayFacts): PageContent {
   };
 }
 
+/** Renders the form that selects the events to replay. */
 function requestForm(view: View, { handler, values, error }: ReplayFacts): Html {
   const field = (name: string, label: string): Html => {
     const value = values[name] ?? '';
-    // A field for times would drop a text that it can't read.
+    // A `datetime-local` input would drop a value that it can't parse.
     const type = name !== 'subject' && /^$|^[\d-]{10}T[\d:]{5}$/.test(value) ? 'datetime-local' : 'text';
     const mark = error?.path === name && html`aria-invalid="true" aria-describedby="refused"`;
     return html`<label>${label}<input type="${type}" name="${name}" value="${value}" autocomplete="off" ${mark} /></label>`;
@@ -79,7 +82,7 @@ function previewCard(view: View, { request, preview }: Planned): Html {
   );
 }
 
-/** The progress of replays, with the buttons that stop them. */
+/** Renders the progress of replays, with the buttons that stop them. */
 export const replaysView = (view: View, replays: readonly Replay[]): Html =>
   live(
     'replays',
@@ -88,7 +91,8 @@ export const replaysView = (view: View, replays: readonly Replay[]): Html =>
 
 function replayView(view: View, replay: Replay): Html {
   const { id, queued, expected, stalled, actor, startedAt } = replay;
-  return html`<div class="notice operation ${stalled ? 'warn' : isRunning(replay) ? 'info' : 'plain'}" data-live="replay-${id}">
+  const statusTone = isRunning(replay) ? 'info' : 'plain';
+  return html`<div class="notice operation ${stalled ? 'warn' : statusTone}" data-live="replay-${id}">
     <div>
       <p role="status">${view.clock.sentence([`${replayText(replay)} Started by ${actor} at `, startedAt, '.'])}</p>
       ${isRunning(replay) && html`<progress value="${queued}" max="${Math.max(1, expected)}" aria-label="Progress">${queued} of ${expected}</progress>`}

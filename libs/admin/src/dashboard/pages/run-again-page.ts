@@ -3,6 +3,7 @@ import { card, heading, html } from '../../../../pages/src';
 import { messageHref } from '../view/links';
 import { form, link, type PageContent, type View } from '../view/view';
 
+/** The data of the page that confirms running a handler again for one event. */
 export interface RunAgainFacts {
   readonly delivery: DeliverySummary;
   readonly handler: string;
@@ -11,7 +12,7 @@ export interface RunAgainFacts {
   readonly refusal: string | undefined;
 }
 
-/** Asks before a handler gets an event a second time. */
+/** Renders the page that asks for confirmation before a handler gets an event a second time. */
 export function runAgainPage(view: View, { delivery, handler, warnings, refusal }: RunAgainFacts): PageContent {
   const title = refusal === undefined ? `Run ${handler} again?` : `${handler} can’t run again`;
   const back = messageHref(delivery.id);

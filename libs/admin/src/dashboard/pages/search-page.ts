@@ -9,14 +9,17 @@ import type { Hindrances } from './message-words';
 import { storySummary, storyView } from './story-view';
 
 type MessageHit = Extract<SearchHit, { kind: 'message' }>;
+/** A search result that is not a message, such as a receiver or a customer. */
 type OtherHit = Exclude<SearchHit, MessageHit>;
 
+/** The data of the page with search results. */
 export interface SearchFacts {
   readonly text: string;
-  /** Only deliveries of this customer were searched. */
+  /** The customer to whose deliveries the search was limited. */
   readonly customer: string | undefined;
+  /** The timeline of the subject that the search text names, if there is one. */
   readonly story: Story | undefined;
-  /** What the story doesn't show. */
+  /** The search results that the story doesn't show. */
   readonly hits: readonly SearchHit[];
   readonly hindrances: Hindrances;
 }
@@ -33,19 +36,30 @@ const kinds: Readonly<Record<OtherHit['kind'], string>> = {
 const kindOf = (hit: OtherHit): string =>
   hit.kind === 'receiver' && hasHandlers(hit.receiver.channel) ? 'Handler' : kinds[hit.kind];
 
-/** Where a hit leads. Of a message, the delivery that needs attention. Undefined if clean-up has deleted them all. */
-function hrefOf(hit: SearchHit): string | undefined {
+/** The URL that a search result other than a message links to. */
+function otherHitHref(hit: OtherHit): string {
   if (hit.kind === 'delivery') return messageHref(hit.id);
   if (hit.kind === 'receiver') return receiverHref(hit.receiver);
   // The ids of a few hundred deliveries would make the address too long for the server.
   if (hit.kind === 'event') return messagesHref({ eventId: hit.value });
-  if (hit.kind !== 'message') return messagesHref(hit.conditions);
+  return messagesHref(hit.conditions);
+}
+
+/**
+ * The URL that a search result links to. A message links to the delivery that needs attention, and has no URL if
+ * clean-up has deleted all its deliveries.
+ */
+function hrefOf(hit: SearchHit): string | undefined {
+  if (hit.kind !== 'message') return otherHitHref(hit);
   const kept = hit.message.deliveries.filter(({ isDeleted, isLatest }) => isLatest && !isDeleted);
   const shown = kept.find(({ status }) => status !== 'succeeded') ?? kept[0];
   return shown && messageHref(shown.id);
 }
 
-/** Where a search leads at once: to what an id names, or to its only hit, unless a story says more. */
+/**
+ * The URL to which a search with a single result redirects: always for an id, and otherwise unless a story says more.
+ * Undefined if the results must be listed.
+ */
 export function onlyPlaceOf(hits: readonly SearchHit[], story: Story | undefined): string | undefined {
   const [hit] = hits;
   if (!hit || hits.length > 1 || hit.more) return undefined;
@@ -53,15 +67,18 @@ export function onlyPlaceOf(hits: readonly SearchHit[], story: Story | undefined
   return isId || !story || isOneDelivery(story) ? hrefOf(hit) : undefined;
 }
 
-/** A subject always gets its story, so that the page doesn't depend on how far an order has come. */
+/**
+ * Whether a story is only one delivery, so that the search can redirect to it. A subject always gets its story, so that
+ * the page doesn't depend on how far an order has come.
+ */
 const isOneDelivery = (story: Story): boolean =>
-  story.entries.length === 1 && story.entries[0]!.subject !== story.text && deliveriesIn(story).length === 1;
+  story.entries.length === 1 && story.entries[0]?.subject !== story.text && deliveriesIn(story).length === 1;
 
 const hasPending = (story: Story): boolean =>
   deliveriesIn(story).some(({ status }) => status === 'pending') ||
   story.entries.some(({ counts }) => counts !== undefined && counts.pending > 0);
 
-/** A story, messages with their state at each receiver, and everything else that the text can mean. */
+/** Renders search results: a story, messages with their state at each receiver, and all other matches. */
 export function searchPage(view: View, facts: SearchFacts): PageContent {
   const { text, customer, story, hits, hindrances } = facts;
   const messages = hits.filter((hit) => hit.kind === 'message');
@@ -81,6 +98,7 @@ export function searchPage(view: View, facts: SearchFacts): PageContent {
   }
   // The receivers of a customer are a better start than its latest messages.
   const isMessageFirst = messages.some(({ matched }) => matched !== 'customer');
+  const results = isMessageFirst ? parts : parts.toReversed();
   return {
     title: `Search for ${text}`,
     main: html`${heading({
@@ -90,10 +108,11 @@ export function searchPage(view: View, facts: SearchFacts): PageContent {
           html`Only deliveries of <bdi>${customer}</bdi>. ${link(view, withQuery('search', { q: text }), 'Search all customers')}`,
       ],
     })}
-    ${hits.length === 0 ? card({ isFlush: true }, view.hasOnlyHandlers ? adviceForHandlers : advice) : isMessageFirst ? parts : parts.toReversed()}`,
+    ${hits.length === 0 ? card({ isFlush: true }, view.hasOnlyHandlers ? adviceForHandlers : advice) : results}`,
   };
 }
 
+/** The tips that a search without results shows. */
 const advice = empty(
   'Subjects, keys and event types must match exactly',
   "Search for a subject such as an order number, a sender's id, a key, an event type, a customer, a receiver, a host, or the id of a " +
@@ -101,6 +120,7 @@ const advice = empty(
     searchLimit,
 );
 
+/** The tips that a search without results shows in an application that has only handlers. */
 const adviceForHandlers = empty(
   'Subjects, keys and event types must match exactly',
   'Search for a subject such as an order number, a key, an event type, a tenant, a handler, or the id of a delivery or event. ' +
@@ -108,7 +128,7 @@ const adviceForHandlers = empty(
 );
 
 function messageCard(view: View, { text, customer, hindrances }: SearchFacts, hits: readonly MessageHit[]): Html {
-  const last = hits.at(-1)!;
+  const nextCursor = hits.at(-1)?.next;
   const isCut = hits.some(({ more, next }) => more === true || next !== undefined);
   const rows = hits.flatMap(({ message }): MessageRow[] => {
     const own = rowsOf(message, hindrances);
@@ -121,12 +141,12 @@ function messageCard(view: View, { text, customer, hindrances }: SearchFacts, hi
     isCut &&
       html`<footer>
         <span>There are more deliveries.</span>
-        ${last.next !== undefined && html`<a class="button slim" rel="next" href="${view.root}${withQuery('search', { ...query, after: last.next })}">Older</a>`}
+        ${nextCursor !== undefined && html`<a class="button slim" rel="next" href="${view.root}${withQuery('search', { ...query, after: nextCursor })}">Older</a>`}
       </footer>`,
   );
 }
 
-/** A message without deliveries, for example because no endpoint subscribes to its type. */
+/** The table row of a message without deliveries, for example because no endpoint subscribes to its type. */
 const unsent = ({ id, title, subject, customer, channel, createdAt }: MessageHit['message']): MessageRow => ({
   id,
   hasPage: false,
@@ -139,11 +159,16 @@ const unsent = ({ id, title, subject, customer, channel, createdAt }: MessageHit
   at: createdAt,
 });
 
+/** Renders the search results that are not messages, such as receivers and customers. */
 function otherCard(view: View, hits: readonly OtherHit[]): Html {
-  const nameOf = (hit: OtherHit): string =>
-    hit.kind === 'delivery' ? hit.id : hit.kind === 'receiver' ? hit.receiver.name : hit.value;
-  const channelOf = (hit: OtherHit): string | undefined =>
-    hit.kind === 'delivery' ? undefined : (hit.kind === 'receiver' ? hit.receiver : hit.conditions).channel;
+  const nameOf = (hit: OtherHit): string => {
+    if (hit.kind === 'delivery') return hit.id;
+    return hit.kind === 'receiver' ? hit.receiver.name : hit.value;
+  };
+  const channelOf = (hit: OtherHit): string | undefined => {
+    if (hit.kind === 'delivery') return undefined;
+    return hit.kind === 'receiver' ? hit.receiver.channel : hit.conditions.channel;
+  };
   const cut = hits.filter(({ more }) => more).map((hit) => `${kindOf(hit).toLowerCase()}s`);
   return card(
     { title: hits.every((hit) => kindOf(hit) === 'Receiver') ? 'Receivers' : 'Matching names', isFlush: true },
@@ -151,7 +176,7 @@ function otherCard(view: View, hits: readonly OtherHit[]): Html {
       'Matching names',
       [{ label: 'Name', kind: 'main' }, { label: 'Kind' }, ...(view.hasOnlyHandlers ? [] : [{ label: 'Channel' }])],
       hits.map((hit) => ({
-        cells: [link(view, hrefOf(hit)!, isolated(nameOf(hit))), kindOf(hit), channelOf(hit)],
+        cells: [link(view, otherHitHref(hit), isolated(nameOf(hit))), kindOf(hit), channelOf(hit)],
       })),
     ),
     cut.length > 0 && html`<footer>More ${cut.join(' and ')} match. Type more of the name to find them.</footer>`,

@@ -20,6 +20,7 @@ import {
 import { form, link, live, menu, type View } from '../view/view';
 import { channelText, deliveriesText, numberText } from '../view/words';
 
+/** The durations over which an operator can spread a bulk operation or replay. */
 export const spreads = [
   { value: '10m', label: 'Over 10 minutes' },
   { value: '1h', label: 'Over an hour' },
@@ -33,6 +34,7 @@ export const pauseLengths = [
   { value: '', label: 'Until you resume it' },
 ] as const;
 
+/** The colour and label of the badge for each severity. */
 const severities: Readonly<Record<Severity, readonly [Tone, string]>> = {
   critical: ['bad', 'Critical'],
   warning: ['warn', 'Warning'],
@@ -43,10 +45,10 @@ const severities: Readonly<Record<Severity, readonly [Tone, string]>> = {
 const severityBadge = ({ kind, severity }: Situation): Html =>
   kind === 'nothing_yet' ? badge('plain', 'Ready') : badge(...severities[severity]);
 
-/** Problems that are shown below the worst one. The others open with a click. */
+/** Maximum number of problems that are visible below the worst one. The others open with a click. */
 const mostFurther = 4;
 
-/** The worst problem with its actions, and a line for each other problem. */
+/** Renders the worst problem with its actions, and a line for each other problem. */
 export function situationView(view: View, situation: Situation): Html {
   const { headline, details } = explain(situation);
   const { further } = situation;
@@ -82,9 +84,11 @@ export function situationView(view: View, situation: Situation): Html {
   </section>`;
 }
 
+/** Renders one line for a problem that is not the worst. */
 function furtherLine(view: View, situation: Situation): Html {
   const { headline, details } = explain(situation);
-  const [href, text] = [hrefOf(situation), view.clock.sentence(headline)];
+  const href = hrefOf(situation);
+  const text = view.clock.sentence(headline);
   const linksApart = selectsMore(situation) && href === listHref(situation);
   return html`<li>
     ${severityBadge(situation)}
@@ -92,15 +96,18 @@ function furtherLine(view: View, situation: Situation): Html {
   </li>`;
 }
 
-/** Lost work of a channel is counted without the failures in its lanes, which belong to customers. */
+/**
+ * The conditions that select a problem's deliveries. Lost work of a channel is counted without the failures in its
+ * lanes, which belong to customers.
+ */
 function messagesOf({ messages, harm, handler }: Situation): Situation['messages'] {
   if (harm !== 'lost' || handler || messages?.channel === undefined) return messages;
   return { ...ofReceiver({ channel: messages.channel, lane: null }), ...messages };
 }
 
 /**
- * No condition means "stuck", "due, also for a retry", "behind a retry" or "of these five handlers". Links and buttons
- * then promise no number.
+ * Whether a problem's conditions may select more deliveries than it counts. There is no condition for "stuck", "due,
+ * also for a retry", "behind a retry" or "of these five handlers". Links and buttons then promise no number.
  */
 function selectsMore({ messages, receiver, receivers, handler, kind }: Situation): boolean {
   if (messages === null || messages.ids) return false;
@@ -110,7 +117,7 @@ function selectsMore({ messages, receiver, receivers, handler, kind }: Situation
   return !isAboutOne || kind === 'stuck' || kind === 'receiver_rejects';
 }
 
-/** The list with all deliveries that a situation counts. It must have `messages`. */
+/** The URL of the list with all deliveries that a problem counts. The problem must have `messages`. */
 function listHref(situation: Situation): string {
   const messages = messagesOf(situation)!;
   if (messages.status !== 'pending') return messagesHref(messages);
@@ -119,6 +126,7 @@ function listHref(situation: Situation): string {
   return messagesHref({ ...(situation.blocked ? all : messages), ...(selectsMore(situation) && waitingOnes) });
 }
 
+/** The URL of the page that shows a problem best: that of its handler, receiver or deliveries. */
 function hrefOf(situation: Situation): string | undefined {
   const { kind, actions, receiver, handler, channel, messages } = situation;
   // The receiver works again. What is left to do is in the list.
@@ -130,6 +138,7 @@ function hrefOf(situation: Situation): string | undefined {
   return channel === null ? undefined : receiverHref({ channel, lane: null });
 }
 
+/** Renders the button or menu for one action that a problem suggests. */
 function situationButton(view: View, situation: Situation, action: SituationAction, isKey: boolean): Html | false {
   const { receiver, kind, waiting, failed, at } = situation;
   const messages = messagesOf(situation);
@@ -180,8 +189,10 @@ function situationButton(view: View, situation: Situation, action: SituationActi
 
 export const sendAllLabel = (channel: string | null): string => (hasHandlers(channel ?? '') ? 'Run all' : 'Send all');
 
+/** Explains that a bulk operation tries one delivery before it sends the rest. */
 const oneFirst = 'One goes first; the others follow when it has succeeded.';
 
+/** The explanation in the menu of a bulk operation: how many deliveries it has, and that one is tried first. */
 export const oneFirstText = (count: number): string => `${deliveriesText(count)}.${count > 1 ? ` ${oneFirst}` : ''}`;
 
 export const pauseSentence = ({ actor, reason, since, until }: PauseView): Sentence => [
@@ -191,6 +202,7 @@ export const pauseSentence = ({ actor, reason, since, until }: PauseView): Sente
   actor === null ? ` (${reason}).` : ` by ${actor}.`,
 ];
 
+/** Names what a pause would stop, to complete the sentence "Stops …". */
 function stoppedText(channel: string, lane: string | null, name: string): string {
   if (channel === handlersChannel) return lane ?? 'all handlers except those of emails';
   if (hasHandlers(channel)) return lane ?? channelText(channel);
@@ -207,14 +219,15 @@ export const pauseMenu = (view: View, channel: string, lane: string | null, name
     choices: pauseLengths,
   });
 
+/** The label of the link to a problem's deliveries. */
 function seeLabel(situation: Situation): string {
   const { kind, failed, messages } = situation;
-  if (selectsMore(situation)) return `See all that ${messages!.status === 'pending' ? 'wait' : 'failed'}`;
+  if (selectsMore(situation)) return `See all that ${messages?.status === 'pending' ? 'wait' : 'failed'}`;
   if (messages?.status === 'pending') return 'See what waits';
   return failed > 0 && kind !== 'behind' ? 'See what failed' : 'See the deliveries';
 }
 
-/** What happens next without an operator. */
+/** Says when the next automatic attempt is, if one lies ahead. */
 function outlook({ nextAttemptAt, at }: Situation): Sentence {
   return nextAttemptAt !== null && nextAttemptAt > at ? ['The next attempt is at ', nextAttemptAt, '.'] : [];
 }

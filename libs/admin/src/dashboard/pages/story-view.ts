@@ -17,16 +17,17 @@ import { isolated, numberText } from '../view/words';
 import { stateView } from './message-table';
 import { type Hindrances, type State, stateOf } from './message-words';
 
-/** The worst first. */
+/** The colours of badges, from the worst state to the best. */
 const tones: readonly State['tone'][] = ['bad', 'warn', 'info', 'plain', 'good'];
 
+/** The badges of the latest delivery to each receiver, worst first. */
 const statesOf = (deliveries: readonly MessageDelivery[], hindrances: Hindrances): State[] =>
   deliveries
     .filter(({ isLatest }) => isLatest)
     .map((each) => stateOf(each, hindrances))
     .toSorted((a, b) => tones.indexOf(a.tone) - tones.indexOf(b.tone));
 
-/** Such as `8 deliveries: 1 retrying, 7 succeeded.` */
+/** Counts a story's deliveries by state, such as `8 deliveries: 1 retrying, 7 succeeded.` */
 export function storySummary(story: Story, hindrances: Hindrances): string | false {
   const labels = statesOf(deliveriesIn(story), hindrances).map(({ label }) => label.toLowerCase());
   const counts = [...new Set(labels)].map((label) => `${labels.filter((each) => each === label).length} ${label}`);
@@ -35,7 +36,7 @@ export function storySummary(story: Story, hindrances: Hindrances): string | fal
   return labels.length > 0 && `${all}: ${counts.join(', ')}.`;
 }
 
-/** One timeline: each event and message, with the state of its deliveries below it. */
+/** Renders the timeline of a subject: each event and message, with the state of its deliveries below it. */
 export const storyView = (view: View, story: Story, hindrances: Hindrances): Html =>
   live(
     'story',
@@ -53,6 +54,7 @@ export const storyView = (view: View, story: Story, hindrances: Hindrances): Htm
     ),
   );
 
+/** Renders one event or message of a story, with its deliveries. */
 function stepView(view: View, story: Story, entry: StoryEntry, hindrances: Hindrances): Html {
   const { verb, title, origin, note } = entryWords(entry, story);
   const unlisted = unlistedWords(entry);
@@ -72,7 +74,7 @@ function stepView(view: View, story: Story, entry: StoryEntry, hindrances: Hindr
   </li>`;
 }
 
-/** The counts of an event with too many deliveries to list. They come first, because a hundred rows may follow. */
+/** Renders the counts of an event with too many deliveries to list. They come first, because a hundred rows may follow. */
 function countsView(view: View, entry: StoryEntry): Html | false {
   const links = countWords(entry).map(({ status, words }, index) => {
     const href = messagesHref({ eventId: entry.id, status });

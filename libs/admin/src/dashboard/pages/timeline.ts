@@ -1,5 +1,5 @@
 import { html, type Html } from '../../../../pages/src';
-import { causeOf, type DeliveryDetail, errorInWords } from '../../../../operations/src';
+import { type AttemptView, causeOf, type DeliveryDetail, errorInWords } from '../../../../operations/src';
 import { hasHandlers, replacedByPrefix } from '../../../../queue/src';
 import type { View } from '../view/view';
 import { durationText, isolated } from '../view/words';
@@ -10,16 +10,18 @@ import { isTick } from './ticks';
 /** Maximum number of attempts in the timeline. The newest are shown. */
 const mostAttempts = 100;
 
+/** One entry in the timeline of a delivery. */
 interface Moment {
   readonly at: Date;
   readonly text: string;
   readonly tone?: 'bad' | 'warn' | 'good';
-  /** Duration of the attempt, in ms. */
+  /** How long the attempt took. */
   readonly took?: number;
-  /** The message of its error. */
+  /** The message of the attempt's error. */
   readonly said?: string | undefined;
 }
 
+/** The phrase that follows an operator's name in the timeline, by the type of the audit event. */
 const operations: Readonly<Record<string, string>> = {
   delivery_retried: 'retried it',
   delivery_cancelled: 'cancelled it',
@@ -27,35 +29,38 @@ const operations: Readonly<Record<string, string>> = {
   handler_run_now: 'asked for an extra run',
 };
 
+/** Describes one finished attempt as an entry of its delivery's timeline. */
+function attemptEntry(delivery: DeliveryDetail, attempt: AttemptView): Moment {
+  const { startedAt, endedAt, outcome, error, place, message } = attempt;
+  const isHandler = hasHandlers(delivery.channel);
+  const took = endedAt.getTime() - startedAt.getTime();
+  if (outcome === 'skipped' && error.startsWith(replacedByPrefix)) {
+    return { at: startedAt, text: `Replaced by the delivery ${error.slice(replacedByPrefix.length)}` };
+  }
+  if (outcome === 'skipped') return { at: startedAt, text: `Skipped: ${error}`, took };
+  if (outcome === 'crashed') {
+    const activity = isHandler ? 'running' : 'sending';
+    return { at: startedAt, text: `The process died, or lost the database, while ${activity} it`, tone: 'bad' };
+  }
+  if (outcome === 'cancelled') {
+    const interrupted = isHandler ? 'running; it may have finished' : 'being sent; it may have arrived';
+    return {
+      at: startedAt,
+      text: `${wasSkipped(delivery) ? 'Skipped' : 'Cancelled'} while it was ${interrupted}`,
+      took,
+    };
+  }
+  const text = place === undefined ? attemptText(error, isHandler) : `Threw ${errorName(attempt)} in ${place}`;
+  return { at: startedAt, text, said: message, tone: outcome === 'failed' ? 'bad' : 'warn', took };
+}
+
+/** Lists a delivery's recording, its attempts, operators' changes and its end, oldest first. */
 function momentsOf(delivery: DeliveryDetail): Moment[] {
   const { attemptRows, event, createdAt, settledAt, status, attempts, lastError, durationMs } = delivery;
-  const ofHandler = hasHandlers(delivery.channel);
-  const [doing, interrupted] = ofHandler
-    ? ['running', 'running; it may have finished']
-    : ['sending', 'being sent; it may have arrived'];
   const last = attemptRows.at(-1);
   const cause = isTick(delivery) ? !event?.actor && 'its schedule' : (delivery.title ?? event?.type);
   const because = `Recorded${cause ? ` because of ${cause}` : ''}${event?.actor ? `, by ${event.actor}` : ''}`;
-  const tried = attemptRows.slice(-mostAttempts).map((attempt): Moment => {
-    const { startedAt, endedAt, outcome, error, place, message } = attempt;
-    const took = endedAt.getTime() - startedAt.getTime();
-    if (outcome === 'skipped' && error.startsWith(replacedByPrefix)) {
-      return { at: startedAt, text: `Replaced by the delivery ${error.slice(replacedByPrefix.length)}` };
-    }
-    if (outcome === 'skipped') return { at: startedAt, text: `Skipped: ${error}`, took };
-    if (outcome === 'crashed') {
-      return { at: startedAt, text: `The process died, or lost the database, while ${doing} it`, tone: 'bad' };
-    }
-    if (outcome === 'cancelled') {
-      return {
-        at: startedAt,
-        text: `${wasSkipped(delivery) ? 'Skipped' : 'Cancelled'} while it was ${interrupted}`,
-        took,
-      };
-    }
-    const text = place === undefined ? attemptText(error, ofHandler) : `Threw ${errorName(attempt)} in ${place}`;
-    return { at: startedAt, text, said: message, tone: outcome === 'failed' ? 'bad' : 'warn', took };
-  });
+  const tried = attemptRows.slice(-mostAttempts).map((attempt) => attemptEntry(delivery, attempt));
   const changed = delivery.operations.map(({ type, actor, occurredAt }): Moment => ({
     at: occurredAt,
     text: `${actor ?? 'The clean-up'} ${type === 'delivery_cancelled' && wasSkipped(delivery) ? 'skipped it' : (operations[type] ?? type)}`,
@@ -65,7 +70,7 @@ function momentsOf(delivery: DeliveryDetail): Moment[] {
   if (settledAt && status === 'succeeded' && last?.outcome !== 'skipped') {
     ended.push({ at: settledAt, text: 'Succeeded', tone: 'good', took: durationMs ?? undefined });
   }
-  // It expired, so it ended without another attempt.
+  // The delivery expired, so it ended without another attempt.
   if (settledAt && status === 'failed' && !(last?.outcome === 'failed' && last.number === attempts)) {
     ended.push({ at: settledAt, text: `Given up: ${lastError ?? 'failed'}`, tone: 'bad' });
   }
@@ -73,10 +78,11 @@ function momentsOf(delivery: DeliveryDetail): Moment[] {
   return [{ at: createdAt, text: because }, ...past, ...ended];
 }
 
+/** Describes a failed attempt that did not throw, such as `Answered 503`. */
 const attemptText = (error: string, ofHandler: boolean): string =>
   causeOf(error) === 'answer' && !ofHandler ? `Answered ${error}` : `Attempt failed: ${errorInWords(error)}`;
 
-/** What happened to a delivery, oldest first. */
+/** Renders what happened to a delivery, oldest first. */
 export const timelineView = (view: View, delivery: DeliveryDetail): Html =>
   html`${delivery.attemptRows.length > mostAttempts && html`<p class="dim">The last ${mostAttempts} attempts:</p>`}
     <ol class="timeline">

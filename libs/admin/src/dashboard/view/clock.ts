@@ -1,16 +1,18 @@
 import { cookieOf, type Html, html, type IncomingRequest } from '../../../../pages/src';
 import { isolated } from './words';
+import { minuteMs } from '../../../../utils/src';
 
-/** A text with times in it. */
+/** A text in parts, whose dates are formatted later in the user's time zone. */
 export type Sentence = readonly (string | Date)[];
 
-/** Set by the script of the pages. */
+/** The cookie in which the dashboard's script stores the browser's time zone. */
 const zoneCookie = 'nest-deliveries-zone';
 
-/** Formats times in the reader's time zone. Without scripts the zone is unknown, and times are in UTC. */
+/** Formats times in the user's time zone. Without scripts the zone is unknown, and times are in UTC. */
 export class Clock {
+  /** The user's IANA time zone, if it is known and valid. */
   readonly zone: string | undefined;
-  /** Creating one takes longer than formatting a time. */
+  /** A cache of formatters by their options, because creating one takes longer than formatting a time. */
   private readonly formats = new Map<string, Intl.DateTimeFormat>();
 
   constructor(
@@ -20,6 +22,7 @@ export class Clock {
     this.zone = zone !== undefined && isZone(zone) ? zone : undefined;
   }
 
+  /** Creates a clock for the time zone in the request's cookie. */
   static of(request: IncomingRequest): Clock {
     // `decodeURIComponent` throws for a malformed cookie. Names of zones are ASCII.
     const decoded = (_: string, code: string): string => String.fromCharCode(Number.parseInt(code, 16));
@@ -27,41 +30,44 @@ export class Clock {
   }
 
   /**
-   * `06:12`, or `21 Dec 06:12` on another day.
+   * Formats a time as `06:12`, or as `21 Dec 06:12` on another day.
    *
-   * @param reader the day that the reader has in mind
+   * @param referenceDate a time on the day that needs no date. Default: now
    */
   text(at: Date, reader: Date = this.now): string {
     const day = this.day(at) === this.day(reader) ? '' : `${this.day(at)} `;
     return `${day}${this.format(at, { hour: '2-digit', minute: '2-digit' })}${this.zone === undefined ? ' UTC' : ''}`;
   }
 
+  /** Renders a `<time>` element with hour and minute, and with the date unless it is that of `referenceDate`. */
   time(at: Date, reader?: Date): Html {
     return this.described(at, this.text(at, reader));
   }
 
-  /** Shows other words for a time, such as `in 7 days`. */
+  /** Renders a `<time>` element with a custom text, such as `in 7 days`, and the exact time as its tooltip. */
   described(at: Date, text: string): Html {
     return html`<time datetime="${at.toISOString()}" title="${this.exact(at)}">${text}</time>`;
   }
 
-  /** With seconds. */
+  /** Renders a `<time>` element that includes the seconds. */
   precise(at: Date): Html {
     const text = this.text(at).replace(/\d\d:\d\d/, (time) => `${time}:${at.toISOString().slice(17, 19)}`);
     return this.described(at, text);
   }
 
+  /** Renders a sentence as HTML, with its dates as `<time>` elements. */
   sentence(parts: Sentence): Html[] {
     return this.write(parts, (at, reader) => this.time(at, reader)).map((part) =>
       typeof part === 'string' ? isolated(part) : part,
     );
   }
 
+  /** Formats a sentence and its dates as plain text, for example for the title of a page. */
   plain(parts: Sentence): string {
     return this.write(parts, (at, reader) => this.text(at, reader)).join('');
   }
 
-  /** Names a day only once: `from 21 Dec 02:05 to 03:10`. */
+  /** Formats the dates of a sentence, and names a day only once: `from 21 Dec 02:05 to 03:10`. */
   private write<T>(parts: Sentence, time: (at: Date, reader: Date) => T): (string | T)[] {
     let reader = this.now;
     return parts.map((part) => {
@@ -72,23 +78,26 @@ export class Clock {
     });
   }
 
+  /** Formats the day and month of a time, such as `21 Dec`. */
   private day(at: Date): string {
     return this.format(at, { day: 'numeric', month: 'short' });
   }
 
-  /** The value of a `datetime-local` field. */
+  /** Formats a time as the value of a `datetime-local` field. */
   input(at: Date): string {
     return new Date(at.getTime() + this.offset(at)).toISOString().slice(0, 16);
   }
 
+  /** Formats the full date, time and zone, for a tooltip. */
   private exact(at: Date): string {
     return this.format(at, { dateStyle: 'long', timeStyle: 'long' });
   }
 
-  /** In ms, positive east of Greenwich. */
+  /** The offset of the user's time zone from UTC at a given time, positive east of Greenwich. */
   private offset(at: Date): number {
     const parts = this.format(at, { dateStyle: 'short', timeStyle: 'medium' }, 'sv-SE').replace(' ', 'T');
-    return Math.round((new Date(`${parts}Z`).getTime() - at.getTime()) / 60_000) * 60_000;
+    const differenceMs = new Date(`${parts}Z`).getTime() - at.getTime();
+    return Math.round(differenceMs / minuteMs) * minuteMs;
   }
 
   private format(at: Date, options: Intl.DateTimeFormatOptions, language = 'en-GB'): string {

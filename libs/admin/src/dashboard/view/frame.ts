@@ -10,6 +10,7 @@ const lens = raw(
   '<svg viewBox="0 0 16 16" aria-hidden="true"><circle cx="7" cy="7" r="4.75"/><path d="m10.5 10.5 3.5 3.5"/></svg>',
 );
 
+/** The static files of the dashboard. Their names change with their content. */
 const files = {
   style: asset('dashboard', 'css', theme + style),
   script: asset('dashboard', 'js', script),
@@ -18,6 +19,7 @@ const files = {
 
 export const assetOf = (name: string): Asset | undefined => Object.values(files).find((each) => each.name === name);
 
+/** The path and label of each link in the navigation bar. */
 const entries = [
   ['now', 'Now'],
   [handlersPath, 'Handlers'],
@@ -55,7 +57,7 @@ const signOut = ({ root, token }: View): Html =>
     <button class="slim">Sign out</button>
   </form>`;
 
-/** The document around a page: navigation, search box and notice. */
+/** Renders the whole HTML document around a page's content, with navigation, search box and notice. */
 export const documentWith = (page: PageContent, view: View): string =>
   documentOf({
     title: page.title,

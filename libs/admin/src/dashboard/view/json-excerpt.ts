@@ -1,4 +1,7 @@
-/** Maximum number of characters. With indentation, a deeply nested payload of 256 KB could have 50 MB. */
+/**
+ * Maximum number of characters that a page shows of a payload, body or output. With indentation, a deeply nested
+ * payload of 256 KB could have 50 MB.
+ */
 export const mostShown = 20_000;
 
 /**
@@ -8,7 +11,7 @@ export const mostShown = 20_000;
 export function jsonExcerpt(value: unknown): string {
   const parts: string[] = [];
   let room = mostShown;
-  /** @returns whether the limit has not been reached yet */
+  /** Appends text to the excerpt, and returns whether more would fit. */
   const write = (text: string): boolean => {
     parts.push(text.slice(0, room));
     room -= text.length;

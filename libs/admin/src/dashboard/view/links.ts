@@ -1,12 +1,12 @@
 import { conditionNames, type DeliveryConditions, isInstant, type Receiver } from '../../../../operations/src';
 import { handlerChannels, handlersChannel } from '../../../../queue/src';
 
-/** The conditions as query parameters. Hidden fields of forms have the same names. */
+/** Converts delivery conditions to query parameters. Hidden fields of forms have the same names. */
 export function queryOf(conditions: DeliveryConditions): Record<string, string> {
   const entries = conditionNames.flatMap((name): [string, string][] => {
     const value = conditions[name];
     if (value === undefined) return [];
-    // Empty fields are ignored.
+    // An empty parameter would be ignored, so the empty lane has a flag.
     if (name === 'lane' && value === '') return [['withoutLane', 'true']];
     return [[name, isInstant(name) ? (value as Date).toISOString() : String(value)]];
   });
@@ -16,10 +16,11 @@ export function queryOf(conditions: DeliveryConditions): Record<string, string> 
 export const withQuery = (path: string, query: Readonly<Record<string, string>>): string =>
   Object.keys(query).length === 0 ? path : `${path}?${new URLSearchParams(query).toString()}`;
 
+/** The URL of the list of deliveries that match the conditions. */
 export const messagesHref = (conditions: DeliveryConditions, more: Readonly<Record<string, string>> = {}): string =>
   withQuery('messages', { ...queryOf(conditions), ...more });
 
-/** The deliveries that count as waiting: all pending ones but the scheduled. */
+/** The condition for deliveries that count as waiting: all pending ones except the scheduled. */
 export const waitingOnes = { state: ['running', 'due', 'retrying'] } as const;
 
 /**
@@ -29,6 +30,7 @@ export const waitingOnes = { state: ['running', 'due', 'retrying'] } as const;
 export const ofReceiver = ({ channel, lane }: Pick<Receiver, 'channel' | 'lane'>): DeliveryConditions =>
   lane === null && handlerChannels.includes(channel) ? { channel } : { channel, lane: lane ?? '' };
 
+/** The URL of one delivery's page, relative to the root of the dashboard. */
 export const messageHref = (id: string): string => `messages/${encodeURIComponent(id)}`;
 
 export function receiverHref({ channel, lane }: Pick<Receiver, 'channel' | 'lane'>): string {
@@ -38,7 +40,7 @@ export function receiverHref({ channel, lane }: Pick<Receiver, 'channel' | 'lane
     : withQuery('receiver', { channel, lane });
 }
 
-/** The page with the table of all handlers. */
+/** The path of the page with the table of all handlers. */
 export const handlersPath = 'handlers';
 
 type Handler = Pick<Receiver, 'channel' | 'name'>;
@@ -51,6 +53,6 @@ export const replayHref = ({ channel, name }: Handler): string => withQuery('rep
 export const failingReceiversHref = (channel: string | null): string =>
   withQuery('receivers', { ...(channel !== null && { channel }), failing: 'true' });
 
-/** The pages to which a form may return. Their addresses are encoded, as a header needs them. */
+/** Whether a form may redirect to this address: it must be a page of the dashboard, encoded as a header needs it. */
 export const isPage = (address: string): boolean =>
   /^(now|handlers?|messages|failures|receivers?|replay|log|search)([/?][!-~]*)?$/.test(address);

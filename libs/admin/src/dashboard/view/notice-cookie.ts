@@ -2,21 +2,28 @@ import { cookieOf, type IncomingRequest } from '../../../../pages/src';
 import type { Sentence } from './clock';
 import type { Notice } from './view';
 
-/** Carries a notice across the redirect after an action, so that the page can be reloaded and its address shared. */
+/**
+ * The cookie that carries a notice across the redirect after an action, so that the page can be reloaded and its
+ * address shared.
+ */
 const name = 'nest-deliveries-notice';
 
 const cookie = (value: string, seconds: number): string =>
   `${name}=${value}; Path=/; HttpOnly; SameSite=Strict; Max-Age=${seconds}`;
 
+/** A notice as its cookie stores it: the tone, then the parts of the text, with dates as epoch milliseconds. */
 type Written = readonly [Notice['tone'], ...(string | number)[]];
 
+/** The `Set-Cookie` value that shows a notice on the next page. */
 export function noticeCookie({ tone, text }: Notice): string {
   const written: Written = [tone, ...text.map((part) => (part instanceof Date ? part.getTime() : part.slice(0, 500)))];
   return cookie(Buffer.from(JSON.stringify(written)).toString('base64url'), 60);
 }
 
+/** The `Set-Cookie` value that deletes the notice once it has been shown. */
 export const noNotice = cookie('', 0);
 
+/** Reads the notice from the request's cookie. Undefined if the cookie is missing or malformed. */
 export function noticeOf(request: IncomingRequest): Notice | undefined {
   const value = cookieOf(request, name);
   if (!value) return undefined;

@@ -8,7 +8,7 @@ export interface Notice {
   readonly text: Sentence;
 }
 
-/** The request for which a page is rendered. */
+/** The context in which a page is rendered: its URL, the CSRF token, and the user's rights and time zone. */
 export interface View {
   /** Prefix of all links: the relative path to the root of the dashboard. */
   readonly root: string;
@@ -16,7 +16,7 @@ export interface View {
   readonly here: string;
   /** The CSRF token of forms. */
   readonly token: string;
-  /** Differs for each page that is served, so that a form that is sent twice can be recognized. */
+  /** A random value for each page that is served, so that a form that is sent twice can be recognized. */
   readonly once?: string;
   readonly clock: Clock;
   /** Whether the user may change anything. Otherwise pages have no forms. */
@@ -29,8 +29,10 @@ export interface View {
   readonly notice: Notice | undefined;
 }
 
+/** The content and settings of one page, without the document around it. */
 export interface PageContent {
   readonly title: string;
+  /** The link of the navigation bar that is marked as current. */
   readonly nav?: 'now' | typeof handlersPath | 'messages' | 'failures' | 'receivers' | 'processes' | 'log';
   /** Whether to leave out the navigation, for users who are not signed in. */
   readonly isBare?: boolean;
@@ -43,9 +45,10 @@ export interface PageContent {
   readonly main: Html;
 }
 
+/** The values of a form's hidden fields, by name. */
 type Fields = Readonly<Record<string, string | number | Date | null | undefined>>;
 
-/** Hidden fields, without those that have no value. */
+/** Renders a form's hidden inputs, except those that have no value. */
 export const hidden = (fields: Fields): Html[] =>
   Object.entries(fields)
     .filter(([, value]) => value !== null && value !== undefined && value !== '')
@@ -58,19 +61,20 @@ export const hidden = (fields: Fields): Html[] =>
         />`,
     );
 
-/** A form that posts to an action and returns to this page. Renders nothing for users who may not act. */
+/** Renders a form that posts to an action and returns to this page, or nothing for users who may not act. */
 export const form = (view: View, action: string, fields: Fields, ...content: HtmlValue[]): Html | false =>
   view.canAct &&
   html`<form method="post" action="${view.root}${action}">
     ${hidden({ token: view.token, once: view.once, back: view.here, ...fields })}${content}
   </form>`;
 
+/** One submit button of a drop-down menu. */
 export interface Choice {
   readonly label: string;
   readonly value: string;
 }
 
-/** A button that opens the choices below it, each of which submits the form. Works without scripts. */
+/** Renders a drop-down menu whose choices each submit its form. It works without scripts. */
 export const menu = (
   view: View,
   { label, isKey, action, fields, explanation, name, choices }: MenuOptions,
@@ -91,7 +95,7 @@ export const menu = (
 
 interface MenuOptions {
   readonly label: string;
-  /** Whether it is the main action of the page. */
+  /** Whether the menu is the main action of the page. */
   readonly isKey?: boolean;
   readonly action: string;
   readonly fields: Fields;
@@ -101,15 +105,15 @@ interface MenuOptions {
   readonly choices: readonly Choice[];
 }
 
-/** A link to a page of the dashboard. */
+/** Renders a link to a page of the dashboard. */
 export const link = (view: View, href: string, text: HtmlValue): Html =>
   html`<a href="${view.root}${href}">${text}</a>`;
 
-/** A part that the script refreshes. It may be empty at first. */
+/** Wraps a part of the page that the script replaces at each refresh. The part may be empty at first. */
 export const live = (name: string, content: HtmlValue): Html =>
   html`<div class="slot" data-live="${name}">${content}</div>`;
 
-/** Says why a list is empty. */
+/** Renders the placeholder that says why a list is empty. */
 export const empty = (title: string, text: HtmlValue): Html =>
   html`<div class="empty">
     <b>${title}</b>

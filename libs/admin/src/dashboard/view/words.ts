@@ -15,21 +15,22 @@ export const capitalized = (text: string): string => text.charAt(0).toUpperCase(
 
 export const numberText = (value: number): string => value.toLocaleString('en-GB');
 
-/** `1 delivery`, `2 deliveries`. */
+/** Formats a number of deliveries, such as `1 delivery` or `more than 2 deliveries`. */
 export const deliveriesText = (count: number, more = false): string =>
   `${more ? 'more than ' : ''}${numberText(count)} ${count === 1 && !more ? 'delivery' : 'deliveries'}`;
 
+/** The phrases that name the built-in channels in a sentence. */
 const channelTexts = new Map([
   [everyChannel, 'everything'],
   [handlersChannel, 'all handlers'],
   [emailHandlersChannel, 'all email handlers'],
 ]);
 
-/** A whole channel in a sentence, such as `all of webhooks`. */
+/** Names a whole channel in a sentence, such as `all of webhooks`. */
 export const channelText = (channel: string): string => channelTexts.get(channel) ?? `all of ${channel}`;
 
 /**
- * Rounds down, so that only a rate without any failure is `100%`.
+ * Formats a percentage with at most one decimal. It rounds down, so that only a rate without any failure is `100%`.
  *
  * @param percent 0 to 100
  */
@@ -37,8 +38,12 @@ export const percentText = (percent: number): string => `${Math.floor(percent * 
 
 /** The blocks of Unicode that are written from right to left. */
 const letter = String.raw`[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]`;
+/** Matches a run of words that are written from right to left. */
 const rightToLeft = new RegExp(`(${letter}(?:[ .'-]?${letter})*)`, 'u');
 
-/** Text with users' names in it. A name in Hebrew or Arabic would otherwise change places with the numbers after it. */
+/**
+ * Renders text with its right-to-left runs in `<bdi>` elements. A name in Hebrew or Arabic would otherwise change
+ * places with the numbers after it.
+ */
 export const isolated = (text: string): Html =>
   html`${text.split(rightToLeft).map((part, at) => (at % 2 === 1 ? html`<bdi>${part}</bdi>` : part))}`;
