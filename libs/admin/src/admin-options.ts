@@ -4,7 +4,7 @@ import { DeliveriesOptionsError } from '../../queue/src';
 import { injectsReflector } from '../../pages/src';
 
 /** Declares an option whose value is a callback that receives the HTTP request. */
-const functionOfRequest = <T>(name: string) =>
+const requestCallbackOption = <T>(name: string) =>
   like<(request: any) => T | Promise<T>>(
     (value) => typeof value === 'function',
     'must be a function of the request',
@@ -15,8 +15,8 @@ const isGuard = (guard: unknown): boolean =>
   typeof guard === 'function' || typeof (guard as Partial<CanActivate> | null)?.canActivate === 'function';
 
 /** Valid values of the option `path`: plain URL segments separated by slashes. */
-const path = /^\/?[A-Za-z0-9._~-]+(\/[A-Za-z0-9._~-]+)*\/?$/;
-const example = 'decorators: [Roles(Role.Admin)]';
+const pathPattern = /^\/?[A-Za-z0-9._~-]+(\/[A-Za-z0-9._~-]+)*\/?$/;
+const decoratorsExample = 'decorators: [Roles(Role.Admin)]';
 
 /** The schema of the option `admin`, which validates it and supplies defaults. */
 export const adminOptions = {
@@ -33,9 +33,9 @@ export const adminOptions = {
    * routes. Default: none; required if a guard injects `Reflector`.
    */
   decorators: like<readonly ClassDecorator[]>(
-    (decorators) => Array.isArray(decorators) && decorators.every((each) => typeof each === 'function'),
+    (decorators) => Array.isArray(decorators) && decorators.every((decorator) => typeof decorator === 'function'),
     'must be a list of decorators',
-    `Write, for example, ${example}`,
+    `Write, for example, ${decoratorsExample}`,
   ),
   /**
    * Modules that export the providers injected by the guards. Not needed for global modules, nor for guards that your
@@ -51,7 +51,7 @@ export const adminOptions = {
    * `'admin/deliveries'`, or `'admin/deliveries-<name>'`.
    */
   path: like<string>(
-    (value) => typeof value === 'string' && path.test(value),
+    (value) => typeof value === 'string' && pathPattern.test(value),
     'must be plain path segments separated by slashes',
     "Write, for example, path: 'admin/deliveries'",
   ),
@@ -59,14 +59,14 @@ export const adminOptions = {
    * `(request) => string`: the name of the user, recorded with each change. Without a name, changes are rejected with 403.
    * Default: `email`, `username`, `name`, `id` or `sub` of `request.user`.
    */
-  actor: functionOfRequest<string>('actor'),
+  actor: requestCallbackOption<string>('actor'),
   /** `(request) => boolean`, or a promise: whether the user may see payloads, outputs and recipients. Default: no. */
-  canSeePayload: functionOfRequest<boolean>('canSeePayload'),
+  canSeePayload: requestCallbackOption<boolean>('canSeePayload'),
   /**
    * `(request) => boolean`, or a promise: whether the user may change anything. Others get pages without buttons.
    * Default: yes.
    */
-  canAct: functionOfRequest<boolean>('canAct'),
+  canAct: requestCallbackOption<boolean>('canAct'),
   /** Whether to serve the JSON API. */
   api: byDefault(true, flag),
   /** Whether the JSON API is part of the application's OpenAPI document, which `@nestjs/swagger` creates. */
@@ -96,11 +96,11 @@ export type ResolvedAdminOptions = Required<Omit<AdminOptions, 'actor'>> & Pick<
  * @throws DeliveriesOptionsError for an unknown or invalid option
  */
 export function resolveAdminOptions(given: AdminOptions, defaultPath: string): ResolvedAdminOptions {
-  const place = new OptionPath('DeliveriesModule: admin', DeliveriesOptionsError);
-  const options = place.read(adminOptions, given);
+  const optionPath = new OptionPath('DeliveriesModule: admin', DeliveriesOptionsError);
+  const options = optionPath.read(adminOptions, given);
   return {
     ...options,
-    decorators: options.decorators ?? noDecorators(options.guards),
+    decorators: options.decorators ?? defaultDecorators(options.guards),
     imports: options.imports ?? [],
     path: (options.path ?? defaultPath).replaceAll(/^\/|\/$/g, ''),
     canSeePayload: options.canSeePayload ?? (() => false),
@@ -113,13 +113,13 @@ export function resolveAdminOptions(given: AdminOptions, defaultPath: string): R
  *
  * @throws DeliveriesOptionsError if a guard injects `Reflector`, and so may need decorators
  */
-function noDecorators(guards: AdminOptions['guards']): [] {
-  const reader = guards.find(injectsReflector);
-  if (reader === undefined) return [];
-  const name = (typeof reader === 'function' ? reader : reader.constructor).name;
+function defaultDecorators(guards: AdminOptions['guards']): [] {
+  const reflectorGuard = guards.find(injectsReflector);
+  if (reflectorGuard === undefined) return [];
+  const name = (typeof reflectorGuard === 'function' ? reflectorGuard : reflectorGuard.constructor).name;
   throw new DeliveriesOptionsError(
     `DeliveriesModule: admin: decorators is required, since ${name === 'Object' ? 'a guard' : name} injects Reflector, and a guard that finds ` +
-      `no decorators may allow everyone. Pass the decorators of your own admin routes, such as ${example}, or decorators: [] ` +
+      `no decorators may allow everyone. Pass the decorators of your own admin routes, such as ${decoratorsExample}, or decorators: [] ` +
       'if your guards need none.',
   );
 }

@@ -40,10 +40,10 @@ export function adminParts(
   options: AdminOptions,
   module: string | undefined,
 ): Required<Pick<ModuleMetadata, 'imports' | 'controllers' | 'providers'>> {
-  const resolved = resolveAdminOptions(options, `admin/${tagOf(module)}`);
+  const resolved = resolveAdminOptions(options, `admin/${openApiTag(module)}`);
   const dashboard = resolved.dashboard ? dashboardController(resolved) : undefined;
   const controllers = [
-    ...(resolved.api ? [guardedController(resolved, module)] : []),
+    ...(resolved.api ? [createApiController(resolved, module)] : []),
     ...(dashboard ? [dashboard] : []),
   ];
   for (const controller of controllers) decorateRoutes(controller, resolved.decorators);
@@ -78,13 +78,13 @@ function dashboardProviders(controller: Type, path: string): Provider[] {
 }
 
 /** Creates the JSON API's controller. Each module needs a new class, because its guards and path can differ. */
-function guardedController({ path, openApi }: ResolvedAdminOptions, module: string | undefined): Type {
+function createApiController({ path, openApi }: ResolvedAdminOptions, module: string | undefined): Type {
   class GuardedAdminController extends DeliveriesAdminController {}
   // The name is part of the operation ids, which must be unique in an OpenAPI document.
   const name = ['DeliveriesAdminController', ...(module === undefined ? [] : [module])].join('_');
   Object.defineProperty(GuardedAdminController, 'name', { value: name });
   for (const decorate of [
-    openApi ? ApiTags(tagOf(module)) : ApiExcludeController(),
+    openApi ? ApiTags(openApiTag(module)) : ApiExcludeController(),
     // Available under every API version of the application.
     Controller({ path: `${path}/api`, version: VERSION_NEUTRAL }),
     UseGuards(EntranceGuard, HostGuards),
@@ -96,4 +96,5 @@ function guardedController({ path, openApi }: ResolvedAdminOptions, module: stri
 }
 
 /** The OpenAPI tag of a module's admin routes, which is also the last segment of their default path. */
-const tagOf = (module: string | undefined): string => (module === undefined ? 'deliveries' : `deliveries-${module}`);
+const openApiTag = (module: string | undefined): string =>
+  module === undefined ? 'deliveries' : `deliveries-${module}`;

@@ -11,7 +11,7 @@ import { ApiOperation, type IncomingRequest } from '../../pages/src';
 import { readOperation, readQuery } from './api/read-request';
 import type { DashboardResponder } from './dashboard/dashboard-responder';
 import { messageHref, withQuery } from './dashboard/view/links';
-import { type Operators, requireOwnRights } from './operators';
+import { type Operators, requireRightToFilter } from './operators';
 
 /** Marks a route as deprecated in the OpenAPI document, and names its replacement. */
 const replacedBy = (route: string): MethodDecorator => ApiOperation({ deprecated: true, summary: `Use ${route}` });
@@ -56,8 +56,8 @@ export abstract class DeprecatedApiRoutes {
   private async readBulk(body: unknown, request: unknown): Promise<[DeliveryConditions, { actor: string }]> {
     const { conditions, options } = readOperation(body);
     refuseUnknownKeys(options, ['asOf', 'limit', 'after', 'spreadOver', 'restartAgeBehind']);
-    requireOwnRights(conditions, await this.operators.canSeePayload(request));
-    return [conditions, { ...options, actor: await this.operators.actorOf(request) }];
+    requireRightToFilter(conditions, await this.operators.canSeePayload(request));
+    return [conditions, { ...options, actor: await this.operators.requireActor(request) }];
   }
 }
 
@@ -107,12 +107,12 @@ export abstract class DeprecatedPages {
     request: IncomingRequest,
     response: unknown,
     depth: number,
-    hrefOf: (query: Record<string, string>) => string,
+    buildHref: (query: Record<string, string>) => string,
   ): Promise<void> {
-    return this.responder.page(request, response, depth, (_view, query) => {
+    return this.responder.sendPage(request, response, depth, (_view, query) => {
       // Only `id` could be repeated.
       const entries = [...query.keys()].map((key) => [key, query.getAll(key).join(',')] as const);
-      return { goTo: hrefOf(Object.fromEntries(entries.filter(([, value]) => value !== ''))) };
+      return { goTo: buildHref(Object.fromEntries(entries.filter(([, value]) => value !== ''))) };
     });
   }
 }
@@ -121,15 +121,18 @@ export abstract class DeprecatedPages {
  * The query parameters of 0.1.0 that the current list doesn't have: the cursor, the operation to confirm, and the
  * notice after one.
  */
-const dropped = ['after', 'operation', 'done', 'changed', 'busy'];
+const obsoleteListParameters = ['after', 'operation', 'done', 'changed', 'busy'];
 
 /** Translates the query of a list in 0.1.0 to the URL of the current list of deliveries. */
 function listHref(query: Record<string, string>): string {
   const entries = Object.entries(query)
-    .filter(([key]) => !dropped.includes(key))
-    .map(([key, value]) => [key === 'id' ? 'ids' : key, key.startsWith('created') ? inUtc(value) : value] as const);
+    .filter(([key]) => !obsoleteListParameters.includes(key))
+    .map(
+      ([key, value]) => [key === 'id' ? 'ids' : key, key.startsWith('created') ? withUtcZone(value) : value] as const,
+    );
   return withQuery('messages', Object.fromEntries(entries));
 }
 
 /** Marks a date or time without a zone as UTC, which it was in 0.1.0. */
-const inUtc = (time: string): string => (time.endsWith('Z') ? time : `${time}${time.includes('T') ? '' : 'T00:00'}Z`);
+const withUtcZone = (time: string): string =>
+  time.endsWith('Z') ? time : `${time}${time.includes('T') ? '' : 'T00:00'}Z`;

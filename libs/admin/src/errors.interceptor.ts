@@ -29,7 +29,7 @@ export class ErrorsInterceptor implements NestInterceptor {
   intercept(_context: ExecutionContext, next: CallHandler): Observable<unknown> {
     return next.handle().pipe(
       catchError((error: unknown) => {
-        throw httpErrorOf(error) ?? error;
+        throw toHttpException(error) ?? error;
       }),
     );
   }
@@ -39,24 +39,24 @@ export class ErrorsInterceptor implements NestInterceptor {
  * Converts an expected error to its HTTP exception. Returns `undefined` for others, which Nest logs and answers without
  * details.
  */
-function httpErrorOf(error: unknown): HttpException | undefined {
-  if (error instanceof InvalidRequestError) return new BadRequestException(bodyOf(400, error, { path: error.path }));
+function toHttpException(error: unknown): HttpException | undefined {
+  if (error instanceof InvalidRequestError) return new BadRequestException(errorBody(400, error, { path: error.path }));
   if (error instanceof DeliveryNotFoundError) {
-    return new NotFoundException(bodyOf(404, error, { abandoned: error.abandoned }));
+    return new NotFoundException(errorBody(404, error, { abandoned: error.abandoned }));
   }
   if (error instanceof DeliveryStateError) {
     const { status, inFlight } = error;
-    return new ConflictException(bodyOf(409, error, { status, inFlight }));
+    return new ConflictException(errorBody(409, error, { status, inFlight }));
   }
-  if (error instanceof RequestTimeoutError) return new ServiceUnavailableException(bodyOf(503, error, {}));
+  if (error instanceof RequestTimeoutError) return new ServiceUnavailableException(errorBody(503, error, {}));
   if (!isUnreachable(error)) return undefined;
   const message = `${shortageOf(error)?.problem ?? 'The database does not respond.'} Recorded deliveries are safe. Try again later.`;
   return new ServiceUnavailableException({ statusCode: 503, code: 'DELIVERIES_DATABASE_UNREACHABLE', message });
 }
 
-const bodyOf = (statusCode: number, { code, message }: DeliveriesError, more: object): object => ({
+const errorBody = (statusCode: number, { code, message }: DeliveriesError, extraFields: object): object => ({
   statusCode,
   code,
   message,
-  ...more,
+  ...extraFields,
 });

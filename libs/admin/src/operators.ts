@@ -7,7 +7,7 @@ import type { ResolvedAdminOptions } from './admin-options';
  *
  * @throws ForbiddenException
  */
-export function requireOwnRights(conditions: DeliveryConditions, canSeePayload: boolean): void {
+export function requireRightToFilter(conditions: DeliveryConditions, canSeePayload: boolean): void {
   if (conditions.customer === undefined || canSeePayload) return;
   throw new ForbiddenException('Nothing was done: you may not see recipients, so you can’t search for customers.');
 }
@@ -21,10 +21,10 @@ export class Operators {
    *
    * @throws ForbiddenException if the user may not change anything, or is unknown
    */
-  async actorOf(request: unknown): Promise<string> {
+  async requireActor(request: unknown): Promise<string> {
     if (!(await this.canAct(request))) throw new ForbiddenException('Nothing was done: you may only look.');
     const { actor } = this.options;
-    const found: unknown = actor ? await actor(request) : nameOf((request as { user?: unknown }).user);
+    const found: unknown = actor ? await actor(request) : defaultUserName((request as { user?: unknown }).user);
     if (typeof found === 'string' && found !== '') return found;
     throw new ForbiddenException(
       'Nothing was done: the user of the request is unknown. Set request.user in a guard, or set the DeliveriesModule ' +
@@ -46,7 +46,7 @@ export class Operators {
 }
 
 /** Returns a user's name from the properties that common authentication strategies set, the most descriptive first. */
-function nameOf(user: unknown): string | undefined {
+function defaultUserName(user: unknown): string | undefined {
   if (typeof user === 'string') return user;
   const { email, username, name, id, sub } = Object(user) as Record<string, unknown>;
   const found = [email, username, name, id, sub].find((each) => typeof each === 'string' || typeof each === 'number');

@@ -9,7 +9,7 @@ import {
   withoutPayload,
 } from '../../../operations/src';
 import { DeprecatedApiRoutes } from '../deprecated';
-import { Operators, requireOwnRights } from '../operators';
+import { Operators, requireRightToFilter } from '../operators';
 import * as model from './api-model';
 import { conditionQueries, documented, limitQuery, pageQueries } from './documented';
 import * as handlers from './handler-model';
@@ -33,7 +33,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
     queries: [...conditionQueries, ...pageQueries],
   })
   async list(@Query() query: unknown, @Req() request: unknown): Promise<model.DeliveryPageModel> {
-    return this.operations.list(await this.allowed(readQuery(query), request));
+    return this.operations.list(await this.requireAllowedConditions(readQuery(query), request));
   }
 
   @Get('count')
@@ -42,7 +42,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
     queries: [...conditionQueries, { name: 'operation', enum: ['retry', 'send', 'cancel'] }],
   })
   async count(@Query() query: unknown, @Req() request: unknown): Promise<model.CountModel> {
-    const { operation, ...conditions } = await this.allowed(readQuery(query), request);
+    const { operation, ...conditions } = await this.requireAllowedConditions(readQuery(query), request);
     return operation === undefined ? this.operations.count(conditions) : this.operations.preview(operation, conditions);
   }
 
@@ -52,7 +52,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
     queries: [{ name: 'channel' }, { name: 'lane' }, limitQuery],
   })
   async failures(@Query() query: unknown, @Req() request: unknown): Promise<model.FailureGroupModel[]> {
-    const filter = known(readQuery(query), ['channel', 'lane', 'limit']);
+    const filter = requireKnownKeys(readQuery(query), ['channel', 'lane', 'limit']);
     return this.operations.failures({ ...filter, details: await this.operators.canSeePayload(request) });
   }
 
@@ -70,8 +70,8 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @HttpCode(200)
   @documented('Retries a failed delivery', { type: model.RetriedModel, body: model.RetryBody })
   async retry(@Param('id') id: string, @Body() body: unknown, @Req() request: unknown): Promise<model.RetriedModel> {
-    const { restartAgeBehind } = known(readBody(body), ['restartAgeBehind']);
-    const actor = await this.operators.actorOf(request);
+    const { restartAgeBehind } = requireKnownKeys(readBody(body), ['restartAgeBehind']);
+    const actor = await this.operators.requireActor(request);
     return this.operations.retry(id, restartAgeBehind === undefined ? { actor } : { actor, restartAgeBehind });
   }
 
@@ -79,8 +79,8 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @HttpCode(200)
   @documented('Cancels a pending or failed delivery', { type: model.CancelledModel })
   async cancel(@Param('id') id: string, @Body() body: unknown, @Req() request: unknown): Promise<model.CancelledModel> {
-    known(readBody(body), []);
-    return this.operations.cancel(id, { actor: await this.operators.actorOf(request) });
+    requireKnownKeys(readBody(body), []);
+    return this.operations.cancel(id, { actor: await this.operators.requireActor(request) });
   }
 
   @Post('send-now')
@@ -90,7 +90,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
     body: model.SendNowBody,
   })
   async sendNow(@Body() body: unknown, @Req() request: unknown): Promise<model.SentNowModel> {
-    return this.operations.sendNow(readBody(body) as never, { actor: await this.operators.actorOf(request) });
+    return this.operations.sendNow(readBody(body) as never, { actor: await this.operators.requireActor(request) });
   }
 
   @Get('operations')
@@ -110,15 +110,18 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   })
   async begin(@Body() body: unknown, @Req() request: unknown): Promise<model.OperationModel> {
     const { conditions, options } = readOperation(body);
-    await this.allowed(conditions, request);
-    const { kind, ...more } = known(options as Record<string, unknown>, [
+    await this.requireAllowedConditions(conditions, request);
+    const { kind, ...timing } = requireKnownKeys(options as Record<string, unknown>, [
       'kind',
       'over',
       'startIn',
       'asOf',
       'restartAgeBehind',
     ]);
-    return this.operations.begin(kind as never, conditions, { ...more, actor: await this.operators.actorOf(request) });
+    return this.operations.begin(kind as never, conditions, {
+      ...timing,
+      actor: await this.operators.requireActor(request),
+    });
   }
 
   @Get('operations/:id')
@@ -131,8 +134,8 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @HttpCode(200)
   @documented('Stops an operation; the rest stays as it is', { type: model.OperationModel })
   async stop(@Param('id') id: string, @Body() body: unknown, @Req() request: unknown): Promise<model.OperationModel> {
-    known(readBody(body), []);
-    return this.operations.stop(id, { actor: await this.operators.actorOf(request) });
+    requireKnownKeys(readBody(body), []);
+    return this.operations.stop(id, { actor: await this.operators.requireActor(request) });
   }
 
   @Post('operations/:id/restore')
@@ -143,8 +146,8 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
     @Body() body: unknown,
     @Req() request: unknown,
   ): Promise<model.OperationModel> {
-    known(readBody(body), []);
-    return this.operations.restore(id, { actor: await this.operators.actorOf(request) });
+    requireKnownKeys(readBody(body), []);
+    return this.operations.restore(id, { actor: await this.operators.requireActor(request) });
   }
 
   @Get('replays/preview')
@@ -164,7 +167,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   })
   async replay(@Body() body: unknown, @Req() request: unknown): Promise<handlers.BegunReplayModel> {
     const { over, ...events } = readBody(body);
-    return this.operations.replay(events as never, { over, actor: await this.operators.actorOf(request) });
+    return this.operations.replay(events as never, { over, actor: await this.operators.requireActor(request) });
   }
 
   @Get('replays')
@@ -190,8 +193,8 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
     @Body() body: unknown,
     @Req() request: unknown,
   ): Promise<handlers.ReplayModel> {
-    known(readBody(body), []);
-    return this.operations.stopReplay(id, { actor: await this.operators.actorOf(request) });
+    requireKnownKeys(readBody(body), []);
+    return this.operations.stopReplay(id, { actor: await this.operators.requireActor(request) });
   }
 
   @Get('handlers')
@@ -206,7 +209,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @Get('processes')
   @documented('Lists the processes of the last day, with what each runs and records', { type: [handlers.ProcessModel] })
   processes(@Query() query: unknown): Promise<handlers.ProcessModel[]> {
-    known(readQuery(query), []);
+    requireKnownKeys(readQuery(query), []);
     return this.operations.processes();
   }
 
@@ -217,14 +220,14 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
     body: handlers.UnsubscribeBody,
   })
   async unsubscribe(@Body() body: unknown, @Req() request: unknown): Promise<handlers.UnsubscribedModel> {
-    const { handler } = known(readBody(body), ['handler']);
-    return this.operations.unsubscribe(handler as never, { actor: await this.operators.actorOf(request) });
+    const { handler } = requireKnownKeys(readBody(body), ['handler']);
+    return this.operations.unsubscribe(handler as never, { actor: await this.operators.requireActor(request) });
   }
 
   @Get('schedules')
   @documented('Lists the scheduled handlers, with their last and next tick', { type: [ScheduleModel] })
   schedules(@Query() query: unknown): Promise<ScheduleModel[]> {
-    known(readQuery(query), []);
+    requireKnownKeys(readQuery(query), []);
     return this.operations.schedules();
   }
 
@@ -232,14 +235,14 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @HttpCode(200)
   @documented('Queues an extra run of a scheduled handler', { type: ExtraRunModel, body: RunNowBody })
   async runNow(@Body() body: unknown, @Req() request: unknown): Promise<ExtraRunModel> {
-    const { handler, channel } = known(readBody(body), ['handler', 'channel']);
-    return this.operations.runNow(handler as never, { actor: await this.operators.actorOf(request), channel });
+    const { handler, channel } = requireKnownKeys(readBody(body), ['handler', 'channel']);
+    return this.operations.runNow(handler as never, { actor: await this.operators.requireActor(request), channel });
   }
 
   @Get('situation')
   @documented('The worst problem, with all others, or that there is none', { type: model.SituationModel })
   async situation(@Query() query: unknown): Promise<model.SituationModel> {
-    known(readQuery(query), []);
+    requireKnownKeys(readQuery(query), []);
     const situation = await this.operations.situation();
     const { headline, details } = explain(situation);
     return {
@@ -253,7 +256,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @Get('channels')
   @documented('The state of each channel', { type: [model.ChannelModel] })
   channels(@Query() query: unknown): Promise<model.ChannelModel[]> {
-    known(readQuery(query), []);
+    requireKnownKeys(readQuery(query), []);
     return this.operations.channelStates();
   }
 
@@ -272,7 +275,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
     queries: [{ name: 'text', example: 'ord_123' }, { name: 'after' }],
   })
   async story(@Query() query: unknown): Promise<model.StoryModel> {
-    const { text, ...options } = known(readQuery(query) as Record<string, unknown>, ['text', 'after']);
+    const { text, ...options } = requireKnownKeys(readQuery(query) as Record<string, unknown>, ['text', 'after']);
     return this.operations.story(text as string, options);
   }
 
@@ -285,7 +288,11 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
     },
   )
   async search(@Query() query: unknown, @Req() request: unknown): Promise<model.HitModel[]> {
-    const { text, ...options } = known(readQuery(query) as Record<string, unknown>, ['text', 'customer', 'after']);
+    const { text, ...options } = requireKnownKeys(readQuery(query) as Record<string, unknown>, [
+      'text',
+      'customer',
+      'after',
+    ]);
     return this.operations.search(text as string, {
       ...options,
       recipients: await this.operators.canSeePayload(request),
@@ -304,7 +311,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @Get('pauses')
   @documented('Lists current pauses', { type: [model.PauseModel] })
   async pauses(@Query() query: unknown): Promise<model.PauseModel[]> {
-    known(readQuery(query), []);
+    requireKnownKeys(readQuery(query), []);
     return [...(await this.operations.pauses())];
   }
 
@@ -313,7 +320,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @documented('Pauses a channel or one of its lanes', { type: model.PauseResultModel, body: model.PauseBody })
   async pause(@Body() body: unknown, @Req() request: unknown): Promise<model.PauseResultModel> {
     const { until, for: length, ...target } = readBody(body);
-    const actor = await this.operators.actorOf(request);
+    const actor = await this.operators.requireActor(request);
     return this.operations.pause(target as never, { actor, until, for: length });
   }
 
@@ -324,7 +331,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
     body: model.ResumeBody,
   })
   async resume(@Body() body: unknown, @Req() request: unknown): Promise<model.PauseModel[]> {
-    const actor = await this.operators.actorOf(request);
+    const actor = await this.operators.requireActor(request);
     return [...(await this.operations.resume(readBody(body) as never, { actor }))];
   }
 
@@ -342,8 +349,8 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
    *
    * @throws ForbiddenException if they name a customer and the user may not see recipients
    */
-  private async allowed<T extends DeliveryConditions>(conditions: T, request: unknown): Promise<T> {
-    requireOwnRights(conditions, await this.operators.canSeePayload(request));
+  private async requireAllowedConditions<T extends DeliveryConditions>(conditions: T, request: unknown): Promise<T> {
+    requireRightToFilter(conditions, await this.operators.canSeePayload(request));
     return conditions;
   }
 }
@@ -353,7 +360,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
  *
  * @throws InvalidRequestError if a field is not one of `keys`
  */
-function known<T extends object>(given: T, keys: readonly string[]): T {
+function requireKnownKeys<T extends object>(given: T, keys: readonly string[]): T {
   refuseUnknownKeys(given, keys);
   return given;
 }

@@ -59,11 +59,11 @@ import { ApiProperty } from '../../../pages/src';
 
 // Requests and responses for the OpenAPI document. `implements` keeps them in sync with the types of the operations.
 
-const instant = { type: String, format: 'date-time' } as const;
-const instantOrNull = { ...instant, nullable: true } as const;
-const textOrNull = { type: String, nullable: true } as const;
+const dateTimeSchema = { type: String, format: 'date-time' } as const;
+const nullableDateTimeSchema = { ...dateTimeSchema, nullable: true } as const;
+const nullableStringSchema = { type: String, nullable: true } as const;
 /** The OpenAPI schema of arbitrary JSON that is hidden from users who may not see payloads. */
-const anything = { nullable: true, description: 'Any JSON; null if hidden' } as const;
+const hideableJsonSchema = { nullable: true, description: 'Any JSON; null if hidden' } as const;
 
 /** A delivery as lists show it, without its payload and attempts. */
 export class DeliverySummaryModel implements DeliverySummary {
@@ -71,33 +71,33 @@ export class DeliverySummaryModel implements DeliverySummary {
   @ApiProperty({ type: String, format: 'uuid' }) eventId: string;
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String }) destination: string;
-  @ApiProperty(textOrNull) lane: string | null;
-  @ApiProperty(textOrNull) orderingKey: string | null;
+  @ApiProperty(nullableStringSchema) lane: string | null;
+  @ApiProperty(nullableStringSchema) orderingKey: string | null;
   @ApiProperty({ enum: deliveryStatuses }) status: DeliveryStatus;
   @ApiProperty({ enum: pendingStates, nullable: true }) state?: PendingState | null;
   @ApiProperty({ type: Boolean }) inFlight: boolean;
   @ApiProperty({ type: Number }) attempts: number;
-  @ApiProperty({ ...textOrNull, description: 'A status code or error code, never text from a receiver' })
+  @ApiProperty({ ...nullableStringSchema, description: 'A status code or error code, never text from a receiver' })
   lastError: string | null;
-  @ApiProperty(instant) createdAt: Date;
-  @ApiProperty({ ...instant, description: 'When a worker may claim it. The claim does not change this time' })
+  @ApiProperty(dateTimeSchema) createdAt: Date;
+  @ApiProperty({ ...dateTimeSchema, description: 'When a worker may claim it. The claim does not change this time' })
   dueAt: Date;
-  @ApiProperty(instantOrNull) retriedAt: Date | null;
-  @ApiProperty(instantOrNull) settledAt: Date | null;
-  @ApiProperty(instantOrNull) deadline: Date | null;
-  @ApiProperty({ ...instantOrNull, description: 'Of the running attempt, or the last run of a handler' })
+  @ApiProperty(nullableDateTimeSchema) retriedAt: Date | null;
+  @ApiProperty(nullableDateTimeSchema) settledAt: Date | null;
+  @ApiProperty(nullableDateTimeSchema) deadline: Date | null;
+  @ApiProperty({ ...nullableDateTimeSchema, description: 'Of the running attempt, or the last run of a handler' })
   startedAt?: Date | null;
   @ApiProperty({ type: Number, nullable: true }) waitedMs?: number | null;
   @ApiProperty({ type: Number, nullable: true }) durationMs?: number | null;
-  @ApiProperty({ ...textOrNull, example: 'worker-1:42' }) process?: string | null;
-  @ApiProperty({ ...textOrNull, example: 'order.paid' }) title?: string | null;
-  @ApiProperty({ ...textOrNull, example: 'ord_123' }) subject?: string | null;
-  @ApiProperty(textOrNull) customer?: string | null;
+  @ApiProperty({ ...nullableStringSchema, example: 'worker-1:42' }) process?: string | null;
+  @ApiProperty({ ...nullableStringSchema, example: 'order.paid' }) title?: string | null;
+  @ApiProperty({ ...nullableStringSchema, example: 'ord_123' }) subject?: string | null;
+  @ApiProperty(nullableStringSchema) customer?: string | null;
   @ApiProperty({ type: String }) receiverName?: string;
 }
 
 /** The OpenAPI schema of the cursor that leads to the next page of a list. */
-const next = {
+const nextCursorSchema = {
   type: String,
   required: false,
   description: 'Pass it as `after` for the next page; missing on the last',
@@ -105,17 +105,20 @@ const next = {
 
 export class DeliveryPageModel implements DeliveryPage {
   @ApiProperty({ type: [DeliverySummaryModel] }) deliveries: readonly DeliverySummaryModel[];
-  @ApiProperty(next) next: string | undefined;
-  @ApiProperty({ ...instantOrNull, description: 'The search stopped at this time; the next page continues there' })
+  @ApiProperty(nextCursorSchema) next: string | undefined;
+  @ApiProperty({
+    ...nullableDateTimeSchema,
+    description: 'The search stopped at this time; the next page continues there',
+  })
   searchedTo: Date | null;
-  @ApiProperty({ ...instant, description: 'Pass it to an operation to leave out later deliveries' }) asOf: Date;
+  @ApiProperty({ ...dateTimeSchema, description: 'Pass it to an operation to leave out later deliveries' }) asOf: Date;
 }
 
 /** One finished attempt of a delivery, with its outcome and error. */
 export class AttemptModel implements AttemptView {
   @ApiProperty({ type: Number }) number: number;
-  @ApiProperty(instant) startedAt: Date;
-  @ApiProperty(instant) endedAt: Date;
+  @ApiProperty(dateTimeSchema) startedAt: Date;
+  @ApiProperty(dateTimeSchema) endedAt: Date;
   @ApiProperty({ enum: attemptOutcomes }) outcome: AttemptOutcome;
   @ApiProperty({ type: String }) error: string;
   @ApiProperty({ type: String, required: false }) errorClass?: string;
@@ -129,9 +132,9 @@ export class AttemptModel implements AttemptView {
 export class EventModel implements EventView {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: String }) type: string;
-  @ApiProperty(anything) payload: unknown;
-  @ApiProperty(textOrNull) actor: string | null;
-  @ApiProperty(instant) occurredAt: Date;
+  @ApiProperty(hideableJsonSchema) payload: unknown;
+  @ApiProperty(nullableStringSchema) actor: string | null;
+  @ApiProperty(dateTimeSchema) occurredAt: Date;
 }
 
 /** The earlier delivery with the same ordering key that a delivery waits for. */
@@ -140,14 +143,14 @@ export class BlockerModel implements BlockerView {
   @ApiProperty({ enum: deliveryStatuses }) status: DeliveryStatus;
   @ApiProperty({ type: Boolean }) inFlight: boolean;
   @ApiProperty({ type: Number }) attempts: number;
-  @ApiProperty(textOrNull) lastError: string | null;
-  @ApiProperty(instant) dueAt: Date;
+  @ApiProperty(nullableStringSchema) lastError: string | null;
+  @ApiProperty(dateTimeSchema) dueAt: Date;
 }
 
 /** Identifies a receiver by channel and lane, and gives its display name. */
 export class ReceiverNameModel implements Receiver {
   @ApiProperty({ type: String }) channel: string;
-  @ApiProperty(textOrNull) lane: string | null;
+  @ApiProperty(nullableStringSchema) lane: string | null;
   @ApiProperty({ type: String }) name: string;
 }
 
@@ -155,13 +158,13 @@ export class ReceiverNameModel implements Receiver {
 export class MessageDeliveryModel implements MessageDelivery {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: ReceiverNameModel }) receiver: ReceiverNameModel;
-  @ApiProperty(textOrNull) destination: string | null;
+  @ApiProperty(nullableStringSchema) destination: string | null;
   @ApiProperty({ enum: deliveryStatuses }) status: DeliveryStatus;
   @ApiProperty({ type: Boolean }) inFlight: boolean;
   @ApiProperty({ type: Number, nullable: true }) attempts: number | null;
-  @ApiProperty(textOrNull) lastError: string | null;
-  @ApiProperty(instantOrNull) nextAttemptAt: Date | null;
-  @ApiProperty(instantOrNull) settledAt: Date | null;
+  @ApiProperty(nullableStringSchema) lastError: string | null;
+  @ApiProperty(nullableDateTimeSchema) nextAttemptAt: Date | null;
+  @ApiProperty(nullableDateTimeSchema) settledAt: Date | null;
   @ApiProperty({ type: Boolean, description: 'Whether clean-up has deleted it' }) isDeleted: boolean;
   @ApiProperty({ type: Boolean, description: 'False if it was sent to this receiver again later' }) isLatest: boolean;
   @ApiProperty({ type: String, format: 'date-time', required: false }) scheduledFor?: Date;
@@ -172,29 +175,29 @@ export class MessageDeliveryModel implements MessageDelivery {
 export class MessageViewModel implements MessageView {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String, description: 'The id by which receivers know it' }) id: string;
-  @ApiProperty(textOrNull) title: string | null;
-  @ApiProperty(textOrNull) subject: string | null;
-  @ApiProperty(textOrNull) key: string | null;
-  @ApiProperty(textOrNull) customer: string | null;
-  @ApiProperty(instant) createdAt: Date;
+  @ApiProperty(nullableStringSchema) title: string | null;
+  @ApiProperty(nullableStringSchema) subject: string | null;
+  @ApiProperty(nullableStringSchema) key: string | null;
+  @ApiProperty(nullableStringSchema) customer: string | null;
+  @ApiProperty(dateTimeSchema) createdAt: Date;
   @ApiProperty({ type: [MessageDeliveryModel] }) deliveries: readonly MessageDeliveryModel[];
 }
 
 /** A delivery with its payload, attempts, event and history. */
 export class DeliveryDetailModel extends DeliverySummaryModel implements DeliveryDetail {
   @ApiProperty({ type: Boolean, description: 'Whether you may see payloads and recipients' }) payloadShown: boolean;
-  @ApiProperty(anything) payload: unknown;
-  @ApiProperty(anything) recipient: unknown;
-  @ApiProperty(anything) output?: unknown;
+  @ApiProperty(hideableJsonSchema) payload: unknown;
+  @ApiProperty(hideableJsonSchema) recipient: unknown;
+  @ApiProperty(hideableJsonSchema) output?: unknown;
   @ApiProperty({ type: Number, required: false, description: 'From 1 (first) to 10, if its handler has that option' })
   priority?: number;
   @ApiProperty({ type: Number }) crashes: number;
-  @ApiProperty(instantOrNull) leaseExpiresAt: Date | null;
+  @ApiProperty(nullableDateTimeSchema) leaseExpiresAt: Date | null;
   @ApiProperty({ type: [AttemptModel] }) attemptRows: readonly AttemptModel[];
   @ApiProperty({ type: EventModel, nullable: true }) event: EventModel | null;
   @ApiProperty({ type: [EventModel] }) operations: readonly EventModel[];
   @ApiProperty({ type: BlockerModel, nullable: true }) blockedBy: BlockerModel | null;
-  @ApiProperty(anything) content?: unknown;
+  @ApiProperty(hideableJsonSchema) content?: unknown;
   @ApiProperty({
     type: Object,
     required: false,
@@ -211,7 +214,7 @@ export class CountModel implements CappedCount {
   @ApiProperty({ type: Boolean, description: 'Whether counting took too long: there are more than `count`' })
   capped: boolean;
   @ApiProperty({
-    ...instant,
+    ...dateTimeSchema,
     required: false,
     description: 'With `operation`: pass it to the operation to exclude later deliveries',
   })
@@ -220,7 +223,7 @@ export class CountModel implements CappedCount {
 
 /** The response to retrying a failed delivery. */
 export class RetriedModel implements RetriedDelivery {
-  @ApiProperty(instant) dueAt: Date;
+  @ApiProperty(dateTimeSchema) dueAt: Date;
   /** How many deliveries behind it in its ordering key had their age restarted. */
   @ApiProperty({ type: Number }) restartedBehind: number;
 }
@@ -234,11 +237,11 @@ export class CancelledModel implements CancelledDelivery {
 /** A current pause of a channel or of one of its lanes. */
 export class PauseModel implements PauseView {
   @ApiProperty({ type: String }) channel: string;
-  @ApiProperty(textOrNull) lane: string | null;
+  @ApiProperty(nullableStringSchema) lane: string | null;
   @ApiProperty({ type: String }) reason: string;
-  @ApiProperty(textOrNull) actor: string | null;
-  @ApiProperty(instant) since: Date;
-  @ApiProperty(instantOrNull) until: Date | null;
+  @ApiProperty(nullableStringSchema) actor: string | null;
+  @ApiProperty(dateTimeSchema) since: Date;
+  @ApiProperty(nullableDateTimeSchema) until: Date | null;
 }
 
 export class PauseResultModel extends PauseModel implements PauseResult {
@@ -251,7 +254,8 @@ export class BacklogModel implements Backlog {
   @ApiProperty({ type: Number }) due: number;
   @ApiProperty({ type: Number, nullable: true, description: 'Change per minute; null if it is not known yet' })
   perMinute: number | null;
-  @ApiProperty({ ...instantOrNull, description: 'When it will be gone; null while it grows' }) goneAt: Date | null;
+  @ApiProperty({ ...nullableDateTimeSchema, description: 'When it will be gone; null while it grows' })
+  goneAt: Date | null;
 }
 
 /** The state of a channel: its pauses, counts of deliveries and backlog. */
@@ -263,26 +267,26 @@ export class ChannelModel implements ChannelState {
   @ApiProperty({ type: Number, description: 'In the last hour' }) delivered: number;
   @ApiProperty({ type: Number }) waiting: number;
   @ApiProperty({ type: Number }) scheduled: number;
-  @ApiProperty(instantOrNull) oldestWaitingSince: Date | null;
+  @ApiProperty(nullableDateTimeSchema) oldestWaitingSince: Date | null;
   @ApiProperty({ type: Number }) failed: number;
   @ApiProperty({ type: BacklogModel, nullable: true }) backlog: BacklogModel | null;
 }
 
 /** The health of a receiver, with counts of its waiting and failed deliveries. */
 export class ReceiverModel extends ReceiverNameModel implements ReceiverHealth {
-  @ApiProperty(instantOrNull) failingSince: Date | null;
+  @ApiProperty(nullableDateTimeSchema) failingSince: Date | null;
   @ApiProperty({ enum: [...errorCauses], nullable: true }) cause?: ErrorCause | null;
-  @ApiProperty(textOrNull) lastError: string | null;
+  @ApiProperty(nullableStringSchema) lastError: string | null;
   /** Whether all failures of the current outage had the same error. */
   @ApiProperty({ type: Boolean }) sameError: boolean;
   @ApiProperty({ type: Boolean, description: 'Whether its messages fail immediately instead of being retried' })
   refuses: boolean;
-  @ApiProperty(instantOrNull) lastSuccessAt: Date | null;
-  @ApiProperty(instantOrNull) lastFailureAt: Date | null;
+  @ApiProperty(nullableDateTimeSchema) lastSuccessAt: Date | null;
+  @ApiProperty(nullableDateTimeSchema) lastFailureAt: Date | null;
   @ApiProperty({ type: Number }) waiting: number;
   @ApiProperty({ type: Number }) failed: number;
-  @ApiProperty(instantOrNull) oldestWaitingSince: Date | null;
-  @ApiProperty(instantOrNull) nextAttemptAt: Date | null;
+  @ApiProperty(nullableDateTimeSchema) oldestWaitingSince: Date | null;
+  @ApiProperty(nullableDateTimeSchema) nextAttemptAt: Date | null;
   @ApiProperty({ type: [PauseModel] }) pauses: readonly PauseModel[];
 }
 
@@ -305,39 +309,44 @@ export class ProblemModel implements Omit<Situation, 'further'> {
   @ApiProperty({ enum: ['critical', 'warning', 'note', 'ok'] }) severity: Severity;
   @ApiProperty({ enum: ['lost', 'late', 'at_risk'], nullable: true, description: "To the application's own work" })
   harm?: 'lost' | 'late' | 'at_risk' | null;
-  @ApiProperty(textOrNull) handler?: string | null;
-  @ApiProperty(textOrNull) channel: string | null;
+  @ApiProperty(nullableStringSchema) handler?: string | null;
+  @ApiProperty(nullableStringSchema) channel: string | null;
   @ApiProperty({ type: ReceiverNameModel, nullable: true }) receiver: ReceiverNameModel | null;
-  @ApiProperty(instantOrNull) since: Date | null;
-  @ApiProperty(instantOrNull) until: Date | null;
-  @ApiProperty(textOrNull) error: string | null;
+  @ApiProperty(nullableDateTimeSchema) since: Date | null;
+  @ApiProperty(nullableDateTimeSchema) until: Date | null;
+  @ApiProperty(nullableStringSchema) error: string | null;
   @ApiProperty({ type: Boolean }) sameError: boolean;
   @ApiProperty({ type: Number }) waiting: number;
   @ApiProperty({ type: Number }) failed: number;
-  @ApiProperty(instantOrNull) nextAttemptAt: Date | null;
-  @ApiProperty({ ...instantOrNull, description: 'When the first message expires, if that happens within an hour' })
+  @ApiProperty(nullableDateTimeSchema) nextAttemptAt: Date | null;
+  @ApiProperty({
+    ...nullableDateTimeSchema,
+    description: 'When the first message expires, if that happens within an hour',
+  })
   firstExpiryAt: Date | null;
   @ApiProperty({ type: Boolean, description: 'Whether no waiting message expires within an hour' }) isSafe: boolean;
   @ApiProperty({ type: CountOfModel, nullable: true }) receivers: CountOfModel | null;
   @ApiProperty({ type: BacklogModel, nullable: true }) backlog: BacklogModel | null;
   @ApiProperty({ type: LastHourModel, nullable: true }) lastHour: LastHourModel | null;
   @ApiProperty({ enum: [...errorCauses], nullable: true }) cause?: ErrorCause | null;
-  @ApiProperty({ ...textOrNull, description: 'The kind of message that a receiver rejects' }) title?: string | null;
+  @ApiProperty({ ...nullableStringSchema, description: 'The kind of message that a receiver rejects' }) title?:
+    | string
+    | null;
   @ApiProperty({ type: Number, nullable: true, description: 'Of the attempts of a receiver that is behind' })
   averageMs?: number | null;
   @ApiProperty({ type: Number, description: 'Deliveries that keep failing' }) stuck?: number;
   @ApiProperty({ type: Number, description: 'Deliveries that wait behind the stuck ones' }) blocked?: number;
   @ApiProperty({ type: Number, description: 'Running deliveries, if it is about a long attempt' }) running?: number;
   @ApiProperty({ type: Number, description: 'Failed attempts of a receiver that is down' }) failures?: number;
-  @ApiProperty({ ...textOrNull, description: 'Where a handler throws the error' }) place?: string | null;
-  @ApiProperty(textOrNull) pausedBy: string | null;
-  @ApiProperty(textOrNull) problem: string | null;
-  @ApiProperty(textOrNull) advice: string | null;
+  @ApiProperty({ ...nullableStringSchema, description: 'Where a handler throws the error' }) place?: string | null;
+  @ApiProperty(nullableStringSchema) pausedBy: string | null;
+  @ApiProperty(nullableStringSchema) problem: string | null;
+  @ApiProperty(nullableStringSchema) advice: string | null;
   @ApiProperty({ type: Object, nullable: true, description: 'Conditions that select its messages' })
   messages: DeliveryConditions | null;
   @ApiProperty({ type: [String] }) actions: readonly SituationAction[];
   @ApiProperty({ type: Boolean, description: 'Whether there is no other problem' }) isOnly: boolean;
-  @ApiProperty(instant) at: Date;
+  @ApiProperty(dateTimeSchema) at: Date;
 }
 
 /** The overall health of the queue: the worst problem, with its text and all other problems. */
@@ -351,8 +360,8 @@ export class SituationModel extends ProblemModel implements Situation {
 
 /** The counts of attempts in one time interval of a chart. */
 export class BucketModel implements ChartBucket {
-  @ApiProperty(instant) from: Date;
-  @ApiProperty(instant) until: Date;
+  @ApiProperty(dateTimeSchema) from: Date;
+  @ApiProperty(dateTimeSchema) until: Date;
   @ApiProperty({ type: Number }) succeeded: number;
   @ApiProperty({ type: Number }) retried: number;
   @ApiProperty({ type: Number }) failed: number;
@@ -362,16 +371,16 @@ export class BucketModel implements ChartBucket {
 
 /** A period in which a receiver was failing. */
 export class OutageModel extends ReceiverNameModel implements Outage {
-  @ApiProperty(instant) from: Date;
-  @ApiProperty(instantOrNull) until: Date | null;
-  @ApiProperty(textOrNull) error: string | null;
+  @ApiProperty(dateTimeSchema) from: Date;
+  @ApiProperty(nullableDateTimeSchema) until: Date | null;
+  @ApiProperty(nullableStringSchema) error: string | null;
   @ApiProperty({ type: Number }) failed: number;
 }
 
 /** Counts of attempts over time, and the outages of receivers in that time. */
 export class ChartModel implements Chart {
-  @ApiProperty(instant) from: Date;
-  @ApiProperty(instant) until: Date;
+  @ApiProperty(dateTimeSchema) from: Date;
+  @ApiProperty(dateTimeSchema) until: Date;
   @ApiProperty({ type: Number }) bucketMs: number;
   @ApiProperty({ type: [BucketModel] }) buckets: readonly BucketModel[];
   @ApiProperty({ type: [OutageModel] }) outages: readonly OutageModel[];
@@ -397,13 +406,15 @@ export class HitModel {
 export class StoryEntryModel implements StoryEntry {
   @ApiProperty({ enum: ['received', 'recorded', 'published', 'enqueued'] }) kind: StoryEntry['kind'];
   @ApiProperty({ type: String, description: 'Of the event, or of the published message' }) id: string;
-  @ApiProperty(instant) at: Date;
-  @ApiProperty(textOrNull) title: string | null;
-  @ApiProperty(textOrNull) subject: string | null;
-  @ApiProperty({ ...textOrNull, description: "The sender's id, or the idempotency key" }) key: string | null;
+  @ApiProperty(dateTimeSchema) at: Date;
+  @ApiProperty(nullableStringSchema) title: string | null;
+  @ApiProperty(nullableStringSchema) subject: string | null;
+  @ApiProperty({ ...nullableStringSchema, description: "The sender's id, or the idempotency key" }) key: string | null;
   /** The name of the inbox sender from which the message was received. */
-  @ApiProperty(textOrNull) sender: string | null;
-  @ApiProperty({ ...textOrNull, description: 'The delivery whose handler recorded it' }) causedBy: string | null;
+  @ApiProperty(nullableStringSchema) sender: string | null;
+  @ApiProperty({ ...nullableStringSchema, description: 'The delivery whose handler recorded it' }) causedBy:
+    | string
+    | null;
   @ApiProperty({ type: [MessageDeliveryModel] }) deliveries: readonly MessageDeliveryModel[];
   @ApiProperty({ type: Number, description: 'Further deliveries that are not listed' }) omitted: number;
   @ApiProperty({
@@ -420,21 +431,21 @@ export class StoryEntryModel implements StoryEntry {
 export class StoryModel implements Story {
   @ApiProperty({ type: String }) text: string;
   @ApiProperty({ type: [StoryEntryModel], description: 'Oldest first' }) entries: readonly StoryEntryModel[];
-  @ApiProperty({ ...textOrNull, description: 'Pass it as `after` for older entries' }) next: string | null;
+  @ApiProperty({ ...nullableStringSchema, description: 'Pass it as `after` for older entries' }) next: string | null;
   @ApiProperty({ type: Boolean, description: 'It is too large to list all of it' }) isCut: boolean;
 }
 
 /** The outcome of the immediate attempt that an operator asked for. */
 export class SentNowModel implements SentNow {
-  @ApiProperty({ ...textOrNull, format: 'uuid' }) id: string | null;
+  @ApiProperty({ ...nullableStringSchema, format: 'uuid' }) id: string | null;
   @ApiProperty({ enum: ['succeeded', 'failed', 'waiting', 'nothing'] }) outcome: SentNow['outcome'];
-  @ApiProperty(textOrNull) error: string | null;
-  @ApiProperty(instantOrNull) nextAttemptAt: Date | null;
+  @ApiProperty(nullableStringSchema) error: string | null;
+  @ApiProperty(nullableDateTimeSchema) nextAttemptAt: Date | null;
 }
 
 /** A receiver that a bulk operation stopped sending to, because it kept failing. */
 export class GivenUpModel extends ReceiverNameModel implements GivenUp {
-  @ApiProperty(textOrNull) error: string | null;
+  @ApiProperty(nullableStringSchema) error: string | null;
   @ApiProperty({ type: Number }) tried: number;
   @ApiProperty({ type: Number, description: 'Left as they were' }) left: number;
   @ApiProperty({ type: String, required: false, description: 'How to go on with those' }) advice?: string;
@@ -442,16 +453,16 @@ export class GivenUpModel extends ReceiverNameModel implements GivenUp {
 
 /** Failed and retrying deliveries of one receiver that share an error and the source location that threw it. */
 export class FailureGroupModel implements FailureGroup {
-  @ApiProperty(textOrNull) handler?: string | null;
+  @ApiProperty(nullableStringSchema) handler?: string | null;
   @ApiProperty({ type: ReceiverNameModel }) receiver: ReceiverNameModel;
   @ApiProperty({ type: String }) error: string;
-  @ApiProperty(textOrNull) place: string | null;
-  @ApiProperty(textOrNull) errorClass: string | null;
+  @ApiProperty(nullableStringSchema) place: string | null;
+  @ApiProperty(nullableStringSchema) errorClass: string | null;
   @ApiProperty({ type: Number }) retrying: number;
   @ApiProperty({ type: Number }) failed: number;
   @ApiProperty({ type: Boolean, description: 'Whether the group may be larger' }) capped: boolean;
   @ApiProperty({ type: String, format: 'uuid', description: 'The one with the newest attempt' }) deliveryId: string;
-  @ApiProperty(instantOrNull) lastAt: Date | null;
+  @ApiProperty(nullableDateTimeSchema) lastAt: Date | null;
   @ApiProperty({ type: Number, required: false, description: 'Of the newest attempt' }) statusCode?: number;
   @ApiProperty({ type: String, required: false }) message?: string;
   @ApiProperty({ type: String, required: false }) stack?: string;
@@ -479,10 +490,10 @@ export class OperationModel implements Operation {
   ordered: number;
   @ApiProperty({ type: Number }) done: number;
   @ApiProperty({ type: Number, description: 'Changed in the meantime, and left as they are' }) skipped: number;
-  @ApiProperty(instant) startedAt: Date;
-  @ApiProperty(instant) endsAt: Date;
-  @ApiProperty(instantOrNull) endedAt: Date | null;
-  @ApiProperty(textOrNull) stoppedBy: string | null;
+  @ApiProperty(dateTimeSchema) startedAt: Date;
+  @ApiProperty(dateTimeSchema) endsAt: Date;
+  @ApiProperty(nullableDateTimeSchema) endedAt: Date | null;
+  @ApiProperty(nullableStringSchema) stoppedBy: string | null;
   @ApiProperty({ type: [GivenUpModel], description: 'Receivers that kept failing' })
   gaveUp: readonly GivenUpModel[];
   @ApiProperty({ type: Boolean }) canRestore: boolean;
@@ -491,12 +502,12 @@ export class OperationModel implements Operation {
 }
 
 export class AuditEventModel extends EventModel implements AuditEvent {
-  @ApiProperty({ ...textOrNull, format: 'uuid' }) deliveryId: string | null;
+  @ApiProperty({ ...nullableStringSchema, format: 'uuid' }) deliveryId: string | null;
 }
 
 export class AuditPageModel implements AuditPage {
   @ApiProperty({ type: [AuditEventModel] }) events: readonly AuditEventModel[];
-  @ApiProperty(next) next: string | undefined;
+  @ApiProperty(nextCursorSchema) next: string | undefined;
 }
 
 /** The body of an error response of the JSON API. */
@@ -512,8 +523,8 @@ export class ErrorModel {
   @ApiProperty({ type: Boolean, required: false, description: '404: clean-up abandoned its key' }) abandoned?: boolean;
 }
 
-const optional = { type: String, required: false } as const;
-const optionalInstant = { ...instant, required: false } as const;
+const optionalStringSchema = { type: String, required: false } as const;
+const optionalDateTimeSchema = { ...dateTimeSchema, required: false } as const;
 
 /** The conditions that select deliveries. The loop below adds those that have a single value. */
 export class ConditionsModel {
@@ -523,7 +534,7 @@ export class ConditionsModel {
 for (const name of conditionNames) {
   if (name === 'ids') continue;
   const { description, example, choices } = conditionTexts[name];
-  const type = choices ? { enum: [...choices] } : isInstant(name) ? instant : { type: String };
+  const type = choices ? { enum: [...choices] } : isInstant(name) ? dateTimeSchema : { type: String };
   ApiProperty({ ...type, required: false, description, ...(example && { example }) })(ConditionsModel.prototype, name);
 }
 
@@ -536,29 +547,30 @@ export class RetryBody {
 export class BeginBody {
   @ApiProperty({ enum: ['retry', 'send', 'cancel'] }) kind: OperationKind;
   @ApiProperty({ type: ConditionsModel, description: 'At least one' }) conditions: DeliveryConditions;
-  @ApiProperty({ ...optional, example: '10m', description: 'Spreads it evenly over this time' }) over?: Duration;
+  @ApiProperty({ ...optionalStringSchema, example: '10m', description: 'Spreads it evenly over this time' })
+  over?: Duration;
   @ApiProperty({
-    ...optional,
+    ...optionalStringSchema,
     example: '10s',
     description: 'Time in which it can be undone. Default: 10s for a cancel',
   })
   startIn?: Duration;
-  @ApiProperty({ ...optionalInstant, description: 'The `asOf` of the count' }) asOf?: Date;
+  @ApiProperty({ ...optionalDateTimeSchema, description: 'The `asOf` of the count' }) asOf?: Date;
   @ApiProperty({ type: Boolean, required: false }) restartAgeBehind?: boolean;
 }
 
 export class SendNowBody {
-  @ApiProperty({ ...optional, format: 'uuid', description: 'A delivery; or give a receiver' }) id?: string;
-  @ApiProperty(optional) channel?: string;
-  @ApiProperty(optional) lane?: string;
+  @ApiProperty({ ...optionalStringSchema, format: 'uuid', description: 'A delivery; or give a receiver' }) id?: string;
+  @ApiProperty(optionalStringSchema) channel?: string;
+  @ApiProperty(optionalStringSchema) lane?: string;
 }
 
 export class ResumeBody implements PauseTarget {
   @ApiProperty({ type: String, description: '`*`: all channels' }) channel: string;
-  @ApiProperty({ ...optional, description: 'Default: the whole channel' }) lane?: string;
+  @ApiProperty({ ...optionalStringSchema, description: 'Default: the whole channel' }) lane?: string;
 }
 
 export class PauseBody extends ResumeBody {
-  @ApiProperty({ ...optionalInstant, description: 'Default: until it is resumed' }) until?: Date;
-  @ApiProperty({ ...optional, example: '1h', description: 'Duration, instead of `until`' }) for?: Duration;
+  @ApiProperty({ ...optionalDateTimeSchema, description: 'Default: until it is resumed' }) until?: Date;
+  @ApiProperty({ ...optionalStringSchema, example: '1h', description: 'Duration, instead of `until`' }) for?: Duration;
 }

@@ -9,11 +9,11 @@ import type {
 import type { Duration } from '../../../options/src';
 import { ApiProperty } from '../../../pages/src';
 
-const instant = { type: String, format: 'date-time' } as const;
-const instantOrNull = { ...instant, nullable: true } as const;
-const optionalInstant = { ...instant, required: false } as const;
-const textOrNull = { type: String, nullable: true } as const;
-const optional = { type: String, required: false } as const;
+const dateTimeSchema = { type: String, format: 'date-time' } as const;
+const nullableDateTimeSchema = { ...dateTimeSchema, nullable: true } as const;
+const optionalDateTimeSchema = { ...dateTimeSchema, required: false } as const;
+const nullableStringSchema = { type: String, nullable: true } as const;
+const optionalStringSchema = { type: String, required: false } as const;
 
 /** A handler as one process reports it. */
 class ProcessHandlerModel {
@@ -30,12 +30,12 @@ export class ProcessModel implements ProcessView {
   @ApiProperty({ type: String }) application: string;
   @ApiProperty({ type: String }) host: string;
   @ApiProperty({ type: Number }) pid: number;
-  @ApiProperty(textOrNull) version: string | null;
-  @ApiProperty(textOrNull) libraryVersion: string | null;
-  @ApiProperty(textOrNull) applicationSchema: string | null;
+  @ApiProperty(nullableStringSchema) version: string | null;
+  @ApiProperty(nullableStringSchema) libraryVersion: string | null;
+  @ApiProperty(nullableStringSchema) applicationSchema: string | null;
   @ApiProperty({ enum: ['live', 'stopped', 'silent'] }) status: ProcessView['status'];
-  @ApiProperty(instant) startedAt: Date;
-  @ApiProperty(instant) seenAt: Date;
+  @ApiProperty(dateTimeSchema) startedAt: Date;
+  @ApiProperty(dateTimeSchema) seenAt: Date;
   @ApiProperty({ type: [String], description: 'The channels that it sends' }) channels: readonly string[];
   @ApiProperty({ type: [ProcessHandlerModel] }) handlers: readonly ProcessHandlerModel[];
   @ApiProperty({ type: [String], description: 'The event types that it has recorded' }) records: readonly string[];
@@ -65,7 +65,7 @@ export class ReplayPreviewModel implements ReplayPreview {
   @ApiProperty({ type: Number }) count: number;
   @ApiProperty({ type: Boolean, description: 'Whether there may be more' }) capped: boolean;
   @ApiProperty({ type: ReplaySkipsModel }) skipped: ReplaySkipsModel;
-  @ApiProperty(instant) until: Date;
+  @ApiProperty(dateTimeSchema) until: Date;
   @ApiProperty({ type: [String] }) warnings: readonly string[];
 }
 
@@ -74,9 +74,9 @@ export class ReplayModel implements Replay {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String }) handler: string;
-  @ApiProperty(instantOrNull) from: Date | null;
-  @ApiProperty(instant) until: Date;
-  @ApiProperty(textOrNull) subject: string | null;
+  @ApiProperty(nullableDateTimeSchema) from: Date | null;
+  @ApiProperty(dateTimeSchema) until: Date;
+  @ApiProperty(nullableStringSchema) subject: string | null;
   @ApiProperty({ type: Boolean }) again: boolean;
   @ApiProperty({ type: String }) actor: string;
   @ApiProperty({ enum: ['running', 'done', 'stopped'] }) status: Replay['status'];
@@ -85,9 +85,9 @@ export class ReplayModel implements Replay {
   @ApiProperty({ type: Number }) queued: number;
   @ApiProperty({ type: ReplaySkipsModel }) skipped: ReplaySkipsModel;
   @ApiProperty({ type: Boolean, description: 'Whether it waits for a handler that stands still' }) stalled: boolean;
-  @ApiProperty(instant) startedAt: Date;
-  @ApiProperty(instantOrNull) endedAt: Date | null;
-  @ApiProperty(textOrNull) stoppedBy: string | null;
+  @ApiProperty(dateTimeSchema) startedAt: Date;
+  @ApiProperty(nullableDateTimeSchema) endedAt: Date | null;
+  @ApiProperty(nullableStringSchema) stoppedBy: string | null;
 }
 
 export class BegunReplayModel extends ReplayModel {
@@ -96,11 +96,12 @@ export class BegunReplayModel extends ReplayModel {
 
 export class ReplayBody implements ReplayRequest {
   @ApiProperty({ type: String }) handler: string;
-  @ApiProperty({ ...optional, description: 'Only if two channels have this handler' }) channel?: string;
-  @ApiProperty(optionalInstant) from?: Date;
-  @ApiProperty(optionalInstant) until?: Date;
-  @ApiProperty(optional) subject?: string;
-  @ApiProperty({ ...optional, format: 'uuid', description: 'Only this event' }) eventId?: string;
+  @ApiProperty({ ...optionalStringSchema, description: 'Only if two channels have this handler' }) channel?: string;
+  @ApiProperty(optionalDateTimeSchema) from?: Date;
+  @ApiProperty(optionalDateTimeSchema) until?: Date;
+  @ApiProperty(optionalStringSchema) subject?: string;
+  @ApiProperty({ ...optionalStringSchema, format: 'uuid', description: 'Only this event' }) eventId?: string;
   @ApiProperty({ type: Boolean, required: false, description: 'Also what the handler already got' }) again?: boolean;
-  @ApiProperty({ ...optional, example: '10m', description: 'Spreads it evenly over this time' }) over?: Duration;
+  @ApiProperty({ ...optionalStringSchema, example: '10m', description: 'Spreads it evenly over this time' })
+  over?: Duration;
 }

@@ -3,7 +3,7 @@ import { ApiProperty } from '../../../pages/src';
 import { PauseModel } from './api-model';
 import { ScheduleModel } from './schedule-model';
 
-const instantOrNull = { type: String, format: 'date-time', nullable: true } as const;
+const nullableDateTimeSchema = { type: String, format: 'date-time', nullable: true } as const;
 
 /** The numbers of a handler's successful and failed attempts in one interval of ten minutes. */
 class RunsModel {
@@ -32,10 +32,10 @@ export class HandlerModel implements HandlerView {
   @ApiProperty({ type: Number }) failed: number;
   @ApiProperty({ type: Number, description: 'Those of `due` that wait behind a failure' }) blocked: number;
   @ApiProperty({ type: Boolean, description: 'Whether the counts are estimates' }) capped: boolean;
-  @ApiProperty(instantOrNull) runningSince: Date | null;
-  @ApiProperty(instantOrNull) nextRetryAt: Date | null;
-  @ApiProperty(instantOrNull) nextScheduledAt: Date | null;
+  @ApiProperty(nullableDateTimeSchema) runningSince: Date | null;
+  @ApiProperty(nullableDateTimeSchema) nextRetryAt: Date | null;
+  @ApiProperty(nullableDateTimeSchema) nextScheduledAt: Date | null;
   @ApiProperty({ type: [RunsModel], description: 'Attempts per ten minutes' }) lastHour: readonly RunsModel[];
   @ApiProperty({ type: Number, nullable: true }) averageMs: number | null;
-  @ApiProperty(instantOrNull) lastRunAt: Date | null;
+  @ApiProperty(nullableDateTimeSchema) lastRunAt: Date | null;
 }

@@ -3,21 +3,26 @@ import { conditionKinds, read } from '../../../operations/src';
 import type { FieldKinds } from '../../../options/src';
 
 /** The fields of a query string or JSON body before validation. */
-type Given = Readonly<Record<string, unknown>>;
+type RawFields = Readonly<Record<string, unknown>>;
 
 /** The bulk operations that a request can begin or preview. */
-const changes = ['retry', 'send', 'cancel'];
+const bulkOperationKinds = ['retry', 'send', 'cancel'];
 /** How to parse the request fields whose names are known here. */
-const kinds: FieldKinds = { ...conditionKinds, asOf: 'time', operation: changes, kind: changes };
+const knownFieldKinds: FieldKinds = {
+  ...conditionKinds,
+  asOf: 'time',
+  operation: bulkOperationKinds,
+  kind: bulkOperationKinds,
+};
 
 /**
  * Returns how to parse each field of a request. Unknown names are accepted, because the operation that receives them
  * checks its own arguments, and parses numbers, flags and durations.
  */
-const kindsOf = (given: Given, defaultKind: 'text' | 'any'): FieldKinds =>
+const fieldKindsFor = (fields: RawFields, defaultKind: 'text' | 'any'): FieldKinds =>
   Object.fromEntries(
-    Object.keys(given).map((name) => {
-      const kind = Object.hasOwn(kinds, name) ? kinds[name] : undefined;
+    Object.keys(fields).map((name) => {
+      const kind = Object.hasOwn(knownFieldKinds, name) ? knownFieldKinds[name] : undefined;
       return [name, kind === undefined || kind === 'text' ? defaultKind : kind];
     }),
   );
@@ -29,7 +34,7 @@ const kindsOf = (given: Given, defaultKind: 'text' | 'any'): FieldKinds =>
  * @throws InvalidRequestError
  */
 export const readQuery = (query: unknown): Record<string, never> =>
-  read.fields(query, kindsOf(query as Given, 'text')) as Record<string, never>;
+  read.fields(query, fieldKindsFor(query as RawFields, 'text')) as Record<string, never>;
 
 /**
  * Converts a JSON body to arguments of `DeliveryOperations`, with timestamps as dates.
@@ -38,8 +43,8 @@ export const readQuery = (query: unknown): Record<string, never> =>
  */
 export function readBody(body: unknown): Record<string, never> {
   // Express sets `undefined` for an empty body.
-  const given = objectOf('body', body ?? {});
-  return read.fields(given, kindsOf(given, 'any'), { keepEmpty: true }) as Record<string, never>;
+  const fields = requireJsonObject('body', body ?? {});
+  return read.fields(fields, fieldKindsFor(fields, 'any'), { keepEmpty: true }) as Record<string, never>;
 }
 
 /**
@@ -49,10 +54,10 @@ export function readBody(body: unknown): Record<string, never> {
  */
 export function readOperation(body: unknown): { conditions: Record<string, never>; options: Record<string, never> } {
   const { conditions = {}, ...options } = readBody(body);
-  return { conditions: readBody(objectOf('conditions', conditions)), options };
+  return { conditions: readBody(requireJsonObject('conditions', conditions)), options };
 }
 
-function objectOf(name: string, value: unknown): Given {
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as Given;
+function requireJsonObject(name: string, value: unknown): RawFields {
+  if (typeof value === 'object' && value !== null && !Array.isArray(value)) return value as RawFields;
   throw new InvalidRequestError(name, 'must be a JSON object');
 }

@@ -1,7 +1,7 @@
 import type { Notice, PageContent } from './view/view';
 
 /** The response to a request: a page, or a redirect to one. */
-export type Answer =
+export type DashboardResponse =
   | { readonly page: PageContent; readonly status?: number }
   | {
       /** Relative to the root of the dashboard. */

@@ -10,19 +10,19 @@ import {
   triedReceivers,
 } from '../../../operations/src';
 import { milliseconds } from '../../../options/src';
-import type { Answer } from './answer';
-import { replayRequestOf } from './handler-pages';
+import type { DashboardResponse } from './answer';
+import { readReplayRequest } from './handler-pages';
 import { findPause, pausedName } from './pauses';
-import { answered } from './pages/message-words';
-import { pauseLengths, spreads } from './pages/situation-view';
-import { conditionsOf, onlyOne } from './read-conditions';
+import { failedAttemptPhrase } from './pages/message-words';
+import { pauseDurationChoices, spreadChoices } from './pages/situation-view';
+import { readConditions, readSingleValue } from './read-conditions';
 import { planRunAgain } from './run-again';
 import type { Sentence } from './view/clock';
 import type { Notice, View } from './view/view';
 import { numberText } from './view/words';
 
 /** Performs the action of a submitted form, and returns the notice to show on the next page. */
-type Act = (form: URLSearchParams, actor: string, view: View) => Promise<Notice | undefined>;
+type FormHandler = (form: URLSearchParams, actor: string, view: View) => Promise<Notice | undefined>;
 
 /** Performs the actions of the dashboard's forms, such as retry, cancel and pause. */
 @Injectable()
@@ -34,31 +34,32 @@ export class DashboardActions {
    *
    * @param action the last segment of the form's URL
    */
-  async run(action: string, form: URLSearchParams, actor: string, view: View): Promise<Answer> {
-    const act = Object.hasOwn(this.acts, action) ? this.acts[action] : undefined;
-    if (!act) throw new InvalidRequestError('the address', `must end in one of ${Object.keys(this.acts).join(', ')}`);
-    return { goTo: view.here, notice: await act(form, actor, view).catch(refusal) };
+  async run(action: string, form: URLSearchParams, actor: string, view: View): Promise<DashboardResponse> {
+    const handleForm = Object.hasOwn(this.formHandlers, action) ? this.formHandlers[action] : undefined;
+    if (!handleForm)
+      throw new InvalidRequestError('the address', `must end in one of ${Object.keys(this.formHandlers).join(', ')}`);
+    return { goTo: view.here, notice: await handleForm(form, actor, view).catch(stateErrorToNotice) };
   }
 
   /** The handler of each form, by the last segment of its URL. */
-  private readonly acts: Readonly<Record<string, Act>> = {
+  private readonly formHandlers: Readonly<Record<string, FormHandler>> = {
     'send-now': async (form, actor) => {
-      const id = onlyOne(form, 'id');
-      if (id !== '') return this.sentNotice('The receiver', await this.operations.sendNow({ id }, { actor }));
-      const target = targetOf(form);
-      if (target.lane !== undefined) return this.sendTo(target, actor);
+      const id = readSingleValue(form, 'id');
+      if (id !== '') return this.describeSendResult('The receiver', await this.operations.sendNow({ id }, { actor }));
+      const target = readTarget(form);
+      if (target.lane !== undefined) return this.sendNextToReceiver(target, actor);
       const all = await this.operations.receivers({ channel: target.channel, failing: true, limit: 1_000 });
       const failing = triedReceivers(all);
-      if (failing.length > 1) return this.tryEach(failing, actor);
+      if (failing.length > 1) return this.sendOneToEach(failing, actor);
       // Without a lane, `sendNow` would overlook the messages that wait in lanes.
       const others = failing.length > 0 ? failing : await this.operations.receivers({ channel: target.channel });
-      return this.sendTo(others.find(({ waiting }) => waiting > 0) ?? target, actor);
+      return this.sendNextToReceiver(others.find(({ waiting }) => waiting > 0) ?? target, actor);
     },
     begin: async (form, actor, view) => {
-      const kind = read.choice(onlyOne(form, 'kind'), 'kind', operationKinds);
-      const conditions = conditionsOf(form, view, ['kind', 'asOf', 'over']);
-      const over = durationOf(form, 'over', spreads);
-      const asOf = onlyOne(form, 'asOf');
+      const kind = read.choice(readSingleValue(form, 'kind'), 'kind', operationKinds);
+      const conditions = readConditions(form, view, ['kind', 'asOf', 'over']);
+      const over = readOfferedDuration(form, 'over', spreadChoices);
+      const asOf = readSingleValue(form, 'asOf');
       await this.operations.begin(kind, conditions, {
         actor,
         ...(over !== '' && { over }),
@@ -67,7 +68,7 @@ export class DashboardActions {
       return undefined;
     },
     'retry-group': async (form, actor, view) => {
-      const conditions = conditionsOf(form, view);
+      const conditions = readConditions(form, view);
       const waiting = await this.operations.preview('send', conditions);
       const failed = await this.operations.preview('retry', conditions);
       if (waiting.count + failed.count === 0) {
@@ -81,68 +82,68 @@ export class DashboardActions {
     selected: async (form, actor) => {
       const ids = form.getAll('id').map((id) => read.id(id, 'id'));
       if (ids.length === 0) return { tone: 'bad', text: ['Nothing was done: no delivery was selected.'] };
-      const kinds = onlyOne(form, 'act') === 'cancel' ? (['cancel'] as const) : (['retry', 'send'] as const);
-      let begun = 0;
+      const kinds = readSingleValue(form, 'act') === 'cancel' ? (['cancel'] as const) : (['retry', 'send'] as const);
+      let affectedCount = 0;
       for (const kind of kinds) {
         const { count, asOf } = await this.operations.preview(kind, { ids });
         if (count > 0) await this.operations.begin(kind, { ids }, { actor, asOf });
-        begun += count;
+        affectedCount += count;
       }
-      return begun === 0
+      return affectedCount === 0
         ? { tone: 'bad', text: ['Nothing was done: these deliveries have ended, or are scheduled for later.'] }
         : undefined;
     },
     'run-now': async (form, actor) => {
-      const channel = onlyOne(form, 'channel') || undefined;
-      const { warning } = await this.operations.runNow(onlyOne(form, 'handler'), { actor, channel });
+      const channel = readSingleValue(form, 'channel') || undefined;
+      const { warning } = await this.operations.runNow(readSingleValue(form, 'handler'), { actor, channel });
       return {
         tone: warning ? 'warn' : 'good',
         text: [`Queued an extra run. ${warning ?? 'The schedule stays as it is.'}`],
       };
     },
     stop: async (form, actor) => {
-      await this.operations.stop(onlyOne(form, 'operation'), { actor });
+      await this.operations.stop(readSingleValue(form, 'operation'), { actor });
       return undefined;
     },
     restore: async (form, actor) => {
-      await this.operations.restore(onlyOne(form, 'operation'), { actor });
+      await this.operations.restore(readSingleValue(form, 'operation'), { actor });
       return undefined;
     },
     'begin-replay': async (form, actor, view) => {
-      const over = durationOf(form, 'over', spreads);
-      await this.operations.replay(replayRequestOf(form, view, 'over'), { actor, ...(over !== '' && { over }) });
+      const over = readOfferedDuration(form, 'over', spreadChoices);
+      await this.operations.replay(readReplayRequest(form, view, 'over'), { actor, ...(over !== '' && { over }) });
       return undefined;
     },
     'run-again': async (form, actor) => {
-      const plan = await planRunAgain(this.operations, onlyOne(form, 'id'));
+      const plan = await planRunAgain(this.operations, readSingleValue(form, 'id'));
       if (plan.refusal !== undefined) return { tone: 'bad', text: [`Nothing was changed. ${plan.refusal}`] };
       await this.operations.replay(plan.request, { actor });
       const queued: Notice = { tone: 'good', text: [`${plan.handler} runs again for this event, as a new delivery.`] };
-      return (await this.stillPaused('Queued again', plan.delivery)) ?? queued;
+      return (await this.warnIfPaused('Queued again', plan.delivery)) ?? queued;
     },
     'stop-replay': async (form, actor) => {
-      await this.operations.stopReplay(onlyOne(form, 'replay'), { actor });
+      await this.operations.stopReplay(readSingleValue(form, 'replay'), { actor });
       return undefined;
     },
     retry: async (form, actor) => {
-      const id = onlyOne(form, 'id');
+      const id = readSingleValue(form, 'id');
       const delivery = await this.operations.show(id);
       // The later deliveries of its ordering key waited only for this one, so their age restarts as well.
       await this.operations.retry(id, { actor, restartAgeBehind: delivery.orderingKey !== null });
       return (
-        (await this.stillPaused('Queued again', delivery)) ?? { tone: 'good', text: ['Queued for another attempt.'] }
+        (await this.warnIfPaused('Queued again', delivery)) ?? { tone: 'good', text: ['Queued for another attempt.'] }
       );
     },
     cancel: async (form, actor) => {
-      const { wasInFlight } = await this.operations.cancel(onlyOne(form, 'id'), { actor });
+      const { wasInFlight } = await this.operations.cancel(readSingleValue(form, 'id'), { actor });
       if (!wasInFlight) return undefined;
-      const { channel } = await this.operations.show(onlyOne(form, 'id'));
+      const { channel } = await this.operations.show(readSingleValue(form, 'id'));
       const was = hasHandlers(channel) ? 'running and may still finish' : 'being sent and may have arrived';
       return { tone: 'plain', text: [`Cancelled. It was ${was}.`] };
     },
     pause: async (form, actor) => {
-      const length = durationOf(form, 'for', pauseLengths);
-      const target = targetOf(form);
+      const length = readOfferedDuration(form, 'for', pauseDurationChoices);
+      const target = readTarget(form);
       const { until, warning } = await this.operations.pause(target, {
         actor,
         ...(length !== '' && { for: length }),
@@ -152,25 +153,25 @@ export class DashboardActions {
       return { tone: 'good', text: [...text, ' Deliveries are kept and wait.'] };
     },
     resume: async (form, actor) => {
-      const [endedPause] = await this.operations.resume(targetOf(form), { actor });
+      const [endedPause] = await this.operations.resume(readTarget(form), { actor });
       if (!endedPause) return { tone: 'plain', text: ['Nothing was changed: it was not paused separately.'] };
-      return (await this.stillPaused('Resumed', endedPause)) ?? { tone: 'good', text: ['Resumed.'] };
+      return (await this.warnIfPaused('Resumed', endedPause)) ?? { tone: 'good', text: ['Resumed.'] };
     },
   };
 
   /** Sends the next waiting delivery of one receiver now, and returns a notice with the outcome. */
-  private async sendTo(target: { channel: string; lane?: string | null }, actor: string): Promise<Notice> {
+  private async sendNextToReceiver(target: { channel: string; lane?: string | null }, actor: string): Promise<Notice> {
     const { channel, lane } = target;
     const given = lane === null || lane === undefined ? { channel } : { channel, lane };
     const [{ name }, sent] = await Promise.all([
       this.operations.receiver(given),
       this.operations.sendNow(given, { actor }),
     ]);
-    return this.sentNotice(name, sent);
+    return this.describeSendResult(name, sent);
   }
 
   /** Describes the outcome of an immediate attempt to the receiver `name`. */
-  private async sentNotice(name: string, { id, outcome, error, nextAttemptAt }: SentNow): Promise<Notice> {
+  private async describeSendResult(name: string, { id, outcome, error, nextAttemptAt }: SentNow): Promise<Notice> {
     if (outcome === 'nothing') return { tone: 'plain', text: ['Nothing waits to be sent.'] };
     if (outcome === 'waiting') {
       return { tone: 'plain', text: ['No result within 3 seconds. The attempt is queued or still running.'] };
@@ -181,7 +182,7 @@ export class DashboardActions {
       const next: Sentence = nextAttemptAt ? [' This delivery will be retried at ', nextAttemptAt, '.'] : [];
       return {
         tone: 'bad',
-        text: [handler ? `${handler} failed with ${error}.` : `${name} ${answered(error)}.`, ...next],
+        text: [handler ? `${handler} failed with ${error}.` : `${name} ${failedAttemptPhrase(error)}.`, ...next],
       };
     }
     // A delivery also succeeds if its channel skips it.
@@ -196,7 +197,7 @@ export class DashboardActions {
    *
    * @param done the start of the warning, such as `Resumed`
    */
-  private async stillPaused(
+  private async warnIfPaused(
     done: string,
     { channel, lane }: { channel: string; lane?: string | null },
   ): Promise<Notice | undefined> {
@@ -208,7 +209,7 @@ export class DashboardActions {
   }
 
   /** Sends one waiting delivery to each of these failing receivers, and reports how many succeeded. */
-  private async tryEach(
+  private async sendOneToEach(
     receivers: readonly { channel: string; lane: string | null }[],
     actor: string,
   ): Promise<Notice> {
@@ -238,25 +239,25 @@ export class DashboardActions {
  * Turns a `DeliveryStateError` into a notice, and rethrows other errors. The usual cause is that a second click or
  * another operator was faster, and the page then shows the current state.
  */
-function refusal(error: unknown): Notice {
+function stateErrorToNotice(error: unknown): Notice {
   if (error instanceof DeliveryStateError) return { tone: 'bad', text: [`Nothing was changed. ${error.message}`] };
   throw error;
 }
 
 /** Reads a form field that must equal one of the offered durations, in any spelling. An empty value means none. */
-function durationOf<T extends string>(
+function readOfferedDuration<T extends string>(
   form: URLSearchParams,
   name: string,
   offered: readonly { readonly value: T }[],
 ): T {
   const values = offered.map(({ value }) => value);
-  const given = onlyOne(form, name);
+  const given = readSingleValue(form, name);
   const ms = milliseconds(given);
   return values.find((value) => ms !== undefined && milliseconds(value) === ms) ?? read.choice(given, name, values);
 }
 
 /** Reads the channel, and the lane if there is one, that a form acts on. */
-function targetOf(form: URLSearchParams): { channel: string; lane?: string } {
-  const lane = onlyOne(form, 'lane');
-  return { channel: onlyOne(form, 'channel'), ...(lane === '' ? {} : { lane }) };
+function readTarget(form: URLSearchParams): { channel: string; lane?: string } {
+  const lane = readSingleValue(form, 'lane');
+  return { channel: readSingleValue(form, 'channel'), ...(lane === '' ? {} : { lane }) };
 }

@@ -19,18 +19,18 @@ import {
   type SearchHit,
   withoutPayload,
 } from '../../../operations/src';
-import type { Answer } from './answer';
+import type { DashboardResponse } from './answer';
 import { recentOperations, SlowParts } from './page-data';
-import { refusedFilterPage } from './pages/filter-form';
-import { statesIn, tabCount } from './pages/list-tabs';
-import { logPage, placeOf } from './pages/log-page';
+import { invalidFilterPage } from './pages/filter-form';
+import { tabStates, tabCount } from './pages/list-tabs';
+import { logPage, auditedReceiver } from './pages/log-page';
 import { messagePage } from './pages/message-page';
 import { messagesPage } from './pages/messages-page';
 import { nowPage, nowWindows } from './pages/now-page';
 import { runAgainPage } from './pages/run-again-page';
-import { onlyPlaceOf, searchPage } from './pages/search-page';
+import { singleResultHref, searchPage } from './pages/search-page';
 import { findPause, pausedName } from './pauses';
-import { conditionsOf, onlyOne } from './read-conditions';
+import { readConditions, readSingleValue } from './read-conditions';
 import { planRunAgain } from './run-again';
 import type { View } from './view/view';
 
@@ -38,7 +38,7 @@ import type { View } from './view/view';
 const pageSize = 50;
 
 /** The heading of a list counts at most this many deliveries, which takes about 2 ms. Bulk operations count exactly. */
-const mostCounted = 10_000;
+const maxCountedDeliveries = 10_000;
 
 /** Loads the data of the overview, delivery, log and search pages, and renders them. */
 @Injectable()
@@ -53,44 +53,48 @@ export class DashboardPages {
   ) {}
 
   /** Renders the overview page "Now". */
-  async now(view: View, query: URLSearchParams): Promise<Answer> {
+  async now(view: View, query: URLSearchParams): Promise<DashboardResponse> {
     const { window = '1h' } = read.fields(query, { window: nowWindows });
     // Calls that start together share one reading of the database, so the numbers agree with the headline.
     const numbers = Promise.all([this.operations.channelStates(), this.channels.lastHour()]);
     const slow = new SlowParts();
-    const table = slow.unlessSlow('the handlers', this.operations.handlers(), undefined);
+    const table = slow.fallBackOnTimeout('the handlers', this.operations.handlers(), undefined);
     const [situation] = await Promise.all([this.operations.situation(), Promise.allSettled([numbers, table])]);
     if (situation.kind === 'database_down') {
-      const nothing = { operations: [], chart: undefined, outages: [], channels: [], handlers: [] };
-      return { page: nowPage(view, { situation, window, ...nothing }), status: 503 };
+      const emptyFacts = { operations: [], chart: undefined, outages: [], channels: [], handlers: [] };
+      return { page: nowPage(view, { situation, window, ...emptyFacts }), status: 503 };
     }
     const [[channels, lastHour], handlers] = await Promise.all([numbers, table]);
     const [chart, day, operations] = await Promise.all([
-      window === '1h' ? lastHour : slow.unlessSlow('the chart', this.operations.chart({ window }), undefined),
-      slow.unlessSlow('past outages', this.operations.chart({ window: '1d' }), undefined),
-      slow.unlessSlow('running operations', recentOperations(this.operations, view), []),
+      window === '1h' ? lastHour : slow.fallBackOnTimeout('the chart', this.operations.chart({ window }), undefined),
+      slow.fallBackOnTimeout('past outages', this.operations.chart({ window: '1d' }), undefined),
+      slow.fallBackOnTimeout('running operations', recentOperations(this.operations, view), []),
     ]);
     const all = (window === '1h' ? day : chart)?.outages ?? [];
     const outages = all.filter(({ until, failed }) => until !== null && failed > 0).slice(0, 3);
-    return { page: slow.notedOn(nowPage(view, { situation, window, chart, outages, channels, handlers, operations })) };
+    return {
+      page: slow.addTimeoutWarning(
+        nowPage(view, { situation, window, chart, outages, channels, handlers, operations }),
+      ),
+    };
   }
 
   /** Renders the list of deliveries, or the filter form with an error if the query is invalid. */
-  async messages(view: View, query: URLSearchParams): Promise<Answer> {
-    const bare = [...query].filter(([, value]) => value !== '');
+  async messages(view: View, query: URLSearchParams): Promise<DashboardResponse> {
+    const filledFields = [...query].filter(([, value]) => value !== '');
     // Redirects to an address without the empty fields of the form, which is easier to share.
-    if (bare.length < query.size) return { goTo: `messages?${new URLSearchParams(bare).toString()}` };
+    if (filledFields.length < query.size) return { goTo: `messages?${new URLSearchParams(filledFields).toString()}` };
     try {
-      return await this.filtered(view, query);
+      return await this.renderFilteredList(view, query);
     } catch (error) {
       if (!(error instanceof InvalidRequestError)) throw error;
       const filter = { values: Object.fromEntries(query), channels: await this.channels.names() };
-      return { page: refusedFilterPage(view, { ...filter, error }), status: 400 };
+      return { page: invalidFilterPage(view, { ...filter, error }), status: 400 };
     }
   }
 
   /** Renders the page of one delivery. */
-  async message(view: View, id: string): Promise<Answer> {
+  async message(view: View, id: string): Promise<DashboardResponse> {
     const found = await this.operations.show(id);
     const delivery = view.canSeePayload ? found : withoutPayload(found);
     const { channel, lane, status } = delivery;
@@ -114,24 +118,24 @@ export class DashboardPages {
   }
 
   /** Renders the page that asks whether to run a handler again for one event. */
-  async runAgain(view: View, query: URLSearchParams): Promise<Answer> {
+  async runAgain(view: View, query: URLSearchParams): Promise<DashboardResponse> {
     const { id } = read.fields(query, { id: 'text' });
     return { page: runAgainPage(view, await planRunAgain(this.operations, read.id(id, 'id'))) };
   }
 
   /** Renders the audit log. */
-  async log(view: View, query: URLSearchParams): Promise<Answer> {
+  async log(view: View, query: URLSearchParams): Promise<DashboardResponse> {
     const filter = read.fields(query, { actor: 'text', type: 'text', deliveryId: 'id', after: 'text' });
     const [page, operations] = await Promise.all([
       this.operations.audit({ ...filter, limit: pageSize }),
       this.operations.operationList({ limit: 100 }),
     ]);
-    const names = await this.names.of(page.events.flatMap((event) => placeOf(event) ?? []));
+    const names = await this.names.of(page.events.flatMap((event) => auditedReceiver(event) ?? []));
     return { page: logPage(view, { filter, page, operations, nameOf: (place) => names.named(place).name }) };
   }
 
   /** Renders the search results, or redirects to the only result. */
-  async search(view: View, query: URLSearchParams): Promise<Answer> {
+  async search(view: View, query: URLSearchParams): Promise<DashboardResponse> {
     const fields = read.fields(query, { q: 'text', customer: 'text', after: 'text', before: 'id' });
     const { q: text = '', customer, after, before } = fields;
     if (text.trim() === '') return { goTo: 'now' };
@@ -142,9 +146,9 @@ export class DashboardPages {
     const options = { recipients: view.canSeePayload, customer, after };
     const isOlder = story !== undefined && before !== undefined;
     const others = isOlder ? [] : await this.operations.search(story?.text ?? text, options);
-    const all = isOlder || isNarrowed ? others : [...(await this.handlerHits(text, others)), ...others];
-    const only = after === undefined ? onlyPlaceOf(all, story) : undefined;
-    if (only !== undefined) return { goTo: only };
+    const all = isOlder || isNarrowed ? others : [...(await this.findHandlerHits(text, others)), ...others];
+    const redirectHref = after === undefined ? singleResultHref(all, story) : undefined;
+    if (redirectHref !== undefined) return { goTo: redirectHref };
     const hits = story ? hitsBeside(story, all) : all;
     const hindrances = await this.finder.hindrancesOf([
       ...hits.flatMap((hit) => ('message' in hit ? hit.message.deliveries : [])),
@@ -154,7 +158,7 @@ export class DashboardPages {
   }
 
   /** Finds the handlers with this name that the search missed: it only knows those that have a lane and have run. */
-  private async handlerHits(text: string, others: readonly SearchHit[]): Promise<SearchHit[]> {
+  private async findHandlerHits(text: string, others: readonly SearchHit[]): Promise<SearchHit[]> {
     const found = others.flatMap((hit) => (hit.kind === 'receiver' ? hit.receiver : []));
     return (await this.handlers.all())
       .filter(({ name }) => name.toLowerCase() === text.trim().toLowerCase())
@@ -167,30 +171,37 @@ export class DashboardPages {
    *
    * @throws InvalidRequestError for an invalid filter
    */
-  private async filtered(view: View, query: URLSearchParams): Promise<Answer> {
-    const conditions = await this.channels.spelled(conditionsOf(query, view, ['after']));
-    const after = onlyOne(query, 'after') || undefined;
-    const isLater = after !== undefined;
+  private async renderFilteredList(view: View, query: URLSearchParams): Promise<DashboardResponse> {
+    const conditions = await this.channels.spelled(readConditions(query, view, ['after']));
+    const after = readSingleValue(query, 'after') || undefined;
+    const isLaterPage = after !== undefined;
     const slow = new SlowParts();
     const [page, counts, channels, operations] = await Promise.all([
-      this.list(conditions, after).then(async (found) => ({
+      this.loadDeliveryPage(conditions, after).then(async (found) => ({
         ...found,
         deliveries: await this.descriptions.rows(found.deliveries, view.canSeePayload),
       })),
-      slow.unlessSlow('the counts of its tabs', this.finder.countByState(conditions), undefined),
+      slow.fallBackOnTimeout('the counts of its tabs', this.finder.countByState(conditions), undefined),
       this.channels.names(),
       recentOperations(this.operations, view),
     ]);
-    const isWhole = !isLater && page.next === undefined;
-    const known = isWhole ? { count: page.deliveries.length, capped: false } : counts && tabCount(conditions, counts);
-    const count = known?.capped === false ? known : await this.finder.countUpTo(mostCounted, conditions);
+    const isOnlyPage = !isLaterPage && page.next === undefined;
+    const knownCount = isOnlyPage
+      ? { count: page.deliveries.length, capped: false }
+      : counts && tabCount(conditions, counts);
+    const count =
+      knownCount?.capped === false ? knownCount : await this.finder.countUpTo(maxCountedDeliveries, conditions);
     const { channel = page.deliveries[0]?.channel, lane } = conditions;
     const place = channel === undefined || lane === undefined ? undefined : { channel, lane: lane || null };
     const receiverName = place && (await this.names.of([place])).named(place).name;
     const hindrances = await this.finder.hindrancesOf(page.deliveries);
-    const lastSuccessAt = await slow.unlessSlow('the last success', this.successBeyond(page, conditions), undefined);
+    const lastSuccessAt = await slow.fallBackOnTimeout(
+      'the last success',
+      this.lastSuccessBeyondPage(page, conditions),
+      undefined,
+    );
     return {
-      page: slow.notedOn(
+      page: slow.addTimeoutWarning(
         messagesPage(view, {
           conditions,
           receiverName,
@@ -199,7 +210,7 @@ export class DashboardPages {
           count,
           counts,
           lastSuccessAt,
-          isLater,
+          isLaterPage,
           channels,
           operations,
         }),
@@ -211,9 +222,12 @@ export class DashboardPages {
    * Returns the time of the selected handler's last success, if the list's search stopped before reaching it. No index
    * has the successes of one handler, so the last one of a daily job may be many empty pages away.
    */
-  private async successBeyond({ searchedTo }: DeliveryPage, conditions: DeliveryConditions): Promise<Date | undefined> {
+  private async lastSuccessBeyondPage(
+    { searchedTo }: DeliveryPage,
+    conditions: DeliveryConditions,
+  ): Promise<Date | undefined> {
     const { handler, channel = handlersChannel } = conditions;
-    if (!searchedTo || handler === undefined || !statesIn(conditions).includes('succeeded')) return undefined;
+    if (!searchedTo || handler === undefined || !tabStates(conditions).includes('succeeded')) return undefined;
     const { lastSuccessAt } = await this.operations.receiver({ channel, lane: handler });
     return lastSuccessAt && lastSuccessAt < searchedTo ? lastSuccessAt : undefined;
   }
@@ -223,13 +237,13 @@ export class DashboardPages {
    * because a failed one blocks the others however old it is. Successes have no index: finding the newest of a rare key
    * could take thousands of pages.
    */
-  private async list(conditions: DeliveryConditions, after: string | undefined): Promise<DeliveryPage> {
+  private async loadDeliveryPage(conditions: DeliveryConditions, after: string | undefined): Promise<DeliveryPage> {
     const { orderingKey, status, state } = conditions;
-    const of = (more: DeliveryFilter): Promise<DeliveryPage> =>
+    const listWith = (more: DeliveryFilter): Promise<DeliveryPage> =>
       this.finder.list({ ...conditions, ...more, limit: pageSize });
-    if (orderingKey === undefined || (status ?? state ?? after) !== undefined) return of({ after });
-    const [failed, pending] = await Promise.all([of({ status: 'failed' }), of({ status: 'pending' })]);
+    if (orderingKey === undefined || (status ?? state ?? after) !== undefined) return listWith({ after });
+    const [failed, pending] = await Promise.all([listWith({ status: 'failed' }), listWith({ status: 'pending' })]);
     const deliveries = [...failed.deliveries, ...pending.deliveries].slice(0, pageSize);
-    return deliveries.length === 0 ? of({}) : { ...failed, deliveries, next: listStart };
+    return deliveries.length === 0 ? listWith({}) : { ...failed, deliveries, next: listStart };
   }
 }

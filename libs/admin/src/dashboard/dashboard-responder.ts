@@ -16,15 +16,15 @@ import {
 } from '../../../pages/src';
 import { codeOf } from '../../../queue/src';
 import { Operators } from '../operators';
-import type { Answer } from './answer';
+import type { DashboardResponse } from './answer';
 import { type Problem, problemPage } from './pages/other-pages';
-import { afterForm, foreignForm, problemOf, unexpected } from './problems';
+import { problemAfterForm, csrfProblem, errorToProblem, unexpectedProblem } from './problems';
 import { SentForms } from './sent-forms';
 import { hasSignedIn } from './sign-in';
 import { Clock } from './view/clock';
-import { assetOf, documentWith } from './view/frame';
-import { isPage } from './view/links';
-import { noNotice, noticeCookie, noticeOf } from './view/notice-cookie';
+import { findAsset, renderDocument } from './view/frame';
+import { isReturnAddress } from './view/links';
+import { expiredNoticeCookie, noticeCookie, readNotice } from './view/notice-cookie';
 import type { View } from './view/view';
 
 /**
@@ -34,7 +34,7 @@ import type { View } from './view/view';
 @Injectable()
 export class DashboardResponder {
   private readonly logger = new Logger('Deliveries');
-  private readonly sent = new SentForms();
+  private readonly sentForms = new SentForms();
 
   constructor(
     private readonly host: HttpAdapterHost,
@@ -48,29 +48,29 @@ export class DashboardResponder {
    *
    * @param depth number of path segments of the page below the root of the dashboard
    */
-  async page(
+  async sendPage(
     request: IncomingRequest,
     response: unknown,
     depth: number,
-    work: (view: View, query: URLSearchParams) => Answer | Promise<Answer>,
+    work: (view: View, query: URLSearchParams) => DashboardResponse | Promise<DashboardResponse>,
   ): Promise<void> {
     const { token, cookie } = formToken(request);
     const isRefresh = headerOf(request, 'x-refresh') !== undefined;
-    const notice = isRefresh ? undefined : noticeOf(request);
+    const notice = isRefresh ? undefined : readNotice(request);
     const root = rootOf(request, depth);
     const view: View = {
       root,
-      here: hereOf(request, depth),
+      here: currentPagePath(request, depth),
       token,
       once: randomUUID(),
-      clock: Clock.of(request),
+      clock: Clock.fromRequest(request),
       canAct: false,
       canSeePayload: false,
       canSignOut: hasSignedIn(request),
       hasOnlyHandlers: await this.channels.hasOnlyHandlers(),
       notice,
     };
-    const answer = await this.answerOf(request, view, async () => {
+    const answer = await this.runOrShowError(request, view, async () => {
       const [canAct, canSeePayload] = await Promise.all([
         this.operators.canAct(request),
         this.operators.canSeePayload(request),
@@ -79,12 +79,12 @@ export class DashboardResponder {
     });
     if ('goTo' in answer) {
       if (answer.notice) this.addCookie(response, noticeCookie(answer.notice));
-      this.goTo(response, root + answer.goTo);
+      this.redirect(response, root + answer.goTo);
       return;
     }
     if (cookie !== undefined) this.addCookie(response, cookie);
-    if (notice) this.addCookie(response, noNotice);
-    const html = documentWith({ search: queryOf(request).get('q') ?? undefined, ...answer.page }, view);
+    if (notice) this.addCookie(response, expiredNoticeCookie);
+    const html = renderDocument({ search: queryOf(request).get('q') ?? undefined, ...answer.page }, view);
     this.send(response, answer.status ?? 200, html, { 'Content-Type': 'text/html; charset=utf-8' });
   }
 
@@ -94,26 +94,28 @@ export class DashboardResponder {
    *
    * @param work returns the notice to show, or a redirect to another page
    */
-  async form(
+  async handleForm(
     request: IncomingRequest,
     response: unknown,
-    work: (form: URLSearchParams, actor: string, view: View) => Promise<Answer>,
+    work: (form: URLSearchParams, actor: string, view: View) => Promise<DashboardResponse>,
   ): Promise<void> {
-    await this.page(request, response, 1, async (view) => {
+    await this.sendPage(request, response, 1, async (view) => {
       const form = await readForm(request);
       const why = whyForeign(request, form);
-      if (why !== undefined) return problem(view, foreignForm(why));
-      const actor = await this.operators.actorOf(request);
+      if (why !== undefined) return errorResponse(view, csrfProblem(why));
+      const actor = await this.operators.requireActor(request);
       const back = form.get('back') ?? '';
       const key = form.has('once') ? JSON.stringify([actor, pathOf(request), form.toString()]) : undefined;
       for (const name of ['token', 'once', 'back']) form.delete(name);
-      return this.sent.once(key, () => work(form, actor, { ...view, here: isPage(back) ? back : 'now' }));
+      return this.sentForms.runOnce(key, () =>
+        work(form, actor, { ...view, here: isReturnAddress(back) ? back : 'now' }),
+      );
     });
   }
 
   /** Redirects from the root of the dashboard, which is usually requested without a trailing slash. */
-  start(request: IncomingRequest, response: unknown): void {
-    this.goTo(response, `${this.routes.folderFromStart(request)}now`);
+  redirectToOverview(request: IncomingRequest, response: unknown): void {
+    this.redirect(response, `${this.routes.folderFromStart(request)}now`);
   }
 
   /**
@@ -121,13 +123,13 @@ export class DashboardResponder {
    *
    * @param where relative to the URL of the request
    */
-  goTo(response: unknown, where: string): void {
+  redirect(response: unknown, where: string): void {
     this.send(response, 303, '', { Location: where });
   }
 
   /** Sends the style sheet, script or icon with this file name. */
-  asset(response: unknown, name: string): void {
-    const asset = assetOf(name);
+  sendAsset(response: unknown, name: string): void {
+    const asset = findAsset(name);
     if (!asset) {
       this.send(response, 404, 'There is no such file.', { 'Content-Type': 'text/plain; charset=utf-8' });
       return;
@@ -138,13 +140,20 @@ export class DashboardResponder {
   }
 
   /** Runs `work`, and turns any error into an error page. */
-  private async answerOf(request: IncomingRequest, view: View, work: () => Promise<Answer>): Promise<Answer> {
+  private async runOrShowError(
+    request: IncomingRequest,
+    view: View,
+    work: () => Promise<DashboardResponse>,
+  ): Promise<DashboardResponse> {
     try {
       return await work();
     } catch (error) {
-      const found = problemOf(error);
+      const found = errorToProblem(error);
       if (!found) this.logger.error(`A page of the dashboard failed: ${codeOf(error)}.`, (error as Error).stack);
-      return problem(view, request.method === 'GET' ? (found ?? unexpected) : afterForm(found ?? unexpected));
+      return errorResponse(
+        view,
+        request.method === 'GET' ? (found ?? unexpectedProblem) : problemAfterForm(found ?? unexpectedProblem),
+      );
     }
   }
 
@@ -159,13 +168,13 @@ export class DashboardResponder {
   }
 }
 
-const problem = (view: View, found: Problem): Answer => ({
+const errorResponse = (view: View, found: Problem): DashboardResponse => ({
   page: problemPage(view, found),
   status: found.status,
 });
 
 /** The path and query of the requested page, relative to the root of the dashboard. */
-function hereOf(request: IncomingRequest, depth: number): string {
+function currentPagePath(request: IncomingRequest, depth: number): string {
   const path = pathOf(request).replace(/\/$/, '').split('/').slice(-depth).join('/');
   const query = queryOf(request).toString();
   return query === '' ? path : `${path}?${query}`;

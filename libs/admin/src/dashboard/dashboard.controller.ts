@@ -37,88 +37,90 @@ abstract class DashboardRoutes extends DeprecatedPages {
 
   @Get()
   start(@Req() request: IncomingRequest, @Res() response: unknown): void {
-    this.responder.start(request, response);
+    this.responder.redirectToOverview(request, response);
   }
 
   @Get('now')
   now(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 1, (view, query) => this.pages.now(view, query));
+    return this.responder.sendPage(request, response, 1, (view, query) => this.pages.now(view, query));
   }
 
   @Get(handlersPath)
   handlers(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 1, (view, query) => this.handlerPages.all(view, query));
+    return this.responder.sendPage(request, response, 1, (view, query) => this.handlerPages.list(view, query));
   }
 
   @Get('handler')
   handler(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 1, (view, query) => this.handlerPages.one(view, query));
+    return this.responder.sendPage(request, response, 1, (view, query) => this.handlerPages.show(view, query));
   }
 
   @Get('messages')
   messages(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 1, (view, query) => this.pages.messages(view, query));
+    return this.responder.sendPage(request, response, 1, (view, query) => this.pages.messages(view, query));
   }
 
   @Get('messages/:id')
   message(@Param('id') id: string, @Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 2, (view) => this.pages.message(view, id));
+    return this.responder.sendPage(request, response, 2, (view) => this.pages.message(view, id));
   }
 
   @Get('failures')
   failures(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 1, (view, query) => this.receiverPages.failures(view, query));
+    return this.responder.sendPage(request, response, 1, (view, query) => this.receiverPages.failures(view, query));
   }
 
   @Get('receiver')
   receiver(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 1, (view, query) => this.receiverPages.one(view, query));
+    return this.responder.sendPage(request, response, 1, (view, query) => this.receiverPages.show(view, query));
   }
 
   @Get('receivers')
   receivers(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 1, (view, query) => this.receiverPages.all(view, query));
+    return this.responder.sendPage(request, response, 1, (view, query) => this.receiverPages.list(view, query));
   }
 
   @Get('processes')
   processes(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 1, (view, query) => this.handlerPages.processes(view, query));
+    return this.responder.sendPage(request, response, 1, (view, query) => this.handlerPages.processes(view, query));
   }
 
   @Get('replay')
   replay(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 1, (view, query) => this.handlerPages.replay(view, query));
+    return this.responder.sendPage(request, response, 1, (view, query) => this.handlerPages.replay(view, query));
   }
 
   @Get('run-again')
   runAgain(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 1, (view, query) => this.pages.runAgain(view, query));
+    return this.responder.sendPage(request, response, 1, (view, query) => this.pages.runAgain(view, query));
   }
 
   @Get('log')
   log(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 1, (view, query) => this.pages.log(view, query));
+    return this.responder.sendPage(request, response, 1, (view, query) => this.pages.log(view, query));
   }
 
   @Get('search')
   search(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.page(request, response, 1, (view, query) => this.pages.search(view, query));
+    return this.responder.sendPage(request, response, 1, (view, query) => this.pages.search(view, query));
   }
 
   @Get('assets/:name')
   asset(@Param('name') name: string, @Res() response: unknown): void {
-    this.responder.asset(response, name);
+    this.responder.sendAsset(response, name);
   }
 
   @Get('sign-in')
   signIn(@Res() response: unknown): void {
     // With `signInPage`, the middleware responds before this.
-    this.responder.goTo(response, './now');
+    this.responder.redirect(response, './now');
   }
 
   @Post(':action')
   act(@Param('action') action: string, @Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.form(request, response, (form, actor, view) => this.actions.run(action, form, actor, view));
+    return this.responder.handleForm(request, response, (form, actor, view) =>
+      this.actions.run(action, form, actor, view),
+    );
   }
 }
 

@@ -15,11 +15,11 @@ import {
   type ReplayRequest,
 } from '../../../operations/src';
 import { codeOf, handlerChannels, handlersChannel, hasLanePerHandler, InvalidRequestError } from '../../../queue/src';
-import type { Answer } from './answer';
+import type { DashboardResponse } from './answer';
 import { isRecent, recentOperations, SlowParts } from './page-data';
-import type { Window } from './pages/chart-view';
+import type { ChartWindow } from './pages/chart-view';
 import { handlerPage, handlerWindows } from './pages/handler-page';
-import { deliveriesOf } from './pages/handler-table';
+import { handlerConditions } from './pages/handler-table';
 import { handlersPage } from './pages/handlers-page';
 import { processesPage } from './pages/processes-page';
 import { replayPage } from './pages/replay-page';
@@ -42,23 +42,23 @@ const replayFields = {
  * @param button the name of the form's submit button, whose value is ignored
  * @throws InvalidRequestError
  */
-export function replayRequestOf(form: URLSearchParams, { clock }: View, button: string): ReplayRequest {
+export function readReplayRequest(form: URLSearchParams, { clock }: View, button: string): ReplayRequest {
   const fields = new URLSearchParams([...form].filter(([name]) => name !== button));
   return { handler: '', ...read.fields(fields, replayFields, { zone: clock.zone ?? 'UTC' }) };
 }
 
 /** Maximum number of deliveries, and of failure groups, on the page of a handler. */
-const mostRows = 10;
+const maxHandlerPageRows = 10;
 /** Maximum number of running deliveries that are fetched for a handler's page, to leave rows for ended ones. */
-const mostRunning = 5;
+const maxRunningRows = 5;
 /** The time after a handler's run within which its outcome is usually stored. */
-const storedWithin = 2_000;
+const outcomeStorageDelayMs = 2_000;
 
 /**
  * Ignores the error 42501 (insufficient_privilege) and rethrows others, so that a database role without rights on
  * replays or processes still gets the rest of the page.
  */
-function withoutRight(error: unknown): undefined {
+function ignoreMissingPrivilege(error: unknown): undefined {
   if (codeOf(error) !== '42501') throw error;
 }
 
@@ -74,7 +74,7 @@ export class HandlerPages {
   ) {}
 
   /** Renders the table of all handlers, filtered by name or event type. */
-  async all(view: View, query: URLSearchParams): Promise<Answer> {
+  async list(view: View, query: URLSearchParams): Promise<DashboardResponse> {
     const { event, name: typed = '' } = read.fields(query, { event: 'text', name: 'text' });
     const name = pasted(typed) || undefined;
     const [all, ofEvent, situation] = await Promise.all([
@@ -84,22 +84,26 @@ export class HandlerPages {
     ]);
     const handlers = ofEvent.filter((each) => each.name.toLowerCase().includes(name?.toLowerCase() ?? ''));
     const page = handlersPage(view, { handlers, name, event, events: eventsOf(all) });
-    return { page: new SlowParts().notedOn(page, situation) };
+    return { page: new SlowParts().addTimeoutWarning(page, situation) };
   }
 
   /** Renders the page of the handler that the query names. */
-  async one(view: View, query: URLSearchParams): Promise<Answer> {
+  async show(view: View, query: URLSearchParams): Promise<DashboardResponse> {
     const given = read.fields(query, { name: 'text', channel: handlerChannels, window: handlerWindows });
     if (given.name === undefined) return { goTo: handlersPath };
     const all = await this.table.list();
     const name = choiceIn(given.name, [...new Set(all.map((each) => each.name))]) ?? given.name;
     const [match, secondMatch] = all.filter((each) => each.name === name);
     const channel = given.channel ?? (match && !secondMatch ? match.channel : handlersChannel);
-    return this.pageOf(view, { channel, name }, given.window);
+    return this.renderHandler(view, { channel, name }, given.window);
   }
 
   /** Loads the data of one handler's page, and renders it. */
-  async pageOf(view: View, key: Pick<HandlerView, 'channel' | 'name'>, window: Window = '1h'): Promise<Answer> {
+  async renderHandler(
+    view: View,
+    key: Pick<HandlerView, 'channel' | 'name'>,
+    window: ChartWindow = '1h',
+  ): Promise<DashboardResponse> {
     const { channel, name } = key;
     const { operations } = this;
     const [handler, situation, listed] = await Promise.all([
@@ -109,12 +113,16 @@ export class HandlerPages {
     ]);
     const slow = new SlowParts();
     const [chart, latest, recent, failures, replays = [], processes] = await Promise.all([
-      slow.unlessSlow('the charts', operations.chart({ window, channel, lane: name }), undefined),
-      slow.unlessSlow('the latest deliveries', this.latestOf(view, handler), undefined),
-      slow.unlessSlow('running operations', recentOperations(operations, view), []),
-      slow.unlessSlow('the failures', this.failuresOf(view, handler), []),
-      slow.unlessSlow('replays', operations.replays({ handler: name, limit: 5 }).catch(withoutRight), []),
-      slow.unlessSlow('the processes', operations.processes().catch(withoutRight), undefined),
+      slow.fallBackOnTimeout('the charts', operations.chart({ window, channel, lane: name }), undefined),
+      slow.fallBackOnTimeout('the latest deliveries', this.loadLatestRows(view, handler), undefined),
+      slow.fallBackOnTimeout('running operations', recentOperations(operations, view), []),
+      slow.fallBackOnTimeout('the failures', this.loadFailureGroups(view, handler), []),
+      slow.fallBackOnTimeout(
+        'replays',
+        operations.replays({ handler: name, limit: 5 }).catch(ignoreMissingPrivilege),
+        [],
+      ),
+      slow.fallBackOnTimeout('the processes', operations.processes().catch(ignoreMissingPrivilege), undefined),
     ]);
     // The page can also be opened under a receiver's URL, which accepts other periods, so its links use the handler's.
     const here = `${handlerHref(key)}${window === '1h' ? '' : `&window=${window}`}`;
@@ -137,33 +145,33 @@ export class HandlerPages {
         replays: replays.filter((each) => each.channel === channel && isRecent(each, view)),
       },
     );
-    return { page: slow.notedOn(content, situation) };
+    return { page: slow.addTimeoutWarning(content, situation) };
   }
 
   /**
    * Loads the rows of a handler's "Latest deliveries", running ones first. Those are the oldest of a backlog, so the
    * newest deliveries may not include them.
    */
-  private async latestOf({ canSeePayload }: View, handler: HandlerView): Promise<DeliveryRow[]> {
-    const newest = await this.newestOf(handler);
+  private async loadLatestRows({ canSeePayload }: View, handler: HandlerView): Promise<DeliveryRow[]> {
+    const newest = await this.loadNewestDeliveries(handler);
     let running = newest.filter(({ state }) => state === 'running');
-    if (running.length < Math.min(handler.running, mostRunning)) {
-      const filter = { ...deliveriesOf(handler), state: 'running', limit: mostRunning } as const;
+    if (running.length < Math.min(handler.running, maxRunningRows)) {
+      const filter = { ...handlerConditions(handler), state: 'running', limit: maxRunningRows } as const;
       running = [...(await this.finder.list(filter)).deliveries];
     }
     const others = newest.filter(({ id }) => !running.some((each) => each.id === id));
-    return this.descriptions.rows([...running, ...others].slice(0, mostRows), canSeePayload);
+    return this.descriptions.rows([...running, ...others].slice(0, maxHandlerPageRows), canSeePayload);
   }
 
   /**
    * Loads the newest deliveries of a handler. A list searches only the newest successes of all handlers, so for a
    * handler that runs rarely, this searches again at the time of its last run.
    */
-  private async newestOf(handler: HandlerView): Promise<readonly DeliverySummary[]> {
-    const filter = { ...deliveriesOf(handler), limit: mostRows };
+  private async loadNewestDeliveries(handler: HandlerView): Promise<readonly DeliverySummary[]> {
+    const filter = { ...handlerConditions(handler), limit: maxHandlerPageRows };
     const { deliveries, next } = await this.finder.list(filter);
     if (deliveries.length > 0 || next === undefined || !handler.lastRunAt) return deliveries;
-    const until = new Date(handler.lastRunAt.getTime() + storedWithin);
+    const until = new Date(handler.lastRunAt.getTime() + outcomeStorageDelayMs);
     return (await this.finder.list({ ...filter, until })).deliveries;
   }
 
@@ -171,26 +179,26 @@ export class HandlerPages {
    * Loads the failure groups of one handler. Emails may have no lane, and a group that several email handlers share
    * appears only on the page of all failures.
    */
-  private async failuresOf(view: View, { channel, name }: HandlerView): Promise<FailureGroup[]> {
+  private async loadFailureGroups(view: View, { channel, name }: HandlerView): Promise<FailureGroup[]> {
     const lane = hasLanePerHandler(channel) ? name : undefined;
     const groups = await this.operations.failures({ channel, lane, details: view.canSeePayload });
-    return groups.filter(({ handler }) => handler === name).slice(0, mostRows);
+    return groups.filter(({ handler }) => handler === name).slice(0, maxHandlerPageRows);
   }
 
   /** Renders the list of processes. */
-  async processes(view: View, query: URLSearchParams): Promise<Answer> {
+  async processes(view: View, query: URLSearchParams): Promise<DashboardResponse> {
     read.fields(query, {});
     return { page: processesPage(view, await this.operations.processes()) };
   }
 
   /** Renders the form for replaying events to a handler, with a preview if the query asks for one. */
-  async replay(view: View, query: URLSearchParams): Promise<Answer> {
+  async replay(view: View, query: URLSearchParams): Promise<DashboardResponse> {
     const named = await this.handlers.named(query.get('handler'));
     const handler = named.find(({ channel }) => channel === query.get('channel')) ?? named[0]!;
     const replays = await this.operations.replays({ handler: handler.name, limit: 5 });
     const facts = { handler, replays, values: Object.fromEntries(query) };
     try {
-      const request = replayRequestOf(query, view, 'preview');
+      const request = readReplayRequest(query, view, 'preview');
       const planned = query.has('preview')
         ? { request, preview: await this.operations.previewReplay(request) }
         : undefined;

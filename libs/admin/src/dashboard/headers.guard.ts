@@ -3,7 +3,7 @@ import { HttpAdapterHost } from '@nestjs/core';
 import { type IncomingRequest, refuseForeignReads } from '../../../pages/src';
 
 /** The Content Security Policy. It allows only the dashboard's own scripts and styles, and no embedding in frames. */
-const policy = [
+const contentSecurityPolicy = [
   "default-src 'none'",
   "script-src 'self'",
   "style-src 'self'",
@@ -17,7 +17,7 @@ const policy = [
 /** The security and cache headers of every dashboard page. */
 export const pageHeaders = {
   'Cache-Control': 'no-store',
-  'Content-Security-Policy': policy,
+  'Content-Security-Policy': contentSecurityPolicy,
   'X-Content-Type-Options': 'nosniff',
   'X-Frame-Options': 'DENY',
   'Cross-Origin-Opener-Policy': 'same-origin',

@@ -1,14 +1,14 @@
 import { checksOmitted, type DeliveryOperations, type Operation, type Situation } from '../../../operations/src';
 import { html } from '../../../pages/src';
 import { RequestTimeoutError } from '../../../queue/src';
-import { live, type PageContent, type View } from './view/view';
+import { livePart, type PageContent, type View } from './view/view';
 
 /** How long a bulk operation or replay stays on the page after it has ended. */
-const shownFor = 120_000;
+const endedOperationVisibleMs = 120_000;
 
 /** Whether a bulk operation or replay is still running, or ended so recently that pages show it. */
 export const isRecent = ({ endedAt }: Pick<Operation, 'endedAt'>, { clock }: View): boolean =>
-  endedAt === null || clock.now.getTime() - endedAt.getTime() < shownFor;
+  endedAt === null || clock.now.getTime() - endedAt.getTime() < endedOperationVisibleMs;
 
 /** Loads the bulk operations that are running or have just ended. */
 export async function recentOperations(operations: DeliveryOperations, view: View): Promise<readonly Operation[]> {
@@ -25,11 +25,11 @@ export class SlowParts {
   private readonly names = new Set<string>();
 
   /** Returns the data of a page's part. If its query times out, records the part's name and returns the fallback. */
-  unlessSlow<T, Other>(name: string, answer: Promise<T>, otherwise: Other): Promise<T | Other> {
-    return answer.catch((error: unknown) => {
+  fallBackOnTimeout<T, Fallback>(name: string, query: Promise<T>, fallback: Fallback): Promise<T | Fallback> {
+    return query.catch((error: unknown) => {
       if (!(error instanceof RequestTimeoutError)) throw error;
       this.names.add(name);
-      return otherwise;
+      return fallback;
     });
   }
 
@@ -38,7 +38,7 @@ export class SlowParts {
    *
    * @param situation the result of the health checks, if the page relies on it without showing it
    */
-  notedOn(page: PageContent, situation?: Situation): PageContent {
+  addTimeoutWarning(page: PageContent, situation?: Situation): PageContent {
     const findings = situation ? [situation, ...situation.further] : [];
     if (findings.some(({ kind, error }) => kind === 'database_down' || error === checksOmitted)) {
       this.names.add('some checks for problems');
@@ -46,6 +46,6 @@ export class SlowParts {
     const list = new Intl.ListFormat('en').format([...this.names].toSorted());
     const note =
       list !== '' && html`<p class="notice warn">The database took too long, so this page lacks ${list}.</p>`;
-    return { ...page, main: html`${live('slow', note)} ${page.main}` };
+    return { ...page, main: html`${livePart('slow', note)} ${page.main}` };
   }
 }

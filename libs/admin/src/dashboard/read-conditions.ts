@@ -1,5 +1,5 @@
 import { conditionKinds, type DeliveryConditions, read } from '../../../operations/src';
-import { requireOwnRights } from '../operators';
+import { requireRightToFilter } from '../operators';
 import type { View } from './view/view';
 
 /**
@@ -10,19 +10,19 @@ import type { View } from './view/view';
  * @throws InvalidRequestError for an unknown key or an invalid value
  * @throws ForbiddenException for a customer, unless the user may see recipients
  */
-export function conditionsOf(
+export function readConditions(
   query: URLSearchParams,
   { clock, canSeePayload }: View,
-  others: readonly string[] = [],
+  otherKeys: readonly string[] = [],
 ): DeliveryConditions {
   const kinds = {
     ...conditionKinds,
     withoutLane: 'flag' as const,
-    ...Object.fromEntries(others.map((name) => [name, 'any' as const])),
+    ...Object.fromEntries(otherKeys.map((name) => [name, 'any' as const])),
   };
   const fields = Object.entries(read.fields(query, kinds, { zone: clock.zone ?? 'UTC' }));
-  const { withoutLane, ...conditions } = Object.fromEntries(fields.filter(([name]) => !others.includes(name)));
-  requireOwnRights(conditions, canSeePayload);
+  const { withoutLane, ...conditions } = Object.fromEntries(fields.filter(([name]) => !otherKeys.includes(name)));
+  requireRightToFilter(conditions, canSeePayload);
   return withoutLane ? { lane: '', ...conditions } : conditions;
 }
 
@@ -31,7 +31,7 @@ export function conditionsOf(
  *
  * @throws InvalidRequestError
  */
-export function onlyOne(query: URLSearchParams, key: string): string {
+export function readSingleValue(query: URLSearchParams, key: string): string {
   const values = query.getAll(key);
   if (values.length > 1) read.refuse(key, 'must be given once');
   return read.text(values[0] ?? '', key);

@@ -1,7 +1,7 @@
-import type { Answer } from './answer';
+import type { DashboardResponse } from './answer';
 
 /** How long the response to a form is kept after it is ready, for a second submission of the same form. */
-const keptFor = 10_000;
+const responseRetentionMs = 10_000;
 
 /**
  * Makes a double click act once, also without scripts: the second request gets the answer of the first. If it reaches
@@ -9,21 +9,21 @@ const keptFor = 10_000;
  */
 export class SentForms {
   /** The responses to recently submitted forms, by deduplication key. */
-  private readonly answers = new Map<string, Promise<Answer>>();
+  private readonly responses = new Map<string, Promise<DashboardResponse>>();
 
   /**
    * Runs `work`, unless the same form was just submitted. In that case, returns the response to the first.
    *
    * @param key identifies the user, the page that was served, and the fields. Without it, `work` always runs
    */
-  once(key: string | undefined, work: () => Promise<Answer>): Promise<Answer> {
+  runOnce(key: string | undefined, work: () => Promise<DashboardResponse>): Promise<DashboardResponse> {
     if (key === undefined) return work();
-    const known = this.answers.get(key);
-    if (known) return known;
+    const firstResponse = this.responses.get(key);
+    if (firstResponse) return firstResponse;
     const answer = work();
-    this.answers.set(key, answer);
-    const forget = (): boolean => this.answers.delete(key);
-    answer.then(() => setTimeout(forget, keptFor).unref(), forget);
+    this.responses.set(key, answer);
+    const forget = (): boolean => this.responses.delete(key);
+    answer.then(() => setTimeout(forget, responseRetentionMs).unref(), forget);
     return answer;
   }
 }

@@ -27,38 +27,38 @@ import { adminPathToken } from '../../../queue/src';
 import { pageHeaders } from './headers.guard';
 import { signInPage } from './pages/other-pages';
 import { Clock } from './view/clock';
-import { assetOf, documentWith } from './view/frame';
-import { isPage } from './view/links';
+import { findAsset, renderDocument } from './view/frame';
+import { isReturnAddress } from './view/links';
 
 // Guards that accept only `Authorization: Bearer` refuse browsers, which don't send it by themselves. The sign-in page
 // keeps the user's token in a cookie, and each request to the dashboard gets the header from it. So the application's
 // guards still decide about every request, and access ends when the token expires or is revoked.
 
 /** Whether the sign-in page has set the token of this request. */
-export const hasSignedIn = (request: IncomingRequest): boolean => Boolean(cookieOf(request, cookieName));
+export const hasSignedIn = (request: IncomingRequest): boolean => Boolean(cookieOf(request, accessCookieName));
 
 /**
  * The cookie that holds the access token. Browsers send it only to the dashboard: without `Path`, a cookie applies to
  * the folder of the page that sets it.
  */
-const cookieName = 'nest-deliveries-access';
+const accessCookieName = 'nest-deliveries-access';
 
 /** The characters of tokens in an `Authorization` header (RFC 6750). */
 const tokenPattern = /^[\w.~+/-]+=*$/;
 
 /** Maximum length of an access token, in characters. Browsers drop larger cookies. */
-const longest = 3_800;
+const maxTokenLength = 3_800;
 
 /** Node's own response object, which the sign-in middleware gets on both Express and Fastify. */
-type Answer = ServerResponse & { readonly req: IncomingMessage };
+type RawResponse = ServerResponse & { readonly req: IncomingMessage };
 
 /**
  * Serves the sign-in page, sign-out and assets, and gives all other requests an `Authorization` header from the cookie.
  * It runs before all guards, global ones included.
  */
-async function middleware(
+async function signInMiddleware(
   request: IncomingMessage & IncomingRequest,
-  response: Answer,
+  response: RawResponse,
   next: (error?: unknown) => void,
 ): Promise<void> {
   const path = pathOf(request);
@@ -67,18 +67,18 @@ async function middleware(
     if (assetName !== undefined && request.method === 'GET') sendAsset(response, assetName);
     else if (request.method === 'POST' && /\/sign-out\/?$/.test(path)) await signOut(request, response);
     else if (!/\/sign-in\/?$/.test(path)) {
-      const token = cookieOf(request, cookieName);
+      const token = cookieOf(request, accessCookieName);
       if (token && request.headers.authorization === undefined) request.headers.authorization = `Bearer ${token}`;
       next();
     } else if (request.method === 'POST') await signIn(request, response);
-    else showForm(request, response, queryOf(request).has('refused') ? 'This token is not accepted.' : undefined);
+    else sendSignInPage(request, response, queryOf(request).has('refused') ? 'This token is not accepted.' : undefined);
   } catch (error) {
     next(error);
   }
 }
 
-function sendAsset(response: Answer, name: string): void {
-  const asset = assetOf(name);
+function sendAsset(response: RawResponse, name: string): void {
+  const asset = findAsset(name);
   response.statusCode = asset ? 200 : 404;
   response.setHeader('X-Content-Type-Options', 'nosniff');
   if (asset) {
@@ -88,43 +88,46 @@ function sendAsset(response: Answer, name: string): void {
 }
 
 /** Handles the sign-in form: stores the pasted access token in a cookie, and redirects to the dashboard. */
-async function signIn(request: IncomingMessage & IncomingRequest, response: Answer): Promise<void> {
+async function signIn(request: IncomingMessage & IncomingRequest, response: RawResponse): Promise<void> {
   const form = await readForm(request);
   const access = (form.get('access') ?? '').trim().replace(/^bearer\s+/i, '');
-  if (whyForeign(request, form) !== undefined) return showForm(request, response, 'The form was outdated. Try again.');
-  if (!tokenPattern.test(access)) return showForm(request, response, 'This is not an access token.');
-  if (access.length > longest) return showForm(request, response, `The token is longer than ${longest} characters.`);
-  goTo(request, response, { cookie: access, page: pageIn(form.get('back')) });
+  if (whyForeign(request, form) !== undefined)
+    return sendSignInPage(request, response, 'The form was outdated. Try again.');
+  if (!tokenPattern.test(access)) return sendSignInPage(request, response, 'This is not an access token.');
+  if (access.length > maxTokenLength)
+    return sendSignInPage(request, response, `The token is longer than ${maxTokenLength} characters.`);
+  redirectWithCookie(request, response, { cookie: access, page: returnPage(form.get('back')) });
 }
 
-async function signOut(request: IncomingMessage & IncomingRequest, response: Answer): Promise<void> {
+async function signOut(request: IncomingMessage & IncomingRequest, response: RawResponse): Promise<void> {
   const form = await readForm(request);
-  if (whyForeign(request, form) !== undefined) return showForm(request, response, 'The form was outdated. Try again.');
-  goTo(request, response, { cookie: '; Max-Age=0', page: 'sign-in' });
+  if (whyForeign(request, form) !== undefined)
+    return sendSignInPage(request, response, 'The form was outdated. Try again.');
+  redirectWithCookie(request, response, { cookie: '; Max-Age=0', page: 'sign-in' });
 }
 
 /** Sets or clears the cookie with the access token, and redirects to a page of the dashboard. */
-function goTo(
+function redirectWithCookie(
   request: IncomingMessage & IncomingRequest,
-  response: Answer,
+  response: RawResponse,
   to: { cookie: string; page: string },
 ): void {
   const isEncrypted = 'encrypted' in request.socket || headerOf(request, 'x-forwarded-proto') === 'https';
   response.statusCode = 303;
   const secure = isEncrypted ? '; Secure' : '';
-  response.setHeader('Set-Cookie', `${cookieName}=${to.cookie}; HttpOnly; SameSite=Strict${secure}`);
+  response.setHeader('Set-Cookie', `${accessCookieName}=${to.cookie}; HttpOnly; SameSite=Strict${secure}`);
   response.setHeader('Location', `./${to.page}`);
   response.end();
 }
 
 /** Sends the sign-in page, with the status 401 if there is a problem to show. */
-function showForm(request: IncomingRequest, response: Answer, problem: string | undefined): void {
+function sendSignInPage(request: IncomingRequest, response: RawResponse, problem: string | undefined): void {
   const { token, cookie } = formToken(request);
   const view = {
     root: './',
-    here: pageIn(queryOf(request).get('back')),
+    here: returnPage(queryOf(request).get('back')),
     token,
-    clock: Clock.of(request),
+    clock: Clock.fromRequest(request),
     canAct: false,
     canSeePayload: false,
     canSignOut: false,
@@ -134,11 +137,11 @@ function showForm(request: IncomingRequest, response: Answer, problem: string | 
   for (const [name, value] of Object.entries(pageHeaders)) response.setHeader(name, value);
   if (cookie !== undefined) response.setHeader('Set-Cookie', cookie);
   response.setHeader('Content-Type', 'text/html; charset=utf-8');
-  response.end(documentWith(signInPage(view), view));
+  response.end(renderDocument(signInPage(view), view));
 }
 
 /** The page to open after signing in: `back` if it is a page of the dashboard, and otherwise the overview. */
-const pageIn = (back: string | null): string => (back !== null && isPage(back) ? back : 'now');
+const returnPage = (back: string | null): string => (back !== null && isReturnAddress(back) ? back : 'now');
 
 /** Sends browsers that a guard refused to the sign-in page. */
 @Catch(UnauthorizedException, ForbiddenException)
@@ -165,14 +168,16 @@ export class SignInFilter extends BaseExceptionFilter implements ExceptionFilter
     const here = path.slice(start);
     const folder = here === '' ? this.routes.folderFromStart(request) : './';
     const query = queryOf(request).toString();
-    const asked = new URLSearchParams({ back: request.method === 'GET' ? `${here}${query && `?${query}`}` : 'now' });
-    if (cookieOf(request, cookieName)) asked.set('refused', '');
+    const signInQuery = new URLSearchParams({
+      back: request.method === 'GET' ? `${here}${query && `?${query}`}` : 'now',
+    });
+    if (cookieOf(request, accessCookieName)) signInQuery.set('refused', '');
     const { httpAdapter } = this.host;
     const response: unknown = context.switchToHttp().getResponse();
     httpAdapter.setHeader(
       response,
       'Location',
-      `${'../'.repeat(here.split('/').length - 1) || folder}sign-in?${asked.toString()}`,
+      `${'../'.repeat(here.split('/').length - 1) || folder}sign-in?${signInQuery.toString()}`,
     );
     httpAdapter.reply(response, '', 303);
   }
@@ -183,7 +188,7 @@ export function signInModule(controller: Type): Type {
   @Module({})
   class SignInModule implements NestModule {
     configure(consumer: MiddlewareConsumer): void {
-      consumer.apply(middleware).forRoutes(controller);
+      consumer.apply(signInMiddleware).forRoutes(controller);
     }
   }
   return SignInModule;

@@ -6,7 +6,7 @@ import { link, type View } from '../view/view';
 import { durationText, deliveriesText, numberText, percentText } from '../view/words';
 import { hourMs, minuteMs } from '../../../../utils/src';
 
-const attemptsOf = ({ succeeded, retried, failed }: ChartBucket): number => succeeded + retried + failed;
+const countAttempts = ({ succeeded, retried, failed }: ChartBucket): number => succeeded + retried + failed;
 
 /** The sums and averages over all buckets of a chart. */
 export interface Totals {
@@ -18,27 +18,27 @@ export interface Totals {
   readonly latency: string | undefined;
 }
 
-export function totalsOf({ buckets }: Chart): Totals {
+export function chartTotals({ buckets }: Chart): Totals {
   const sum = (getValue: (bucket: ChartBucket) => number): number =>
     buckets.reduce((total, bucket) => total + getValue(bucket), 0);
   const succeeded = sum((bucket) => bucket.succeeded);
-  const attempts = sum(attemptsOf);
+  const attempts = sum(countAttempts);
   if (attempts === 0) return { succeeded, attempts, rate: undefined, latency: undefined };
-  const took = sum((each) => (each.averageMs ?? 0) * attemptsOf(each));
+  const totalMs = sum((each) => (each.averageMs ?? 0) * countAttempts(each));
   return {
     succeeded,
     attempts,
     rate: percentText((succeeded / attempts) * 100),
-    latency: durationText(took / attempts),
+    latency: durationText(totalMs / attempts),
   };
 }
 
 /** Maps each bucket to a point of a chart, labelled with the bucket's start time. */
-const pointsOf = (view: View, { buckets }: Chart, of: (bucket: ChartBucket) => Omit<Point, 'label'>): Point[] =>
-  buckets.map((bucket) => ({ label: view.clock.text(bucket.from), ...of(bucket) }));
+const chartPoints = (view: View, { buckets }: Chart, toPoint: (bucket: ChartBucket) => Omit<Point, 'label'>): Point[] =>
+  buckets.map((bucket) => ({ label: view.clock.text(bucket.from), ...toPoint(bucket) }));
 
 /** The length of a chart's bucket in words, such as `hour` or `10 minutes`. */
-function stepText(ms: number): string {
+function bucketLengthText(ms: number): string {
   const isWholeHours = ms % hourMs === 0;
   const count = ms / (isWholeHours ? hourMs : minuteMs);
   const unit = isWholeHours ? 'hour' : 'minute';
@@ -47,9 +47,9 @@ function stepText(ms: number): string {
 
 /** Renders attempts over time as bars that link to their deliveries. Dragging across several selects their period. */
 export function attemptsChart(view: View, chart: Chart, conditions: DeliveryConditions = {}): Html {
-  const { succeeded, attempts } = totalsOf(chart);
+  const { succeeded, attempts } = chartTotals(chart);
   return timeChart({
-    title: `Attempts per ${stepText(chart.bucketMs)}`,
+    title: `Attempts per ${bucketLengthText(chart.bucketMs)}`,
     summary: `${numberText(succeeded)} succeeded, ${numberText(attempts - succeeded)} failed`,
     kind: 'bars',
     series: [
@@ -57,7 +57,7 @@ export function attemptsChart(view: View, chart: Chart, conditions: DeliveryCond
       { label: 'Failed, to be retried', tone: 'warn' },
       { label: 'Failed, given up', tone: 'bad' },
     ],
-    points: pointsOf(view, chart, (bucket) => {
+    points: chartPoints(view, chart, (bucket) => {
       // An operator who selects a time with failures wants to see those.
       const status = bucket.failed > 0 ? ({ status: 'failed' } as const) : {};
       return {
@@ -72,11 +72,11 @@ export function attemptsChart(view: View, chart: Chart, conditions: DeliveryCond
 export const rateChart = (view: View, chart: Chart): Html =>
   timeChart({
     title: 'Success rate',
-    summary: totalsOf(chart).rate?.concat(' of attempts') ?? 'No attempts',
+    summary: chartTotals(chart).rate?.concat(' of attempts') ?? 'No attempts',
     kind: 'line',
     series: [{ label: 'Success rate', tone: 'good' }],
-    points: pointsOf(view, chart, (bucket) => ({
-      values: [attemptsOf(bucket) === 0 ? null : (bucket.succeeded / attemptsOf(bucket)) * 100],
+    points: chartPoints(view, chart, (bucket) => ({
+      values: [countAttempts(bucket) === 0 ? null : (bucket.succeeded / countAttempts(bucket)) * 100],
     })),
     format: percentText,
     top: 100,
@@ -85,29 +85,29 @@ export const rateChart = (view: View, chart: Chart): Html =>
 export const latencyChart = (view: View, chart: Chart, title = 'Latency'): Html =>
   timeChart({
     title,
-    summary: totalsOf(chart).latency?.concat(' on average') ?? 'No attempts',
+    summary: chartTotals(chart).latency?.concat(' on average') ?? 'No attempts',
     kind: 'line',
     series: [{ label: `Average ${title.toLowerCase()}`, tone: 'info' }],
-    points: pointsOf(view, chart, ({ averageMs }) => ({ values: [averageMs ?? null] })),
+    points: chartPoints(view, chart, ({ averageMs }) => ({ values: [averageMs ?? null] })),
     format: durationText,
   });
 
 /** The periods that a page can show, with their labels. */
-export const windows = { '1h': 'Hour', '6h': '6 hours', '1d': 'Day', '2d': '2 days', '7d': 'Week' } as const;
+export const windowLabels = { '1h': 'Hour', '6h': '6 hours', '1d': 'Day', '2d': '2 days', '7d': 'Week' } as const;
 /** The period that a page's charts cover. */
-export type Window = keyof typeof windows;
+export type ChartWindow = keyof typeof windowLabels;
 
 /** Names the period of a chart in a sentence, such as `last 6 hours`. */
-export const lastText = (window: Window): string => `last ${windows[window].toLowerCase()}`;
+export const windowText = (window: ChartWindow): string => `last ${windowLabels[window].toLowerCase()}`;
 
 /** Renders the tabs that switch the period of a page's charts. */
-export const windowTabs = (view: View, offered: readonly Window[], current: Window): Html => {
+export const windowTabs = (view: View, offered: readonly ChartWindow[], current: ChartWindow): Html => {
   const [path, query] = view.here.split('?');
   const kept = Object.fromEntries(new URLSearchParams(query));
   return tabs(
     'Time shown',
     offered.map((window) => ({
-      label: windows[window],
+      label: windowLabels[window],
       href: view.root + withQuery(path!, { ...kept, window }),
       isCurrent: window === current,
     })),

@@ -1,13 +1,13 @@
 import { bodyView, html, type Html } from '../../../../pages/src';
 import type { DeliveryDetail } from '../../../../operations/src';
-import { jsonExcerpt, mostShown } from '../view/json-excerpt';
+import { jsonExcerpt, maxExcerptChars } from '../view/json-excerpt';
 import type { View } from '../view/view';
 
 /** The size up to which a delivery's page shows its body. It is limited because each refresh fetches the page again. */
-const largestBody = 2 * 1_024 * 1_024;
+const maxShownBodyBytes = 2 * 1_024 * 1_024;
 
 /** The labels of the viewer for a delivery's body. */
-const texts = { label: 'Content', raw: 'Raw', copy: 'Copy', copied: 'Copied', download: 'Download' };
+const bodyViewerLabels = { label: 'Content', raw: 'Raw', copy: 'Copy', copied: 'Copied', download: 'Download' };
 
 /** Renders a delivery's body as it was sent or received, or else its payload. */
 export function contentView({ canSeePayload }: View, { content, payload, body }: DeliveryDetail): Html {
@@ -17,7 +17,7 @@ export function contentView({ canSeePayload }: View, { content, payload, body }:
     </p>`;
   }
   const bytes = body && Buffer.from(body.text, body.encoding);
-  if (bytes && bytes.length <= largestBody) return bodyView(bytes, texts, mostShown);
+  if (bytes && bytes.length <= maxShownBodyBytes) return bodyView(bytes, bodyViewerLabels, maxExcerptChars);
   const note = bytes
     ? html`The command <code>show --raw</code> prints the whole body.`
     : body === null && 'The body was deleted, or this process has no key for it. This is what the delivery stores:';

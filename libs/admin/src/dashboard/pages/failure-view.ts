@@ -8,25 +8,25 @@ import {
   type Operation,
 } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
-import { handlerHref, handlersPath, messageHref, messagesHref, queryOf, receiverHref } from '../view/links';
-import { empty, form, link, live, type PageContent, type View } from '../view/view';
-import { isolated, numberText } from '../view/words';
+import { handlerHref, handlersPath, messageHref, messagesHref, conditionsToQuery, receiverHref } from '../view/links';
+import { emptyState, form, link, livePart, type PageContent, type View } from '../view/view';
+import { bidiIsolated, numberText } from '../view/words';
 import { operationsView, refreshIntervalMs } from './operation-view';
 
 /** The details of the error of an attempt or of a failure group. */
-type Thrown = Pick<FailureGroup, 'error' | 'statusCode' | 'message' | 'stack'> & {
+type ErrorDetails = Pick<FailureGroup, 'error' | 'statusCode' | 'message' | 'stack'> & {
   readonly errorClass?: string | null;
   readonly place?: string | null;
 };
 
 /** Returns the attempt that caused the delivery's last error, if that error was a thrown exception. */
-export function lastThrown({ attemptRows, lastError }: DeliveryDetail): AttemptView | undefined {
+export function lastThrowingAttempt({ attemptRows, lastError }: DeliveryDetail): AttemptView | undefined {
   const last = attemptRows.findLast(({ error }) => error === lastError);
   return last?.place === undefined ? undefined : last;
 }
 
 /** The display name of an error, such as `TypeError` or `TypeError (ECONNREFUSED)`. */
-export function errorName({ error, errorClass }: Thrown): string {
+export function errorName({ error, errorClass }: ErrorDetails): string {
   if (!errorClass) return causeOf(error) === 'answer' ? `Answered ${error}` : errorInWords(error);
   return errorClass === error ? error : `${errorClass} (${error})`;
 }
@@ -36,21 +36,21 @@ export function errorName({ error, errorClass }: Thrown): string {
  *
  * @param isExample whether the status and the message are those of one among several deliveries
  */
-function summaryOf(thrown: Thrown, isExample: boolean): Html {
+function errorSummary(thrown: ErrorDetails, isExample: boolean): Html {
   const { message, statusCode } = thrown;
   const status = statusCode !== undefined && `status ${statusCode}`;
-  const said = message ? html`<bdi>${message}</bdi>${status && ` (${status})`}` : status;
+  const detail = message ? html`<bdi>${message}</bdi>${status && ` (${status})`}` : status;
   const name = html`<b>${errorName(thrown)}</b>`;
-  return isExample && said
+  return isExample && detail
     ? html`<p>${name}</p>
-        <p><span class="dim">For example, the latest:</span> ${said}</p>`
-    : html`<p>${name}${said && html`: ${said}`}</p>`;
+        <p><span class="dim">For example, the latest:</span> ${detail}</p>`
+    : html`<p>${name}${detail && html`: ${detail}`}</p>`;
 }
 
 /** Renders an error with its source location and stack. `below` goes between the two. */
-const thrownView = (thrown: Thrown, below: HtmlValue, isExample = false): Html =>
+const errorView = (thrown: ErrorDetails, below: HtmlValue, isExample = false): Html =>
   html`<div class="thrown">
-    ${summaryOf(thrown, isExample)}
+    ${errorSummary(thrown, isExample)}
     ${thrown.place && html`<p><code>${thrown.place}</code></p>`} ${below}
     ${
       thrown.stack &&
@@ -66,15 +66,18 @@ const detailsHint = html`The module option <code>errorDetails</code> keeps the m
 
 /** Renders the card with a delivery's last error, if its code threw one. */
 export function errorCard(view: View, delivery: DeliveryDetail): Html | undefined {
-  const thrown = lastThrown(delivery);
+  const thrown = lastThrowingAttempt(delivery);
   if (!thrown) return undefined;
-  const same = messagesHref({ channel: delivery.channel, error: thrown.error, place: thrown.place });
+  const sameErrorHref = messagesHref({ channel: delivery.channel, error: thrown.error, place: thrown.place });
   const hint = view.canSeePayload
     ? detailsHint
     : html`To see the message and the stack, you need the right to see payloads (<code>canSeePayload</code>), and the module option <code>errorDetails</code> must keep them.`;
   return card(
-    { title: 'Error', beside: html`<a class="button slim" href="${view.root}${same}">All with this error</a>` },
-    thrownView(thrown, thrown.message === undefined && html`<p class="dim">${hint}</p>`),
+    {
+      title: 'Error',
+      beside: html`<a class="button slim" href="${view.root}${sameErrorHref}">All with this error</a>`,
+    },
+    errorView(thrown, thrown.message === undefined && html`<p class="dim">${hint}</p>`),
   );
 }
 
@@ -84,11 +87,11 @@ function ownerLink(view: View, { receiver, handler }: FailureGroup): Html {
   if (handler) return link(view, handlerHref({ channel, name: handler }), handler);
   return hasHandlers(channel)
     ? link(view, handlersPath, 'Several handlers')
-    : link(view, receiverHref(receiver), isolated(name));
+    : link(view, receiverHref(receiver), bidiIsolated(name));
 }
 
 /** Renders one failure group with its error, its counts and a retry button. */
-function groupView(view: View, group: FailureGroup): Html {
+function failureGroupView(view: View, group: FailureGroup): Html {
   const { retrying, failed, capped, lastAt, deliveryId, conditions } = group;
   const counts = (
     [
@@ -107,19 +110,19 @@ function groupView(view: View, group: FailureGroup): Html {
   ];
   const label = `Retry ${capped ? 'all' : numberText(retrying + failed)}`;
   return html`<li>
-    ${thrownView(group, html`<p class="about">${facts}</p>`, retrying + failed > 1)}
-    ${form(view, 'retry-group', queryOf(conditions), html`<button class="slim">${label}</button>`)}
+    ${errorView(group, html`<p class="about">${facts}</p>`, retrying + failed > 1)}
+    ${form(view, 'retry-group', conditionsToQuery(conditions), html`<button class="slim">${label}</button>`)}
   </li>`;
 }
 
-export const groupList = (view: View, groups: readonly FailureGroup[]): Html =>
+export const failureGroupList = (view: View, groups: readonly FailureGroup[]): Html =>
   html`<ul class="rows failures">
-    ${groups.map((group) => groupView(view, group))}
+    ${groups.map((group) => failureGroupView(view, group))}
   </ul>
-  ${view.canSeePayload && lackMessages(groups) && html`<footer><span>${detailsHint}</span></footer>`}`;
+  ${view.canSeePayload && lackErrorMessages(groups) && html`<footer><span>${detailsHint}</span></footer>`}`;
 
 /** Whether there are groups with thrown errors, and none of them has a stored error message. */
-function lackMessages(groups: readonly FailureGroup[]): boolean {
+function lackErrorMessages(groups: readonly FailureGroup[]): boolean {
   const thrown = groups.filter(({ place }) => place !== null);
   return thrown.length > 0 && thrown.every(({ message }) => message === undefined);
 }
@@ -134,7 +137,9 @@ export interface FailuresFacts {
 
 export function failuresPage(view: View, { groups, hasMore, operations }: FailuresFacts): PageContent {
   const list =
-    groups.length > 0 ? groupList(view, groups) : empty('No failures', 'No delivery has failed or is being retried.');
+    groups.length > 0
+      ? failureGroupList(view, groups)
+      : emptyState('No failures', 'No delivery has failed or is being retried.');
   return {
     title: 'Failures',
     nav: 'failures',
@@ -147,6 +152,6 @@ export function failuresPage(view: View, { groups, hasMore, operations }: Failur
       ],
     })}
     ${operationsView(view, operations)}
-    ${live('failures', card({ isFlush: true }, list, hasMore && html`<footer>Smaller groups are on the pages of their handlers${!view.hasOnlyHandlers && ' and receivers'}.</footer>`))}`,
+    ${livePart('failures', card({ isFlush: true }, list, hasMore && html`<footer>Smaller groups are on the pages of their handlers${!view.hasOnlyHandlers && ' and receivers'}.</footer>`))}`,
   };
 }

@@ -1,9 +1,9 @@
 import { card, heading, html, type Html } from '../../../../pages/src';
 import { conditionNames, conditionTexts, type DeliveryConditions } from '../../../../operations/src';
-import { queryOf } from '../view/links';
-import { hidden, link, type PageContent, type View } from '../view/view';
+import { conditionsToQuery } from '../view/links';
+import { hiddenInputs, link, type PageContent, type View } from '../view/view';
 
-type Name = keyof DeliveryConditions;
+type ConditionName = keyof DeliveryConditions;
 
 /** The state of the filter form above the list of deliveries. */
 export interface Filter {
@@ -15,7 +15,7 @@ export interface Filter {
 }
 
 /** The label of a condition in the filter form and on its chip. */
-export function labelOf({ hasOnlyHandlers }: View, name: Name): string {
+export function conditionLabel({ hasOnlyHandlers }: View, name: ConditionName): string {
   // Operators know receivers; lanes are how channels separate them.
   if (name === 'lane') return hasOnlyHandlers ? 'Handler' : 'Receiver';
   return name === 'channel' && hasOnlyHandlers ? 'Among' : conditionTexts[name].label;
@@ -23,15 +23,15 @@ export function labelOf({ hasOnlyHandlers }: View, name: Name): string {
 
 /** Converts conditions to the values of the filter form's fields, with times in the user's time zone. */
 export const filterValues = (view: View, conditions: DeliveryConditions): Filter['values'] => ({
-  ...queryOf(conditions),
+  ...conditionsToQuery(conditions),
   ...(conditions.from && { from: view.clock.input(conditions.from) }),
   ...(conditions.until && { until: view.clock.input(conditions.until) }),
 });
 
 /** The visible fields of the filter form in an application that has only handlers. */
-const forHandlers: readonly Name[] = ['handler', 'error', 'orderingKey', 'eventId', 'from', 'until'];
+const handlerFilterFields: readonly ConditionName[] = ['handler', 'error', 'orderingKey', 'eventId', 'from', 'until'];
 /** The visible fields of the filter form in an application that has other channels besides handlers. */
-const forAll: readonly Name[] = [
+const allFilterFields: readonly ConditionName[] = [
   'channel',
   'handler',
   'lane',
@@ -46,38 +46,38 @@ const forAll: readonly Name[] = [
 /** Renders the filter form. Conditions that only links can set are hidden fields, unless the filter is invalid. */
 export function filterForm(view: View, { values, channels, error }: Filter): Html {
   const { channel } = values;
-  const known = channel === undefined || channels.includes(channel) ? channels : [...channels, channel];
-  const always = view.hasOnlyHandlers ? forHandlers : forAll;
-  const others = conditionNames.filter((name) => name in values && !always.includes(name));
-  const mark = (name: Name): Html | false =>
+  const channelChoices = channel === undefined || channels.includes(channel) ? channels : [...channels, channel];
+  const visibleFields = view.hasOnlyHandlers ? handlerFilterFields : allFilterFields;
+  const others = conditionNames.filter((name) => name in values && !visibleFields.includes(name));
+  const invalidAttributes = (name: ConditionName): Html | false =>
     error?.path === name && html`aria-invalid="true" aria-describedby="refused"`;
-  const field = (name: Name): Html => {
+  const field = (name: ConditionName): Html => {
     const value = values[name] ?? '';
     // A `datetime-local` input would drop a value that it can't parse.
     const isTime =
       (name === 'from' || name === 'until') && error?.path !== name && /^$|^[\d-]{10}T[\d:]{5}$/.test(value);
-    return html`<label>${labelOf(view, name)}<input type="${isTime ? 'datetime-local' : 'text'}" name="${name}" value="${value}" autocomplete="off" ${mark(name)} /></label>`;
+    return html`<label>${conditionLabel(view, name)}<input type="${isTime ? 'datetime-local' : 'text'}" name="${name}" value="${value}" autocomplete="off" ${invalidAttributes(name)} /></label>`;
   };
   const select = html`<label
     >Channel
-    <select name="channel" ${mark('channel')}>
+    <select name="channel" ${invalidAttributes('channel')}>
       <option value="">All</option>
-      ${known.map((name) => html`<option value="${name}" ${name === channel && html`selected`}>${name}</option>`)}
+      ${channelChoices.map((name) => html`<option value="${name}" ${name === channel && html`selected`}>${name}</option>`)}
     </select>
   </label>`;
   return html`<details class="filter" ${error && html`open`}>
     <summary class="button slim" ${error && html`hidden`}>Filter</summary>
     <form action="${view.root}messages">
-      ${always.map((name) => (name === 'channel' ? select : field(name)))}
-      ${others.map((name) => (error ? field(name) : hidden({ [name]: values[name] })))}
-      ${hidden({ withoutLane: values.withoutLane })}
+      ${visibleFields.map((name) => (name === 'channel' ? select : field(name)))}
+      ${others.map((name) => (error ? field(name) : hiddenInputs({ [name]: values[name] })))}
+      ${hiddenInputs({ withoutLane: values.withoutLane })}
       <button class="key">Apply</button>
     </form>
   </details>`;
 }
 
 /** Renders the page that replaces the list if its filter is invalid, with the form as it was filled in. */
-export const refusedFilterPage = (view: View, filter: Required<Filter>): PageContent => ({
+export const invalidFilterPage = (view: View, filter: Required<Filter>): PageContent => ({
   title: 'Check the filter',
   nav: 'messages',
   main: html`${heading({ above: link(view, 'messages', 'Deliveries'), title: 'Check the filter' })}

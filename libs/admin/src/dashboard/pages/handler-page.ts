@@ -15,14 +15,21 @@ import {
 import { card, heading, html, type Html, type HtmlValue, stats } from '../../../../pages/src';
 import type { Sentence } from '../view/clock';
 import { handlersPath, messagesHref } from '../view/links';
-import { empty, link, live, type PageContent, type View } from '../view/view';
-import { isolated, numberText } from '../view/words';
-import { attemptsChart, latencyChart, type Window, windowTabs } from './chart-view';
-import { groupList } from './failure-view';
+import { emptyState, link, livePart, type PageContent, type View } from '../view/view';
+import { bidiIsolated, numberText } from '../view/words';
+import { attemptsChart, latencyChart, type ChartWindow, windowTabs } from './chart-view';
+import { failureGroupList } from './failure-view';
 import { handlerButtons } from './handler-buttons';
 import { settingsCard } from './handler-settings';
-import { deliveriesOf, handlerBadge, soonText, sourcesView, stateStats, takesText } from './handler-table';
-import { messageTable, rowOf, subjectHint } from './message-table';
+import {
+  handlerConditions,
+  handlerBadge,
+  timeLeftText,
+  sourcesView,
+  stateStats,
+  averageDurationText,
+} from './handler-table';
+import { messageTable, deliveryRow, subjectHint } from './message-table';
 import type { Hindrances } from './message-words';
 import { operationsView, refreshIntervalMs } from './operation-view';
 import { replayLink } from './processes-page';
@@ -41,7 +48,7 @@ export interface HandlerFacts {
   readonly latest: readonly DeliveryRow[] | undefined;
   /** The processes of all applications. Missing if the query timed out or was not permitted. */
   readonly processes: readonly ProcessView[] | undefined;
-  readonly window: Window;
+  readonly window: ChartWindow;
   readonly hindrances: Hindrances;
   readonly operations: readonly Operation[];
   readonly failures: readonly FailureGroup[];
@@ -52,39 +59,39 @@ export interface HandlerFacts {
 export const handlerWindows = ['1h', '6h', '1d', '2d'] as const;
 
 /** Maximum number of processes that a handler's page lists. */
-const mostProcesses = 10;
+const maxListedProcesses = 10;
 
 /** Renders the page of one handler, with its deliveries, settings and processes. */
 export function handlerPage(view: View, facts: HandlerFacts): PageContent {
   const { handler, listed, operations, failures, processes } = facts;
-  const takes = { label: 'Average', value: takesText(handler) ?? '–', note: 'per run' };
+  const averageStat = { label: 'Average', value: averageDurationText(handler) ?? '–', note: 'per run' };
   return {
     title: handler.name,
     nav: handlersPath,
     refresh: refreshIntervalMs(operations),
     main: html`${heading({
       above: link(view, handlersPath, 'Handlers'),
-      title: isolated(handler.name),
+      title: bidiIsolated(handler.name),
       badge: handlerBadge(handler),
-      details: [runsOn(view, handler), ...troubleOf(facts).map((text) => view.clock.sentence(text))],
+      details: [triggerSentence(view, handler), ...problemSentences(facts).map((text) => view.clock.sentence(text))],
       actions: [...handlerButtons(view, handler), listed && replayLink(view, listed)],
       isLive: true,
     })}
     ${operationsView(view, operations)} ${replaysView(view, facts.replays)}
-    ${live('numbers', stats([...stateStats(view, [handler], deliveriesOf(handler)), takes]))}
-    ${live('failures', failures.length > 0 && card({ title: 'Failures', isFlush: true }, groupList(view, failures)))}
+    ${livePart('numbers', stats([...stateStats(view, [handler], handlerConditions(handler)), averageStat]))}
+    ${livePart('failures', failures.length > 0 && card({ title: 'Failures', isFlush: true }, failureGroupList(view, failures)))}
     <div class="with-aside around">
-      <div class="stack">${live('latest', latestCard(view, facts))}</div>
+      <div class="stack">${livePart('latest', latestDeliveriesCard(view, facts))}</div>
       <div class="stack">
-        ${live('settings', settingsCard(handler))} ${live('processes', processes && processesCard(view, handler, processes))}
+        ${livePart('settings', settingsCard(handler))} ${livePart('processes', processes && processesCard(view, handler, processes))}
       </div>
-      <div class="stack">${live('chart', charts(view, facts))}</div>
+      <div class="stack">${livePart('chart', chartCards(view, facts))}</div>
     </div>`,
   };
 }
 
 /** Renders the sentence that says which events or which schedule trigger a handler. */
-function runsOn(view: View, handler: HandlerView): HtmlValue {
+function triggerSentence(view: View, handler: HandlerView): HtmlValue {
   const { application, schedule, events, senders } = handler;
   if (application === null) return 'No process has reported a handler with this name.';
   if (!schedule) {
@@ -95,7 +102,7 @@ function runsOn(view: View, handler: HandlerView): HtmlValue {
   const zone = [undefined, timeZone].includes(view.clock.zone) ? '' : ' your time';
   const next: Sentence =
     nextAt > view.clock.now
-      ? ['is at ', nextAt, `${zone}, ${soonText(view, nextAt)}`]
+      ? ['is at ', nextAt, `${zone}, ${timeLeftText(view, nextAt)}`]
       : ['has been due since ', nextAt];
   const plan = schedule.off
     ? 'It is off in all processes, so the handler runs only on request'
@@ -105,7 +112,7 @@ function runsOn(view: View, handler: HandlerView): HtmlValue {
 }
 
 /** One sentence for each current problem and pause of the handler. */
-const troubleOf = ({ handler, situation }: HandlerFacts): Sentence[] => [
+const problemSentences = ({ handler, situation }: HandlerFacts): Sentence[] => [
   ...problemsOfHandler(handler, situation)
     .filter(({ kind }) => kind !== 'paused')
     .map((each) => explain({ ...each, isOnly: false, further: [] }))
@@ -113,25 +120,25 @@ const troubleOf = ({ handler, situation }: HandlerFacts): Sentence[] => [
   ...handler.pauses.map(pauseSentence),
 ];
 
-function latestCard(view: View, { handler, latest, hindrances }: HandlerFacts): HtmlValue {
+function latestDeliveriesCard(view: View, { handler, latest, hindrances }: HandlerFacts): HtmlValue {
   if (!latest) return false;
-  const rows = latest.map((each) => rowOf(each, hindrances));
-  const beside = html`<a class="button slim" href="${view.root}${messagesHref(deliveriesOf(handler))}">All deliveries</a>`;
+  const rows = latest.map((each) => deliveryRow(each, hindrances));
+  const beside = html`<a class="button slim" href="${view.root}${messagesHref(handlerConditions(handler))}">All deliveries</a>`;
   return card(
     { title: 'Latest deliveries', beside, isFlush: true },
     rows.length > 0
       ? messageTable(view, rows, { isOfOneReceiver: true, showsProcess: true })
-      : empty('No recent deliveries', 'Each run of this handler is listed here as a delivery.'),
+      : emptyState('No recent deliveries', 'Each run of this handler is listed here as a delivery.'),
     subjectHint(rows),
   );
 }
 
 /** Renders the cards with a handler's attempts and durations over time. */
-const charts = (view: View, { handler, chart, window }: HandlerFacts): HtmlValue =>
+const chartCards = (view: View, { handler, chart, window }: HandlerFacts): HtmlValue =>
   chart && [
     card(
       { title: 'Activity', beside: windowTabs(view, handlerWindows, window) },
-      attemptsChart(view, chart, deliveriesOf(handler)),
+      attemptsChart(view, chart, handlerConditions(handler)),
     ),
     chart.buckets.some(({ averageMs }) => averageMs !== undefined) && card({}, latencyChart(view, chart, 'Duration')),
   ];
@@ -143,7 +150,7 @@ function processesCard(view: View, { channel, name }: HandlerView, all: readonly
       status === 'live' && handlers.some((each) => each.runs && each.channel === channel && each.name === name),
   );
   const line = ({ application, version, host, pid, startedAt }: ProcessView): Html =>
-    html`<li><span>${host}:${pid}<br /><small class="dim">${isolated(application)} ${version}, since ${view.clock.time(startedAt)}</small></span></li>`;
+    html`<li><span>${host}:${pid}<br /><small class="dim">${bidiIsolated(application)} ${version}, since ${view.clock.time(startedAt)}</small></span></li>`;
   return card(
     {
       title: 'Processes',
@@ -151,8 +158,9 @@ function processesCard(view: View, { channel, name }: HandlerView, all: readonly
       isFlush: true,
     },
     running.length > 0
-      ? html`<ul class="rows">${running.slice(0, mostProcesses).map(line)}</ul>`
+      ? html`<ul class="rows">${running.slice(0, maxListedProcesses).map(line)}</ul>`
       : html`<p class="dim">No live process runs it.</p>`,
-    running.length > mostProcesses && html`<footer>And ${numberText(running.length - mostProcesses)} more.</footer>`,
+    running.length > maxListedProcesses &&
+      html`<footer>And ${numberText(running.length - maxListedProcesses)} more.</footer>`,
   );
 }

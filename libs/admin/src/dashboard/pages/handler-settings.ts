@@ -1,6 +1,6 @@
 import { type HandlerSettings, type HandlerView, rateText, settingText } from '../../../../operations/src';
 import { card, type Fact, facts, html, type Html, type HtmlValue } from '../../../../pages/src';
-import { isolated, numberText } from '../view/words';
+import { bidiIsolated, numberText } from '../view/words';
 
 /** Describes a handler's retry delays: an exponential backoff or a fixed list. */
 function retryText(retry: NonNullable<HandlerSettings['retry']>): string {
@@ -43,7 +43,7 @@ export function settingsCard({ application, schedule, subscribed, settings }: Ha
     { title: 'Settings' },
     facts([
       ['Method', method && html`<code>${method}</code>`],
-      ['Application', application && isolated(application)],
+      ['Application', application && bidiIsolated(application)],
       ...Object.entries(options).map(([name, value]): Fact => [html`<code>${name}</code>`, value]),
     ]),
     !isComplete &&

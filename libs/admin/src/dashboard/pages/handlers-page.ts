@@ -2,8 +2,8 @@ import { activeFirst, eventText, type HandlerView } from '../../../../operations
 import { card, heading, html, type Html, type HtmlValue } from '../../../../pages/src';
 import { handlerChannels } from '../../../../queue/src';
 import { handlersPath, receiverHref } from '../view/links';
-import { empty, link, live, type PageContent, type View } from '../view/view';
-import { channelText, isolated, numberText } from '../view/words';
+import { emptyState, link, livePart, type PageContent, type View } from '../view/view';
+import { channelText, bidiIsolated, numberText } from '../view/words';
 import { handlerTable } from './handler-table';
 
 /** The data of the page "Handlers". */
@@ -18,7 +18,7 @@ export interface HandlersFacts {
 }
 
 /** Maximum number of rows in the card of handlers that other pages show. */
-const mostInCard = 10;
+const maxHandlersInCard = 10;
 
 /** Whether a handler has a problem, or running or due deliveries. */
 const isUrgent = ({ severity, running, due }: HandlerView): boolean => severity !== 'ok' || running + due > 0;
@@ -27,9 +27,9 @@ const isUrgent = ({ severity, running, due }: HandlerView): boolean => severity 
  * Chooses the handlers for the card, preferring urgent ones. It keeps their order, so that rows don't jump with each
  * run.
  */
-function firstOf(handlers: readonly HandlerView[]): HandlerView[] {
+function chooseCardHandlers(handlers: readonly HandlerView[]): HandlerView[] {
   const urgentFirst = [...handlers.filter(isUrgent), ...handlers.filter((handler) => !isUrgent(handler))];
-  const chosen = urgentFirst.slice(0, mostInCard);
+  const chosen = urgentFirst.slice(0, maxHandlersInCard);
   return handlers.filter((each) => chosen.includes(each));
 }
 
@@ -47,19 +47,19 @@ export function handlersPage(view: View, facts: HandlersFacts): PageContent {
     nav: handlersPath,
     refresh: 5_000,
     main: html`${heading({
-      title: isolated(title),
+      title: bidiIsolated(title),
       details: [handlers.length > 0 && 'Those in trouble come first, then the active ones. Open one for its details.'],
-      actions: !isEmpty && filter(view, facts),
+      actions: !isEmpty && handlerFilterForm(view, facts),
     })}
-    ${live('handler-table', isEmpty ? firstHandler : list(view, facts))}`,
+    ${livePart('handler-table', isEmpty ? firstHandlerCard : handlerListCard(view, facts))}`,
   };
 }
 
-function list(view: View, { handlers, name, event }: HandlersFacts): Html {
+function handlerListCard(view: View, { handlers, name, event }: HandlersFacts): Html {
   if (handlers.length === 0) {
     return card(
       { isFlush: true },
-      empty(
+      emptyState(
         name ? 'No handler matches' : 'No handler runs on this event',
         link(view, handlersPath, 'Show all handlers'),
       ),
@@ -78,7 +78,7 @@ function list(view: View, { handlers, name, event }: HandlersFacts): Html {
   );
 }
 
-const filter = (view: View, { name, event, events }: HandlersFacts): Html =>
+const handlerFilterForm = (view: View, { name, event, events }: HandlersFacts): Html =>
   html`<form class="by-event" action="${view.root}${handlersPath}">
     <input type="search" name="name" value="${name}" placeholder="Name" aria-label="Name of the handler" />
     <label for="event">Runs on</label>
@@ -98,19 +98,19 @@ export const handlersCard = (view: View, handlers: readonly HandlerView[]): Html
       beside: html`<a class="button slim" href="${view.root}${handlersPath}">All handlers</a>`,
       isFlush: true,
     },
-    handlerTable(view, firstOf(activeFirst(handlers))),
-    handlers.length > mostInCard &&
-      html`<footer>These are ${mostInCard} of ${numberText(handlers.length)}: those in trouble, then the active ones.</footer>`,
+    handlerTable(view, chooseCardHandlers(activeFirst(handlers))),
+    handlers.length > maxHandlersInCard &&
+      html`<footer>These are ${maxHandlersInCard} of ${numberText(handlers.length)}: those in trouble, then the active ones.</footer>`,
   );
 
-const example = `export const orderPaid = deliveryEvent<{ orderId: string }>('order_paid');
+const handlerCodeExample = `export const orderPaid = deliveryEvent<{ orderId: string }>('order_paid');
 
 @DeliveryHandler(orderPaid, { name: 'loyalty' })
 async addPoints({ orderId }: { orderId: string }) { … }`;
 
 /** The card that shows how to write a handler, for an application that has none yet. */
-export const firstHandler = card(
+export const firstHandlerCard = card(
   { title: 'Add the first handler' },
   html`<p>A handler is a method of a provider. It is listed here once its application has started.</p>
-    <pre tabindex="0">${example}</pre>`,
+    <pre tabindex="0">${handlerCodeExample}</pre>`,
 );

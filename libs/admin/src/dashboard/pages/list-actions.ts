@@ -5,30 +5,30 @@ import {
   selectsHandlers,
   type StateCounts,
 } from '../../../../operations/src';
-import { queryOf } from '../view/links';
+import { conditionsToQuery } from '../view/links';
 import { form, menu, type View } from '../view/view';
 import { deliveriesText, numberText } from '../view/words';
-import { statesIn, tabName } from './list-tabs';
-import { spreads } from './situation-view';
+import { tabStates, tabName } from './list-tabs';
+import { spreadChoices } from './situation-view';
 
 /** The filter of a list of deliveries, with its total and its counts by state. */
-interface Listed {
+interface ListSummary {
   readonly conditions: DeliveryConditions;
   readonly count: CappedCount | undefined;
   readonly counts: StateCounts | undefined;
 }
 
 /** Whether a list with these conditions can only contain deliveries of handlers. */
-export const isOfHandlers = (view: View, conditions: DeliveryConditions): boolean =>
+export const listsOnlyHandlers = (view: View, conditions: DeliveryConditions): boolean =>
   view.hasOnlyHandlers === true || selectsHandlers(conditions);
 
 /** Renders the bulk buttons of a list. They act on everything that matched at `asOf`, not only on the visible rows. */
-export function listActions(view: View, listed: Listed, asOf: Date): HtmlValue[] {
+export function listActions(view: View, listed: ListSummary, asOf: Date): HtmlValue[] {
   const { conditions, count } = listed;
   const tab = tabName(conditions);
   if (['all', 'succeeded', 'cancelled'].includes(tab)) return [];
-  const fields = { ...queryOf(conditions), asOf };
-  const warning = aboutScheduled(listed);
+  const fields = { ...conditionsToQuery(conditions), asOf };
+  const warning = scheduledCancelWarning(listed);
   const cancel =
     warning === undefined
       ? form(view, 'begin', { ...fields, kind: 'cancel' }, html`<button class="danger">Cancel all</button>`)
@@ -42,7 +42,7 @@ export function listActions(view: View, listed: Listed, asOf: Date): HtmlValue[]
             { value: 'cancel', label: `Cancel ${count ? deliveriesText(count.count, count.capped) : 'all of them'}` },
           ],
         });
-  const ofHandlers = isOfHandlers(view, conditions);
+  const ofHandlers = listsOnlyHandlers(view, conditions);
   // Sending due deliveries only ends the holds of their receivers.
   const canStart = ['failed', 'retrying', 'waiting', 'pending'].includes(tab) || (tab === 'due' && !ofHandlers);
   const sendLabel = ofHandlers ? 'Run all now' : 'Send all';
@@ -56,14 +56,14 @@ export function listActions(view: View, listed: Listed, asOf: Date): HtmlValue[]
     fields: { ...fields, kind: tab === 'failed' ? 'retry' : 'send' },
     explanation: warning === undefined ? order : `${order} Scheduled ones keep their time.`,
     name: 'over',
-    choices: spreads,
+    choices: spreadChoices,
   });
   return [canStart && start, cancel];
 }
 
 /** The warning that "Cancel all" also cancels scheduled deliveries. Undefined if the list has none. */
-function aboutScheduled({ conditions, counts }: Listed): string | undefined {
-  const states = statesIn(conditions);
+function scheduledCancelWarning({ conditions, counts }: ListSummary): string | undefined {
+  const states = tabStates(conditions);
   if (!states.includes('scheduled')) return undefined;
   if (states.length === 1) return 'All of them are scheduled for later.';
   if (counts?.scheduled.capped !== false) return 'Those that are scheduled for later are cancelled too.';

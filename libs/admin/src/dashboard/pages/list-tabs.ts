@@ -7,56 +7,56 @@ import {
   statesOf,
 } from '../../../../operations/src';
 import { pendingStates } from '../../../../queue/src';
-import { messagesHref, waitingOnes } from '../view/links';
-import { live, type View } from '../view/view';
+import { messagesHref, waitingConditions } from '../view/links';
+import { livePart, type View } from '../view/view';
 import { capitalized, numberText } from '../view/words';
 
 /** A tab of the list of deliveries, identified by the status or state that it selects. */
 type Tab = Pick<DeliveryConditions, 'status' | 'state'>;
 
-const endings = ['failed', 'succeeded', 'cancelled'] as const;
+const finalStatuses = ['failed', 'succeeded', 'cancelled'] as const;
 /** The tabs of the list of deliveries that select exactly one state or status. */
-const singles: readonly Tab[] = [
+const singleStateTabs: readonly Tab[] = [
   ...pendingStates.map((state) => ({ state })),
-  ...endings.map((status) => ({ status })),
+  ...finalStatuses.map((status) => ({ status })),
 ];
 
 /** A tab shows a count that was cut short as `1,000+`, if it has reached this number. */
-const many = 1_000;
+const cappedCountThreshold = 1_000;
 
 /** Returns the delivery states that a tab includes. */
-export function statesIn({ status, state }: Tab): readonly CountedState[] {
+export function tabStates({ status, state }: Tab): readonly CountedState[] {
   const states = statesOf({ status, state });
   if (states) return states;
-  if (status === undefined) return [...pendingStates, ...endings];
+  if (status === undefined) return [...pendingStates, ...finalStatuses];
   return status === 'pending' ? pendingStates : [status];
 }
 
 /** The name of a list's tab, such as `failed`, `waiting` or `running or due`. */
 export function tabName(tab: Tab): string {
   if (!statesOf(tab)) return tab.status ?? 'all';
-  return statesIn(tab).join() === waitingOnes.state.join() ? 'waiting' : statesIn(tab).join(' or ');
+  return tabStates(tab).join() === waitingConditions.state.join() ? 'waiting' : tabStates(tab).join(' or ');
 }
 
 /** Adds up the counts of the delivery states that a tab includes. */
 export function tabCount(tab: Tab, counts: StateCounts): CappedCount {
-  const parts = statesIn(tab).map((state) => counts[state]);
+  const parts = tabStates(tab).map((state) => counts[state]);
   return { count: parts.reduce((sum, { count }) => sum + count, 0), capped: parts.some(({ capped }) => capped) };
 }
 
 /** Formats the count on a tab. A small count that was cut short is left out, because it would look exact. */
 const countText = ({ count, capped }: CappedCount): string | false =>
-  capped ? count >= many && `${numberText(many)}+` : numberText(count);
+  capped ? count >= cappedCountThreshold && `${numberText(cappedCountThreshold)}+` : numberText(count);
 
 /** Renders the state tabs of a list. A combination of pending states, which a link can select, gets an extra tab. */
 export function listTabs(view: View, conditions: DeliveryConditions, counts: StateCounts | undefined): Html {
   const { status, state, ...others } = conditions;
   const isCurrent = (tab: Tab): boolean => tabName(tab) === tabName(conditions);
-  const further = [{}, ...singles].some(isCurrent) ? [] : [{ status, state }];
-  const choices = [{}, ...further, ...singles].map((tab) => ({
+  const extraTabs = [{}, ...singleStateTabs].some(isCurrent) ? [] : [{ status, state }];
+  const choices = [{}, ...extraTabs, ...singleStateTabs].map((tab) => ({
     label: html`${capitalized(tabName(tab))} <span class="count">${counts && countText(tabCount(tab, counts))}</span>`,
     href: view.root + messagesHref({ ...others, ...tab }),
     isCurrent: isCurrent(tab),
   }));
-  return live('tabs', tabs('State', choices));
+  return livePart('tabs', tabs('State', choices));
 }

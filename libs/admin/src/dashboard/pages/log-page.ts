@@ -10,12 +10,12 @@ import {
 } from '../../../../operations/src';
 import { messageHref, receiverHref, replayHref, withQuery } from '../view/links';
 import { everyChannel } from '../../../../queue/src';
-import { empty, link, type PageContent, type View } from '../view/view';
-import { isolated, deliveriesText } from '../view/words';
+import { emptyState, link, type PageContent, type View } from '../view/view';
+import { bidiIsolated, deliveriesText } from '../view/words';
 import { isActive, operationsView, progressOf } from './operation-view';
 
 /** The text of a log entry, by the type of its audit event. */
-const types: Readonly<Record<string, string>> = {
+const auditEventTexts: Readonly<Record<string, string>> = {
   delivery_retried: 'Retried a delivery',
   delivery_cancelled: 'Cancelled a delivery',
   delivery_sent_now: 'Tried a delivery',
@@ -38,9 +38,9 @@ export interface LogFacts {
 type ReceiverKey = Pick<Receiver, 'channel' | 'lane'>;
 
 /** Returns the channel or receiver that an audit event is about, if any. */
-export function placeOf({ payload }: AuditEvent): ReceiverKey | undefined {
-  const about = Object(payload) as Record<string, unknown>;
-  const { channel, lane } = Object(about.conditions ?? about) as Record<string, unknown>;
+export function auditedReceiver({ payload }: AuditEvent): ReceiverKey | undefined {
+  const details = Object(payload) as Record<string, unknown>;
+  const { channel, lane } = Object(details.conditions ?? details) as Record<string, unknown>;
   return typeof channel === 'string'
     ? { channel, lane: typeof lane === 'string' && lane !== '' ? lane : null }
     : undefined;
@@ -58,18 +58,18 @@ export function logPage(view: View, facts: LogFacts): PageContent {
     refresh: operations.some(isActive) ? 1_000 : undefined,
     main: html`${heading({
       above: Object.keys(conditions).length > 0 && link(view, 'log', 'The whole log'),
-      title: conditions.actor === undefined ? 'Log' : isolated(`What ${conditions.actor} changed`),
+      title: conditions.actor === undefined ? 'Log' : bidiIsolated(`What ${conditions.actor} changed`),
       details: ['Retries, replays, cancellations and pauses, newest first.'],
     })}
     ${operationsView(view, after === undefined ? operations.filter((each) => isActive(each) || each.canRestore) : [])}
     ${card(
       { isFlush: true },
       page.events.length === 0
-        ? empty('No entries', 'When an operator retries, cancels or pauses, it is recorded here.')
+        ? emptyState('No entries', 'When an operator retries, cancels or pauses, it is recorded here.')
         : table(
             'Log',
             columns,
-            page.events.map((event) => row(view, event, facts)),
+            page.events.map((event) => logRow(view, event, facts)),
           ),
       (after !== undefined || page.next !== undefined) &&
         html`<footer>
@@ -89,22 +89,22 @@ export function logPage(view: View, facts: LogFacts): PageContent {
  * The text of a log entry, by the kind of its bulk operation. The entry is written when the operation begins. If that
  * was stopped, the row also shows its progress.
  */
-const begun: Readonly<Record<string, string>> = {
+const bulkOperationTexts: Readonly<Record<string, string>> = {
   retry: 'Began to retry',
   send: 'Began to send',
   cancel: 'Began to cancel',
   restore: 'Began to bring back',
 };
 
-function row(view: View, event: AuditEvent, { operations, nameOf }: LogFacts): Row {
+function logRow(view: View, event: AuditEvent, { operations, nameOf }: LogFacts): Row {
   const { id, actor, occurredAt, payload } = event;
   const stopped = operations.find((each) => each.id === id && each.status === 'stopped');
-  const about = Object(payload) as Record<string, unknown>;
-  const place = placeOf(event);
+  const details = Object(payload) as Record<string, unknown>;
+  const place = auditedReceiver(event);
   const receiver = place && { ...place, name: nameOf(place) };
   return {
     cells: [
-      html`${typeof about.operation === 'string' ? ofMany(view, about, receiver) : ofOne(view, event, receiver)}
+      html`${typeof details.operation === 'string' ? describeBulkEntry(view, details, receiver) : describeSingleEntry(view, event, receiver)}
       ${stopped && html`<small>${view.clock.sentence(progressOf(view, stopped))}</small>`}`,
       actor === null ? 'Clean-up' : link(view, withQuery('log', { actor }), actor),
       html`<span class="dim">${view.clock.time(occurredAt)}</span>`,
@@ -113,47 +113,52 @@ function row(view: View, event: AuditEvent, { operations, nameOf }: LogFacts): R
 }
 
 /** Describes a bulk operation in the log, with a link to its conditions. By now, those may select other deliveries. */
-function ofMany(view: View, { operation, deliveries, conditions }: Record<string, unknown>, receiver?: Receiver): Html {
+function describeBulkEntry(
+  view: View,
+  { operation, deliveries, conditions }: Record<string, unknown>,
+  receiver?: Receiver,
+): Html {
   const query = Object.fromEntries(
     Object.entries(Object(conditions) as object).map(([name, value]) => [name, String(value)]),
   );
   const { status: _, state, ids, ...others } = query;
-  const which = Object.entries(others).map(([name, value]) => {
+  const conditionTexts = Object.entries(others).map(([name, value]) => {
     if (isInstant(name)) return `${name} ${view.clock.text(new Date(value))}`;
     return name === 'lane' ? (receiver?.name ?? value) : value;
   });
-  const text = `${begun[String(operation)]} ${deliveriesText(Number(deliveries))}`;
-  return html`${text} <span class="dim">${isolated([state?.replaceAll(',', ' or '), ...which].filter(Boolean).join(', '))}</span>
+  const text = `${bulkOperationTexts[String(operation)]} ${deliveriesText(Number(deliveries))}`;
+  return html`${text} <span class="dim">${bidiIsolated([state?.replaceAll(',', ' or '), ...conditionTexts].filter(Boolean).join(', '))}</span>
     <small>${link(view, withQuery('messages', ids === undefined ? others : { ids }), 'See what matches now')}</small>`;
 }
 
 /** Describes a log entry about a handler: a replay, its stop, or the end of a subscription. */
-function ofHandler(view: View, type: string, about: Record<string, unknown>): Html {
-  const name = String(about.handler);
-  const events = eventsText(Number(about.events));
+function describeHandlerEntry(view: View, type: string, details: Record<string, unknown>): Html {
+  const name = String(details.handler);
+  const events = eventsText(Number(details.events));
   if (type === 'handler_unsubscribed') {
-    return link(view, 'processes', `Unsubscribed ${name}, and cancelled ${deliveriesText(Number(about.cancelled))}`);
+    return link(view, 'processes', `Unsubscribed ${name}, and cancelled ${deliveriesText(Number(details.cancelled))}`);
   }
   const text =
     type === 'replay_stopped'
       ? `Stopped the replay for ${name} after ${events}`
       : `Began to replay ${events} for ${name}`;
-  return html`${link(view, replayHref({ name, channel: String(about.channel) }), text)}
-    ${about.again === true && html`<span class="dim">also those that it already got</span>`}`;
+  return html`${link(view, replayHref({ name, channel: String(details.channel) }), text)}
+    ${details.again === true && html`<span class="dim">also those that it already got</span>`}`;
 }
 
 /** Describes a log entry about a single delivery, handler, receiver or channel. */
-function ofOne(view: View, { type, actor, deliveryId, payload }: AuditEvent, receiver?: Receiver): Html {
+function describeSingleEntry(view: View, { type, actor, deliveryId, payload }: AuditEvent, receiver?: Receiver): Html {
   if (['events_replayed', 'replay_stopped', 'handler_unsubscribed'].includes(type)) {
-    return ofHandler(view, type, Object(payload));
+    return describeHandlerEntry(view, type, Object(payload));
   }
   if (type === 'handler_run_now') return link(view, messageHref(deliveryId!), `Ran ${Object(payload).handler} now`);
   // A customer can cancel a message only by skipping it.
-  const what = type === 'delivery_cancelled' && actor === 'tenant' ? 'Skipped a delivery' : (types[type] ?? type);
+  const actionText =
+    type === 'delivery_cancelled' && actor === 'tenant' ? 'Skipped a delivery' : (auditEventTexts[type] ?? type);
   if (deliveryId) {
-    return html`${link(view, messageHref(deliveryId), what)} <span class="dim">${receiver?.channel}</span>`;
+    return html`${link(view, messageHref(deliveryId), actionText)} <span class="dim">${receiver?.channel}</span>`;
   }
-  if (!receiver) return html`${what}`;
-  if (receiver.channel === everyChannel) return html`${what} everything`;
-  return link(view, receiverHref(receiver), isolated(`${what} ${receiver.name}`));
+  if (!receiver) return html`${actionText}`;
+  if (receiver.channel === everyChannel) return html`${actionText} everything`;
+  return link(view, receiverHref(receiver), bidiIsolated(`${actionText} ${receiver.name}`));
 }

@@ -18,12 +18,12 @@ import {
 } from '../../../../operations/src';
 import { hasHandlers, hasLatestOnlyKey, inboxSenderOf } from '../../../../queue/src';
 import { handlerHref, messageHref, messagesHref, receiverHref, withQuery } from '../view/links';
-import { form, link, live, menu, type PageContent, type View } from '../view/view';
-import { durationText, isolated } from '../view/words';
+import { form, link, livePart, menu, type PageContent, type View } from '../view/view';
+import { durationText, bidiIsolated } from '../view/words';
 import { contentView } from './content-view';
 import { errorCard } from './failure-view';
 import { stateView } from './message-table';
-import { answerOf, type Hindrances, orderOf, stateOf } from './message-words';
+import { explainDelivery, type Hindrances, orderingKeyText, deliveryBadgeState } from './message-words';
 import { outputCard } from './output-view';
 import { progressOf } from './operation-view';
 import { isTick, withTickNamed } from './ticks';
@@ -45,14 +45,14 @@ export interface MessageFacts {
 export function messagePage(view: View, facts: MessageFacts): PageContent {
   const { delivery, name, paused, operations, hindrances } = facts;
   const all = delivery.message?.deliveries ?? [];
-  const own = answerOf(delivery, name, paused?.name, view.clock.now);
-  const { tone, label } = stateOf({ ...delivery, nextAttemptAt: null }, hindrances);
+  const explanation = explainDelivery(delivery, name, paused?.name, view.clock.now);
+  const { tone, label } = deliveryBadgeState({ ...delivery, nextAttemptAt: null }, hindrances);
   // The page of a handler's delivery is about that run, regardless of what else its event caused.
   const isAlone = all.length <= 1 || hasHandlers(delivery.channel);
-  const title = isAlone ? own.headline : [reachOf(all)];
+  const title = isAlone ? explanation.headline : [reachHeadline(all)];
   const named = withTickNamed(delivery);
   const about = [named.title, named.subject, named.customer].filter((each) => typeof each === 'string');
-  const details = own.details.length > 0 && view.clock.sentence(own.details);
+  const details = explanation.details.length > 0 && view.clock.sentence(explanation.details);
   const history = [
     timelineView(view, delivery),
     operations.map(
@@ -64,19 +64,22 @@ export function messagePage(view: View, facts: MessageFacts): PageContent {
     title: view.clock.sentence(title),
     ...(isAlone && {
       badge: badge(tone, label),
-      details: [details, view.canAct && delivery.status === 'succeeded' && whyNotAgain(delivery)],
-      actions: buttons(view, facts),
+      details: [details, view.canAct && delivery.status === 'succeeded' && whyCannotRunAgain(delivery)],
+      actions: deliveryButtons(view, facts),
     }),
     isLive: true,
   });
   const attempts = isAlone
     ? card({ title: 'What happened' }, history)
     : card(
-        { title: view.clock.sentence(own.headline), beside: html`<div class="buttons">${buttons(view, facts)}</div>` },
+        {
+          title: view.clock.sentence(explanation.headline),
+          beside: html`<div class="buttons">${deliveryButtons(view, facts)}</div>`,
+        },
         details && html`<p class="dim">${details}</p>`,
         history,
       );
-  const siblings = live(
+  const siblings = livePart(
     'deliveries',
     all.length > 1 &&
       card(
@@ -91,15 +94,15 @@ export function messagePage(view: View, facts: MessageFacts): PageContent {
     main: html`${top}
       ${!hasHandlers(delivery.channel) && siblings}
       <div class="with-aside">
-        <div class="stack">${live('error', errorCard(view, delivery))} ${live('output', outputCard(delivery))} ${live('attempts', attempts)} ${card({ title: 'Content' }, contentView(view, delivery))}</div>
-        ${card({ title: 'Details' }, live('details', factList(detailsOf(view, facts))))}
+        <div class="stack">${livePart('error', errorCard(view, delivery))} ${livePart('output', outputCard(delivery))} ${livePart('attempts', attempts)} ${card({ title: 'Content' }, contentView(view, delivery))}</div>
+        ${card({ title: 'Details' }, livePart('details', factList(detailFacts(view, facts))))}
       </div>
       ${hasHandlers(delivery.channel) && siblings}`,
   };
 }
 
 /** The display name of a delivery's handler or receiver. */
-const nameOf = ({ receiver, destination }: MessageDelivery): string =>
+const receiverDisplayName = ({ receiver, destination }: MessageDelivery): string =>
   handlerOf({ ...receiver, destination }) ?? (receiver.lane === null ? (destination ?? receiver.name) : receiver.name);
 
 /** Whether a delivery succeeded and was not skipped. */
@@ -109,14 +112,14 @@ const hasArrived = ({ status, lastError }: MessageDelivery): boolean => status =
  * The headline that says how many receivers have a message. A receiver has it if any delivery to it arrived, even if a
  * later one failed.
  */
-function reachOf(all: readonly MessageDelivery[]): string {
+function reachHeadline(all: readonly MessageDelivery[]): string {
   const receiverKey = (delivery: MessageDelivery): string =>
-    JSON.stringify([delivery.receiver.channel, delivery.receiver.lane ?? nameOf(delivery)]);
+    JSON.stringify([delivery.receiver.channel, delivery.receiver.lane ?? receiverDisplayName(delivery)]);
   const reached = new Set(all.filter(hasArrived).map(receiverKey)).size;
   const receivers = new Set(all.map(receiverKey)).size;
   const [first] = all;
   if (first && receivers === 1) {
-    return `${nameOf(first)} ${reached === 1 ? 'received' : 'has not received'} this delivery`;
+    return `${receiverDisplayName(first)} ${reached === 1 ? 'received' : 'has not received'} this delivery`;
   }
   return `Delivered to ${reached} of ${receivers} receivers`;
 }
@@ -134,15 +137,15 @@ function deliveryTable(view: View, all: readonly MessageDelivery[], { delivery, 
       { label: 'Ended', kind: 'fit', isLabelled: true },
     ],
     all.map((each) => {
-      const name = isolated(nameOf(each));
+      const name = bidiIsolated(receiverDisplayName(each));
       return {
         cells: [
           html`${each.isDeleted ? name : link(view, messageHref(each.id), name)}
           ${!each.isLatest && html`<small>${hasHandlers(each.receiver.channel) ? 'Replayed later' : 'Sent again later'}</small>`} ${each.id === delivery.id && html`<small>Shown ${hasHandlers(delivery.channel) ? 'above' : 'below'}</small>`}`,
-          stateView(view, stateOf(each, hindrances)),
+          stateView(view, deliveryBadgeState(each, hindrances)),
           ...(ofHandlers ? [] : [html`<span class="dim">${each.receiver.channel}</span>`]),
           each.attempts,
-          each.settledAt && view.clock.precise(each.settledAt),
+          each.settledAt && view.clock.timeWithSeconds(each.settledAt),
         ],
         ...(each.id === delivery.id && { attributes: html`aria-current="true"` }),
       };
@@ -151,7 +154,7 @@ function deliveryTable(view: View, all: readonly MessageDelivery[], { delivery, 
 }
 
 /** Explains why a handler's delivery can't be run again. Undefined if it can, or if it is not a handler's. */
-function whyNotAgain(delivery: DeliveryDetail): string | undefined {
+function whyCannotRunAgain(delivery: DeliveryDetail): string | undefined {
   if (!hasHandlers(delivery.channel)) return undefined;
   if (isTick(delivery)) {
     return 'A scheduled run can’t be repeated, but you can start an extra one for the current time.';
@@ -163,7 +166,7 @@ function whyNotAgain(delivery: DeliveryDetail): string | undefined {
 }
 
 /** Renders the button that repeats a handler's ended delivery, or starts an extra run of its schedule. */
-function againButton(view: View, { delivery, name }: MessageFacts): HtmlValue {
+function runAgainButton(view: View, { delivery, name }: MessageFacts): HtmlValue {
   const { id, channel } = delivery;
   if (!view.canAct || !hasHandlers(channel)) return false;
   if (isTick(delivery)) {
@@ -171,12 +174,13 @@ function againButton(view: View, { delivery, name }: MessageFacts): HtmlValue {
     return form({ ...view, here }, 'run-now', { channel, handler: name }, html`<button>Run now</button>`);
   }
   return (
-    !whyNotAgain(delivery) && html`<a class="button" href="${view.root}${withQuery('run-again', { id })}">Run again</a>`
+    !whyCannotRunAgain(delivery) &&
+    html`<a class="button" href="${view.root}${withQuery('run-again', { id })}">Run again</a>`
   );
 }
 
 /** Renders the action buttons that fit a delivery's state, such as retry, cancel or resume. */
-function buttons(view: View, facts: MessageFacts): HtmlValue[] {
+function deliveryButtons(view: View, facts: MessageFacts): HtmlValue[] {
   const { delivery, paused } = facts;
   const { id, status, orderingKey, blockedBy, inFlight } = delivery;
   const ofHandler = hasHandlers(delivery.channel);
@@ -188,21 +192,21 @@ function buttons(view: View, facts: MessageFacts): HtmlValue[] {
           label: 'Cancel',
           action: 'cancel',
           fields: { id },
-          explanation: aboutCancel(delivery),
+          explanation: cancelExplanation(delivery),
           name: 'sure',
           choices: [{ value: 'yes', label: 'Cancel it' }],
         }));
   if (status === 'failed' || (status === 'cancelled' && orderingKey === null)) {
     return [form(view, 'retry', { id }, html`<button class="key">Retry now</button>`), cancel];
   }
-  if (status !== 'pending') return [againButton(view, facts)];
+  if (status !== 'pending') return [runAgainButton(view, facts)];
   if (inFlight) return [cancel];
   if (blockedBy) {
-    const free =
+    const unblockButton =
       blockedBy.status === 'failed'
         ? form(view, 'retry', { id: blockedBy.id }, html`<button class="key">Retry the earlier one</button>`)
         : form(view, 'send-now', { id: blockedBy.id }, html`<button class="key">Try the earlier one now</button>`);
-    return [free, html`<a class="button" href="${view.root}${messageHref(blockedBy.id)}">See it</a>`, cancel];
+    return [unblockButton, html`<a class="button" href="${view.root}${messageHref(blockedBy.id)}">See it</a>`, cancel];
   }
   if (paused) {
     const { channel, lane, name } = paused;
@@ -215,11 +219,11 @@ function buttons(view: View, facts: MessageFacts): HtmlValue[] {
 }
 
 /** Explains what cancelling a delivery means for its ordering key. */
-function aboutCancel(delivery: DeliveryDetail): string {
+function cancelExplanation(delivery: DeliveryDetail): string {
   if (hasLatestOnlyKey(delivery)) return 'It cannot be retried afterwards, and no older event of its key runs instead.';
   const goes = hasHandlers(delivery.channel) ? 'runs' : 'goes out';
   const retried = hasHandlers(delivery.channel) ? 'retried' : 'sent';
-  return `The next delivery of ${orderOf(delivery)} ${goes} instead. This one cannot be ${retried} afterwards.`;
+  return `The next delivery of ${orderingKeyText(delivery)} ${goes} instead. This one cannot be ${retried} afterwards.`;
 }
 
 /** The rows of the card "Details" about a handler's run: when, how long and in which process. */
@@ -229,7 +233,7 @@ function runFacts(
 ): Fact[] {
   return [
     ['Handler', link(view, handlerHref({ channel, name }), name)],
-    ['Started', startedAt && view.clock.precise(startedAt)],
+    ['Started', startedAt && view.clock.timeWithSeconds(startedAt)],
     ['Waited', typeof waitedMs === 'number' && durationText(waitedMs)],
     ['Took', typeof durationMs === 'number' && durationText(durationMs)],
     ['Process', process && link(view, 'processes', process)],
@@ -248,19 +252,21 @@ function receiverFacts(view: View, { delivery: { channel, lane, destination }, n
 }
 
 /** The rows of a delivery's card "Details". Each value links to the deliveries that share it. */
-function detailsOf(view: View, facts: MessageFacts): Fact[] {
+function detailFacts(view: View, facts: MessageFacts): Fact[] {
   const { delivery } = facts;
   const { id, eventId, event, channel, orderingKey, lastError, deadline, recipient, message } = delivery;
   const all = (text: string, conditions: DeliveryConditions): Html => link(view, messagesHref(conditions), text);
-  const found = (q: string | null | undefined): HtmlValue => q && link(view, withQuery('search', { q }), q);
-  const customers = view.canSeePayload ? customersOf(recipient).filter(([, value]) => value !== delivery.customer) : [];
+  const searchLink = (q: string | null | undefined): HtmlValue => q && link(view, withQuery('search', { q }), q);
+  const customers = view.canSeePayload
+    ? searchableRecipientValues(recipient).filter(([, value]) => value !== delivery.customer)
+    : [];
   return [
     ...(hasHandlers(channel) ? runFacts(view, facts) : []),
     ['Priority', delivery.priority?.toString()],
-    ['Customer', found(delivery.customer)],
-    ['Event type', !isTick(delivery) && found(delivery.title)],
-    ['Subject', !isTick(delivery) && found(delivery.subject)],
-    ['Key', found(message?.key)],
+    ['Customer', searchLink(delivery.customer)],
+    ['Event type', !isTick(delivery) && searchLink(delivery.title)],
+    ['Subject', !isTick(delivery) && searchLink(delivery.subject)],
+    ['Key', searchLink(message?.key)],
     ...(hasHandlers(channel) ? [] : receiverFacts(view, facts)),
     ...customers.map(([key, value]): Fact => [key, all(value, { customer: value })]),
     ['Ordering key', orderingKey !== null && !isTick(delivery) && all(orderingKey, { channel, orderingKey })],
@@ -276,7 +282,7 @@ function detailsOf(view: View, facts: MessageFacts): Fact[] {
 }
 
 /** The recipient's values that can be searched, such as `['accountId', 'cus_1639']`. */
-function customersOf(recipient: unknown): [string, string][] {
+function searchableRecipientValues(recipient: unknown): [string, string][] {
   const values = typeof recipient === 'object' && recipient !== null ? recipient : { Recipient: recipient };
   return Object.entries(values)
     .filter(([, value]) => typeof value === 'string' || typeof value === 'number')

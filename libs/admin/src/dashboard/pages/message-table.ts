@@ -8,8 +8,8 @@ import {
 } from '../../../../operations/src';
 import { handlerHref, messageHref, receiverHref } from '../view/links';
 import { link, type View } from '../view/view';
-import { durationText, isolated, spanText } from '../view/words';
-import { type Hindrances, type State, stateOf } from './message-words';
+import { durationText, bidiIsolated, spanText } from '../view/words';
+import { type Hindrances, type BadgeState, deliveryBadgeState } from './message-words';
 import { isTick, withTickNamed } from './ticks';
 
 /** A delivery in a table, from a list or from a search. */
@@ -23,7 +23,7 @@ export interface MessageRow {
   readonly customer: string | null;
   readonly receiver: Receiver;
   readonly destination: string | null;
-  readonly state: State;
+  readonly state: BadgeState;
   /** When the delivery ended, or else when it was created. */
   readonly at: Date;
   /** The delivery's attempts and timing. Rows of lists have them, and rows of search results don't. */
@@ -33,7 +33,7 @@ export interface MessageRow {
   >;
 }
 
-export function rowOf(delivery: DeliveryRow, hindrances: Hindrances): MessageRow {
+export function deliveryRow(delivery: DeliveryRow, hindrances: Hindrances): MessageRow {
   const { id, title, subject = null, customer = null, receiverName, destination, channel, lane } = delivery;
   return {
     id,
@@ -43,14 +43,14 @@ export function rowOf(delivery: DeliveryRow, hindrances: Hindrances): MessageRow
     customer,
     receiver: { channel, lane, name: receiverName ?? lane ?? channel },
     destination,
-    state: stateOf({ ...delivery, nextAttemptAt: null }, hindrances),
+    state: deliveryBadgeState({ ...delivery, nextAttemptAt: null }, hindrances),
     at: delivery.settledAt ?? delivery.createdAt,
     progress: delivery,
   };
 }
 
 /** Returns a row for each receiver of a message. Only the last delivery to a receiver says whether it has the message. */
-export const rowsOf = (
+export const messageRows = (
   { id, title, subject, customer, createdAt, deliveries }: MessageView,
   hindrances: Hindrances,
 ): MessageRow[] =>
@@ -64,12 +64,12 @@ export const rowsOf = (
       customer,
       receiver: delivery.receiver,
       destination: delivery.destination,
-      state: stateOf(delivery, hindrances),
+      state: deliveryBadgeState(delivery, hindrances),
       at: delivery.settledAt ?? createdAt,
     }));
 
 /** Renders a state as a badge, followed by its reason. */
-export const stateView = (view: View, { tone, label, detail, newer }: State): Html =>
+export const stateView = (view: View, { tone, label, detail, newer }: BadgeState): Html =>
   html`${badge(tone, label)} ${detail.length > 0 && html`<span class="detail">${view.clock.sentence(detail)}${newer !== undefined && link(view, messageHref(newer), 'a newer delivery')}</span>`}`;
 
 interface TableOptions {
@@ -88,46 +88,46 @@ interface OptionalColumn {
 }
 
 /** Renders a table of deliveries, without the columns for which no row has a value. */
-export function messageTable(view: View, given: readonly MessageRow[], options: TableOptions = {}): Html {
+export function messageTable(view: View, sourceRows: readonly MessageRow[], options: TableOptions = {}): Html {
   const { canSelect = false, isOfOneReceiver = false, showsProcess = false } = options;
-  const rows = given.map(withTickNamed);
-  const nameless = new Set(given.filter(lacksSubject).map(({ id }) => id));
+  const rows = sourceRows.map(withTickNamed);
+  const idsWithoutSubject = new Set(sourceRows.filter(lacksSubject).map(({ id }) => id));
   const has = (name: 'subject' | 'customer'): boolean => rows.some((row) => row[name] !== null);
   const columns: readonly OptionalColumn[] = [
-    { isShown: canSelect, column: { label: 'Select', kind: 'control' }, cell: checkbox },
+    { isShown: canSelect, column: { label: 'Select', kind: 'control' }, cell: checkboxCell },
     {
       isShown: true,
       column: { label: 'Delivery', kind: 'main' },
-      cell: (row) => [titleOf(view, row), nameless.has(row.id) && marksOf(row)],
+      cell: (row) => [titleCell(view, row), idsWithoutSubject.has(row.id) && idAndPreview(row)],
     },
-    { isShown: has('subject'), column: { label: 'Subject' }, cell: ({ subject }) => clipped(subject) },
+    { isShown: has('subject'), column: { label: 'Subject' }, cell: ({ subject }) => clippedText(subject) },
     {
       isShown: has('customer') && !isOfOneReceiver,
       column: { label: 'Customer' },
-      cell: ({ customer }) => clipped(customer),
+      cell: ({ customer }) => clippedText(customer),
     },
     {
       isShown: !isOfOneReceiver || rows.some(needsDestination),
-      column: { label: rows.every(handlerIn) ? 'Handler' : 'Receiver' },
-      cell: (row) => receiverOf(view, row),
+      column: { label: rows.every(rowHandlerName) ? 'Handler' : 'Receiver' },
+      cell: (row) => receiverCell(view, row),
     },
     {
       isShown: true,
       column: { label: 'Status', kind: 'status' },
       cell: ({ id, state }) => html`<span data-live="state-${id}">${stateView(view, state)}</span>`,
     },
-    { isShown: rows.some(priorityOf), column: { label: 'Priority', kind: 'number' }, cell: priorityOf },
+    { isShown: rows.some(priorityCell), column: { label: 'Priority', kind: 'number' }, cell: priorityCell },
     {
-      isShown: rows.some(hasStruggled),
+      isShown: rows.some(wasRetriedOrFailed),
       column: { label: 'Attempts', kind: 'number' },
       cell: ({ progress }) => progress?.attempts || false,
     },
-    { isShown: showsProcess && rows.some(processOf), column: { label: 'Process' }, cell: processOf },
-    { isShown: rows.some(tookOf), column: { label: 'Took', kind: 'number' }, cell: tookOf },
+    { isShown: showsProcess && rows.some(processCell), column: { label: 'Process' }, cell: processCell },
+    { isShown: rows.some(durationCell), column: { label: 'Took', kind: 'number' }, cell: durationCell },
     {
       isShown: true,
       column: { label: 'Time', kind: 'fit' },
-      cell: (row) => html`<span class="dim" data-live="time-${row.id}">${timeOf(view, row)}</span>`,
+      cell: (row) => html`<span class="dim" data-live="time-${row.id}">${timeCell(view, row)}</span>`,
     },
   ];
   const visibleColumns = columns.filter(({ isShown }) => isShown);
@@ -148,10 +148,10 @@ const lacksSubject = (row: MessageRow): boolean => row.subject === null && row.p
 const shortId = (id: string): string => `…${id.slice(-8)}`;
 
 /** Renders the short id and the payload preview that identify a delivery without a subject. */
-const marksOf = ({ id, progress }: MessageRow): Html =>
+const idAndPreview = ({ id, progress }: MessageRow): Html =>
   html` <small class="marks"><code title="${id}">${shortId(id)}</code> ${progress?.preview && html`<bdi>${progress.preview}</bdi>`}</small>`;
 
-const hasStruggled = ({ progress }: MessageRow): boolean =>
+const wasRetriedOrFailed = ({ progress }: MessageRow): boolean =>
   progress !== undefined && (progress.attempts > 1 || progress.status === 'failed');
 
 /**
@@ -159,57 +159,59 @@ const hasStruggled = ({ progress }: MessageRow): boolean =>
  * payloads tell apart.
  */
 export const subjectHint = (rows: readonly MessageRow[]): HtmlValue =>
-  rows.filter((row) => lacksSubject(row) && hasStruggled(row) && handlerIn(row) !== undefined).length > 1 &&
+  rows.filter((row) => lacksSubject(row) && wasRetriedOrFailed(row) && rowHandlerName(row) !== undefined).length > 1 &&
   html`<footer><span>To see and search what these jobs are about, give their event a <code>subject</code>.</span></footer>`;
 
-const handlerIn = ({ receiver: { channel }, destination }: MessageRow): string | undefined =>
+const rowHandlerName = ({ receiver: { channel }, destination }: MessageRow): string | undefined =>
   handlerOf({ channel, destination });
 
-const processOf = ({ progress }: MessageRow): HtmlValue =>
+const processCell = ({ progress }: MessageRow): HtmlValue =>
   progress?.process && html`<span class="own-line">${progress.process}</span>`;
 
 /** The priority of a pending delivery. It is not shown afterwards, because it no longer matters. */
-const priorityOf = ({ progress }: MessageRow): number | false =>
+const priorityCell = ({ progress }: MessageRow): number | false =>
   progress?.status === 'pending' && (progress.priority ?? false);
 
-const tookOf = ({ progress }: MessageRow): string | false =>
+const durationCell = ({ progress }: MessageRow): string | false =>
   typeof progress?.durationMs === 'number' && durationText(progress.durationMs);
 
 /** Renders the time that matters in the row's state: when it ended, how long it has run, or when it is due. */
-function timeOf({ clock }: View, { at, progress, state: { newer } }: MessageRow): HtmlValue {
+function timeCell({ clock }: View, { at, progress, state: { newer } }: MessageRow): HtmlValue {
   if (!progress?.state) return clock.time(at);
   if (newer !== undefined) return 'will not run';
   const { state, dueAt, startedAt } = progress;
   // Processes of 1.1.0 and older don't store when an attempt begins.
-  if (state === 'running') return startedAt && clock.described(startedAt, `for ${spanText(startedAt, clock.now)}`);
+  if (state === 'running') return startedAt && clock.timeWithText(startedAt, `for ${spanText(startedAt, clock.now)}`);
   const ahead = state === 'retrying' ? 'again in' : 'in';
   const past = state === 'retrying' ? 'due for' : 'for';
-  return clock.described(
+  return clock.timeWithText(
     dueAt,
     dueAt > clock.now ? `${ahead} ${spanText(clock.now, dueAt)}` : `${past} ${spanText(dueAt, clock.now)}`,
   );
 }
 
-const titleOf = (view: View, { id, title, hasPage }: MessageRow): HtmlValue =>
+const titleCell = (view: View, { id, title, hasPage }: MessageRow): HtmlValue =>
   hasPage ? html`<a class="to" href="${view.root}${messageHref(id)}">${title}</a>` : title;
 
 /** Renders text that is cut with an ellipsis, because long ids would take the width of the other columns. */
-const clipped = (text: string | null): HtmlValue =>
+const clippedText = (text: string | null): HtmlValue =>
   text !== null && html`<bdi class="clipped" ${text.length > 24 && html`title="${text}"`}>${text}</bdi>`;
 
 /** Whether a row must show its destination. Without a lane, nothing else says where a message goes. */
 const needsDestination = ({ receiver, destination, title, customer }: MessageRow): boolean =>
   receiver.lane === null && destination !== null && destination !== title && destination !== customer;
 
-function receiverOf(view: View, row: MessageRow): Html {
-  const handler = handlerIn(row);
+function receiverCell(view: View, row: MessageRow): Html {
+  const handler = rowHandlerName(row);
   if (handler !== undefined) return link(view, handlerHref({ ...row.receiver, name: handler }), handler);
-  const own = link(view, receiverHref(row.receiver), isolated(row.receiver.name));
-  return needsDestination(row) ? html`${clipped(row.destination)} <span class="detail">${own}</span>` : own;
+  const receiverLink = link(view, receiverHref(row.receiver), bidiIsolated(row.receiver.name));
+  return needsDestination(row)
+    ? html`${clippedText(row.destination)} <span class="detail">${receiverLink}</span>`
+    : receiverLink;
 }
 
 /** Renders the checkbox that selects a row. Successful deliveries have none, because operations don't change them. */
-function checkbox({ id, title, subject, receiver, destination, state }: MessageRow): Html | false {
+function checkboxCell({ id, title, subject, receiver, destination, state }: MessageRow): Html | false {
   if (state.tone === 'good') return false;
   const name = [title, subject, 'to', receiver.lane === null ? destination : receiver.name].filter(Boolean).join(' ');
   return html`<input type="checkbox" name="id" value="${id}" form="chosen" aria-label="Select ${name}${subject === null && `, ${shortId(id)}`}" />`;

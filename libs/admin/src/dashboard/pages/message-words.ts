@@ -10,14 +10,14 @@ import type { Tone } from '../../../../pages/src';
 import { hasLatestOnlyKey, skippedError, wasReplaced } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
 import { spanText } from '../view/words';
-import { errorName, lastThrown } from './failure-view';
+import { errorName, lastThrowingAttempt } from './failure-view';
 
 /**
  * Describes a failed attempt as a phrase that follows the receiver's name, such as `answered 503`.
  *
  * @param error a status code, or a word such as `timeout`
  */
-export function answered(error: string | null): string {
+export function failedAttemptPhrase(error: string | null): string {
   if (error === null) return 'did not accept it';
   const cause = causeOf(error);
   if (cause === 'answer') return `answered ${error}`;
@@ -26,7 +26,7 @@ export function answered(error: string | null): string {
 }
 
 /** The state of a delivery or receiver as a badge shows it, with its reason. */
-export interface State {
+export interface BadgeState {
   readonly tone: Tone;
   readonly label: string;
   readonly detail: Sentence;
@@ -38,20 +38,20 @@ export interface State {
 export type Hindrances = ReadonlyMap<string, Hindrance>;
 
 /** The fields of a delivery that determine its status badge. */
-type Progress = Pick<MessageDelivery, 'id' | 'status' | 'lastError' | 'nextAttemptAt' | 'scheduledFor'> & {
+type BadgeFields = Pick<MessageDelivery, 'id' | 'status' | 'lastError' | 'nextAttemptAt' | 'scheduledFor'> & {
   readonly statusCode?: number | null;
 };
 
 /** The id of the newer delivery that runs instead. */
-const replacementOf = ({ id, message }: DeliveryDetail): string | undefined =>
+const replacementId = ({ id, message }: DeliveryDetail): string | undefined =>
   message?.deliveries.find((each) => each.id === id)?.replacedBy;
 
 /** Whether the delivery's receiver has cancelled it, which pages call "skipped". */
-export const wasSkipped = ({ status, lastError }: Pick<Progress, 'status' | 'lastError'>): boolean =>
+export const wasSkipped = ({ status, lastError }: Pick<BadgeFields, 'status' | 'lastError'>): boolean =>
   status === 'cancelled' && lastError === skippedError;
 
 /** Chooses the colour, label and reason of a delivery's status badge. */
-export function stateOf(delivery: Progress, hindrances: Hindrances): State {
+export function deliveryBadgeState(delivery: BadgeFields, hindrances: Hindrances): BadgeState {
   const { id, status, lastError, nextAttemptAt, scheduledFor, statusCode } = delivery;
   const { state, isBlocked, isPaused, isHeld, postponedUntil, replacedBy } = hindrances.get(id) ?? {};
   if (replacedBy) return { tone: 'plain', label: 'Replaced', detail: ['by '], newer: replacedBy };
@@ -82,23 +82,27 @@ export function stateOf(delivery: Progress, hindrances: Hindrances): State {
 }
 
 /** The sentences that differ between a handler and any other receiver. */
-type Words = Readonly<
+type Headlines = Readonly<
   Record<'skipped' | 'whySkipped' | 'succeeded' | 'failed' | 'running' | 'erred' | 'waits', string>
 >;
 
 /** The headlines of a delivery's page, if it goes to an external receiver. */
-const receiverWords = ({ lastError }: DeliveryDetail, name: string): Words => ({
+const receiverHeadlines = ({ lastError }: DeliveryDetail, name: string): Headlines => ({
   skipped: `Not sent: ${lastError}`,
   whySkipped: 'The channel decided that nothing had to be sent.',
   succeeded: `${name} received this delivery`,
   failed: `${name} did not receive this delivery`,
   running: `This delivery is being sent to ${name}`,
-  erred: `${name} ${answered(lastError)}`,
+  erred: `${name} ${failedAttemptPhrase(lastError)}`,
   waits: `This delivery waits to be sent to ${name}`,
 });
 
 /** The headlines of a delivery's page, if it runs a handler. */
-const handlerWords = ({ lastError, startedAt, state, dueAt }: DeliveryDetail, name: string, now: Date): Words => ({
+const handlerHeadlines = (
+  { lastError, startedAt, state, dueAt }: DeliveryDetail,
+  name: string,
+  now: Date,
+): Headlines => ({
   skipped: `${name} skipped this event: ${lastError}`,
   whySkipped: 'That counts as a success.',
   succeeded: `${name} succeeded`,
@@ -114,45 +118,46 @@ const handlerWords = ({ lastError, startedAt, state, dueAt }: DeliveryDetail, na
  * @param name the display name of the receiver or handler
  * @param paused the name of the paused channel or receiver that keeps the delivery from being sent
  */
-export function answerOf(
+export function explainDelivery(
   delivery: DeliveryDetail,
   name: string,
   paused: string | undefined,
   now: Date,
 ): { headline: Sentence; details: Sentence } {
   const { status, lastError, attempts, settledAt, dueAt, state, blockedBy, orderingKey } = delivery;
-  const words = handlerOf(delivery) === undefined ? receiverWords(delivery, name) : handlerWords(delivery, name, now);
+  const headlines =
+    handlerOf(delivery) === undefined ? receiverHeadlines(delivery, name) : handlerHeadlines(delivery, name, now);
   const at: Sentence = settledAt ? [' at ', settledAt] : [];
-  if (replacementOf(delivery) || wasReplaced(delivery)) {
+  if (replacementId(delivery) || wasReplaced(delivery)) {
     return {
       headline: ['This delivery was replaced by a newer one'],
       details: [`${name} only runs for the newest event of each key.`],
     };
   }
   if (status === 'succeeded' && lastError !== null) {
-    return { headline: [words.skipped], details: [words.whySkipped] };
+    return { headline: [headlines.skipped], details: [headlines.whySkipped] };
   }
   if (status === 'succeeded') {
     return {
-      headline: [words.succeeded, ...at],
+      headline: [headlines.succeeded, ...at],
       details: attempts > 1 ? [`It took ${attempts} attempts.`] : [],
     };
   }
   if (wasSkipped(delivery)) return { headline: ['This delivery was skipped', ...at], details: [] };
   if (status === 'cancelled') return { headline: ['This delivery was cancelled', ...at], details: [] };
-  const thrown = lastThrown(delivery);
+  const thrown = lastThrowingAttempt(delivery);
   const threw = thrown && `${name} threw ${errorName(thrown)}`;
   if (status === 'failed') {
     const behind =
       orderingKey === null || hasLatestOnlyKey(delivery)
         ? ''
-        : ` Later deliveries of ${orderOf(delivery)} wait for it.`;
+        : ` Later deliveries of ${orderingKeyText(delivery)} wait for it.`;
     return {
-      headline: [threw ?? words.failed],
-      details: [`${failedBecause(lastError, attempts)} It won’t be retried automatically.${behind}`],
+      headline: [threw ?? headlines.failed],
+      details: [`${lastFailureSentence(lastError, attempts)} It won’t be retried automatically.${behind}`],
     };
   }
-  if (state === 'running') return { headline: [words.running], details: [] };
+  if (state === 'running') return { headline: [headlines.running], details: [] };
   if (blockedBy) {
     const why =
       blockedBy.status === 'failed' ? `failed (${blockedBy.lastError ?? 'without a reason'})` : 'has not succeeded yet';
@@ -163,13 +168,13 @@ export function answerOf(
   }
   if (paused !== undefined) return { headline: [`This delivery waits, because ${paused} is paused`], details: [] };
   if (lastError !== null) {
-    return { headline: [threw ?? words.erred], details: ['The next attempt is at ', dueAt, '.'] };
+    return { headline: [threw ?? headlines.erred], details: ['The next attempt is at ', dueAt, '.'] };
   }
   if (state === 'due' && dueAt > now) {
     return { headline: ['This delivery is postponed until ', dueAt], details: ['Waiting uses up no attempt.'] };
   }
   return {
-    headline: [words.waits],
+    headline: [headlines.waits],
     details: [dueAt > now ? 'The first attempt is at ' : 'It has been due since ', dueAt, '.'],
   };
 }
@@ -178,9 +183,9 @@ export function answerOf(
  * Names a delivery's ordering key in a sentence. If the delivery has a subject, the key is not spelled out, because the
  * keys of webhooks are long digests.
  */
-export const orderOf = ({ subject, orderingKey }: DeliveryDetail): string =>
+export const orderingKeyText = ({ subject, orderingKey }: DeliveryDetail): string =>
   subject ? 'its ordering key' : `${orderingKey}`;
 
 /** The sentence that says with which error a failed delivery's last attempt ended. */
-const failedBecause = (error: string | null, attempts: number): string =>
+const lastFailureSentence = (error: string | null, attempts: number): string =>
   `${attempts === 1 ? 'The only attempt' : `The last of ${attempts} attempts`} ended with ${error === null ? 'a failure' : errorInWords(error)}.`;

@@ -10,12 +10,12 @@ import {
 } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
 import { messagesHref } from '../view/links';
-import { empty, hidden, type PageContent, type View } from '../view/view';
-import { capitalized, isolated, numberText } from '../view/words';
-import { filterForm, filterValues, labelOf } from './filter-form';
-import { isOfHandlers, listActions } from './list-actions';
+import { emptyState, hiddenInputs, type PageContent, type View } from '../view/view';
+import { capitalized, bidiIsolated, numberText } from '../view/words';
+import { filterForm, filterValues, conditionLabel } from './filter-form';
+import { listsOnlyHandlers, listActions } from './list-actions';
 import { listTabs, tabName } from './list-tabs';
-import { type MessageRow, messageTable, rowOf, subjectHint } from './message-table';
+import { type MessageRow, messageTable, deliveryRow, subjectHint } from './message-table';
 import type { Hindrances } from './message-words';
 import { operationsView, refreshIntervalMs } from './operation-view';
 
@@ -33,66 +33,66 @@ export interface MessagesFacts {
   /** When the selected handler last succeeded, if the list's search stopped before reaching that time. */
   readonly lastSuccessAt: Date | undefined;
   /** Whether this is a page of the list after the first. */
-  readonly isLater: boolean;
+  readonly isLaterPage: boolean;
   readonly channels: readonly string[];
   readonly operations: readonly Operation[];
 }
 
 /** Renders the list of deliveries with its tabs, filter and bulk actions. */
 export function messagesPage(view: View, facts: MessagesFacts): PageContent {
-  const { conditions, page, count, counts, operations, isLater, channels } = facts;
-  const title = titleOf(count, tabName(conditions));
-  const isEmpty = !isLater && page.deliveries.length === 0 && page.next === undefined;
-  const rows = page.deliveries.map((each) => rowOf(each, facts.hindrances));
+  const { conditions, page, count, counts, operations, isLaterPage, channels } = facts;
+  const title = listTitle(count, tabName(conditions));
+  const isEmpty = !isLaterPage && page.deliveries.length === 0 && page.next === undefined;
+  const rows = page.deliveries.map((each) => deliveryRow(each, facts.hindrances));
   const actions = isEmpty ? [] : listActions(view, facts, page.asOf as Date);
   return {
     title,
     nav: 'messages',
-    refresh: isLater ? undefined : refreshIntervalMs(operations),
+    refresh: isLaterPage ? undefined : refreshIntervalMs(operations),
     main: html`${heading({ title, actions, isLive: true })} ${operationsView(view, operations)}
     ${card(
       { isFlush: true },
       html`<div class="toolbar">
-          ${listTabs(view, conditions, counts)} ${filterForm(view, { values: filterValues(view, conditions), channels })} ${chips(view, facts)}
+          ${listTabs(view, conditions, counts)} ${filterForm(view, { values: filterValues(view, conditions), channels })} ${filterChips(view, facts)}
         </div>
         <a class="new" href="" data-new hidden></a>`,
-      page.deliveries.length > 0 ? list(view, facts, rows) : nothing(facts),
+      page.deliveries.length > 0 ? selectableTable(view, facts, rows) : emptyListView(facts),
       subjectHint(rows),
-      footer(view, facts),
+      paginationFooter(view, facts),
     )}`,
   };
 }
 
 /** Returns the names of the conditions that are set, except the status and state that the tab selects. */
-const filtersIn = (conditions: DeliveryConditions): (keyof DeliveryConditions)[] =>
+const activeFilterNames = (conditions: DeliveryConditions): (keyof DeliveryConditions)[] =>
   (Object.keys(conditions) as (keyof DeliveryConditions)[]).filter((name) => name !== 'status' && name !== 'state');
 
 /** Explains why a page of the list has no deliveries. */
-function nothing({ conditions, page }: MessagesFacts): Html {
-  if (page.next !== undefined) return empty('No match so far', 'Older deliveries have not been searched yet.');
-  if (filtersIn(conditions).length > 0) return empty('Nothing matches', 'Remove a filter to see more.');
-  return empty('Nothing here', 'Deliveries are listed until clean-up deletes them.');
+function emptyListView({ conditions, page }: MessagesFacts): Html {
+  if (page.next !== undefined) return emptyState('No match so far', 'Older deliveries have not been searched yet.');
+  if (activeFilterNames(conditions).length > 0) return emptyState('Nothing matches', 'Remove a filter to see more.');
+  return emptyState('Nothing here', 'Deliveries are listed until clean-up deletes them.');
 }
 
 /**
  * Renders the link that jumps to a handler's last success. It allows two more seconds, because workers report a success
  * a moment before or after they store it.
  */
-function skipLink(view: View, conditions: DeliveryConditions, at: Date): Html {
+function lastSuccessLink(view: View, conditions: DeliveryConditions, at: Date): Html {
   const href = messagesHref({ ...conditions, status: 'succeeded', until: new Date(at.getTime() + 2_000) });
   return html`<a class="button slim" href="${view.root}${href}">Skip to its last success</a>`;
 }
 
-const footer = (
+const paginationFooter = (
   view: View,
-  { conditions, page: { next, searchedTo }, isLater, lastSuccessAt }: MessagesFacts,
+  { conditions, page: { next, searchedTo }, isLaterPage, lastSuccessAt }: MessagesFacts,
 ): Html | false =>
-  (isLater || next !== undefined) &&
+  (isLaterPage || next !== undefined) &&
   html`<footer>
     <span>${searchedTo && html`Searched back to ${view.clock.time(searchedTo)}.`}</span>
     <div class="buttons">
-      ${lastSuccessAt && skipLink(view, conditions, lastSuccessAt)}
-      ${isLater && html`<a class="button slim" href="${view.root}${messagesHref(conditions)}">${conditions.state === 'scheduled' ? 'Soonest' : 'Newest'}</a>`}
+      ${lastSuccessAt && lastSuccessLink(view, conditions, lastSuccessAt)}
+      ${isLaterPage && html`<a class="button slim" href="${view.root}${messagesHref(conditions)}">${conditions.state === 'scheduled' ? 'Soonest' : 'Newest'}</a>`}
       ${
         next !== undefined &&
         html`<a class="button slim" rel="next" href="${view.root}${messagesHref(conditions, { after: next })}"
@@ -108,7 +108,7 @@ function nextPageLabel(cursor: string, { state }: DeliveryConditions): string {
 }
 
 /** The heading of a list, such as `3 failed deliveries`. */
-function titleOf(count: CappedCount | undefined, tab: string): string {
+function listTitle(count: CappedCount | undefined, tab: string): string {
   const adjective = tab === 'all' ? '' : `${tab.replace('succeeded', 'successful')} `;
   if (!count) return capitalized(`${adjective}deliveries`);
   if (count.count === 0) return `No ${adjective}deliveries`;
@@ -117,24 +117,24 @@ function titleOf(count: CappedCount | undefined, tab: string): string {
 }
 
 /** Renders the active filters as chips, each with a link that removes it. */
-function chips(view: View, { conditions, receiverName }: MessagesFacts): Html | false {
+function filterChips(view: View, { conditions, receiverName }: MessagesFacts): Html | false {
   // The channel of a handler only tells it from an email handler of the same name, so the two share a chip.
   const isPair = conditions.handler !== undefined && hasHandlers(conditions.channel ?? '');
   const valueView = (name: keyof DeliveryConditions, value: unknown): HtmlValue => {
     if (name === 'ids') return `${(value as string[]).length} selected`;
     if (isInstant(name)) return view.clock.time(value as Date);
-    return isolated(name === 'lane' ? (receiverName ?? String(value)) : String(value));
+    return bidiIsolated(name === 'lane' ? (receiverName ?? String(value)) : String(value));
   };
-  const shown = filtersIn(conditions).filter((name) => !isPair || name !== 'channel');
+  const filterNames = activeFilterNames(conditions).filter((name) => !isPair || name !== 'channel');
   return (
-    shown.length > 0 &&
+    filterNames.length > 0 &&
     html`<ul class="chips">
-      ${shown.map((name) => {
+      ${filterNames.map((name) => {
         const { [name]: value, ...others } = conditions;
         const text = valueView(name, value);
         return html`<li>
-          <span class="dim">${labelOf(view, name)}</span> ${text}
-          <a href="${view.root}${messagesHref(isPair && name === 'handler' ? { ...others, channel: undefined } : others)}" aria-label="Remove the filter ${labelOf(view, name)}"
+          <span class="dim">${conditionLabel(view, name)}</span> ${text}
+          <a href="${view.root}${messagesHref(isPair && name === 'handler' ? { ...others, channel: undefined } : others)}" aria-label="Remove the filter ${conditionLabel(view, name)}"
             >×</a
           >
         </li>`;
@@ -144,14 +144,14 @@ function chips(view: View, { conditions, receiverName }: MessagesFacts): Html | 
 }
 
 /** Renders the table of deliveries, and the form that sends or cancels the selected rows. */
-const list = (view: View, { conditions }: MessagesFacts, rows: readonly MessageRow[]): Html =>
+const selectableTable = (view: View, { conditions }: MessagesFacts, rows: readonly MessageRow[]): Html =>
   html`${messageTable(view, rows, { canSelect: view.canAct })}
   ${
     view.canAct &&
     html`<form class="chosen" id="chosen" method="post" action="${view.root}selected" data-chosen>
-      ${hidden({ token: view.token, once: view.once, back: view.here })}
+      ${hiddenInputs({ token: view.token, once: view.once, back: view.here })}
       <output>Selected deliveries:</output>
-      ${conditions.state !== 'scheduled' && html`<button class="slim key" name="act" value="send">${isOfHandlers(view, conditions) ? 'Run now' : 'Send now'}</button>`}
+      ${conditions.state !== 'scheduled' && html`<button class="slim key" name="act" value="send">${listsOnlyHandlers(view, conditions) ? 'Run now' : 'Send now'}</button>`}
       <button class="slim danger" name="act" value="cancel">Cancel</button>
     </form>`
   }`;

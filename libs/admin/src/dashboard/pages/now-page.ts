@@ -12,12 +12,12 @@ import {
 } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
-import { messagesHref, receiverHref, waitingOnes } from '../view/links';
-import { link, live, type PageContent, type View } from '../view/view';
+import { messagesHref, receiverHref, waitingConditions } from '../view/links';
+import { link, livePart, type PageContent, type View } from '../view/view';
 import { numberText } from '../view/words';
-import { attemptsChart, lastText, outagesView, totalsOf, type Window, windowTabs } from './chart-view';
+import { attemptsChart, windowText, outagesView, chartTotals, type ChartWindow, windowTabs } from './chart-view';
 import { stateStats } from './handler-table';
-import { firstHandler, handlersCard } from './handlers-page';
+import { firstHandlerCard, handlersCard } from './handlers-page';
 import { operationsView, refreshIntervalMs } from './operation-view';
 import { situationView } from './situation-view';
 
@@ -27,7 +27,7 @@ export interface NowFacts {
   readonly operations: readonly Operation[];
   /** The attempts over time. Missing if the database doesn't respond, or not in time. */
   readonly chart: Chart | undefined;
-  readonly window: Window;
+  readonly window: ChartWindow;
   readonly outages: readonly Outage[];
   readonly channels: readonly ChannelState[];
   /** All handlers. Missing if the query timed out. */
@@ -41,7 +41,7 @@ export const nowWindows = ['1h', '1d', '7d'] as const;
 export function nowPage(view: View, facts: NowFacts): PageContent {
   const { situation, operations, outages, handlers } = facts;
   const channels = facts.channels.filter(({ channel }) => !hasHandlers(channel));
-  const firstSteps = [view.hasOnlyHandlers && handlers?.length === 0 && firstHandler, firstEvent];
+  const firstSteps = [view.hasOnlyHandlers && handlers?.length === 0 && firstHandlerCard, firstEventCard];
   const page = {
     title: view.clock.plain(explain(situation).headline),
     nav: 'now',
@@ -54,24 +54,25 @@ export function nowPage(view: View, facts: NowFacts): PageContent {
   return {
     ...page,
     main: html`${situationView(view, situation)} ${operationsView(view, operations)}
-    ${live('numbers', situation.kind === 'nothing_yet' ? firstSteps : numbers(view, facts))}
-    ${live('handler-table', handlers && handlersCard(view, handlers))}
-    ${live('chart', situation.kind !== 'nothing_yet' && chartCard(view, facts))} ${live('outages', outagesView(view, outages))}
-    ${live('channels', channels.length > 0 && card({ title: 'Channels', isFlush: true }, channelTable(view, situation, channels)))}`,
+    ${livePart('numbers', situation.kind === 'nothing_yet' ? firstSteps : overviewStats(view, facts))}
+    ${livePart('handler-table', handlers && handlersCard(view, handlers))}
+    ${livePart('chart', situation.kind !== 'nothing_yet' && chartCard(view, facts))} ${livePart('outages', outagesView(view, outages))}
+    ${livePart('channels', channels.length > 0 && card({ title: 'Channels', isFlush: true }, channelTable(view, situation, channels)))}`,
   };
 }
 
 /** Renders the key figures of the overview page, such as the numbers of waiting and failed deliveries. */
-function numbers(view: View, { chart, window, channels, handlers }: NowFacts): Html | false {
+function overviewStats(view: View, { chart, window, channels, handlers }: NowFacts): Html | false {
   if (!chart || channels.length === 0) return false;
-  const { succeeded, attempts, rate } = totalsOf(chart);
-  const successes = { label: 'Succeeded', value: numberText(succeeded), note: `in the ${lastText(window)}` };
+  const { succeeded, attempts, rate } = chartTotals(chart);
+  const successes = { label: 'Succeeded', value: numberText(succeeded), note: `in the ${windowText(window)}` };
   if (handlers && channels.every(({ channel }) => hasHandlers(channel))) {
     return stats([...stateStats(view, handlers, {}), successes]);
   }
-  const sum = (of: 'waiting' | 'failed' | 'scheduled'): number => channels.reduce((total, each) => total + each[of], 0);
+  const sum = (field: 'waiting' | 'failed' | 'scheduled'): number =>
+    channels.reduce((total, each) => total + each[field], 0);
   const href = (status: 'pending' | 'failed'): string =>
-    view.root + messagesHref(status === 'pending' ? waitingOnes : { status });
+    view.root + messagesHref(status === 'pending' ? waitingConditions : { status });
   return stats([
     successes,
     { label: 'Success rate', value: rate ?? '–', note: `of ${numberText(attempts)} attempts` },
@@ -84,7 +85,7 @@ function numbers(view: View, { chart, window, channels, handlers }: NowFacts): H
           ? html`and ${link(view, messagesHref({ state: 'scheduled' }), `${numberText(sum('scheduled'))} scheduled`)}`
           : 'to be sent or retried',
     },
-    { label: 'Failed', value: numberText(sum('failed')), href: href('failed'), note: failedNote(channels) },
+    { label: 'Failed', value: numberText(sum('failed')), href: href('failed'), note: failedRemark(channels) },
   ]);
 }
 
@@ -92,7 +93,7 @@ function numbers(view: View, { chart, window, channels, handlers }: NowFacts): H
  * The remark below the number of failed deliveries. It names those to endpoints that their customers have disabled,
  * because these keep failing and operators need not act.
  */
-function failedNote(channels: readonly ChannelState[]): string {
+function failedRemark(channels: readonly ChannelState[]): string {
   const failed = channels.reduce((total, each) => total + each.failed, 0);
   const atDisabled = channels.reduce((total, each) => total + (each.failedAtDisabled ?? 0), 0);
   if (atDisabled === 0) return 'and given up';
@@ -106,7 +107,7 @@ function channelTable(view: View, situation: Situation, channels: readonly Chann
   const count = (channel: string, status: 'pending' | 'failed', value: number, text: string): Html =>
     value === 0
       ? html`<span class="dim">0</span>`
-      : html`<a href="${view.root}${messagesHref({ channel, ...(status === 'pending' ? waitingOnes : { status }) })}" aria-label="${text} ${status === 'pending' ? 'waiting' : 'failed'} in ${channel}">${text}</a>`;
+      : html`<a href="${view.root}${messagesHref({ channel, ...(status === 'pending' ? waitingConditions : { status }) })}" aria-label="${text} ${status === 'pending' ? 'waiting' : 'failed'} in ${channel}">${text}</a>`;
   return table(
     'Channels',
     [
@@ -156,7 +157,7 @@ function backlogText({ backlog, oldestWaitingSince, waiting }: ChannelState): Se
 }
 
 /** The card that shows how to record an event, for an application that has no deliveries yet. */
-const firstEvent = card(
+const firstEventCard = card(
   { title: 'Record the first event' },
   html`<p>Record an event in the transaction that causes it. Its deliveries begin after the commit.</p>
     <pre tabindex="0">

@@ -2,11 +2,11 @@ import { html, type Html } from '../../../../pages/src';
 import { causeOf, hasSucceeded, type Operation, resultsText, selectsHandlers } from '../../../../operations/src';
 import type { Sentence } from '../view/clock';
 import { messagesHref } from '../view/links';
-import { form, live, type View } from '../view/view';
+import { form, livePart, type View } from '../view/view';
 import { deliveriesText, numberText } from '../view/words';
 
 /** The verb forms that describe the progress of each kind of bulk operation. */
-const verbs = {
+const progressVerbs = {
   retry: { now: 'Retrying', past: 'retried' },
   send: { past: 'queued' },
   cancel: { now: 'Cancelling', past: 'cancelled' },
@@ -22,7 +22,7 @@ export const refreshIntervalMs = (operations: readonly Operation[]): number =>
 
 /** Renders the progress of bulk operations, as a part of the page that refreshes itself. */
 export const operationsView = (view: View, operations: readonly Operation[]): Html =>
-  live(
+  livePart(
     'operations',
     operations.map((operation) => operationView(view, operation)),
   );
@@ -57,13 +57,17 @@ export function progressOf(view: View, operation: Operation): Sentence {
     selectsHandlers(operation.conditions) || view.hasOnlyHandlers
       ? { starting: 'Running', started: 'run', works: 'succeeds' }
       : { starting: 'Sending', started: 'sent', works: 'arrives' };
-  const now = kind === 'send' ? starting : verbs[kind].now;
-  const past = kind === 'send' && (hasSucceeded(operation) || expected === 0) ? started : verbs[kind].past;
+  const now = kind === 'send' ? starting : progressVerbs[kind].now;
+  const past = kind === 'send' && (hasSucceeded(operation) || expected === 0) ? started : progressVerbs[kind].past;
   const results = ` ${resultsText(operation)}`.trimEnd();
   const all = deliveriesText(expected);
   if (status === 'starting') {
-    const lasting = `${numberText(ordered)} ${ordered === 1 ? 'has an ordering key' : 'have ordering keys'} and cannot be brought back later.`;
-    return [`${all} will be cancelled at `, endsAt, `. Nothing has changed yet.${ordered > 0 ? ` ${lasting}` : ''}`];
+    const irreversibleWarning = `${numberText(ordered)} ${ordered === 1 ? 'has an ordering key' : 'have ordering keys'} and cannot be brought back later.`;
+    return [
+      `${all} will be cancelled at `,
+      endsAt,
+      `. Nothing has changed yet.${ordered > 0 ? ` ${irreversibleWarning}` : ''}`,
+    ];
   }
   if (status === 'trying') return [`${now} ${all}: one goes first, to see whether it ${works}.`];
   if (status === 'running') return [`${now} ${all}: ${numberText(done)} so far, the last at about `, endsAt, '.'];

@@ -7,19 +7,19 @@ export interface Problem {
   readonly title: string;
   readonly text: string;
   /** Whether it helps to load the page again. */
-  readonly again: boolean;
+  readonly canReload: boolean;
 }
 
 /** Renders an error page. The script also copies its heading into a page that is open when the problem begins. */
-export const problemPage = (view: View, { title, text, again }: Problem): PageContent => ({
+export const problemPage = (view: View, { title, text, canReload }: Problem): PageContent => ({
   title,
   problem: title.charAt(0).toLowerCase() + title.slice(1),
-  refresh: again ? 5_000 : undefined,
+  refresh: canReload ? 5_000 : undefined,
   main: html`<section class="card situation">
     ${heading({
       title,
       details: [text],
-      actions: again
+      actions: canReload
         ? html`<a class="button key" href="">Try again</a>`
         : html`<a class="button" href="${view.root}now">Back to the dashboard</a>`,
       isLive: true,

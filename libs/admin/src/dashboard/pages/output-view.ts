@@ -10,11 +10,11 @@ export function outputCard({ output = null }: DeliveryDetail): Html | false {
   if (output === null) return false;
   const { percent } = Object(output) as { percent?: unknown };
   // Rounded down, so that unfinished work never shows 100%.
-  const shown = typeof percent === 'number' && Math.floor(Math.min(100, Math.max(0, percent)));
+  const wholePercent = typeof percent === 'number' && Math.floor(Math.min(100, Math.max(0, percent)));
   return card(
-    { title: 'Output', ...(shown !== false && { beside: html`<span class="dim">${shown}%</span>` }) },
-    shown !== false &&
-      html`<progress class="output" value="${shown}" max="100" aria-label="Progress">${shown}%</progress>`,
+    { title: 'Output', ...(wholePercent !== false && { beside: html`<span class="dim">${wholePercent}%</span>` }) },
+    wholePercent !== false &&
+      html`<progress class="output" value="${wholePercent}" max="100" aria-label="Progress">${wholePercent}%</progress>`,
     html`<pre tabindex="0" role="group" aria-label="Output">${jsonExcerpt(output)}</pre>`,
   );
 }

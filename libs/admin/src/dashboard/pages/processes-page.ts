@@ -1,38 +1,39 @@
 import { type ListedHandler, type ProcessView, whyNoReplay, workOf } from '../../../../operations/src';
 import { badge, card, heading, html, type Html, type HtmlValue, type Row, table } from '../../../../pages/src';
 import { replayHref } from '../view/links';
-import { empty, live, type PageContent, type View } from '../view/view';
-import { isolated, numberText } from '../view/words';
+import { emptyState, livePart, type PageContent, type View } from '../view/view';
+import { bidiIsolated, numberText } from '../view/words';
 
 /** Maximum number of stopped or silent processes that the page lists. */
-const mostEnded = 20;
+const maxEndedProcesses = 20;
 /** Maximum number of names that a table cell shows before it is expanded. */
-const mostNames = 6;
+const maxVisibleNames = 6;
 
 /** Renders the page that lists the processes that use this database. */
 export function processesPage(view: View, processes: readonly ProcessView[]): PageContent {
   const running = processes.filter(({ status }) => status === 'live');
   const ended = processes.filter(({ status }) => status !== 'live');
   const title = `${running.length === 0 ? 'No' : numberText(running.length)} live ${running.length === 1 ? 'process' : 'processes'}`;
-  const list = (label: string, some: readonly ProcessView[]): Html =>
+  const list = (label: string, rows: readonly ProcessView[]): Html =>
     table(
       label,
       processColumns,
-      some.map((each) => processRow(view, each)),
+      rows.map((each) => processRow(view, each)),
     );
   return {
     title,
     nav: 'processes',
     refresh: 10_000,
     main: html`${heading({ title, details: ['Each process reports what it runs and records, about once a minute.'], isLive: true })}
-    ${live('processes', card({ isFlush: true }, running.length > 0 ? list('Live processes', running) : empty('No process reports', 'Processes of nest-deliveries 1.0.0 and earlier are not listed.')))}
-    ${live(
+    ${livePart('processes', card({ isFlush: true }, running.length > 0 ? list('Live processes', running) : emptyState('No process reports', 'Processes of nest-deliveries 1.0.0 and earlier are not listed.')))}
+    ${livePart(
       'ended',
       ended.length > 0 &&
         card(
           { title: 'Earlier processes', isFlush: true },
-          list('Earlier processes', ended.slice(0, mostEnded)),
-          ended.length > mostEnded && html`<footer>These are the latest ${mostEnded} of the last day.</footer>`,
+          list('Earlier processes', ended.slice(0, maxEndedProcesses)),
+          ended.length > maxEndedProcesses &&
+            html`<footer>These are the latest ${maxEndedProcesses} of the last day.</footer>`,
         ),
     )}`,
   };
@@ -47,7 +48,11 @@ const processColumns = [
   { label: 'Started', kind: 'fit', isLabelled: true },
 ] as const;
 
-const states = { live: badge('good', 'Live'), stopped: badge('plain', 'Stopped'), silent: badge('warn', 'Silent') };
+const processStatusBadges = {
+  live: badge('good', 'Live'),
+  stopped: badge('plain', 'Stopped'),
+  silent: badge('warn', 'Silent'),
+};
 
 function processRow({ clock }: View, process: ProcessView): Row {
   const { application, version, libraryVersion, applicationSchema, status, host, pid } = process;
@@ -58,21 +63,21 @@ function processRow({ clock }: View, process: ProcessView): Row {
   ];
   return {
     cells: [
-      html`${isolated(application)} <small>${about.filter(Boolean).join(', ')}</small>`,
-      html`${states[status]} ${status !== 'live' && html`<span class="detail">since ${clock.time(process.seenAt)}</span>`}`,
+      html`${bidiIsolated(application)} <small>${about.filter(Boolean).join(', ')}</small>`,
+      html`${processStatusBadges[status]} ${status !== 'live' && html`<span class="detail">since ${clock.time(process.seenAt)}</span>`}`,
       html`${host} <span class="detail">pid ${pid}</span>`,
-      names(workOf(process)),
-      names(process.records),
+      collapsibleNames(workOf(process)),
+      collapsibleNames(process.records),
       clock.time(process.startedAt),
     ],
   };
 }
 
 /** Renders names separated by commas, and collapses the rest of a long list. */
-function names(all: readonly string[]): HtmlValue {
-  if (all.length <= mostNames) return all.join(', ') || '–';
-  const first = all.slice(0, mostNames);
-  const rest = all.slice(mostNames);
+function collapsibleNames(all: readonly string[]): HtmlValue {
+  if (all.length <= maxVisibleNames) return all.join(', ') || '–';
+  const first = all.slice(0, maxVisibleNames);
+  const rest = all.slice(maxVisibleNames);
   return html`${first.join(', ')} <details><summary>${rest.length} more</summary>${rest.join(', ')}</details>`;
 }
 

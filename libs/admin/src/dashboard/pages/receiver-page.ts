@@ -15,26 +15,26 @@ import {
 } from '../../../../operations/src';
 import { hasHandlers, isHold } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
-import { handlersPath, messagesHref, queryOf, waitingOnes, withQuery } from '../view/links';
-import { form, link, live, menu, type PageContent, type View } from '../view/view';
-import { capitalized, channelText, isolated, numberText } from '../view/words';
+import { handlersPath, messagesHref, conditionsToQuery, waitingConditions, withQuery } from '../view/links';
+import { form, link, livePart, menu, type PageContent, type View } from '../view/view';
+import { capitalized, channelText, bidiIsolated, numberText } from '../view/words';
 import {
   attemptsChart,
-  lastText,
+  windowText,
   latencyChart,
   outagesView,
   rateChart,
-  totalsOf,
-  type Window,
+  chartTotals,
+  type ChartWindow,
   windowTabs,
 } from './chart-view';
-import { groupList } from './failure-view';
+import { failureGroupList } from './failure-view';
 import { handlersCard } from './handlers-page';
-import { messageTable, rowOf } from './message-table';
+import { messageTable, deliveryRow } from './message-table';
 import type { Hindrances } from './message-words';
 import { operationsView, refreshIntervalMs } from './operation-view';
-import { healthOf, problemsOf, receiverTable } from './receiver-table';
-import { oneFirstText, pauseMenu, pauseSentence, sendAllLabel, spreads } from './situation-view';
+import { receiverBadgeState, receiverProblems, receiverTable } from './receiver-table';
+import { bulkExplanation, pauseMenu, pauseSentence, sendAllLabel, spreadChoices } from './situation-view';
 
 /** The data of the page of one receiver or channel. */
 export interface ReceiverFacts {
@@ -42,7 +42,7 @@ export interface ReceiverFacts {
   readonly situation: Situation;
   /** The attempts over time. Missing if the query timed out. */
   readonly chart: Chart | undefined;
-  readonly window: Window;
+  readonly window: ChartWindow;
   readonly latest: readonly DeliverySummary[];
   readonly hindrances: Hindrances;
   readonly operations: readonly Operation[];
@@ -57,10 +57,10 @@ export interface ReceiverFacts {
 export const receiverWindows = ['6h', '1d', '2d'] as const;
 
 /** Maximum number of receivers that the page of a channel loads. It lists the first ten. */
-export const receiversRead = 50;
+export const maxLoadedReceivers = 50;
 
 /** Maximum number of outages that a receiver's page lists. */
-const mostOutages = 5;
+const maxListedOutages = 5;
 
 /** Renders the page of a receiver, or of a whole channel with its receivers. */
 export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
@@ -69,9 +69,9 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
   const isOfHandlers = hasHandlers(channel);
   const name = isOfHandlers ? capitalized(channelText(channel)) : receiver.name;
   const hasSeveral = isOfHandlers || others.length > 0;
-  const own = conditionsOf(receiver);
-  const rows = latest.map((each) => rowOf(each, facts.hindrances));
-  const { tone, label } = healthOf(receiver, situation);
+  const conditions = receiverOrChannelConditions(receiver);
+  const rows = latest.map((each) => deliveryRow(each, facts.hindrances));
+  const { tone, label } = receiverBadgeState(receiver, situation);
   const all = (href: string, text: string): Html => html`<a class="button slim" href="${view.root}${href}">${text}</a>`;
   return {
     title: name,
@@ -81,15 +81,15 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
       above: isOfHandlers
         ? link(view, handlersPath, 'Handlers')
         : html`${link(view, 'receivers', 'Receivers')}${lane !== null && html` / ${link(view, withQuery('receiver', { channel }), channel)}`}`,
-      title: isolated(name),
+      title: bidiIsolated(name),
       badge: (!hasSeveral || label === 'Paused') && badge(tone, label),
-      details: detailsOf(facts).map((text) => view.clock.sentence(text)),
-      actions: buttons(view, receiver),
+      details: statusSentences(facts).map((text) => view.clock.sentence(text)),
+      actions: receiverButtons(view, receiver),
       isLive: true,
     })}
-    ${operationsView(view, operations)} ${live('numbers', numbers(view, facts))}
-    ${live('failures', facts.failures.length > 0 && card({ title: 'Failures', beside: all(withQuery('failures', queryOf(own)), 'All failures'), isFlush: true }, groupList(view, facts.failures)))}
-    ${live(
+    ${operationsView(view, operations)} ${livePart('numbers', receiverStats(view, facts))}
+    ${livePart('failures', facts.failures.length > 0 && card({ title: 'Failures', beside: all(withQuery('failures', conditionsToQuery(conditions)), 'All failures'), isFlush: true }, failureGroupList(view, facts.failures)))}
+    ${livePart(
       'receivers',
       isOfHandlers
         ? handlersCard(view, facts.handlers)
@@ -99,18 +99,21 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
               receiverTable(view, others.slice(0, 10), situation),
             ),
     )}
-    ${live(
+    ${livePart(
       'chart',
       chart && [
-        card({ title: 'Activity', beside: windowTabs(view, receiverWindows, window) }, attemptsChart(view, chart, own)),
+        card(
+          { title: 'Activity', beside: windowTabs(view, receiverWindows, window) },
+          attemptsChart(view, chart, conditions),
+        ),
         html`<div class="columns">${card({}, rateChart(view, chart))} ${card({}, latencyChart(view, chart))}</div>`,
       ],
     )}
-    ${live('outages', chart && outagesView(view, chart.outages.slice(0, mostOutages)))}
+    ${livePart('outages', chart && outagesView(view, chart.outages.slice(0, maxListedOutages)))}
     ${
       latest.length > 0 &&
       card(
-        { title: 'Latest deliveries', beside: all(messagesHref(own), 'All deliveries'), isFlush: true },
+        { title: 'Latest deliveries', beside: all(messagesHref(conditions), 'All deliveries'), isFlush: true },
         messageTable(view, rows, { isOfOneReceiver: !hasSeveral }),
       )
     }`,
@@ -118,14 +121,18 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
 }
 
 /** Selects the deliveries of a receiver, or of the whole channel if it has no lane. */
-export const conditionsOf = ({ channel, lane }: ReceiverHealth): DeliveryConditions =>
+export const receiverOrChannelConditions = ({ channel, lane }: ReceiverHealth): DeliveryConditions =>
   lane === null ? { channel } : { channel, lane };
 
 /** Renders a receiver's key figures: its counts of deliveries, success rate and latency. */
-function numbers(view: View, { receiver, chart, window }: ReceiverFacts): Html {
+function receiverStats(view: View, { receiver, chart, window }: ReceiverFacts): Html {
   const { waiting, failed, oldestWaitingSince } = receiver;
   const href = (status: 'pending' | 'failed'): string =>
-    view.root + messagesHref({ ...(status === 'pending' ? waitingOnes : { status }), ...conditionsOf(receiver) });
+    view.root +
+    messagesHref({
+      ...(status === 'pending' ? waitingConditions : { status }),
+      ...receiverOrChannelConditions(receiver),
+    });
   const counts = [
     {
       label: 'Waiting',
@@ -136,54 +143,60 @@ function numbers(view: View, { receiver, chart, window }: ReceiverFacts): Html {
     { label: 'Failed', value: numberText(failed), href: href('failed'), note: 'and given up' },
   ];
   if (!chart) return stats(counts);
-  const { succeeded, attempts, rate, latency } = totalsOf(chart);
+  const { succeeded, attempts, rate, latency } = chartTotals(chart);
   return stats([
     ...counts,
-    { label: 'Succeeded', value: numberText(succeeded), note: `in the ${lastText(window)}` },
+    { label: 'Succeeded', value: numberText(succeeded), note: `in the ${windowText(window)}` },
     { label: 'Success rate', value: rate ?? '–', note: `of ${numberText(attempts)} attempts` },
     { label: 'Latency', value: latency ?? '–', note: 'on average' },
   ]);
 }
 
 /** Renders the action buttons of a receiver's page: send, retry, and pause or resume. */
-function buttons(view: View, receiver: ReceiverHealth): HtmlValue[] {
+function receiverButtons(view: View, receiver: ReceiverHealth): HtmlValue[] {
   const { channel, lane, name, waiting, failed, pauses, failingSince } = receiver;
-  const stop = pauses.find(({ reason }) => !isHold(reason));
-  const pause = stop ?? pauses[0];
-  const canSend = waiting > 0 && !stop;
-  const isBack = failingSince === null && waiting > 1;
-  const begin = (kind: 'send' | 'retry', label: string, count: number): HtmlValue =>
+  const blockingPause = pauses.find(({ reason }) => !isHold(reason));
+  const pause = blockingPause ?? pauses[0];
+  const canSend = waiting > 0 && !blockingPause;
+  const canSendBacklog = failingSince === null && waiting > 1;
+  const bulkMenu = (kind: 'send' | 'retry', label: string, count: number): HtmlValue =>
     menu(view, {
       label,
-      isKey: kind === 'send' && isBack,
+      isKey: kind === 'send' && canSendBacklog,
       action: 'begin',
-      fields: { ...queryOf({ ...conditionsOf(receiver), status: kind === 'send' ? 'pending' : 'failed' }), kind },
-      explanation: oneFirstText(count),
+      fields: {
+        ...conditionsToQuery({
+          ...receiverOrChannelConditions(receiver),
+          status: kind === 'send' ? 'pending' : 'failed',
+        }),
+        kind,
+      },
+      explanation: bulkExplanation(count),
       name: 'over',
-      choices: spreads,
+      choices: spreadChoices,
     });
   const paused = pause && (pause.channel !== channel || pause.lane !== lane) && ` ${channelText(pause.channel)}`;
   return [
     canSend &&
-      form(view, 'send-now', { channel, lane }, html`<button class="${!isBack && 'key'}">Try one now</button>`),
-    canSend && waiting > 1 && begin('send', sendAllLabel(channel), waiting),
-    failed > 0 && !stop && begin('retry', 'Retry failed', failed),
+      form(view, 'send-now', { channel, lane }, html`<button class="${!canSendBacklog && 'key'}">Try one now</button>`),
+    canSend && waiting > 1 && bulkMenu('send', sendAllLabel(channel), waiting),
+    failed > 0 && !blockingPause && bulkMenu('retry', 'Retry failed', failed),
     pause
       ? form(
           view,
           'resume',
           { channel: pause.channel, lane: pause.lane },
-          html`<button class="${stop && 'key'}">Resume${paused}</button>`,
+          html`<button class="${blockingPause && 'key'}">Resume${paused}</button>`,
         )
       : pauseMenu(view, channel, lane, name),
   ];
 }
 
 /** The sentences below a receiver's name: its health, its problems and its pauses. */
-function detailsOf({ receiver, others, situation }: ReceiverFacts): Sentence[] {
+function statusSentences({ receiver, others, situation }: ReceiverFacts): Sentence[] {
   const { pauses, nextAttemptAt, failingSince } = receiver;
   // The page itself says what fails and what is paused.
-  const told = problemsOf(receiver, situation)
+  const problemSentences = receiverProblems(receiver, situation)
     .filter(
       ({ kind, advice }) =>
         kind !== 'paused' && (advice !== null || !['receiver_fails', 'receiver_refuses'].includes(kind)),
@@ -191,24 +204,24 @@ function detailsOf({ receiver, others, situation }: ReceiverFacts): Sentence[] {
     .map((each) => explain({ ...each, isOnly: false, further: [] }))
     .map(({ headline, details }): Sentence => [...headline, '. ', ...details]);
   const isRetried = failingSince !== null && nextAttemptAt !== null && pauses.every(({ reason }) => isHold(reason));
-  const receiverHealth = told.length > 0 ? [] : healthText(receiver);
-  const health = others.length > 0 ? healthOfAll(others) : receiverHealth;
+  const receiverHealth = problemSentences.length > 0 ? [] : healthText(receiver);
+  const health = others.length > 0 ? channelHealthText(others) : receiverHealth;
   return [
     [
       ...(hasHandlers(receiver.channel) ? [] : health),
       ...(isRetried ? [' The next attempt is at ', nextAttemptAt, '.'] : []),
     ],
-    ...told,
+    ...problemSentences,
     ...pauses.map(pauseSentence),
   ].filter((text) => text.length > 0);
 }
 
 /** Says how many of a channel's receivers are failing. */
-function healthOfAll(others: readonly ReceiverHealth[]): Sentence {
+function channelHealthText(others: readonly ReceiverHealth[]): Sentence {
   const down = others.filter(({ failingSince }) => failingSince !== null);
   const failing = down.filter(({ cause }) => cause !== 'disabled').length;
   // One of the listed receivers may be the channel itself.
-  const isCut = down.length === others.length && down.length >= receiversRead - 1;
+  const isCut = down.length === others.length && down.length >= maxLoadedReceivers - 1;
   if (failing === 0) return isCut ? [] : ['No receiver is failing.'];
   return [failing === 1 ? '1 receiver is failing.' : `${isCut ? 'At least ' : ''}${failing} receivers are failing.`];
 }

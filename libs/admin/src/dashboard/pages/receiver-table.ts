@@ -1,25 +1,25 @@
 import { html, type Html, table } from '../../../../pages/src';
 import { pendingText, type ReceiverHealth, type Situation } from '../../../../operations/src';
 import { isHold } from '../../../../queue/src';
-import { messagesHref, ofReceiver, receiverHref, waitingOnes } from '../view/links';
+import { messagesHref, receiverConditions, receiverHref, waitingConditions } from '../view/links';
 import { link, type View } from '../view/view';
-import { isolated, numberText } from '../view/words';
+import { bidiIsolated, numberText } from '../view/words';
 import { stateView } from './message-table';
-import type { State } from './message-words';
+import type { BadgeState } from './message-words';
 
 /** Returns the problems that the overview page reports about this receiver, worst first. */
-export const problemsOf = ({ channel, lane }: ReceiverHealth, situation: Situation): Situation[] =>
+export const receiverProblems = ({ channel, lane }: ReceiverHealth, situation: Situation): Situation[] =>
   [situation, ...situation.further].filter(({ receiver }) => receiver?.channel === channel && receiver.lane === lane);
 
 /** Chooses the colour, label and reason of a receiver's status badge. */
-export function healthOf(receiver: ReceiverHealth, situation: Situation): State {
+export function receiverBadgeState(receiver: ReceiverHealth, situation: Situation): BadgeState {
   const { pauses, failingSince, lastError, lastSuccessAt, cause } = receiver;
   const problem = (kind: Situation['kind']): Situation | undefined =>
-    problemsOf(receiver, situation).find((each) => each.kind === kind);
+    receiverProblems(receiver, situation).find((each) => each.kind === kind);
   if (pauses.some(({ reason }) => !isHold(reason))) return { tone: 'plain', label: 'Paused', detail: [] };
   if (cause === 'disabled') return { tone: 'plain', label: 'Disabled', detail: [] };
   if (problem('not_sending')?.error === 'crashed') return { tone: 'bad', label: 'Crashes', detail: [] };
-  const lost = problemsOf(receiver, situation).find(({ harm, blocked }) => harm === 'lost' && !blocked);
+  const lost = receiverProblems(receiver, situation).find(({ harm, blocked }) => harm === 'lost' && !blocked);
   if (lost) return { tone: 'warn', label: 'Gave up', detail: [lost.error ?? ''] };
   const rejects = problem('receiver_rejects');
   if (rejects) {
@@ -53,8 +53,8 @@ export function receiverTable(view: View, receivers: readonly ReceiverHealth[], 
       : link(
           view,
           messagesHref({
-            ...(status === 'pending' ? waitingOnes : { status }),
-            ...ofReceiver({ channel, lane }),
+            ...(status === 'pending' ? waitingConditions : { status }),
+            ...receiverConditions({ channel, lane }),
           }),
           (status === 'pending' ? pendingText : numberText)(value),
         );
@@ -70,8 +70,8 @@ export function receiverTable(view: View, receivers: readonly ReceiverHealth[], 
     ],
     receivers.map((receiver) => ({
       cells: [
-        link(view, receiverHref(receiver), isolated(receiver.name)),
-        stateView(view, healthOf(receiver, situation)),
+        link(view, receiverHref(receiver), bidiIsolated(receiver.name)),
+        stateView(view, receiverBadgeState(receiver, situation)),
         html`<span class="dim">${receiver.channel}</span>`,
         count(receiver, 'pending', receiver.waiting),
         count(receiver, 'failed', receiver.failed),

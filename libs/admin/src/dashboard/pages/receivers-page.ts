@@ -2,7 +2,7 @@ import { card, heading, html, tabs } from '../../../../pages/src';
 import type { ReceiverHealth, Situation } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
 import { handlersPath, withQuery } from '../view/links';
-import { empty, link, live, type PageContent, type View } from '../view/view';
+import { emptyState, link, livePart, type PageContent, type View } from '../view/view';
 import { numberText } from '../view/words';
 import { receiverTable } from './receiver-table';
 
@@ -17,7 +17,7 @@ export interface ReceiversFacts {
 }
 
 /** The largest `limit` that `DeliveryOperations.receivers` accepts. */
-export const mostReceivers = 1_000;
+export const maxListedReceivers = 1_000;
 
 /** Renders the page that lists all receivers, or those that fail. */
 export function receiversPage(
@@ -34,17 +34,17 @@ export function receiversPage(
     view.root +
     withQuery('receivers', { ...(channel !== undefined && { channel }), ...(failing && { failing: 'true' }), ...more });
   const emptyList = isFailing
-    ? empty(
+    ? emptyState(
         'No receiver is failing',
         'A receiver is listed here from its first failure until a delivery succeeds again.',
       )
-    : empty('Nothing has been sent yet', 'A receiver is listed after its first attempt.');
+    : emptyState('Nothing has been sent yet', 'A receiver is listed after its first attempt.');
   const list = [
     receivers.length > 0 ? receiverTable(view, receivers, situation) : emptyList,
     isCut &&
       html`<footer>
         <span>These are the first ${numberText(limit)}. Search for a customer to find its receivers.</span>
-        ${limit < mostReceivers && html`<a class="button slim" href="${href(isFailing, { limit: String(mostReceivers) })}">Show up to ${numberText(mostReceivers)}</a>`}
+        ${limit < maxListedReceivers && html`<a class="button slim" href="${href(isFailing, { limit: String(maxListedReceivers) })}">Show up to ${numberText(maxListedReceivers)}</a>`}
       </footer>`,
   ];
   const choices = [false, true].map((failing) => ({
@@ -55,7 +55,7 @@ export function receiversPage(
   return {
     title,
     nav: 'receivers',
-    refresh: limit < mostReceivers ? 5_000 : undefined,
+    refresh: limit < maxListedReceivers ? 5_000 : undefined,
     main: html`${heading({
       title,
       details: [
@@ -66,6 +66,6 @@ export function receiversPage(
       ],
       isLive: true,
     })}
-    ${live('receivers', card({ isFlush: true }, html`<div class="toolbar">${tabs('State', choices)}</div>`, list))}`,
+    ${livePart('receivers', card({ isFlush: true }, html`<div class="toolbar">${tabs('State', choices)}</div>`, list))}`,
   };
 }

@@ -8,12 +8,12 @@ import {
 } from '../../../../operations/src';
 import { card, heading, html, type Html } from '../../../../pages/src';
 import { handlerHref, handlersPath, replayHref } from '../view/links';
-import { form, hidden, link, live, type PageContent, type View } from '../view/view';
-import { isolated } from '../view/words';
-import { spreads } from './situation-view';
+import { form, hiddenInputs, link, livePart, type PageContent, type View } from '../view/view';
+import { bidiIsolated } from '../view/words';
+import { spreadChoices } from './situation-view';
 
 /** A replay that has been previewed but not begun. */
-interface Planned {
+interface PreviewedReplay {
   readonly request: ReplayRequest;
   readonly preview: ReplayPreview;
 }
@@ -24,7 +24,7 @@ export interface ReplayFacts {
   readonly replays: readonly Replay[];
   /** The values of the replay form as it was filled in. */
   readonly values: Readonly<Record<string, string>>;
-  readonly planned?: Planned | undefined;
+  readonly planned?: PreviewedReplay | undefined;
   readonly error?: { readonly path: string; readonly message: string };
 }
 
@@ -35,18 +35,18 @@ export function replayPage(view: View, facts: ReplayFacts): PageContent {
   const { handler, replays, planned, error } = facts;
   const title = `Replay events for ${handler.name}`;
   // Each load of a preview counts the events, so forms don't return to it, and it isn't refreshed.
-  const plain = { ...view, here: replayHref(handler) };
+  const viewWithoutPreview = { ...view, here: replayHref(handler) };
   return {
     title,
     nav: handlersPath,
     refresh: !planned && !error && replays.some(isRunning) ? 1_000 : undefined,
     main: html`${heading({
       above: html`${link(view, handlersPath, 'Handlers')} / ${link(view, handlerHref(handler), handler.name)}`,
-      title: isolated(title),
+      title: bidiIsolated(title),
       details: ['Gives the handler stored events, oldest first. Leave the fields empty for all that it never got.'],
     })}
     ${error && html`<p class="notice bad" id="refused" role="alert">${error.message}</p>`}
-    ${planned ? previewCard(plain, planned) : replaysView(plain, replays)} ${card({ title: 'Events' }, requestForm(view, facts))}`,
+    ${planned ? previewCard(viewWithoutPreview, planned) : replaysView(viewWithoutPreview, replays)} ${card({ title: 'Events' }, requestForm(view, facts))}`,
   };
 }
 
@@ -56,20 +56,20 @@ function requestForm(view: View, { handler, values, error }: ReplayFacts): Html 
     const value = values[name] ?? '';
     // A `datetime-local` input would drop a value that it can't parse.
     const type = name !== 'subject' && /^$|^[\d-]{10}T[\d:]{5}$/.test(value) ? 'datetime-local' : 'text';
-    const mark = error?.path === name && html`aria-invalid="true" aria-describedby="refused"`;
-    return html`<label>${label}<input type="${type}" name="${name}" value="${value}" autocomplete="off" ${mark} /></label>`;
+    const invalidAttributes = error?.path === name && html`aria-invalid="true" aria-describedby="refused"`;
+    return html`<label>${label}<input type="${type}" name="${name}" value="${value}" autocomplete="off" ${invalidAttributes} /></label>`;
   };
   return html`<form class="replay" action="${view.root}replay">
-    ${hidden({ handler: handler.name, channel: handler.channel })}
+    ${hiddenInputs({ handler: handler.name, channel: handler.channel })}
     ${field('from', 'Recorded from')} ${field('until', 'Recorded before')} ${field('subject', 'Subject')}
     <label class="check"><input type="checkbox" name="again" value="true" ${values.again === 'true' && html`checked`} /> Also events that the handler already got</label>
     <button name="preview" value="true">Preview</button>
   </form>`;
 }
 
-function previewCard(view: View, { request, preview }: Planned): Html {
+function previewCard(view: View, { request, preview }: PreviewedReplay): Html {
   const fields = { ...request, until: preview.until, again: String(request.again ?? false) };
-  const buttons = spreads
+  const buttons = spreadChoices
     .filter(({ value }) => value === '' || !preview.capped)
     .map(({ value, label }) => html`<button name="over" value="${value}">Replay ${label.toLowerCase()}</button>`);
   return card(
@@ -84,7 +84,7 @@ function previewCard(view: View, { request, preview }: Planned): Html {
 
 /** Renders the progress of replays, with the buttons that stop them. */
 export const replaysView = (view: View, replays: readonly Replay[]): Html =>
-  live(
+  livePart(
     'replays',
     replays.map((replay) => replayView(view, replay)),
   );

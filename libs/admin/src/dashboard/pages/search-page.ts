@@ -2,9 +2,9 @@ import { card, heading, html, type Html, table } from '../../../../pages/src';
 import { deliveriesIn, type SearchHit, searchLimit, type Story } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
 import { messageHref, messagesHref, receiverHref, withQuery } from '../view/links';
-import { empty, link, type PageContent, type View } from '../view/view';
-import { isolated, deliveriesText } from '../view/words';
-import { type MessageRow, messageTable, rowsOf } from './message-table';
+import { emptyState, link, type PageContent, type View } from '../view/view';
+import { bidiIsolated, deliveriesText } from '../view/words';
+import { type MessageRow, messageTable, messageRows } from './message-table';
 import type { Hindrances } from './message-words';
 import { storySummary, storyView } from './story-view';
 
@@ -24,7 +24,7 @@ export interface SearchFacts {
   readonly hindrances: Hindrances;
 }
 
-const kinds: Readonly<Record<OtherHit['kind'], string>> = {
+const hitKindLabels: Readonly<Record<OtherHit['kind'], string>> = {
   delivery: 'Delivery',
   receiver: 'Receiver',
   ordering_key: 'Ordering key',
@@ -33,8 +33,8 @@ const kinds: Readonly<Record<OtherHit['kind'], string>> = {
   event: 'Event',
 };
 
-const kindOf = (hit: OtherHit): string =>
-  hit.kind === 'receiver' && hasHandlers(hit.receiver.channel) ? 'Handler' : kinds[hit.kind];
+const hitKindLabel = (hit: OtherHit): string =>
+  hit.kind === 'receiver' && hasHandlers(hit.receiver.channel) ? 'Handler' : hitKindLabels[hit.kind];
 
 /** The URL that a search result other than a message links to. */
 function otherHitHref(hit: OtherHit): string {
@@ -49,22 +49,22 @@ function otherHitHref(hit: OtherHit): string {
  * The URL that a search result links to. A message links to the delivery that needs attention, and has no URL if
  * clean-up has deleted all its deliveries.
  */
-function hrefOf(hit: SearchHit): string | undefined {
+function hitHref(hit: SearchHit): string | undefined {
   if (hit.kind !== 'message') return otherHitHref(hit);
   const kept = hit.message.deliveries.filter(({ isDeleted, isLatest }) => isLatest && !isDeleted);
-  const shown = kept.find(({ status }) => status !== 'succeeded') ?? kept[0];
-  return shown && messageHref(shown.id);
+  const delivery = kept.find(({ status }) => status !== 'succeeded') ?? kept[0];
+  return delivery && messageHref(delivery.id);
 }
 
 /**
  * The URL to which a search with a single result redirects: always for an id, and otherwise unless a story says more.
  * Undefined if the results must be listed.
  */
-export function onlyPlaceOf(hits: readonly SearchHit[], story: Story | undefined): string | undefined {
+export function singleResultHref(hits: readonly SearchHit[], story: Story | undefined): string | undefined {
   const [hit] = hits;
   if (!hit || hits.length > 1 || hit.more) return undefined;
   const isId = hit.kind === 'delivery' || hit.kind === 'event' || (hit.kind === 'message' && hit.matched === 'id');
-  return isId || !story || isOneDelivery(story) ? hrefOf(hit) : undefined;
+  return isId || !story || isOneDelivery(story) ? hitHref(hit) : undefined;
 }
 
 /**
@@ -84,8 +84,8 @@ export function searchPage(view: View, facts: SearchFacts): PageContent {
   const messages = hits.filter((hit) => hit.kind === 'message');
   const others = hits.filter((hit) => hit.kind !== 'message');
   const parts = [
-    messages.length > 0 && messageCard(view, facts, messages),
-    others.length > 0 && otherCard(view, others),
+    messages.length > 0 && messageHitsCard(view, facts, messages),
+    others.length > 0 && otherHitsCard(view, others),
   ];
   if (story) {
     const title = html`The story of “<bdi>${text}</bdi>”`;
@@ -108,12 +108,12 @@ export function searchPage(view: View, facts: SearchFacts): PageContent {
           html`Only deliveries of <bdi>${customer}</bdi>. ${link(view, withQuery('search', { q: text }), 'Search all customers')}`,
       ],
     })}
-    ${hits.length === 0 ? card({ isFlush: true }, view.hasOnlyHandlers ? adviceForHandlers : advice) : results}`,
+    ${hits.length === 0 ? card({ isFlush: true }, view.hasOnlyHandlers ? handlerSearchTips : searchTips) : results}`,
   };
 }
 
 /** The tips that a search without results shows. */
-const advice = empty(
+const searchTips = emptyState(
   'Subjects, keys and event types must match exactly',
   "Search for a subject such as an order number, a sender's id, a key, an event type, a customer, a receiver, a host, or the id of a " +
     'delivery or event. Each is found until clean-up deletes it. ' +
@@ -121,18 +121,18 @@ const advice = empty(
 );
 
 /** The tips that a search without results shows in an application that has only handlers. */
-const adviceForHandlers = empty(
+const handlerSearchTips = emptyState(
   'Subjects, keys and event types must match exactly',
   'Search for a subject such as an order number, a key, an event type, a tenant, a handler, or the id of a delivery or event. ' +
     'Each is found until clean-up deletes it.',
 );
 
-function messageCard(view: View, { text, customer, hindrances }: SearchFacts, hits: readonly MessageHit[]): Html {
+function messageHitsCard(view: View, { text, customer, hindrances }: SearchFacts, hits: readonly MessageHit[]): Html {
   const nextCursor = hits.at(-1)?.next;
   const isCut = hits.some(({ more, next }) => more === true || next !== undefined);
   const rows = hits.flatMap(({ message }): MessageRow[] => {
-    const own = rowsOf(message, hindrances);
-    return own.length > 0 ? own : [unsent(message)];
+    const deliveryRows = messageRows(message, hindrances);
+    return deliveryRows.length > 0 ? deliveryRows : [unsentMessageRow(message)];
   });
   const query = { q: text, ...(customer !== undefined && { customer }) };
   return card(
@@ -147,7 +147,7 @@ function messageCard(view: View, { text, customer, hindrances }: SearchFacts, hi
 }
 
 /** The table row of a message without deliveries, for example because no endpoint subscribes to its type. */
-const unsent = ({ id, title, subject, customer, channel, createdAt }: MessageHit['message']): MessageRow => ({
+const unsentMessageRow = ({ id, title, subject, customer, channel, createdAt }: MessageHit['message']): MessageRow => ({
   id,
   hasPage: false,
   title: title ?? id,
@@ -160,7 +160,7 @@ const unsent = ({ id, title, subject, customer, channel, createdAt }: MessageHit
 });
 
 /** Renders the search results that are not messages, such as receivers and customers. */
-function otherCard(view: View, hits: readonly OtherHit[]): Html {
+function otherHitsCard(view: View, hits: readonly OtherHit[]): Html {
   const nameOf = (hit: OtherHit): string => {
     if (hit.kind === 'delivery') return hit.id;
     return hit.kind === 'receiver' ? hit.receiver.name : hit.value;
@@ -169,14 +169,14 @@ function otherCard(view: View, hits: readonly OtherHit[]): Html {
     if (hit.kind === 'delivery') return undefined;
     return hit.kind === 'receiver' ? hit.receiver.channel : hit.conditions.channel;
   };
-  const cut = hits.filter(({ more }) => more).map((hit) => `${kindOf(hit).toLowerCase()}s`);
+  const cut = hits.filter(({ more }) => more).map((hit) => `${hitKindLabel(hit).toLowerCase()}s`);
   return card(
-    { title: hits.every((hit) => kindOf(hit) === 'Receiver') ? 'Receivers' : 'Matching names', isFlush: true },
+    { title: hits.every((hit) => hitKindLabel(hit) === 'Receiver') ? 'Receivers' : 'Matching names', isFlush: true },
     table(
       'Matching names',
       [{ label: 'Name', kind: 'main' }, { label: 'Kind' }, ...(view.hasOnlyHandlers ? [] : [{ label: 'Channel' }])],
       hits.map((hit) => ({
-        cells: [link(view, otherHitHref(hit), isolated(nameOf(hit))), kindOf(hit), channelOf(hit)],
+        cells: [link(view, otherHitHref(hit), bidiIsolated(nameOf(hit))), hitKindLabel(hit), channelOf(hit)],
       })),
     ),
     cut.length > 0 && html`<footer>More ${cut.join(' and ')} match. Type more of the name to find them.</footer>`,

@@ -12,22 +12,22 @@ import {
   failingReceiversHref,
   handlerHref,
   messagesHref,
-  ofReceiver,
-  queryOf,
+  receiverConditions,
+  conditionsToQuery,
   receiverHref,
-  waitingOnes,
+  waitingConditions,
 } from '../view/links';
-import { form, link, live, menu, type View } from '../view/view';
+import { form, link, livePart, menu, type View } from '../view/view';
 import { channelText, deliveriesText, numberText } from '../view/words';
 
 /** The durations over which an operator can spread a bulk operation or replay. */
-export const spreads = [
+export const spreadChoices = [
   { value: '10m', label: 'Over 10 minutes' },
   { value: '1h', label: 'Over an hour' },
   { value: '', label: 'As fast as possible' },
 ] as const;
 
-export const pauseLengths = [
+export const pauseDurationChoices = [
   { value: '15m', label: 'For 15 minutes' },
   { value: '2h', label: 'For 2 hours' },
   { value: '8h', label: 'For 8 hours' },
@@ -35,7 +35,7 @@ export const pauseLengths = [
 ] as const;
 
 /** The colour and label of the badge for each severity. */
-const severities: Readonly<Record<Severity, readonly [Tone, string]>> = {
+const severityBadges: Readonly<Record<Severity, readonly [Tone, string]>> = {
   critical: ['bad', 'Critical'],
   warning: ['warn', 'Warning'],
   note: ['plain', 'Note'],
@@ -43,38 +43,38 @@ const severities: Readonly<Record<Severity, readonly [Tone, string]>> = {
 };
 
 const severityBadge = ({ kind, severity }: Situation): Html =>
-  kind === 'nothing_yet' ? badge('plain', 'Ready') : badge(...severities[severity]);
+  kind === 'nothing_yet' ? badge('plain', 'Ready') : badge(...severityBadges[severity]);
 
 /** Maximum number of problems that are visible below the worst one. The others open with a click. */
-const mostFurther = 4;
+const maxVisibleFurtherProblems = 4;
 
 /** Renders the worst problem with its actions, and a line for each other problem. */
 export function situationView(view: View, situation: Situation): Html {
   const { headline, details } = explain(situation);
   const { further } = situation;
-  const href = (situation.receiver ?? situation.handler) ? hrefOf(situation) : undefined;
+  const href = (situation.receiver ?? situation.handler) ? problemHref(situation) : undefined;
   const title = view.clock.sentence(headline);
-  const lines = (some: readonly Situation[]): Html[] => some.map((each) => furtherLine(view, each));
+  const lines = (problems: readonly Situation[]): Html[] => problems.map((each) => furtherProblemLine(view, each));
   return html`<section class="card situation">
     ${heading({
       above: severityBadge(situation),
       title: href === undefined ? title : link(view, href, title),
-      details: [details, outlook(situation)].map((text) => text.length > 0 && view.clock.sentence(text)),
+      details: [details, nextAttemptSentence(situation)].map((text) => text.length > 0 && view.clock.sentence(text)),
       actions: situation.actions.map((action, at) => situationButton(view, situation, action, at === 0)),
       isLive: true,
     })}
-    ${live(
+    ${livePart(
       'further',
       further.length > 0 &&
         html`<ul class="rows" aria-label="Other problems">
-          ${lines(further.slice(0, mostFurther))}
+          ${lines(further.slice(0, maxVisibleFurtherProblems))}
           ${
-            further.length > mostFurther &&
+            further.length > maxVisibleFurtherProblems &&
             html`<li>
               <details>
-                <summary>${numberText(further.length - mostFurther)} more</summary>
+                <summary>${numberText(further.length - maxVisibleFurtherProblems)} more</summary>
                 <ul class="rows">
-                  ${lines(further.slice(mostFurther))}
+                  ${lines(further.slice(maxVisibleFurtherProblems))}
                 </ul>
               </details>
             </li>`
@@ -85,11 +85,11 @@ export function situationView(view: View, situation: Situation): Html {
 }
 
 /** Renders one line for a problem that is not the worst. */
-function furtherLine(view: View, situation: Situation): Html {
+function furtherProblemLine(view: View, situation: Situation): Html {
   const { headline, details } = explain(situation);
-  const href = hrefOf(situation);
+  const href = problemHref(situation);
   const text = view.clock.sentence(headline);
-  const linksApart = selectsMore(situation) && href === listHref(situation);
+  const linksApart = selectsMoreThanCounted(situation) && href === problemListHref(situation);
   return html`<li>
     ${severityBadge(situation)}
     <span>${href === undefined || linksApart ? text : link(view, href, text)}. <span class="dim">${view.clock.sentence(details)}</span> ${linksApart && link(view, href, seeLabel(situation))}</span>
@@ -100,16 +100,16 @@ function furtherLine(view: View, situation: Situation): Html {
  * The conditions that select a problem's deliveries. Lost work of a channel is counted without the failures in its
  * lanes, which belong to customers.
  */
-function messagesOf({ messages, harm, handler }: Situation): Situation['messages'] {
+function problemConditions({ messages, harm, handler }: Situation): Situation['messages'] {
   if (harm !== 'lost' || handler || messages?.channel === undefined) return messages;
-  return { ...ofReceiver({ channel: messages.channel, lane: null }), ...messages };
+  return { ...receiverConditions({ channel: messages.channel, lane: null }), ...messages };
 }
 
 /**
  * Whether a problem's conditions may select more deliveries than it counts. There is no condition for "stuck", "due,
  * also for a retry", "behind a retry" or "of these five handlers". Links and buttons then promise no number.
  */
-function selectsMore({ messages, receiver, receivers, handler, kind }: Situation): boolean {
+function selectsMoreThanCounted({ messages, receiver, receivers, handler, kind }: Situation): boolean {
   if (messages === null || messages.ids) return false;
   const isAboutOne = Boolean(receiver ?? handler);
   if (messages.status !== 'pending') return !isAboutOne && receivers !== null;
@@ -118,30 +118,33 @@ function selectsMore({ messages, receiver, receivers, handler, kind }: Situation
 }
 
 /** The URL of the list with all deliveries that a problem counts. The problem must have `messages`. */
-function listHref(situation: Situation): string {
-  const messages = messagesOf(situation)!;
+function problemListHref(situation: Situation): string {
+  const messages = problemConditions(situation)!;
   if (messages.status !== 'pending') return messagesHref(messages);
   // What waits behind stuck deliveries has no error.
   const { error: _error, ...all } = messages;
-  return messagesHref({ ...(situation.blocked ? all : messages), ...(selectsMore(situation) && waitingOnes) });
+  return messagesHref({
+    ...(situation.blocked ? all : messages),
+    ...(selectsMoreThanCounted(situation) && waitingConditions),
+  });
 }
 
 /** The URL of the page that shows a problem best: that of its handler, receiver or deliveries. */
-function hrefOf(situation: Situation): string | undefined {
+function problemHref(situation: Situation): string | undefined {
   const { kind, actions, receiver, handler, channel, messages } = situation;
   // The receiver works again. What is left to do is in the list.
-  if (kind === 'recovered') return listHref(situation);
+  if (kind === 'recovered') return problemListHref(situation);
   if (actions.includes('see_receivers')) return failingReceiversHref(channel);
   if (handler && channel) return handlerHref({ channel, name: handler });
   if (receiver) return receiverHref(receiver);
-  if (messages) return listHref(situation);
+  if (messages) return problemListHref(situation);
   return channel === null ? undefined : receiverHref({ channel, lane: null });
 }
 
 /** Renders the button or menu for one action that a problem suggests. */
 function situationButton(view: View, situation: Situation, action: SituationAction, isKey: boolean): Html | false {
   const { receiver, kind, waiting, failed, at } = situation;
-  const messages = messagesOf(situation);
+  const messages = problemConditions(situation);
   const channel = receiver?.channel ?? situation.channel;
   const target = { channel, lane: receiver?.lane };
   const noun = hasHandlers(channel ?? '') ? 'handler' : 'receiver';
@@ -152,7 +155,7 @@ function situationButton(view: View, situation: Situation, action: SituationActi
     case 'reload':
       return html`<a class="button key" href="">Try again</a>`;
     case 'see':
-      return messages !== null && goTo(listHref(situation), seeLabel(situation));
+      return messages !== null && goTo(problemListHref(situation), seeLabel(situation));
     case 'see_receiver':
       return receiver !== null && goTo(receiverHref(receiver), `See the ${noun}`);
     case 'see_receivers':
@@ -170,15 +173,19 @@ function situationButton(view: View, situation: Situation, action: SituationActi
         label:
           action === 'send_all'
             ? sendAllLabel(channel)
-            : `Retry ${selectsMore(situation) ? 'all' : deliveriesText(failed)}`,
+            : `Retry ${selectsMoreThanCounted(situation) ? 'all' : deliveriesText(failed)}`,
         isKey,
         action: 'begin',
-        fields: { ...(messages && queryOf(messages)), asOf: at, kind: action === 'send_all' ? 'send' : 'retry' },
-        explanation: selectsMore(situation)
-          ? `This may include more deliveries than are counted here. ${oneFirst}`
-          : oneFirstText(action === 'send_all' ? waiting : failed),
+        fields: {
+          ...(messages && conditionsToQuery(messages)),
+          asOf: at,
+          kind: action === 'send_all' ? 'send' : 'retry',
+        },
+        explanation: selectsMoreThanCounted(situation)
+          ? `This may include more deliveries than are counted here. ${oneFirstSentence}`
+          : bulkExplanation(action === 'send_all' ? waiting : failed),
         name: 'over',
-        choices: spreads,
+        choices: spreadChoices,
       });
     case 'pause':
       return pauseMenu(view, target.channel!, target.lane ?? null, receiver?.name ?? channel!);
@@ -190,10 +197,11 @@ function situationButton(view: View, situation: Situation, action: SituationActi
 export const sendAllLabel = (channel: string | null): string => (hasHandlers(channel ?? '') ? 'Run all' : 'Send all');
 
 /** Explains that a bulk operation tries one delivery before it sends the rest. */
-const oneFirst = 'One goes first; the others follow when it has succeeded.';
+const oneFirstSentence = 'One goes first; the others follow when it has succeeded.';
 
 /** The explanation in the menu of a bulk operation: how many deliveries it has, and that one is tried first. */
-export const oneFirstText = (count: number): string => `${deliveriesText(count)}.${count > 1 ? ` ${oneFirst}` : ''}`;
+export const bulkExplanation = (count: number): string =>
+  `${deliveriesText(count)}.${count > 1 ? ` ${oneFirstSentence}` : ''}`;
 
 export const pauseSentence = ({ actor, reason, since, until }: PauseView): Sentence => [
   'Paused since ',
@@ -203,7 +211,7 @@ export const pauseSentence = ({ actor, reason, since, until }: PauseView): Sente
 ];
 
 /** Names what a pause would stop, to complete the sentence "Stops …". */
-function stoppedText(channel: string, lane: string | null, name: string): string {
+function pauseScopeText(channel: string, lane: string | null, name: string): string {
   if (channel === handlersChannel) return lane ?? 'all handlers except those of emails';
   if (hasHandlers(channel)) return lane ?? channelText(channel);
   return `sending ${lane === null ? channelText(channel) : `to ${name}`}`;
@@ -214,20 +222,20 @@ export const pauseMenu = (view: View, channel: string, lane: string | null, name
     label: lane === null && hasHandlers(channel) ? `Pause ${channelText(channel)}` : 'Pause',
     action: 'pause',
     fields: { channel, lane },
-    explanation: view.clock.sentence([`Stops ${stoppedText(channel, lane, name)}. Deliveries are kept and wait.`]),
+    explanation: view.clock.sentence([`Stops ${pauseScopeText(channel, lane, name)}. Deliveries are kept and wait.`]),
     name: 'for',
-    choices: pauseLengths,
+    choices: pauseDurationChoices,
   });
 
 /** The label of the link to a problem's deliveries. */
 function seeLabel(situation: Situation): string {
   const { kind, failed, messages } = situation;
-  if (selectsMore(situation)) return `See all that ${messages?.status === 'pending' ? 'wait' : 'failed'}`;
+  if (selectsMoreThanCounted(situation)) return `See all that ${messages?.status === 'pending' ? 'wait' : 'failed'}`;
   if (messages?.status === 'pending') return 'See what waits';
   return failed > 0 && kind !== 'behind' ? 'See what failed' : 'See the deliveries';
 }
 
 /** Says when the next automatic attempt is, if one lies ahead. */
-function outlook({ nextAttemptAt, at }: Situation): Sentence {
+function nextAttemptSentence({ nextAttemptAt, at }: Situation): Sentence {
   return nextAttemptAt !== null && nextAttemptAt > at ? ['The next attempt is at ', nextAttemptAt, '.'] : [];
 }

@@ -12,24 +12,24 @@ import {
   unlistedWords,
 } from '../../../../operations/src';
 import { messageHref, messagesHref, withQuery } from '../view/links';
-import { link, live, type View } from '../view/view';
-import { isolated, numberText } from '../view/words';
+import { link, livePart, type View } from '../view/view';
+import { bidiIsolated, numberText } from '../view/words';
 import { stateView } from './message-table';
-import { type Hindrances, type State, stateOf } from './message-words';
+import { type Hindrances, type BadgeState, deliveryBadgeState } from './message-words';
 
 /** The colours of badges, from the worst state to the best. */
-const tones: readonly State['tone'][] = ['bad', 'warn', 'info', 'plain', 'good'];
+const tonesWorstFirst: readonly BadgeState['tone'][] = ['bad', 'warn', 'info', 'plain', 'good'];
 
 /** The badges of the latest delivery to each receiver, worst first. */
-const statesOf = (deliveries: readonly MessageDelivery[], hindrances: Hindrances): State[] =>
+const latestBadgeStates = (deliveries: readonly MessageDelivery[], hindrances: Hindrances): BadgeState[] =>
   deliveries
     .filter(({ isLatest }) => isLatest)
-    .map((each) => stateOf(each, hindrances))
-    .toSorted((a, b) => tones.indexOf(a.tone) - tones.indexOf(b.tone));
+    .map((each) => deliveryBadgeState(each, hindrances))
+    .toSorted((a, b) => tonesWorstFirst.indexOf(a.tone) - tonesWorstFirst.indexOf(b.tone));
 
 /** Counts a story's deliveries by state, such as `8 deliveries: 1 retrying, 7 succeeded.` */
 export function storySummary(story: Story, hindrances: Hindrances): string | false {
-  const labels = statesOf(deliveriesIn(story), hindrances).map(({ label }) => label.toLowerCase());
+  const labels = latestBadgeStates(deliveriesIn(story), hindrances).map(({ label }) => label.toLowerCase());
   const counts = [...new Set(labels)].map((label) => `${labels.filter((each) => each === label).length} ${label}`);
   const isPart = story.next !== null || story.isCut || story.entries.some(({ omitted }) => omitted > 0);
   const all = `${numberText(labels.length)} ${labels.length === 1 ? 'delivery' : 'deliveries'}${isPart ? ' on this page' : ''}`;
@@ -38,12 +38,12 @@ export function storySummary(story: Story, hindrances: Hindrances): string | fal
 
 /** Renders the timeline of a subject: each event and message, with the state of its deliveries below it. */
 export const storyView = (view: View, story: Story, hindrances: Hindrances): Html =>
-  live(
+  livePart(
     'story',
     card(
       { isFlush: true },
       html`<ol class="story" aria-label="Story">
-        ${story.entries.map((entry) => stepView(view, story, entry, hindrances))}
+        ${story.entries.map((entry) => storyEntryView(view, story, entry, hindrances))}
       </ol>`,
       story.isCut && html`<footer>${cutWords}</footer>`,
       story.next !== null &&
@@ -55,16 +55,16 @@ export const storyView = (view: View, story: Story, hindrances: Hindrances): Htm
   );
 
 /** Renders one event or message of a story, with its deliveries. */
-function stepView(view: View, story: Story, entry: StoryEntry, hindrances: Hindrances): Html {
+function storyEntryView(view: View, story: Story, entry: StoryEntry, hindrances: Hindrances): Html {
   const { verb, title, origin, note } = entryWords(entry, story);
   const unlisted = unlistedWords(entry);
-  return html`<li class="step ${statesOf(entry.deliveries, hindrances)[0]?.tone ?? 'plain'}">
+  return html`<li class="step ${latestBadgeStates(entry.deliveries, hindrances)[0]?.tone ?? 'plain'}">
     <div class="what">
       <span>
-        ${verb} ${title !== null && html`<b><bdi>${title}</bdi></b>`} ${origin !== null && isolated(origin)}
+        ${verb} ${title !== null && html`<b><bdi>${title}</bdi></b>`} ${origin !== null && bidiIsolated(origin)}
         ${note !== null && html`<small>${link(view, withQuery('search', { q: note }), html`<bdi>${note}</bdi>`)}</small>`}
       </span>
-      <small class="dim">${view.clock.precise(entry.at)}</small>
+      <small class="dim">${view.clock.timeWithSeconds(entry.at)}</small>
     </div>
     <ul>
       ${countsView(view, entry)}
@@ -87,9 +87,9 @@ function deliveryView(view: View, delivery: MessageDelivery, hindrances: Hindran
   const { name, channel } = recipientWords(delivery);
   return html`<li>
     <span>
-      ${delivery.isDeleted ? isolated(name) : link(view, messageHref(delivery.id), isolated(name))}
+      ${delivery.isDeleted ? bidiIsolated(name) : link(view, messageHref(delivery.id), bidiIsolated(name))}
       <small class="dim">${channel}${!delivery.isLatest && ', sent again later'}</small>
     </span>
-    <span>${stateView(view, stateOf(delivery, hindrances))}</span>
+    <span>${stateView(view, deliveryBadgeState(delivery, hindrances))}</span>
   </li>`;
 }

@@ -2,27 +2,27 @@ import { html, type Html } from '../../../../pages/src';
 import { type AttemptView, causeOf, type DeliveryDetail, errorInWords } from '../../../../operations/src';
 import { hasHandlers, replacedByPrefix } from '../../../../queue/src';
 import type { View } from '../view/view';
-import { durationText, isolated } from '../view/words';
+import { durationText, bidiIsolated } from '../view/words';
 import { errorName } from './failure-view';
 import { wasSkipped } from './message-words';
 import { isTick } from './ticks';
 
 /** Maximum number of attempts in the timeline. The newest are shown. */
-const mostAttempts = 100;
+const maxTimelineAttempts = 100;
 
 /** One entry in the timeline of a delivery. */
-interface Moment {
+interface TimelineEntry {
   readonly at: Date;
   readonly text: string;
   readonly tone?: 'bad' | 'warn' | 'good';
   /** How long the attempt took. */
-  readonly took?: number;
+  readonly durationMs?: number;
   /** The message of the attempt's error. */
-  readonly said?: string | undefined;
+  readonly errorMessage?: string | undefined;
 }
 
 /** The phrase that follows an operator's name in the timeline, by the type of the audit event. */
-const operations: Readonly<Record<string, string>> = {
+const operatorActionTexts: Readonly<Record<string, string>> = {
   delivery_retried: 'retried it',
   delivery_cancelled: 'cancelled it',
   delivery_sent_now: 'asked for an extra attempt',
@@ -30,14 +30,14 @@ const operations: Readonly<Record<string, string>> = {
 };
 
 /** Describes one finished attempt as an entry of its delivery's timeline. */
-function attemptEntry(delivery: DeliveryDetail, attempt: AttemptView): Moment {
+function attemptEntry(delivery: DeliveryDetail, attempt: AttemptView): TimelineEntry {
   const { startedAt, endedAt, outcome, error, place, message } = attempt;
   const isHandler = hasHandlers(delivery.channel);
-  const took = endedAt.getTime() - startedAt.getTime();
+  const durationMs = endedAt.getTime() - startedAt.getTime();
   if (outcome === 'skipped' && error.startsWith(replacedByPrefix)) {
     return { at: startedAt, text: `Replaced by the delivery ${error.slice(replacedByPrefix.length)}` };
   }
-  if (outcome === 'skipped') return { at: startedAt, text: `Skipped: ${error}`, took };
+  if (outcome === 'skipped') return { at: startedAt, text: `Skipped: ${error}`, durationMs };
   if (outcome === 'crashed') {
     const activity = isHandler ? 'running' : 'sending';
     return { at: startedAt, text: `The process died, or lost the database, while ${activity} it`, tone: 'bad' };
@@ -47,50 +47,50 @@ function attemptEntry(delivery: DeliveryDetail, attempt: AttemptView): Moment {
     return {
       at: startedAt,
       text: `${wasSkipped(delivery) ? 'Skipped' : 'Cancelled'} while it was ${interrupted}`,
-      took,
+      durationMs,
     };
   }
-  const text = place === undefined ? attemptText(error, isHandler) : `Threw ${errorName(attempt)} in ${place}`;
-  return { at: startedAt, text, said: message, tone: outcome === 'failed' ? 'bad' : 'warn', took };
+  const text = place === undefined ? failedAttemptText(error, isHandler) : `Threw ${errorName(attempt)} in ${place}`;
+  return { at: startedAt, text, errorMessage: message, tone: outcome === 'failed' ? 'bad' : 'warn', durationMs };
 }
 
 /** Lists a delivery's recording, its attempts, operators' changes and its end, oldest first. */
-function momentsOf(delivery: DeliveryDetail): Moment[] {
+function timelineEntries(delivery: DeliveryDetail): TimelineEntry[] {
   const { attemptRows, event, createdAt, settledAt, status, attempts, lastError, durationMs } = delivery;
   const last = attemptRows.at(-1);
   const cause = isTick(delivery) ? !event?.actor && 'its schedule' : (delivery.title ?? event?.type);
-  const because = `Recorded${cause ? ` because of ${cause}` : ''}${event?.actor ? `, by ${event.actor}` : ''}`;
-  const tried = attemptRows.slice(-mostAttempts).map((attempt) => attemptEntry(delivery, attempt));
-  const changed = delivery.operations.map(({ type, actor, occurredAt }): Moment => ({
+  const recordedText = `Recorded${cause ? ` because of ${cause}` : ''}${event?.actor ? `, by ${event.actor}` : ''}`;
+  const attemptEntries = attemptRows.slice(-maxTimelineAttempts).map((attempt) => attemptEntry(delivery, attempt));
+  const operatorEntries = delivery.operations.map(({ type, actor, occurredAt }): TimelineEntry => ({
     at: occurredAt,
-    text: `${actor ?? 'The clean-up'} ${type === 'delivery_cancelled' && wasSkipped(delivery) ? 'skipped it' : (operations[type] ?? type)}`,
+    text: `${actor ?? 'The clean-up'} ${type === 'delivery_cancelled' && wasSkipped(delivery) ? 'skipped it' : (operatorActionTexts[type] ?? type)}`,
   }));
-  const ended: Moment[] = [];
+  const ended: TimelineEntry[] = [];
   if (delivery.state === 'running' && delivery.startedAt) ended.push({ at: delivery.startedAt, text: 'Started' });
   if (settledAt && status === 'succeeded' && last?.outcome !== 'skipped') {
-    ended.push({ at: settledAt, text: 'Succeeded', tone: 'good', took: durationMs ?? undefined });
+    ended.push({ at: settledAt, text: 'Succeeded', tone: 'good', durationMs: durationMs ?? undefined });
   }
   // The delivery expired, so it ended without another attempt.
   if (settledAt && status === 'failed' && !(last?.outcome === 'failed' && last.number === attempts)) {
     ended.push({ at: settledAt, text: `Given up: ${lastError ?? 'failed'}`, tone: 'bad' });
   }
-  const past = [...tried, ...changed].toSorted((a, b) => a.at.getTime() - b.at.getTime());
-  return [{ at: createdAt, text: because }, ...past, ...ended];
+  const past = [...attemptEntries, ...operatorEntries].toSorted((a, b) => a.at.getTime() - b.at.getTime());
+  return [{ at: createdAt, text: recordedText }, ...past, ...ended];
 }
 
 /** Describes a failed attempt that did not throw, such as `Answered 503`. */
-const attemptText = (error: string, ofHandler: boolean): string =>
+const failedAttemptText = (error: string, ofHandler: boolean): string =>
   causeOf(error) === 'answer' && !ofHandler ? `Answered ${error}` : `Attempt failed: ${errorInWords(error)}`;
 
 /** Renders what happened to a delivery, oldest first. */
 export const timelineView = (view: View, delivery: DeliveryDetail): Html =>
-  html`${delivery.attemptRows.length > mostAttempts && html`<p class="dim">The last ${mostAttempts} attempts:</p>`}
+  html`${delivery.attemptRows.length > maxTimelineAttempts && html`<p class="dim">The last ${maxTimelineAttempts} attempts:</p>`}
     <ol class="timeline">
-      ${momentsOf(delivery).map(
-        ({ at, text, tone = 'plain', took, said }) =>
+      ${timelineEntries(delivery).map(
+        ({ at, text, tone = 'plain', durationMs, errorMessage }) =>
           html`<li class="${tone}">
-            <span>${isolated(text)} ${took !== undefined && html`<small class="dim">after ${durationText(took)}</small>`}${said && html`<bdi class="said">${said}</bdi>`}</span>
-            <small class="dim">${view.clock.precise(at)}</small>
+            <span>${bidiIsolated(text)} ${durationMs !== undefined && html`<small class="dim">after ${durationText(durationMs)}</small>`}${errorMessage && html`<bdi class="said">${errorMessage}</bdi>`}</span>
+            <small class="dim">${view.clock.timeWithSeconds(at)}</small>
           </li>`,
       )}
     </ol>`;

@@ -1,5 +1,5 @@
 import { cookieOf, type Html, html, type IncomingRequest } from '../../../../pages/src';
-import { isolated } from './words';
+import { bidiIsolated } from './words';
 import { minuteMs } from '../../../../utils/src';
 
 /** A text in parts, whose dates are formatted later in the user's time zone. */
@@ -19,11 +19,11 @@ export class Clock {
     zone: string | undefined,
     readonly now: Date = new Date(),
   ) {
-    this.zone = zone !== undefined && isZone(zone) ? zone : undefined;
+    this.zone = zone !== undefined && isValidTimeZone(zone) ? zone : undefined;
   }
 
   /** Creates a clock for the time zone in the request's cookie. */
-  static of(request: IncomingRequest): Clock {
+  static fromRequest(request: IncomingRequest): Clock {
     // `decodeURIComponent` throws for a malformed cookie. Names of zones are ASCII.
     const decoded = (_: string, code: string): string => String.fromCharCode(Number.parseInt(code, 16));
     return new Clock(cookieOf(request, zoneCookie)?.replaceAll(/%([0-7][0-9a-f])/gi, decoded));
@@ -34,46 +34,46 @@ export class Clock {
    *
    * @param referenceDate a time on the day that needs no date. Default: now
    */
-  text(at: Date, reader: Date = this.now): string {
-    const day = this.day(at) === this.day(reader) ? '' : `${this.day(at)} `;
+  text(at: Date, referenceDate: Date = this.now): string {
+    const day = this.day(at) === this.day(referenceDate) ? '' : `${this.day(at)} `;
     return `${day}${this.format(at, { hour: '2-digit', minute: '2-digit' })}${this.zone === undefined ? ' UTC' : ''}`;
   }
 
   /** Renders a `<time>` element with hour and minute, and with the date unless it is that of `referenceDate`. */
-  time(at: Date, reader?: Date): Html {
-    return this.described(at, this.text(at, reader));
+  time(at: Date, referenceDate?: Date): Html {
+    return this.timeWithText(at, this.text(at, referenceDate));
   }
 
   /** Renders a `<time>` element with a custom text, such as `in 7 days`, and the exact time as its tooltip. */
-  described(at: Date, text: string): Html {
+  timeWithText(at: Date, text: string): Html {
     return html`<time datetime="${at.toISOString()}" title="${this.exact(at)}">${text}</time>`;
   }
 
   /** Renders a `<time>` element that includes the seconds. */
-  precise(at: Date): Html {
+  timeWithSeconds(at: Date): Html {
     const text = this.text(at).replace(/\d\d:\d\d/, (time) => `${time}:${at.toISOString().slice(17, 19)}`);
-    return this.described(at, text);
+    return this.timeWithText(at, text);
   }
 
   /** Renders a sentence as HTML, with its dates as `<time>` elements. */
   sentence(parts: Sentence): Html[] {
-    return this.write(parts, (at, reader) => this.time(at, reader)).map((part) =>
-      typeof part === 'string' ? isolated(part) : part,
+    return this.formatParts(parts, (at, referenceDate) => this.time(at, referenceDate)).map((part) =>
+      typeof part === 'string' ? bidiIsolated(part) : part,
     );
   }
 
   /** Formats a sentence and its dates as plain text, for example for the title of a page. */
   plain(parts: Sentence): string {
-    return this.write(parts, (at, reader) => this.text(at, reader)).join('');
+    return this.formatParts(parts, (at, referenceDate) => this.text(at, referenceDate)).join('');
   }
 
   /** Formats the dates of a sentence, and names a day only once: `from 21 Dec 02:05 to 03:10`. */
-  private write<T>(parts: Sentence, time: (at: Date, reader: Date) => T): (string | T)[] {
-    let reader = this.now;
+  private formatParts<T>(parts: Sentence, time: (at: Date, referenceDate: Date) => T): (string | T)[] {
+    let referenceDate = this.now;
     return parts.map((part) => {
       if (!(part instanceof Date)) return part;
-      const written = time(part, reader);
-      reader = part;
+      const written = time(part, referenceDate);
+      referenceDate = part;
       return written;
     });
   }
@@ -85,7 +85,7 @@ export class Clock {
 
   /** Formats a time as the value of a `datetime-local` field. */
   input(at: Date): string {
-    return new Date(at.getTime() + this.offset(at)).toISOString().slice(0, 16);
+    return new Date(at.getTime() + this.utcOffsetMs(at)).toISOString().slice(0, 16);
   }
 
   /** Formats the full date, time and zone, for a tooltip. */
@@ -94,7 +94,7 @@ export class Clock {
   }
 
   /** The offset of the user's time zone from UTC at a given time, positive east of Greenwich. */
-  private offset(at: Date): number {
+  private utcOffsetMs(at: Date): number {
     const parts = this.format(at, { dateStyle: 'short', timeStyle: 'medium' }, 'sv-SE').replace(' ', 'T');
     const differenceMs = new Date(`${parts}Z`).getTime() - at.getTime();
     return Math.round(differenceMs / minuteMs) * minuteMs;
@@ -111,7 +111,7 @@ export class Clock {
   }
 }
 
-function isZone(zone: string): boolean {
+function isValidTimeZone(zone: string): boolean {
   try {
     return new Intl.DateTimeFormat('en', { timeZone: zone }).resolvedOptions().timeZone !== '';
   } catch {

@@ -4,23 +4,24 @@ import { style } from './style';
 import type { PageContent, View } from './view';
 import { handlersPath } from './links';
 
-const icon = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32" aria-hidden="true"><rect width="32" height="32" rx="8" fill="#2f54c9"/><path d="M7 11h7M5 16h6M7 21h7M17 9.5 24 16l-7 6.5" fill="none" stroke="#fff" stroke-width="2.75" stroke-linecap="round" stroke-linejoin="round"/></svg>`;
+const logoSvg = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32" aria-hidden="true"><rect width="32" height="32" rx="8" fill="#2f54c9"/><path d="M7 11h7M5 16h6M7 21h7M17 9.5 24 16l-7 6.5" fill="none" stroke="#fff" stroke-width="2.75" stroke-linecap="round" stroke-linejoin="round"/></svg>`;
 
-const lens = raw(
+const searchIcon = raw(
   '<svg viewBox="0 0 16 16" aria-hidden="true"><circle cx="7" cy="7" r="4.75"/><path d="m10.5 10.5 3.5 3.5"/></svg>',
 );
 
 /** The static files of the dashboard. Their names change with their content. */
-const files = {
+const staticAssets = {
   style: asset('dashboard', 'css', theme + style),
   script: asset('dashboard', 'js', script),
-  icon: asset('icon', 'svg', icon),
+  icon: asset('icon', 'svg', logoSvg),
 };
 
-export const assetOf = (name: string): Asset | undefined => Object.values(files).find((each) => each.name === name);
+export const findAsset = (name: string): Asset | undefined =>
+  Object.values(staticAssets).find((each) => each.name === name);
 
 /** The path and label of each link in the navigation bar. */
-const entries = [
+const navigationLinks = [
   ['now', 'Now'],
   [handlersPath, 'Handlers'],
   ['messages', 'Deliveries'],
@@ -32,14 +33,14 @@ const entries = [
 
 const navigation = ({ nav, search }: PageContent, { root, hasOnlyHandlers }: View): Html =>
   html`<nav aria-label="Pages">
-      ${entries
+      ${navigationLinks
         .filter(([path]) => path !== 'receivers' || !hasOnlyHandlers)
         .map(
           ([path, label]) => html`<a href="${root}${path}" ${nav === path && html`aria-current="page"`}>${label}</a>`,
         )}
     </nav>
     <form role="search" action="${root}search">
-      ${lens}
+      ${searchIcon}
       <input
         type="search"
         name="q"
@@ -51,24 +52,24 @@ const navigation = ({ nav, search }: PageContent, { root, hasOnlyHandlers }: Vie
       />
     </form>`;
 
-const signOut = ({ root, token }: View): Html =>
+const signOutForm = ({ root, token }: View): Html =>
   html`<form class="sign-out" method="post" action="${root}sign-out">
     <input type="hidden" name="token" value="${token}" />
     <button class="slim">Sign out</button>
   </form>`;
 
 /** Renders the whole HTML document around a page's content, with navigation, search box and notice. */
-export const documentWith = (page: PageContent, view: View): string =>
+export const renderDocument = (page: PageContent, view: View): string =>
   documentOf({
     title: page.title,
     site: 'Deliveries',
-    styles: [`${view.root}assets/${files.style.name}`],
-    script: `${view.root}assets/${files.script.name}`,
-    icon: `${view.root}assets/${files.icon.name}`,
+    styles: [`${view.root}assets/${staticAssets.style.name}`],
+    script: `${view.root}assets/${staticAssets.script.name}`,
+    icon: `${view.root}assets/${staticAssets.icon.name}`,
     body: html`<header class="bar">
           <div class="top">
-            <b class="brand">${raw(icon)} Deliveries</b>
-            ${page.isBare !== true && navigation(page, view)} ${view.canSignOut && signOut(view)}
+            <b class="brand">${raw(logoSvg)} Deliveries</b>
+            ${page.isBare !== true && navigation(page, view)} ${view.canSignOut && signOutForm(view)}
           </div>
         </header>
         <main id="content" class="stack" tabindex="-1" data-refresh="${page.refresh}" data-problem="${page.problem}">

@@ -2,7 +2,7 @@
  * Maximum number of characters that a page shows of a payload, body or output. With indentation, a deeply nested
  * payload of 256 KB could have 50 MB.
  */
-export const mostShown = 20_000;
+export const maxExcerptChars = 20_000;
 
 /**
  * Formats JSON with indentation and truncates it. The cost depends only on the length of the output, not on the size or
@@ -10,22 +10,22 @@ export const mostShown = 20_000;
  */
 export function jsonExcerpt(value: unknown): string {
   const parts: string[] = [];
-  let room = mostShown;
+  let remainingChars = maxExcerptChars;
   /** Appends text to the excerpt, and returns whether more would fit. */
   const write = (text: string): boolean => {
-    parts.push(text.slice(0, room));
-    room -= text.length;
-    return room > 0;
+    parts.push(text.slice(0, remainingChars));
+    remainingChars -= text.length;
+    return remainingChars > 0;
   };
-  const writeValue = (each: unknown, indent: string): boolean => {
-    if (typeof each === 'string') return write(JSON.stringify(each.slice(0, room)));
-    if (typeof each !== 'object' || each === null) return write(JSON.stringify(each));
-    const [open, close] = Array.isArray(each) ? '[]' : '{}';
-    const entries = Object.entries(each);
+  const writeValue = (node: unknown, indent: string): boolean => {
+    if (typeof node === 'string') return write(JSON.stringify(node.slice(0, remainingChars)));
+    if (typeof node !== 'object' || node === null) return write(JSON.stringify(node));
+    const [open, close] = Array.isArray(node) ? '[]' : '{}';
+    const entries = Object.entries(node);
     if (entries.length === 0) return write(`${open}${close}`);
     const inner = `${indent}  `;
     for (const [index, [key, element]] of entries.entries()) {
-      const name = Array.isArray(each) ? '' : `${JSON.stringify(key)}: `;
+      const name = Array.isArray(node) ? '' : `${JSON.stringify(key)}: `;
       if (!write(`${index === 0 ? open : ','}\n${inner}${name}`) || !writeValue(element, inner)) return false;
     }
     return write(`\n${indent}${close}`);

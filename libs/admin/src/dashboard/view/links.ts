@@ -2,7 +2,7 @@ import { conditionNames, type DeliveryConditions, isInstant, type Receiver } fro
 import { handlerChannels, handlersChannel } from '../../../../queue/src';
 
 /** Converts delivery conditions to query parameters. Hidden fields of forms have the same names. */
-export function queryOf(conditions: DeliveryConditions): Record<string, string> {
+export function conditionsToQuery(conditions: DeliveryConditions): Record<string, string> {
   const entries = conditionNames.flatMap((name): [string, string][] => {
     const value = conditions[name];
     if (value === undefined) return [];
@@ -18,16 +18,16 @@ export const withQuery = (path: string, query: Readonly<Record<string, string>>)
 
 /** The URL of the list of deliveries that match the conditions. */
 export const messagesHref = (conditions: DeliveryConditions, more: Readonly<Record<string, string>> = {}): string =>
-  withQuery('messages', { ...queryOf(conditions), ...more });
+  withQuery('messages', { ...conditionsToQuery(conditions), ...more });
 
 /** The condition for deliveries that count as waiting: all pending ones except the scheduled. */
-export const waitingOnes = { state: ['running', 'due', 'retrying'] } as const;
+export const waitingConditions = { state: ['running', 'due', 'retrying'] } as const;
 
 /**
  * Selects the deliveries of one receiver. Those without a lane are a receiver too, which may share its channel with
  * others.
  */
-export const ofReceiver = ({ channel, lane }: Pick<Receiver, 'channel' | 'lane'>): DeliveryConditions =>
+export const receiverConditions = ({ channel, lane }: Pick<Receiver, 'channel' | 'lane'>): DeliveryConditions =>
   lane === null && handlerChannels.includes(channel) ? { channel } : { channel, lane: lane ?? '' };
 
 /** The URL of one delivery's page, relative to the root of the dashboard. */
@@ -54,5 +54,5 @@ export const failingReceiversHref = (channel: string | null): string =>
   withQuery('receivers', { ...(channel !== null && { channel }), failing: 'true' });
 
 /** Whether a form may redirect to this address: it must be a page of the dashboard, encoded as a header needs it. */
-export const isPage = (address: string): boolean =>
+export const isReturnAddress = (address: string): boolean =>
   /^(now|handlers?|messages|failures|receivers?|replay|log|search)([/?][!-~]*)?$/.test(address);

@@ -49,7 +49,7 @@ export interface PageContent {
 type Fields = Readonly<Record<string, string | number | Date | null | undefined>>;
 
 /** Renders a form's hidden inputs, except those that have no value. */
-export const hidden = (fields: Fields): Html[] =>
+export const hiddenInputs = (fields: Fields): Html[] =>
   Object.entries(fields)
     .filter(([, value]) => value !== null && value !== undefined && value !== '')
     .map(
@@ -65,7 +65,7 @@ export const hidden = (fields: Fields): Html[] =>
 export const form = (view: View, action: string, fields: Fields, ...content: HtmlValue[]): Html | false =>
   view.canAct &&
   html`<form method="post" action="${view.root}${action}">
-    ${hidden({ token: view.token, once: view.once, back: view.here, ...fields })}${content}
+    ${hiddenInputs({ token: view.token, once: view.once, back: view.here, ...fields })}${content}
   </form>`;
 
 /** One submit button of a drop-down menu. */
@@ -110,11 +110,11 @@ export const link = (view: View, href: string, text: HtmlValue): Html =>
   html`<a href="${view.root}${href}">${text}</a>`;
 
 /** Wraps a part of the page that the script replaces at each refresh. The part may be empty at first. */
-export const live = (name: string, content: HtmlValue): Html =>
+export const livePart = (name: string, content: HtmlValue): Html =>
   html`<div class="slot" data-live="${name}">${content}</div>`;
 
 /** Renders the placeholder that says why a list is empty. */
-export const empty = (title: string, text: HtmlValue): Html =>
+export const emptyState = (title: string, text: HtmlValue): Html =>
   html`<div class="empty">
     <b>${title}</b>
     <p>${text}</p>

@@ -16,8 +16,8 @@ export const capitalized = (text: string): string => text.charAt(0).toUpperCase(
 export const numberText = (value: number): string => value.toLocaleString('en-GB');
 
 /** Formats a number of deliveries, such as `1 delivery` or `more than 2 deliveries`. */
-export const deliveriesText = (count: number, more = false): string =>
-  `${more ? 'more than ' : ''}${numberText(count)} ${count === 1 && !more ? 'delivery' : 'deliveries'}`;
+export const deliveriesText = (count: number, isLowerBound = false): string =>
+  `${isLowerBound ? 'more than ' : ''}${numberText(count)} ${count === 1 && !isLowerBound ? 'delivery' : 'deliveries'}`;
 
 /** The phrases that name the built-in channels in a sentence. */
 const channelTexts = new Map([
@@ -37,13 +37,13 @@ export const channelText = (channel: string): string => channelTexts.get(channel
 export const percentText = (percent: number): string => `${Math.floor(percent * 10 + 1e-9) / 10}%`;
 
 /** The blocks of Unicode that are written from right to left. */
-const letter = String.raw`[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]`;
+const rightToLeftLetter = String.raw`[\u0590-\u08ff\ufb1d-\ufdff\ufe70-\ufefc\u{10800}-\u{10fff}\u{1e800}-\u{1efff}]`;
 /** Matches a run of words that are written from right to left. */
-const rightToLeft = new RegExp(`(${letter}(?:[ .'-]?${letter})*)`, 'u');
+const rightToLeftRun = new RegExp(`(${rightToLeftLetter}(?:[ .'-]?${rightToLeftLetter})*)`, 'u');
 
 /**
  * Renders text with its right-to-left runs in `<bdi>` elements. A name in Hebrew or Arabic would otherwise change
  * places with the numbers after it.
  */
-export const isolated = (text: string): Html =>
-  html`${text.split(rightToLeft).map((part, at) => (at % 2 === 1 ? html`<bdi>${part}</bdi>` : part))}`;
+export const bidiIsolated = (text: string): Html =>
+  html`${text.split(rightToLeftRun).map((part, at) => (at % 2 === 1 ? html`<bdi>${part}</bdi>` : part))}`;
