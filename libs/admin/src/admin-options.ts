@@ -56,7 +56,7 @@ export const adminOptions = {
     "Write, for example, path: 'admin/deliveries'",
   ),
   /**
-   * `(request) => string`: the name of the user, recorded with each change. Without a name, changes are rejected with 403.
+   * `(request) => string`: the user's name, recorded with each change. Without a name, changes are rejected with 403.
    * Default: `email`, `username`, `name`, `id` or `sub` of `request.user`.
    */
   actor: requestCallbackOption<string>('actor'),

@@ -52,7 +52,7 @@ export abstract class DeprecatedApiRoutes {
     return this.operations.cancelMatching(...(await this.readBulk(body, request)));
   }
 
-  /** Reads the arguments of a deprecated bulk route. The actor is the user of the request; the body can't name another. */
+  /** Reads the arguments of a deprecated bulk route. The actor is the request's user; the body can't name another. */
   private async readBulk(body: unknown, request: unknown): Promise<[DeliveryConditions, { actor: string }]> {
     const { conditions, options } = readOperation(body);
     refuseUnknownKeys(options, ['asOf', 'limit', 'after', 'spreadOver', 'restartAgeBehind']);

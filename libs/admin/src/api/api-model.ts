@@ -299,7 +299,7 @@ class CountOfModel {
 /** The deliveries that succeeded in the last hour. */
 class LastHourModel {
   @ApiProperty({ type: Number }) delivered: number;
-  /** The median time until a delivery succeeded, in ms. */
+  /** The time in ms within which at least half of the last hour's deliveries succeeded. */
   @ApiProperty({ type: Number, nullable: true }) halfWithinMs: number | null;
 }
 

@@ -160,7 +160,6 @@ export class SignInFilter extends BaseExceptionFilter implements ExceptionFilter
       headerOf(request, 'accept')?.includes('text/html') && headerOf(request, 'sec-fetch-dest') !== 'empty';
     // The linter mistakes this for the `catch` of a promise.
     // oxlint-disable-next-line promise/valid-params
-    // oxlint-disable-next-line promise/valid-params
     if (!wantsPage) return super.catch(exception, context);
     const path = pathOf(request);
     // Express ignores the case of paths.

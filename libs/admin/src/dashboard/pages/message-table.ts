@@ -49,7 +49,7 @@ export function deliveryRow(delivery: DeliveryRow, hindrances: Hindrances): Mess
   };
 }
 
-/** Returns a row for each receiver of a message. Only the last delivery to a receiver says whether it has the message. */
+/** Returns a row for each receiver of a message. Only the last delivery to it says whether it has the message. */
 export const messageRows = (
   { id, title, subject, customer, createdAt, deliveries }: MessageView,
   hindrances: Hindrances,

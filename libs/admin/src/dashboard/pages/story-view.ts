@@ -74,7 +74,7 @@ function storyEntryView(view: View, story: Story, entry: StoryEntry, hindrances:
   </li>`;
 }
 
-/** Renders the counts of an event with too many deliveries to list. They come first, because a hundred rows may follow. */
+/** Renders the counts of an event with too many deliveries to list. They come first, since 100 rows may follow. */
 function countsView(view: View, entry: StoryEntry): Html | false {
   const links = countWords(entry).map(({ status, words }, index) => {
     const href = messagesHref({ eventId: entry.id, status });
