@@ -36,8 +36,9 @@ export class DashboardActions {
    */
   async run(action: string, form: URLSearchParams, actor: string, view: View): Promise<DashboardResponse> {
     const handleForm = Object.hasOwn(this.formHandlers, action) ? this.formHandlers[action] : undefined;
-    if (!handleForm)
+    if (!handleForm) {
       throw new InvalidRequestError('the address', `must end in one of ${Object.keys(this.formHandlers).join(', ')}`);
+    }
     return { goTo: view.here, notice: await handleForm(form, actor, view).catch(stateErrorToNotice) };
   }
 

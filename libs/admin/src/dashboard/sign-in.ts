@@ -91,18 +91,21 @@ function sendAsset(response: RawResponse, name: string): void {
 async function signIn(request: IncomingMessage & IncomingRequest, response: RawResponse): Promise<void> {
   const form = await readForm(request);
   const access = (form.get('access') ?? '').trim().replace(/^bearer\s+/i, '');
-  if (whyForeign(request, form) !== undefined)
+  if (whyForeign(request, form) !== undefined) {
     return sendSignInPage(request, response, 'The form was outdated. Try again.');
+  }
   if (!tokenPattern.test(access)) return sendSignInPage(request, response, 'This is not an access token.');
-  if (access.length > maxTokenLength)
+  if (access.length > maxTokenLength) {
     return sendSignInPage(request, response, `The token is longer than ${maxTokenLength} characters.`);
+  }
   redirectWithCookie(request, response, { cookie: access, page: returnPage(form.get('back')) });
 }
 
 async function signOut(request: IncomingMessage & IncomingRequest, response: RawResponse): Promise<void> {
   const form = await readForm(request);
-  if (whyForeign(request, form) !== undefined)
+  if (whyForeign(request, form) !== undefined) {
     return sendSignInPage(request, response, 'The form was outdated. Try again.');
+  }
   redirectWithCookie(request, response, { cookie: '; Max-Age=0', page: 'sign-in' });
 }
 
