@@ -33,7 +33,7 @@ export const mutants = [
   },
   {
     rule: 'Only the first unfinished delivery of a key is claimed',
-    file: 'libs/queue/src/claim/claim.sql.ts',
+    file: 'libs/queue/src/claim/heads.sql.ts',
     test: 'test/queue/order/blocked-keys.slow.spec.ts',
     changes: [['${inKey} AND ${and}', '${inKey} AND ${and} AND d.due_at <= now()']],
   },
@@ -51,13 +51,13 @@ export const mutants = [
   },
   {
     rule: 'latestOnly claims the newest delivery only with all older ones replaced',
-    file: 'libs/queue/src/claim/claim.sql.ts',
+    file: 'libs/queue/src/claim/heads.sql.ts',
     test: 'test/handlers/jobs/latest-only.slow.spec.ts',
     changes: [['AND ${replace.allows}', '']],
   },
   {
     rule: 'A cancelled delivery in flight keeps its key until its lease ends',
-    file: 'libs/queue/src/claim/claim.sql.ts',
+    file: 'libs/queue/src/claim/heads.sql.ts',
     test: 'test/queue/order/blocked-keys.slow.spec.ts',
     changes: [
       [
@@ -154,7 +154,7 @@ export const mutants = [
     rule: 'An outcome whose reply was lost is looked up',
     file: 'libs/queue/src/settle/settler.ts',
     test: 'test/queue/races/settle.slow.spec.ts',
-    changes: [['else if (entry.uncertain)', 'else if (false)']],
+    changes: [['else if (entry.mayBeWritten)', 'else if (false)']],
   },
   {
     rule: 'A claim that arrives after its lease ended is not sent',
@@ -166,7 +166,7 @@ export const mutants = [
     rule: 'A worker claims no more than it can start',
     file: 'libs/queue/src/worker/channel-worker.ts',
     test: 'test/queue/worker/slots.spec.ts',
-    changes: [['this.channel.concurrency - this.slots.now - this.reserved', 'this.channel.concurrency']],
+    changes: [['this.channel.concurrency - this.slots.size - this.reservedSlots', 'this.channel.concurrency']],
   },
   {
     rule: 'A claim that arrives during a shutdown is given back',
@@ -282,7 +282,7 @@ export const mutants = [
     rule: 'A recorded lease is confirmed if the client hides its connection',
     file: 'libs/queue/src/lease/recorded-leases.ts',
     test: 'test/queue/transactions/atomic/handlers.e2e.spec.ts',
-    changes: [['this.ended(leased, false);', 'this.ended(leased, true);']],
+    changes: [['this.onTransactionEnd(leased, false);', 'this.onTransactionEnd(leased, true);']],
   },
   {
     rule: 'A recorded lease is not given to what a purge can find',
@@ -294,7 +294,7 @@ export const mutants = [
     rule: 'A recorded lease is confirmed only after its transaction has ended',
     file: 'libs/queue/src/lease/confirmations.ts',
     test: 'test/handlers/leases/commits.slow.spec.ts',
-    changes: [['if (!own[0]!.has_ended)', 'if (false)']],
+    changes: [['if (!eventRows[0]!.has_ended)', 'if (false)']],
   },
   {
     rule: 'A recorded lease is confirmed by its token',
@@ -312,7 +312,7 @@ export const mutants = [
     rule: 'A recorded lease needs a recent check of pauses',
     file: 'libs/queue/src/lease/leased-event.ts',
     test: 'test/handlers/leases/limits.slow.spec.ts',
-    changes: [['this.checkedAt < checkCounts', 'this.checkedAt < Infinity']],
+    changes: [['this.checkedAt < pauseCheckValidityMs', 'this.checkedAt < Infinity']],
   },
   {
     rule: 'A recorded lease is returned if it is old',
@@ -362,7 +362,7 @@ export const mutants = [
     rule: 'LISTEN is trusted only after a notification arrived',
     file: 'libs/queue/src/wake-up/listener.ts',
     test: 'test/queue/wake-up/wake-up.slow.spec.ts',
-    changes: [['if (heard) this.isListening();', 'if (heard !== undefined) this.isListening();']],
+    changes: [['if (hasArrived) this.markListening();', 'if (hasArrived !== undefined) this.markListening();']],
   },
   {
     rule: 'One delivery at a time probes a lane on hold',
@@ -398,6 +398,6 @@ export const mutants = [
     rule: 'The server ends the transaction of a frozen handler',
     file: 'libs/queue/src/transaction/transaction-guard.ts',
     test: 'test/handlers/crashes.e2e.spec.ts',
-    changes: [["limit('idle_in_transaction_session_timeout')", "limit('lock_timeout')"]],
+    changes: [["setTimeoutSql('idle_in_transaction_session_timeout')", "setTimeoutSql('lock_timeout')"]],
   },
 ];

@@ -77,7 +77,7 @@ export class ConnectionPool {
    */
   async begin(options: BeginOptions = {}, mayRepeat = true): Promise<PoolClient> {
     const { isolation = 'READ COMMITTED', select, timeout, signal } = options;
-    const { client, wasIdle } = await this.acquireConnection();
+    const { client, wasIdle } = await this.checkOutConnection();
     const canRetry = mayRepeat && wasIdle;
     const selectStatement = select ? `; SELECT ${select(client)}` : '';
     // Unlike SELECT, SHOW takes no snapshot.
@@ -113,7 +113,7 @@ export class ConnectionPool {
 
   /** Calls `run` with a connection, for a statement that depends on it. Failures are handled as in {@link query}. */
   async use<T>(run: (client: PoolClient) => Promise<T>, mayRepeat: boolean): Promise<T> {
-    const { client, wasIdle } = await this.acquireConnection();
+    const { client, wasIdle } = await this.checkOutConnection();
     try {
       const result = await run(client);
       client.release();
@@ -153,7 +153,7 @@ export class ConnectionPool {
   }
 
   /** Takes a connection from the pool, and closes any idle ones that it meets from before the last fault. */
-  private async acquireConnection(): Promise<{ client: PoolClient; wasIdle: boolean }> {
+  private async checkOutConnection(): Promise<{ client: PoolClient; wasIdle: boolean }> {
     for (;;) {
       // A connection keeps the async context in which it was opened.
       const client = await inOwnContext(() => withoutNewTraces(() => this.pool.connect()));
