@@ -2,7 +2,7 @@ import 'reflect-metadata';
 import { chooseDatabase, lineOfUrl, startDatabase, type LocalDatabase } from '../scripts/postgres/local-database';
 import type { Application } from './application';
 import { readEnvironment } from './configuration';
-import { endInOrder } from './end-in-order';
+import { runUntilSignal } from './run-until-signal';
 import { freePort } from './free-port';
 import { machineSecrets } from './machine-secrets';
 import type { ShopReceivers } from './shop/shop-receivers';
@@ -17,7 +17,7 @@ async function main(): Promise<void> {
   let postgres: LocalDatabase | undefined;
   let shop: ShopReceivers | undefined;
   let application: Application | undefined;
-  await endInOrder({
+  await runUntilSignal({
     start: async () => {
       let url = databaseUrl;
       if (url === undefined) {

@@ -322,13 +322,13 @@ export const mutants = [
   },
   {
     rule: 'A recorded lease respects a hold by its own process',
-    file: 'libs/queue/src/lease/starts.ts',
+    file: 'libs/queue/src/lease/lease-starter.ts',
     test: 'test/handlers/leases/limits.slow.spec.ts',
     changes: [[' && !this.holds.hasHeldHandler(lane, leased.checkedAt)', '']],
   },
   {
     rule: 'A recorded lease needs a free slot at its start',
-    file: 'libs/queue/src/lease/starts.ts',
+    file: 'libs/queue/src/lease/lease-starter.ts',
     test: 'test/handlers/leases/limits.slow.spec.ts',
     changes: [[' && this.slots.roomFor(lane) > 0', '']],
   },

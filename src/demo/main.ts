@@ -1,6 +1,6 @@
 import 'reflect-metadata';
 import { startApplication } from '../application';
-import { firstSignal } from '../end-in-order';
+import { firstSignal } from '../run-until-signal';
 import { freePort } from '../free-port';
 import { newSecrets } from '../secrets';
 import { ShopLogger } from '../shop/shop-logger';

@@ -2,7 +2,7 @@ import 'reflect-metadata';
 import { AttemptTally } from 'nest-deliveries';
 import { startApplication, type Application } from '../application';
 import type { Configuration } from '../configuration';
-import { endInOrder } from '../end-in-order';
+import { runUntilSignal } from '../run-until-signal';
 
 /** Messages from a replica to the demo: its URL after the start, and its number of lost leases on request. */
 export type ReplicaMessage = { readonly url: string } | { readonly leaseLost: number };
@@ -16,7 +16,7 @@ async function main(): Promise<void> {
     sendToParent({ leaseLost: application!.nest.get(AttemptTally).of('partner_notification').lease_lost }),
   );
   process.on('disconnect', () => process.exit(1));
-  await endInOrder({
+  await runUntilSignal({
     start: async () => {
       application = await startApplication(configuration, 0, ['error', 'fatal']);
       sendToParent({ url: application.url });

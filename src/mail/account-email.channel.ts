@@ -12,7 +12,7 @@ import { DataSource, type EntityManager } from 'typeorm';
 import { isAddressAdded } from '../addresses/address-events';
 import { LinkTokens, type Purpose } from '../links/link-tokens';
 import { PublicPages } from '../links/public-pages';
-import { addresseesOf, wordsOf, type Notification, type VerifiedAddress } from '../notifications/notification';
+import { addresseesOf, notificationText, type Notification, type VerifiedAddress } from '../notifications/notification';
 import { notificationsOf } from '../notifications/notifier';
 import { isRecoveryStarted } from '../recovery/recovery-events';
 import { notificationsSql, recoverySql, verificationSql } from './account-email.sql';
@@ -103,7 +103,7 @@ export class AccountEmailChannel extends EmailChannel<AccountMessage, AccountRec
   }
 
   private notification({ to, handle, notification }: Extract<AccountMessage, { is: 'notification' }>): Email {
-    const content = { handle, ...wordsOf(notification), link: this.pages.notification(notification.id) };
+    const content = { handle, ...notificationText(notification), link: this.pages.notification(notification.id) };
     return email(notificationKind, emailAddress(to), { ...content, ...this.optionalLinks(notification) });
   }
 

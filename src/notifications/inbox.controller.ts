@@ -23,7 +23,7 @@ import {
 import { DataSource } from 'typeorm';
 import { requiredFlag } from '../input/required-flag';
 import { SessionGuard, SignedIn, type Session } from '../sessions/session.guard';
-import { wordsOf, type Notification } from './notification';
+import { notificationText, type Notification } from './notification';
 
 class InboxEntry {
   @ApiProperty({ format: 'uuid' })
@@ -125,6 +125,6 @@ export class InboxController {
 
 function toInboxEntry({ id, kind, data, subject, text, createdAt, readAt }: InboxRow): InboxEntry {
   const isAnnouncement = subject !== null && text !== null;
-  const content = isAnnouncement ? { subject, text } : wordsOf({ kind, data } as Notification);
+  const content = isAnnouncement ? { subject, text } : notificationText({ kind, data } as Notification);
   return { id, kind, ...content, createdAt, readAt };
 }

@@ -39,7 +39,7 @@ export interface NotificationText {
 const securityAdvice = 'If that was not you, sign in and check your account.';
 
 /** Returns the subject and the text of a notification. */
-export function wordsOf(notification: Notification): NotificationText {
+export function notificationText(notification: Notification): NotificationText {
   switch (notification.kind) {
     case 'address_added':
       return {

@@ -10,7 +10,7 @@ it('writes times in the reader’s zone, with the day if it is another one', () 
   // Still yesterday in UTC.
   expect(berlin.text(at('2026-12-21T23:30:00Z'))).toBe('00:30');
   expect(berlin.text(at('2026-12-20T06:12:00Z'))).toBe('20 Dec 07:12');
-  expect(berlin.plain(['from ', at('2026-12-20T01:05:00Z'), ' to ', at('2026-12-20T02:10:00Z')])).toBe(
+  expect(berlin.plainSentence(['from ', at('2026-12-20T01:05:00Z'), ' to ', at('2026-12-20T02:10:00Z')])).toBe(
     'from 20 Dec 02:05 to 03:10',
   );
 });
@@ -27,6 +27,6 @@ it.each([
   '2026-03-29T01:00:00.000Z',
 ])('reads the time field that it wrote for %s', (text) => {
   for (const clock of [berlin, new Clock('America/New_York', now), new Clock(undefined, now)]) {
-    expect(read.time(clock.input(at(text)), 'from', clock.zone ?? 'UTC')).toEqual(at(text));
+    expect(read.time(clock.inputValue(at(text)), 'from', clock.zone ?? 'UTC')).toEqual(at(text));
   }
 });

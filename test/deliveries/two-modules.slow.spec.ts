@@ -33,7 +33,7 @@ import { Registry } from 'prom-client';
 import supertest from 'supertest';
 import { DataSource } from 'typeorm';
 import { StatsCommand } from '../../libs/commands/src/list-and-show';
-import { TransportWatches } from '../../libs/email/src/relay/transport-watches';
+import { TransportWatches } from '../../libs/email/src/relay/transport-breakers';
 import { until } from '../support/until';
 import { compileApp, hostDatabase, startApp, testPace } from '../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
@@ -243,8 +243,8 @@ it('other libraries can use either module, with its database', async () => {
   const paused = jest.spyOn(ofBilling(ChannelPauses), 'pause').mockResolvedValue();
   await built
     .get(TransportWatches)
-    .of('module')
-    .judge({ refused: 'login', outcome: retry('EAUTH') });
+    .forTransport('module')
+    .handleResult({ refused: 'login', outcome: retry('EAUTH') });
   expect(paused).toHaveBeenCalled();
   const asked = jest.spyOn(ofBilling(DeliveryOperations), 'channelStates').mockResolvedValue([]);
   const printed = jest.spyOn(process.stdout, 'write').mockReturnValue(true);

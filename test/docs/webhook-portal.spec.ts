@@ -3,7 +3,7 @@ import { Webhook } from 'standardwebhooks';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { verification } from '../../libs/webhook-portal/src/pages/verification';
+import { verificationExamples } from '../../libs/webhook-portal/src/pages/verification';
 import { compileApp } from '../support/deliveries-app';
 import { createTestDatabase } from '../support/test-database';
 import { until } from '../support/until';
@@ -40,7 +40,7 @@ test('the application of the portal guide embeds the portal, and its webhooks ar
 
 test('the page for customers verifies like the portal shows', () => {
   const page = readFileSync(join(__dirname, '../../docs/customer-guide.md'), 'utf8');
-  for (const [language, code] of Object.entries(verification)) {
+  for (const [language, code] of Object.entries(verificationExamples)) {
     expect(page).toContain(`### ${language}\n`);
     expect(page).toContain(`\n${code}\n`);
   }

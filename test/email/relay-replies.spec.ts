@@ -4,7 +4,7 @@ import { outcomeOfSmtpError } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
 import type { SMTPServerOptions } from 'smtp-server';
 import { createTestCa, type TestCa } from '../support/certificates';
-import { lateFactor, Relay } from '../../libs/email/src/relay/relay';
+import { finalReplyTimeoutFactor, Relay } from '../../libs/email/src/relay/relay';
 import { readRelayUrl } from '../../libs/email/src/relay/relay-url';
 import { resolveEmailOptions } from '../../libs/email/src/email.options';
 import type { Message } from '../../libs/email/src/compose/composer';
@@ -176,7 +176,9 @@ describe('errors without a reply', () => {
       ),
     );
     // Once the message is handed over, the signal no longer ends the session.
-    expect(Math.max(...ends.map(({ waited }) => waited))).toBeLessThanOrEqual(400 + 500 + lateFactor * 500);
+    expect(Math.max(...ends.map(({ waited }) => waited))).toBeLessThanOrEqual(
+      400 + 500 + finalReplyTimeoutFactor * 500,
+    );
     await until('all connections are closed', () => relays.every(({ sessions }) => sessions === 0));
     for (const { result } of ends) {
       expect(result.outcome).toEqual({ type: 'retry', kind: expect.stringMatching(/^timeout/) });

@@ -14,7 +14,7 @@ let runs = 0;
 const ran = async (count: number): Promise<void> => {
   await until(`${count} have run`, () => runs === count);
   await idle(database);
-  await until('the workers rest', () => app.workers['workers'].of().every(({ isIdle }) => isIdle));
+  await until('the workers rest', () => app.workers['workers'].forChannel().every(({ isIdle }) => isIdle));
   runs = 0;
 };
 

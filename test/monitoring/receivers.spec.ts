@@ -3,7 +3,7 @@ import { OwnDatabase } from '../../libs/queue/src/database/own-database';
 import { mergeReceiversSql } from '../../libs/monitoring/src/receiver-reports.sql';
 import type { Queue } from '../../libs/queue/src/queue';
 import type { AttemptObserver } from '../../libs/queue/src/attempt/attempt-observer';
-import { ReceiverReports, reportsOf } from '../../libs/monitoring/src/receiver-reports';
+import { ReceiverReports, reportParameters } from '../../libs/monitoring/src/receiver-reports';
 import { ReceiverTally } from '../../libs/monitoring/src/receiver-tally';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 
@@ -133,7 +133,7 @@ it('finds the state and the outages of receivers from the reports of three proce
       if (random() < 0.6 && step < 149) continue;
       const receivers = tally.takeReceivers(() => true);
       if (receivers.length > 0) {
-        await own.transaction((run) => run(mergeReceiversSql('deliveries'), reportsOf(receivers)));
+        await own.transaction((run) => run(mergeReceiversSql('deliveries'), reportParameters(receivers)));
       }
     }
   }

@@ -1,7 +1,7 @@
 import { Client } from 'pg';
 import { type DeliveryConditions, failed, type Operation, retry, succeeded } from 'nest-deliveries';
 import { DashboardActions } from '../../libs/admin/src/dashboard/dashboard-actions';
-import { progressOf } from '../../libs/admin/src/dashboard/pages/operation-view';
+import { operationProgressSentence } from '../../libs/admin/src/dashboard/pages/operation-view';
 import type { View } from '../../libs/admin/src/dashboard/view/view';
 import { operationText } from '../../libs/commands/src/operation-text';
 import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
@@ -83,7 +83,7 @@ it('gives a receiver up that fails three times in a row, and leaves the rest as 
     gaveUp: [{ name: 'Hooli', lane: hooli, error: '503', tried: 3, left: 37 }],
   });
   expect(await count(database, `lane = '${hooli}' AND status = 'failed'`)).toBe(37);
-  const [onDashboard] = progressOf({} as View, operation);
+  const [onDashboard] = operationProgressSentence({} as View, operation);
   expect(onDashboard).toMatch(
     /^43 deliveries retried; 37 are as they were\..* Hooli still answers 503\. Fix the cause, then repeat/,
   );

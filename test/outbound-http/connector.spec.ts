@@ -60,7 +60,7 @@ describe('the second check of the remote address', () => {
   it('refuses the attempt and sends nothing', async () => {
     const deadline = new Deadline({ timeout: 1000, connectTimeout: 1000 });
     const connection = new Connection(`http://0.0.0.0:${port}`, context, 1000);
-    connection.hold(route(deadline));
+    connection.assign(route(deadline));
     const { result } = await exchange(connection, { method: 'POST', headers: [], body: 'secret' }, deadline, {});
     deadline.release();
     connection.destroy();

@@ -94,7 +94,7 @@ describeInBrowser('the webhook portal, embedded in another site without third-pa
       const late = links.issue({ tenant: 'initech', rights: 'manage' }, Date.now() - 23 * 60 * minute - 40 * minute);
       const visit = links.read(late)!;
       expect(visit.endsAt).toBe(visit.openedAt + 24 * 60 * minute);
-      expect(links.isDue(visit)).toBe(false);
+      expect(links.needsRenewal(visit)).toBe(false);
     });
 
     it('carry the language and the time zone, which otherwise come from the browser', async () => {

@@ -1,5 +1,5 @@
 import type { Recovery } from 'nest-deliveries/webhooks';
-import { progressOf } from '../../libs/admin/src/dashboard/pages/operation-view';
+import { operationProgressSentence } from '../../libs/admin/src/dashboard/pages/operation-view';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
 import { publish } from './order/shop';
@@ -182,7 +182,7 @@ it('has the same count for customers and operators if messages arrive before the
   expect(await own.recover(id, { spreadOver: '3s' })).toMatchObject({ count: 12 });
   expect(await ended(customer)).toMatchObject({ state: 'done', count: 12, accepted: 12 });
   const [operation] = await stage.operations.operationList({ limit: 1 });
-  expect(progressOf({ hasOnlyHandlers: false } as never, operation!)).toEqual(['12 deliveries sent.']);
+  expect(operationProgressSentence({ hasOnlyHandlers: false } as never, operation!)).toEqual(['12 deliveries sent.']);
 });
 
 it('includes a message that fails for good while the recovery begins', async () => {

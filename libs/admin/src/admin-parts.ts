@@ -23,7 +23,7 @@ import {
   ApiTags,
   decorateRoutes,
   EntranceGuard,
-  type GivenGuards,
+  type ConfiguredGuards,
   HostGuards,
   hostGuardsToken,
   SiteRoutes,
@@ -58,7 +58,7 @@ export function adminParts(
         useValue: {
           guards: resolved.guards,
           refuse: (advice, cause) => new DeliveriesOptionsError(`DeliveriesModule: admin: ${advice}`, cause),
-        } satisfies GivenGuards,
+        } satisfies ConfiguredGuards,
       },
       ...(dashboard ? dashboardProviders(dashboard, resolved.path) : []),
     ],

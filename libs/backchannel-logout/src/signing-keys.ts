@@ -1,5 +1,5 @@
 import { createHash, createPrivateKey, type JsonWebKey, KeyObject, type webcrypto } from 'node:crypto';
-import { cleaned } from '../../options/src';
+import { trimAndUnquote } from '../../options/src';
 import { SigningKeyError } from './errors';
 
 /** The type of key that the RSA algorithms need, as error messages name it. */
@@ -157,7 +157,7 @@ function toKeyObject(key: unknown, kid: string): KeyObject | undefined {
   try {
     if (isJwk(key)) return createPrivateKey({ key: key as JsonWebKey, format: 'jwk' });
     // In environment variables, line breaks are often written as `\n`.
-    if (isText) return createPrivateKey(cleaned(Buffer.from(key).toString()).replaceAll('\\n', '\n'));
+    if (isText) return createPrivateKey(trimAndUnquote(Buffer.from(key).toString()).replaceAll('\\n', '\n'));
     return KeyObject.from(key as webcrypto.CryptoKey);
   } catch {
     if (!isText && !isJwk(key)) return undefined;

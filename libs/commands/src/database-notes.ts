@@ -1,4 +1,4 @@
-import { readByPg } from '../../queue/src';
+import { resolveWithPg } from '../../queue/src';
 
 /** The variables of psql that select a database, with their options in `pg`. */
 export const selectingVariables = { PGHOST: 'host', PGPORT: 'port', PGDATABASE: 'database', PGUSER: 'user' } as const;
@@ -19,7 +19,7 @@ export function chosenDatabaseNote(
   env: NodeJS.ProcessEnv,
   fromFile: ReadonlySet<string>,
 ): string | undefined {
-  const target = readByPg({ connectionString: url });
+  const target = resolveWithPg({ connectionString: url });
   if (!target) return undefined;
   const set = Object.entries(selectingVariables).filter(([name]) => env[name]);
   const used = url ? ['DATABASE_URL'] : set.map(([name]) => name);

@@ -5,7 +5,7 @@ import type { DeliveriesCommand } from './command';
 import { type DeprecatedCommandOptions, deprecatedOptions, deprecatedProviders } from './deprecated';
 import { CancelCommand, CleanUpCommand, commandModuleToken, DeleteChannelCommand, RetryCommand } from './operations';
 import { PauseCommand, ResumeCommand } from './pause.command';
-import { OperationsListCommand } from './many';
+import { OperationsListCommand } from './operations-list.command';
 import { ReceiversCommand, SituationCommand } from './situation';
 import { SendNowCommand } from './send-now.command';
 import { FailuresCommand } from './failures.command';

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import type { PoolConfig } from 'pg';
 import { read } from '../../operations/src';
-import { databaseUrlIn } from '../../queue/src';
+import { parseDatabaseUrl } from '../../queue/src';
 import { chosenDatabaseNote, selectingVariables, unexpandedVariableNote, withOrigin } from './database-notes';
 import { printNote } from './output';
 
@@ -52,8 +52,8 @@ export async function findDatabase(
  * `connection`, which the user hasn't written.
  */
 const checkedUrl = (url: string, source: string): string =>
-  databaseUrlIn(url, {
-    refuseUnseen(problem, advice): never {
+  parseDatabaseUrl(url, {
+    refuseSecret(problem, advice): never {
       throw new Error(`${source} ${problem}. ${advice}.`);
     },
   });

@@ -4,8 +4,8 @@ import {
   eventText,
   type HandlerView,
   lastHourText,
-  otherSourcesOf,
-  timingWords,
+  otherTriggerTexts,
+  timingTexts,
 } from '../../operations/src';
 import { durationText, emailHandlersChannel } from '../../queue/src';
 import { OperationsCommand } from './operations';
@@ -50,13 +50,13 @@ export class HandlersCommand extends OperationsCommand {
 function handlerRow(handler: HandlerView): unknown[] {
   const { name, channel, label, running, due, retrying, scheduled, failed, capped, averageMs, schedule } = handler;
   const nextRun = schedule && (schedule.off ? 'off' : `next at ${schedule.nextAt.toISOString()}`);
-  const when = nextRun ? [nextRun] : timingWords(handler);
+  const when = nextRun ? [nextRun] : timingTexts(handler);
   return [
     channel === emailHandlersChannel ? `${name} (email)` : name,
     label,
     ...[running, due, retrying, scheduled, failed].map((count) => (capped && count > 0 ? `about ${count}` : count)),
     lastHourText(handler),
     averageMs === null ? null : durationText(averageMs),
-    [...handler.events.map(eventText), ...otherSourcesOf(handler), ...when].join(', ') || null,
+    [...handler.events.map(eventText), ...otherTriggerTexts(handler), ...when].join(', ') || null,
   ];
 }

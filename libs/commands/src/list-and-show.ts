@@ -86,7 +86,7 @@ export class ListCommand extends OperationsCommand {
 
   protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
     const conditions = readConditions(options);
-    const limit = read.whole(options.limit, 'limit', 1, 100_000);
+    const limit = read.wholeNumber(options.limit, 'limit', 1, 100_000);
     const operations = await this.operations();
     if (options.count) {
       const counted = await this.withResponseTimeout(operations.count(conditions));

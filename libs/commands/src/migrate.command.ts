@@ -5,7 +5,7 @@ import { currentVersion, migrationScript } from 'nest-deliveries/migrations';
 import { read } from '../../operations/src';
 import { InvalidRequestError, QueueSchema } from '../../queue/src';
 import { findProvider } from './operations';
-import { numberIn, printable } from '../../options/src';
+import { parseNumber, printable } from '../../options/src';
 import { dayMs } from '../../utils/src';
 import { DeliveriesCommand } from './command';
 import { StandaloneSchema } from './deprecated';
@@ -68,7 +68,7 @@ export class MigrateCommand extends DeliveriesCommand {
   /** Validates `--from`, and returns it as a schema version. */
   private parseVersion(from: string | undefined): number | undefined {
     if (from === undefined) return undefined;
-    const version = numberIn(from) ?? NaN;
+    const version = parseNumber(from) ?? NaN;
     if (Number.isInteger(version) && version <= currentVersion) return version;
     return this.refuse(`--from must be a version from 0 to ${currentVersion}; got ${printable(JSON.stringify(from))}`);
   }

@@ -30,7 +30,7 @@ import { countText, exitCodes, print, printJson, printLines, printNote } from '.
 import { explainMissingRight } from './missing-right';
 import { operationText } from './operation-text';
 import { actorName, actorOption, addConditions, readConditions } from './command-options';
-import { choiceIn, didYouMean, pasted, uuidIn } from '../../options/src';
+import { matchChoice, didYouMean, cleanPasted, parseUuid } from '../../options/src';
 
 /** Provides the name of the `DeliveriesModule` that the commands use; `undefined` for the unnamed one. */
 export const commandModuleToken = Symbol('nest-deliveries commands: module');
@@ -96,7 +96,7 @@ export abstract class OperationsCommand extends DeliveriesCommand {
   protected async suggestChannel(operations: DeliveryOperations, channel: string | undefined): Promise<void> {
     if (channel === undefined) return;
     const known = (await this.withResponseTimeout(operations.channelStates())).map((state) => state.channel);
-    const suggestion = choiceIn(channel, known) === undefined && didYouMean(channel, known);
+    const suggestion = matchChoice(channel, known) === undefined && didYouMean(channel, known);
     if (suggestion) printNote(`No channel "${channel}" is known${suggestion}.`);
   }
 
@@ -113,7 +113,7 @@ export abstract class OperationsCommand extends DeliveriesCommand {
     const known = (await this.withResponseTimeout(operations.processes())).flatMap(({ handlers }) =>
       handlers.map(({ name }) => name),
     );
-    if (!known.includes(pasted(handler))) {
+    if (!known.includes(cleanPasted(handler))) {
       printNote(`No recent process has a handler "${handler}"${didYouMean(handler, known)}.`);
     }
   }
@@ -242,7 +242,7 @@ abstract class RetryOrCancelCommand extends BulkOperationCommand {
     const operations = await this.operations();
     if (id === undefined) return this.changeMatching(operations, conditions, options);
     const { done, words } = await this.withResponseTimeout(this.changeOne(operations, id, actorName(options), options));
-    if (options.json) printJson({ id: uuidIn(id), ...done });
+    if (options.json) printJson({ id: parseUuid(id), ...done });
     else printLines(words);
   }
 

@@ -1,5 +1,5 @@
 import { type ListedHandler, type PauseTarget, read } from '../../operations/src';
-import { choiceIn, didYouMean } from '../../options/src';
+import { matchChoice, didYouMean } from '../../options/src';
 import { everyChannel, InvalidRequestError } from '../../queue/src';
 
 /** The argument and flags of `pause` and `resume`. The argument is a channel or a handler. */
@@ -42,7 +42,7 @@ export async function resolvePauseTarget(
   const isComplete = target.channel === everyChannel || (argument !== undefined && lane !== undefined);
   if (isComplete || name === undefined) return { target };
   const { channels, handlers } = await known();
-  if (argument !== undefined && choiceIn(argument, channels) !== undefined) return { target };
+  if (argument !== undefined && matchChoice(argument, channels) !== undefined) return { target };
   return pickHandler(handlersNamed(name, handlers)) ?? { target };
 }
 
@@ -53,7 +53,7 @@ export const distinctNames = (handlers: readonly ListedHandler[]): string[] => [
 
 /** Returns the handlers with the name that the user has typed. */
 function handlersNamed(typedName: string, handlers: readonly ListedHandler[]): ListedHandler[] {
-  const name = choiceIn(typedName, distinctNames(handlers));
+  const name = matchChoice(typedName, distinctNames(handlers));
   return handlers.filter((each) => each.name === name);
 }
 
@@ -74,7 +74,8 @@ function pickHandler(
     const forms = channels.map((each) => `"${each} --handler ${first.name}"`).join(' or ');
     throw new InvalidRequestError('channel', `must be given, because two handlers have this name. Write ${forms}`);
   }
-  const handler = channel === undefined ? first : handlers.find((each) => each.channel === choiceIn(channel, channels));
+  const handler =
+    channel === undefined ? first : handlers.find((each) => each.channel === matchChoice(channel, channels));
   if (!handler) throw new InvalidRequestError('channel', `does not fit: ${first.name} is in ${channels.join(' and ')}`);
   return { target: { channel: handler.channel, lane: handler.name }, handler };
 }

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { unsubscribedText, workOf } from '../../operations/src';
+import { unsubscribedText, processWorkload } from '../../operations/src';
 import { eventDestination } from '../../queue/src';
 import type { OneArgument } from './command';
 import { actorName, actorOption } from './command-options';
@@ -24,7 +24,7 @@ export class ProcessesCommand extends OperationsCommand {
         row.pid,
         row.status,
         row.startedAt,
-        workOf(row).join(', ') || null,
+        processWorkload(row).join(', ') || null,
         row.records.join(', ') || null,
       ]),
     );

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import {
-  hitsBeside,
-  isWorthTelling,
+  hitsOutsideStory,
+  addsToSearchResults,
   type MessageDelivery,
   type MessageView,
   type SearchHit,
@@ -29,13 +29,13 @@ export class SearchCommand extends OperationsCommand {
     const operations = await this.operations();
     const isPlain = !options.json && customer === undefined && after === undefined;
     const found = isPlain ? await this.withResponseTimeout(operations.story(text)) : undefined;
-    const story = found && isWorthTelling(found) ? found : undefined;
+    const story = found && addsToSearchResults(found) ? found : undefined;
     const all = await this.withResponseTimeout(
       operations.search(story?.text ?? text, { ...narrowed, recipients: true }),
     );
     if (options.json) return printJson(all);
     if (!story && all.length === 0) return print(`Nothing found. ${searchLimit}\n`);
-    const hits = story ? hitsBeside(story, all) : all;
+    const hits = story ? hitsOutsideStory(story, all) : all;
     if (story) printStory(story);
     if (story && hits.length > 0) print('\n');
     const messages = hits.filter((hit) => hit.kind === 'message');

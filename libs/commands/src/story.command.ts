@@ -1,14 +1,14 @@
 import type { Command } from 'commander';
 import {
   countsLabel,
-  countWords,
-  cutWords,
-  entryWords,
+  statusCountLabels,
+  truncatedStoryNotice,
+  entryHeading,
   type MessageDelivery,
-  recipientWords,
+  recipientLabels,
   type Story,
   type StoryEntry,
-  unlistedWords,
+  unlistedDeliveriesText,
 } from '../../operations/src';
 import { wasReplaced } from '../../queue/src';
 import type { OneArgument } from './command';
@@ -41,10 +41,10 @@ export class StoryCommand extends OperationsCommand {
 export function printStory(story: Story): void {
   const rows = story.entries.flatMap((entry) => storyEntryRows(entry, story));
   printTable(['TIME', 'WHAT', 'STATUS', 'ERROR', 'ID'], rows, 80);
-  for (const entry of story.entries.filter((each) => countWords(each).length > 0)) {
+  for (const entry of story.entries.filter((each) => statusCountLabels(each).length > 0)) {
     print(`The rest with the command list and --event-id ${entry.id}\n`);
   }
-  if (story.isCut) print(`${cutWords}\n`);
+  if (story.isCut) print(`${truncatedStoryNotice}\n`);
   if (story.next !== null) print(`Older entries with the command story and --after ${story.next}\n`);
 }
 
@@ -59,9 +59,9 @@ export function deliveryStatusLabel(delivery: MessageDelivery): string {
 
 /** Returns the table rows for one entry of a timeline: its heading, its deliveries, and the counts of further ones. */
 function storyEntryRows(entry: StoryEntry, story: Story): unknown[][] {
-  const { verb, title, origin, note } = entryWords(entry, story);
-  const unlisted = unlistedWords(entry);
-  const counts = countWords(entry).map(({ words }, index) => [
+  const { verb, title, origin, note } = entryHeading(entry, story);
+  const unlisted = unlistedDeliveriesText(entry);
+  const counts = statusCountLabels(entry).map(({ words }, index) => [
     '',
     index === 0 ? `  ${countsLabel}` : '',
     words,
@@ -69,7 +69,7 @@ function storyEntryRows(entry: StoryEntry, story: Story): unknown[][] {
     '',
   ]);
   const deliveries = entry.deliveries.map((each) => {
-    const { name, channel } = recipientWords(each);
+    const { name, channel } = recipientLabels(each);
     const error = each.replacedBy ? '' : (each.lastError ?? '');
     return ['', `  ${channel}: ${name}`, deliveryStatusLabel(each), error, each.isDeleted ? '(deleted)' : each.id];
   });

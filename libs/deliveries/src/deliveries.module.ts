@@ -28,14 +28,14 @@ import {
   followTransactions,
   guardHostConnections,
   moduleNameToken,
-  modulePlace,
+  moduleOptionPath,
   Obstacles,
   OwnDatabase,
   Queue,
   queueProviders,
   QueueSchema,
   warnOfCitus,
-  ownScheduler,
+  createFallbackScheduler,
   type Scheduler,
   schedulerClass,
 } from '../../queue/src';
@@ -95,7 +95,7 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
       inject,
       useFactory: async (...injected) => {
         const options: DeliveriesOptions = await useFactory(...injected);
-        modulePlace.refuseLate(options, ['name', 'dataSource', 'admin']);
+        moduleOptionPath.refuseFromFactory(options, ['name', 'dataSource', 'admin']);
         return options;
       },
     });
@@ -161,7 +161,7 @@ function buildModule(
     useFactory: async (source?: DataSource, scheduler?: Scheduler, ...injected: never[]) => {
       const options = resolveOptions(await useFactory(...injected), name);
       // Importing ScheduleModule here would run each `@Cron` twice in an application that also imports it.
-      const timers = scheduler ?? ownScheduler();
+      const timers = scheduler ?? createFallbackScheduler();
       return new Queue(options, checkDataSource(source, dataSource, options.connection), timers);
     },
   };

@@ -1,6 +1,6 @@
 import type { AdminOptions } from '../../admin/src';
-import { defaultsOf, type Given, object } from '../../options/src';
-import { modulePlace, queueOptions, type ResolvedOptions, resolveQueueOptions } from '../../queue/src';
+import { declaredDefaults, type Given, object } from '../../options/src';
+import { moduleOptionPath, queueOptions, type ResolvedOptions, resolveQueueOptions } from '../../queue/src';
 
 /** The validation rule for the option `admin`, which the queue's own options don't include. */
 const routeOptions = {
@@ -15,7 +15,7 @@ export const deliveriesOptions: typeof queueOptions & typeof routeOptions = { ..
 export interface DeliveriesOptions extends Given<typeof deliveriesOptions> {}
 
 /** The default of each option, as you would write it. Undefined for options without a fixed default. */
-export const optionDefaults = defaultsOf(deliveriesOptions);
+export const optionDefaults = declaredDefaults(deliveriesOptions);
 
 /**
  * Validates the options of `DeliveriesModule`, and fills in their defaults.
@@ -24,6 +24,6 @@ export const optionDefaults = defaultsOf(deliveriesOptions);
  * @throws DeliveriesOptionsError for an unknown or invalid option
  */
 export function resolveOptions(given: DeliveriesOptions = {}, name = given?.name): ResolvedOptions {
-  const { admin: _admin, ...options } = modulePlace.read(deliveriesOptions, given);
+  const { admin: _admin, ...options } = moduleOptionPath.read(deliveriesOptions, given);
   return resolveQueueOptions(given, options, name);
 }

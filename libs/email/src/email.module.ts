@@ -31,13 +31,13 @@ import {
 } from './email.options';
 import { EmailOptionsError } from './errors';
 import type { NodemailerMailer } from './providers/nodemailer-transport';
-import { mailerServiceClass, ApplicationMailer } from './providers/own-mailer';
+import { mailerServiceClass, ApplicationMailer } from './providers/application-mailer';
 import { EarlyFailures } from './relay/early-failures';
 import { EmailHealthIndicator } from './relay/email-health';
 import { hasOwnSender, Relay } from './relay/relay';
-import { TransportBreaker } from './relay/relay-watch';
+import { TransportBreaker } from './relay/transport-breaker';
 import { TransportPause } from './relay/transport-pause';
-import { TransportWatches } from './relay/transport-watches';
+import { TransportWatches } from './relay/transport-breakers';
 
 /** Options for `EmailModule.forRootAsync`: a factory and its dependencies. */
 export interface EmailAsyncOptions extends Pick<ModuleMetadata, 'imports'>, Pick<FactoryProvider, 'inject'> {

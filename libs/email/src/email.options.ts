@@ -4,7 +4,7 @@ import { types } from 'node:util';
 import {
   byDefault,
   count,
-  defaultsOf,
+  declaredDefaults,
   deliveriesOption,
   duration,
   flag,
@@ -213,7 +213,7 @@ export interface ResolvedEmailOptions extends Omit<
 }
 
 /** The default of each option, as you would write it. Undefined for options without a fixed default. */
-export const emailOptionDefaults = defaultsOf(emailOptions);
+export const emailOptionDefaults = declaredDefaults(emailOptions);
 
 /** Reads the options of `EmailModule`, and throws errors that name the module and the option. */
 const optionPath = new OptionPath('EmailModule', EmailOptionsError);
@@ -292,6 +292,6 @@ export function checkDeliveriesName(deliveries: string | undefined): void {
  * @throws EmailOptionsError also for options that must be given outside the factory
  */
 export function resolveFactoryOptions(options: EmailOptions | MailerOnlyOptions): ResolvedEmailOptions {
-  optionPath.refuseLate(options, Object.keys(deliveriesOption));
+  optionPath.refuseFromFactory(options, Object.keys(deliveriesOption));
   return resolveEmailOptions(options);
 }

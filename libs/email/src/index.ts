@@ -27,7 +27,7 @@ export type { Message } from './compose/composer';
 export type { EmailTransport, TransportContext, TransportResult } from './relay/transport';
 export { nestMail, type NestMailer } from './providers/nest-mail';
 export { nodemailerTransport, type NodemailerMailer } from './providers/nodemailer-transport';
-export { outcomeOfSmtpError } from './relay/outcome-of';
+export { outcomeOfSmtpError } from './relay/smtp-errors';
 
 // Observe
 export { EmailHealthIndicator, type EmailHealth } from './relay/email-health';

@@ -1,5 +1,5 @@
 import type { DiscoveryService } from '@nestjs/core';
-import { didYouMean, OptionPath, shown } from '../../options/src';
+import { didYouMean, OptionPath, formatForError } from '../../options/src';
 import { DeliveriesOptionsError, emailHandlersChannel, otherHandlers, type OverridesByName } from '../../queue/src';
 import type { Handler } from './find-handlers';
 import { deliveryHandlerKind, declaredHandlers } from './handler.decorator';
@@ -41,7 +41,7 @@ export function checkOverrideNames(
     (name) => name !== otherHandlers && !known.includes(name) && !replaced().includes(name),
   );
   if (unknown === undefined) return;
-  const lead = `DeliveriesModule: handlers.byName names ${shown(unknown)}`;
+  const lead = `DeliveriesModule: handlers.byName names ${formatForError(unknown)}`;
   throw new DeliveriesOptionsError(
     local.some(({ name }) => name === unknown)
       ? `${lead}, which is an @EmailHandler. All of those share their settings. Set them in channels['${emailHandlersChannel}'].`

@@ -1,4 +1,4 @@
-import { isObject, shown } from '../../options/src';
+import { isObject, formatForError } from '../../options/src';
 import { declareEventType, type DeliveryEvent, warnOfJobOptions } from '../../queue/src';
 import { HandlerDefinitionError } from './errors';
 
@@ -64,13 +64,13 @@ export function deliveryEvent<Payload = void>(
 ): TypedEvent<Payload> {
   if (typeof type !== 'string' || type.length < 1 || type.length > 200) {
     throw new HandlerDefinitionError(
-      `deliveryEvent: the type must have 1 to 200 characters; got ${shown(type)}. Write, for example, deliveryEvent('order_paid').`,
+      `deliveryEvent: the type must have 1 to 200 characters; got ${formatForError(type)}. Write, for example, deliveryEvent('order_paid').`,
     );
   }
   const declared = typeof options === 'number' ? {} : options;
   checkOptions(type, declared);
   declareEventType(type);
-  const place = `the event ${shown(type)}`;
+  const place = `the event ${formatForError(type)}`;
   const create = (payload: Payload, eventOptions: Pick<DeliveryEvent, 'actor' | 'subject'> = {}): DeliveryEvent => {
     warnOfJobOptions(eventOptions, place);
     const { actor, subject = declared.subject?.(payload) } = eventOptions;
@@ -87,15 +87,15 @@ export function deliveryEvent<Payload = void>(
 function checkOptions(type: string, options: unknown): void {
   const refuse = (problem: string): never => {
     throw new HandlerDefinitionError(
-      `deliveryEvent(${shown(type)}): ${problem}. Write, for example, { subject: (event) => event.orderId }.`,
+      `deliveryEvent(${formatForError(type)}): ${problem}. Write, for example, { subject: (event) => event.orderId }.`,
     );
   };
-  if (!isObject(options)) refuse(`the options must be an object; got ${shown(options)}`);
+  if (!isObject(options)) refuse(`the options must be an object; got ${formatForError(options)}`);
   const { subject, ...others } = options as Record<string, unknown>;
   const [unknown] = Object.keys(others);
-  if (unknown !== undefined) refuse(`the option ${shown(unknown)} is unknown`);
+  if (unknown !== undefined) refuse(`the option ${formatForError(unknown)} is unknown`);
   if (subject !== undefined && typeof subject !== 'function') {
-    refuse(`subject must be a function; got ${shown(subject)}`);
+    refuse(`subject must be a function; got ${formatForError(subject)}`);
   }
 }
 

@@ -31,7 +31,7 @@ import { HandlerMetric } from './handler-metric';
 import { HandlerRunner } from './handler-runner';
 import { HandlersChannel, type StoredMessages } from './handlers.channel';
 import { findUncreatedProvider } from './missing-handlers';
-import { askFor } from './placement';
+import { callOption } from './placement';
 
 /** The callback that `ChannelRegistry.declare` calls to get a channel. */
 type DeclareChannel = Parameters<ChannelRegistry['declare']>[0];
@@ -64,7 +64,7 @@ const toLocalHandler = (channel: string, handler: Handler, { options }: Queue): 
     type: handler.schedule ? null : (source.type ?? null),
     reactsTo: source.reactsTo,
     draftOf: (payload, occurredAt) => draftForEvent(handler, source, { type: source.type!, payload }, occurredAt),
-    notBeforeOf: (payload) => askFor.notBefore(handler, () => payload),
+    notBeforeOf: (payload) => callOption.notBefore(handler, () => payload),
   })),
 });
 

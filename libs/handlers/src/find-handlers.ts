@@ -1,5 +1,5 @@
 import type { DiscoveryService } from '@nestjs/core';
-import { OptionPath, shown } from '../../options/src';
+import { OptionPath, formatForError } from '../../options/src';
 import {
   adviceForJobOption,
   type DeclaredLane,
@@ -149,7 +149,9 @@ function buildHandler(
   const options: Partial<DeliveryHandlerOptions<never>> = declaredOptions ?? {};
   const place = `${className}.${String(method)}`;
   const subject =
-    typeof options.name === 'string' ? `Handler ${shown(options.name)} (${place})` : `@${decorator} on ${place}`;
+    typeof options.name === 'string'
+      ? `Handler ${formatForError(options.name)} (${place})`
+      : `@${decorator} on ${place}`;
   const optionPath = new OptionPath(subject, HandlerDefinitionError);
   refuseJobOptions(options, subject);
   const read = optionPath.read(handlerOptions, options, undefined, laneSettingNames);
@@ -235,7 +237,7 @@ function parseSources(argument: unknown, name: string, subject: string): Source[
       return { type, messages: undefined, destination: eventDestination(name, type), reactsTo };
     }
     if (typeof event === 'string' && /^@|\* /.test(event)) {
-      refuse(`the cron expression ${shown(event)} needs scheduled(…) around it`);
+      refuse(`the cron expression ${formatForError(event)} needs scheduled(…) around it`);
     }
     const { type, sender } = Object(event) as { type?: unknown; sender?: unknown };
     if (typeof event === 'function' && typeof type === 'string') {
@@ -246,7 +248,9 @@ function parseSources(argument: unknown, name: string, subject: string): Source[
     }
     const advice =
       event === undefined ? 'Check for a circular import' : "Write, for example, deliveryEvent('order_paid')";
-    return refuse(`the first argument must come from deliveryEvent(…) or received(…); got ${shown(event)}. ${advice}`);
+    return refuse(
+      `the first argument must come from deliveryEvent(…) or received(…); got ${formatForError(event)}. ${advice}`,
+    );
   });
   if (sources.length === 0) refuse('the list of events is empty. Add one');
   // The ordering keys of the inbox are stored as digests, so they would never equal those of events.
@@ -259,12 +263,12 @@ function parseSources(argument: unknown, name: string, subject: string): Source[
     messages ? `${messages.kind ?? 'everything'} from ${messages.sender}` : type,
   );
   const twice = names.find((candidate, index) => names.indexOf(candidate) < index);
-  if (twice !== undefined) refuse(`the list has ${shown(twice)} twice. Remove one`);
+  if (twice !== undefined) refuse(`the list has ${formatForError(twice)} twice. Remove one`);
   return sources;
 }
 
 /** The `perSecond` of the handlers that have one, by name. */
-export const ratesOf = (handlers: readonly Handler[]): Map<string, number> =>
+export const rateLimitsByHandler = (handlers: readonly Handler[]): Map<string, number> =>
   new Map(handlers.flatMap(({ name, perSecond }) => (perSecond === undefined ? [] : [[name, perSecond]])));
 
 /** The `globalConcurrency` of the handlers that have one, by name. */
@@ -279,7 +283,7 @@ export const sendersOf = ({ sources }: Handler): string[] => [
 /** Creates the error for a handler whose option `module` names no `DeliveriesModule`. */
 const unknownModuleError = ({ place, module }: Handler, { decorator }: HandlerKind): Error =>
   new HandlerDefinitionError(
-    `${place} is a handler of the DeliveriesModule ${module === undefined ? 'without a name' : `named ${shown(module)}`}, which does not ` +
+    `${place} is a handler of the DeliveriesModule ${module === undefined ? 'without a name' : `named ${formatForError(module)}`}, which does not ` +
       `exist. Correct the option module in @${decorator}.`,
   );
 

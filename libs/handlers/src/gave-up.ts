@@ -1,4 +1,4 @@
-import { recognizeAcrossCopies, shown } from '../../options/src';
+import { recognizeAcrossCopies, formatForError } from '../../options/src';
 import { handlerNameOf, type LocalHandler } from '../../queue/src';
 import type { Handled, InboxSelection } from './delivery-event';
 import { HandlerDefinitionError } from './errors';
@@ -50,10 +50,10 @@ export function readGaveUp(
 ): string {
   if (typeof handler !== 'string' || !/^\S+$/.test(handler)) {
     refuse(
-      `gaveUp needs the name of a handler; got ${shown(handler)}. Write, for example, gaveUp(orderPaid, 'invoice')`,
+      `gaveUp needs the name of a handler; got ${formatForError(handler)}. Write, for example, gaveUp(orderPaid, 'invoice')`,
     );
   }
-  const call = `gaveUp(…, ${shown(handler)})`;
+  const call = `gaveUp(…, ${formatForError(handler)})`;
   if (Array.isArray(event)) refuse(`${call} takes one event. Give the handler a list with one gaveUp for each`);
   if (event instanceof GaveUp) {
     refuse(`${call} cannot react to another gaveUp. Remove it: a failed reaction alerts like any other failure`);
@@ -77,7 +77,7 @@ export function checkReactions(handlers: readonly LocalHandler[]): void {
   for (const { name, sources } of handlers) {
     for (const { reactsTo } of sources) {
       const problem = reactsTo && findGaveUpProblem(reactsTo, handlers);
-      if (problem) throw new HandlerDefinitionError(`Handler ${shown(name)}: ${problem}.`);
+      if (problem) throw new HandlerDefinitionError(`Handler ${formatForError(name)}: ${problem}.`);
     }
   }
 }
@@ -91,11 +91,11 @@ function findGaveUpProblem(destination: string, handlers: readonly LocalHandler[
   const known = handlers.filter((handler) => handler.name === name).flatMap(({ sources }) => sources);
   if (known.some((source) => source.destination === destination)) return undefined;
   if (known.length > 0) {
-    const listed = known.map((source) => shown(source.destination)).join(', ');
-    return `gaveUp names ${shown(destination)}, but that handler only has ${listed}. Pass gaveUp the event that it handles`;
+    const listed = known.map((source) => formatForError(source.destination)).join(', ');
+    return `gaveUp names ${formatForError(destination)}, but that handler only has ${listed}. Pass gaveUp the event that it handles`;
   }
   return (
-    `gaveUp names the handler ${shown(name)}, which this application's DeliveriesModule does not have. Correct the name, or ` +
+    `gaveUp names the handler ${formatForError(name)}, which this application's DeliveriesModule does not have. Correct the name, or ` +
     `provide both handlers in one application. Known handlers: ${handlers.map((handler) => handler.name).join(', ')}`
   );
 }

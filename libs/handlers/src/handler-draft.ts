@@ -10,7 +10,7 @@ import {
   storedTenant,
 } from '../../queue/src';
 import type { Handler, Source } from './find-handlers';
-import { askFor, type Placement } from './placement';
+import { callOption, type Placement } from './placement';
 
 /**
  * Builds the deliveries of a recorded event, one for each handler that listens to it.
@@ -39,10 +39,10 @@ export function draftForEvent(
   // The handler's functions get the payload in the same form as the handler.
   const stored = (): unknown => JSON.parse(JSON.stringify(payload));
   const placement: Placement = {
-    key: askFor.latestOnly(handler, stored) ?? askFor.orderingKey(handler, stored),
-    tenant: askFor.tenant(handler, stored),
-    priority: askFor.priority(handler, stored),
-    notBefore: askFor.notBefore(handler, stored),
+    key: callOption.latestOnly(handler, stored) ?? callOption.orderingKey(handler, stored),
+    tenant: callOption.tenant(handler, stored),
+    priority: callOption.priority(handler, stored),
+    notBefore: callOption.notBefore(handler, stored),
   };
   const draft = handlerDraft(handler, source, payload, placement, occurredAt);
   return handler.recipient ? { ...draft, recipient: handler.recipient(stored()) ?? null } : draft;

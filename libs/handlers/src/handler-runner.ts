@@ -16,7 +16,7 @@ import {
   propertyOf,
   type ResolvedOptions,
   retry,
-  whereIs,
+  describeSettingSource,
 } from '../../queue/src';
 import type { OpenedMessage } from './call-handler';
 import type { Handler } from './find-handlers';
@@ -139,7 +139,7 @@ export class HandlerRunner {
     } else if (abort?.kind === 'timeout' && timeout !== undefined && !isFromAround) {
       this.logger.warn(
         `Handler "${name}" timed out on ${which}, after ${timeout} ms${transactional ? ', and its transaction was ended' : ''}. ` +
-          `If it needs longer, raise sendTimeout in ${whereIs(handler.lane, 'sendTimeout')}.`,
+          `If it needs longer, raise sendTimeout in ${describeSettingSource(handler.lane, 'sendTimeout')}.`,
       );
     }
     if (abort && (error === abort || propertyOf(error, 'cause') === abort)) return;

@@ -19,7 +19,7 @@ import {
 } from '../../queue/src';
 import { callHandler, type OpenedMessage } from './call-handler';
 import type { InboxSelection } from './delivery-event';
-import { type Handler, ratesOf, globalConcurrencyByHandler, sendersOf, type Source } from './find-handlers';
+import { type Handler, rateLimitsByHandler, globalConcurrencyByHandler, sendersOf, type Source } from './find-handlers';
 import { draftsOf, handlerNames } from './handler-draft';
 import type { HandlerRunner } from './handler-runner';
 import { detectPoolTimeout } from './pool-timeout';
@@ -86,9 +86,9 @@ export class HandlersChannel implements ChannelHandler {
     this.transactionLimit = new TransactionLimit(transactions, new Set(limited));
     const prioritized = new Set(all.filter(({ priority }) => priority).map(({ name }) => name));
     this[tuning] = {
-      successesWait: 20,
+      successBatchWaitMs: 20,
       handlers: {
-        rates: ratesOf(all),
+        rates: rateLimitsByHandler(all),
         seats: globalConcurrencyByHandler(all),
         limit: this.transactionLimit,
         prioritized,

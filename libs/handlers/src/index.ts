@@ -12,7 +12,7 @@ export {
 } from './delivery-event';
 export { DeliveryHandlers } from './delivery-handlers';
 export { HandlerDefinitionError } from './errors';
-export { type Handler, ratesOf, sendersOf, type Source } from './find-handlers';
+export { type Handler, rateLimitsByHandler, sendersOf, type Source } from './find-handlers';
 export { gaveUp } from './gave-up';
 export { draftsOf, handlerDraft, handlerNames } from './handler-draft';
 export {
@@ -24,5 +24,5 @@ export {
   type Handling,
 } from './handler.decorator';
 export type { HandlerRunner } from './handler-runner';
-export { askFor, type Placement } from './placement';
+export { callOption, type Placement } from './placement';
 export { scheduled } from './scheduled';

@@ -64,7 +64,7 @@ const orderingKey: OptionCaller<string> = (handler, payload) => {
 };
 
 /** The functions that call a handler's `orderingKey`, `tenant` and similar options, and validate their results. */
-export const askFor = {
+export const callOption = {
   orderingKey,
   latestOnly: optionCaller('latestOnly', toStorableText),
   tenant: optionCaller('tenant', (value, refuse) => {

@@ -1,4 +1,4 @@
-import { type Attempt, type AttemptAbortedError, causesOf, propertyOf, saysPoolTimeout } from '../../queue/src';
+import { type Attempt, type AttemptAbortedError, causesOf, propertyOf, isPoolTimeoutError } from '../../queue/src';
 
 /** The kind of an attempt that failed because the application's pool gave it no connection in time. */
 export const poolTimeoutKind = 'pool_timeout';
@@ -10,7 +10,7 @@ class PoolTimeoutError extends Error {
 
 /** Whether an error, or one of its causes, says that the application's pool gave no connection in time. */
 export const isPoolTimeout = (thrown: unknown): boolean =>
-  causesOf(thrown).some((error) => propertyOf(error, 'name') === 'PoolTimeoutError' || saysPoolTimeout(error));
+  causesOf(thrown).some((error) => propertyOf(error, 'name') === 'PoolTimeoutError' || isPoolTimeoutError(error));
 
 /**
  * Runs a handler's transaction, and turns a timeout into a `PoolTimeoutError` if beginning the transaction took most of

@@ -1,4 +1,4 @@
-import { booleanIn, isObject, recognizeAcrossCopies, shown } from '../../options/src';
+import { parseBoolean, isObject, recognizeAcrossCopies, formatForError } from '../../options/src';
 import { adviceForJobOption, Schedule, TimeZone } from '../../queue/src';
 import type { Handled } from './delivery-event';
 
@@ -79,7 +79,7 @@ export function readSchedule(
   for (const [option, reason] of Object.entries(conflictingOptions)) {
     const value: unknown = Reflect.get(handlerOptions, option);
     if (value === undefined || value === null) continue;
-    const optionText = typeof value === 'function' ? option : `${option}: ${shown(value)}`;
+    const optionText = typeof value === 'function' ? option : `${option}: ${formatForError(value)}`;
     refuse(`${optionText} cannot be combined with scheduled(…), because ${reason}`);
   }
   if (typeof expression !== 'string') {
@@ -87,11 +87,11 @@ export function readSchedule(
       expression === undefined
         ? 'Decorators run before ConfigModule reads .env, so check that the value is set by then'
         : cronExample;
-    return refuse(`scheduled(…) needs a cron expression; got ${shown(expression)}. ${advice}`);
+    return refuse(`scheduled(…) needs a cron expression; got ${formatForError(expression)}. ${advice}`);
   }
   const zone = readZone(options, refuse);
   const text = expression.trim().replaceAll(/\s+/g, ' ');
-  const lead = `the cron expression ${shown(expression)}`;
+  const lead = `the cron expression ${formatForError(expression)}`;
   let schedule: Schedule;
   try {
     schedule = new Schedule(text, zone);
@@ -114,8 +114,8 @@ export function readSchedule(
 function readDisabled(disabled: unknown, refuse: Refuse): boolean | undefined {
   if (disabled === undefined) return undefined;
   return (
-    booleanIn(disabled) ??
-    refuse(`disabled of scheduled(…) must be true or false; got ${shown(disabled)}. Set it to one of them`)
+    parseBoolean(disabled) ??
+    refuse(`disabled of scheduled(…) must be true or false; got ${formatForError(disabled)}. Set it to one of them`)
   );
 }
 
@@ -146,19 +146,21 @@ function checkSteps(text: string, refuse: Refuse): void {
 /** Validates the options of `scheduled`, and returns their time zone. The default is UTC. */
 function readZone(options: unknown, refuse: Refuse): TimeZone {
   const advice = "Write, for example, { timeZone: 'Europe/Berlin' }";
-  if (!isObject(options)) refuse(`the options of scheduled(…) must be an object; got ${shown(options)}. ${advice}`);
+  if (!isObject(options))
+    refuse(`the options of scheduled(…) must be an object; got ${formatForError(options)}. ${advice}`);
   const { timeZone = 'UTC', disabled: _disabled, ...others } = options as Record<string, unknown>;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
     const instead = unknown === 'name' ? "Put it into the handler's options" : adviceForJobOption(unknown);
-    refuse(`scheduled(…) has no option ${shown(unknown)}, only timeZone and disabled. ${instead ?? advice}`);
+    refuse(`scheduled(…) has no option ${formatForError(unknown)}, only timeZone and disabled. ${instead ?? advice}`);
   }
   const name = String(timeZone).trim();
   // Node reads BST as Bangladesh, ART (Argentina) as Egypt, and EST as a zone without summer time.
-  if (/^([a-z]ST|ACT|ART|ECT)$/i.test(name)) refuse(`the time zone ${shown(timeZone)} is ambiguous. ${advice}`);
+  if (/^([a-z]ST|ACT|ART|ECT)$/i.test(name))
+    refuse(`the time zone ${formatForError(timeZone)} is ambiguous. ${advice}`);
   try {
     return new TimeZone(name);
   } catch {
-    return refuse(`the time zone ${shown(timeZone)} is unknown. ${advice}`);
+    return refuse(`the time zone ${formatForError(timeZone)} is unknown. ${advice}`);
   }
 }

@@ -51,7 +51,7 @@ export class TransactionLimit implements StartLimit {
    *
    * @param demands how many transactions each handler wants
    */
-  roomOf(handler: string, demands: ReadonlyMap<string, number>): number {
+  availableStarts(handler: string, demands: ReadonlyMap<string, number>): number {
     const now = performance.now();
     const staying = [...this.open].filter(
       ([delivery, began]) => !this.isQuick(handlerName(delivery)) || now - began >= claimAheadMs,

@@ -7,13 +7,13 @@ import {
   isLatestOnly,
   isPostponed,
   isWaiting,
-  ofHandlers,
+  isHandlerChannelSql,
   unfinished,
-  waits,
+  pendingIndexes,
 } from '../../queue/src';
 
 /** The most pending deliveries that a count reads per channel and index. Reading them takes about half a second. */
-export const mostCounted = 1_000_000;
+export const maxCountedDeliveries = 1_000_000;
 
 /**
  * The most failed deliveries, and the most retries, that a count examines per channel as heads of blocked ordering
@@ -48,7 +48,7 @@ const orderedDeliveriesSql = (schema: string, channel: string, columns: string, 
 export const postponedInKeysSql = (schema: string, channel: string, within = '30 min'): string => `
         SELECT d.channel, d.ordering_key, d.destination, d.due_at FROM (
           SELECT d.channel, d.ordering_key, d.destination, d.due_at, d.waiting_since, d.last_error FROM ${schema}.deliveries d
-           WHERE ${ofHandlers(channel)} AND d.channel = ${channel} AND ${awaitsItsTime}
+           WHERE ${isHandlerChannelSql(channel)} AND d.channel = ${channel} AND ${awaitsItsTime}
              AND d.due_at > now() AND d.due_at <= now() + interval '${within}'
            ORDER BY d.due_at LIMIT ${maxExaminedHeads}) d
          WHERE d.ordering_key IS NOT NULL AND ${isPostponed}`;
@@ -64,7 +64,7 @@ export const postponedInKeysSql = (schema: string, channel: string, within = '30
 export const blockedKeysSql = (schema: string, channel: string, retries = 'true'): string => `
     SELECT ordering_key, min(destination) AS destination, bool_and(is_due) AS is_due, bool_or(is_latest_only) AS is_latest_only FROM (
       (SELECT ordering_key, NULL AS destination, false AS is_due, false AS is_latest_only
-         FROM (${orderedDeliveriesSql(schema, channel, 'd.ordering_key, d.status', unfinished('d'))} LIMIT ${mostCounted}) d WHERE status <> 'pending' LIMIT ${maxExaminedHeads})
+         FROM (${orderedDeliveriesSql(schema, channel, 'd.ordering_key, d.status', unfinished('d'))} LIMIT ${maxCountedDeliveries}) d WHERE status <> 'pending' LIMIT ${maxExaminedHeads})
        UNION ALL
       SELECT ordering_key, destination, due_at <= now(), ${isLatestOnly('d')} FROM (
         (SELECT d.channel, d.ordering_key, d.destination, d.due_at FROM ${schema}.deliveries d
@@ -85,7 +85,7 @@ export function blockedSql(schema: string, channel: string, retries = 'true'): s
   return `
   WITH head AS MATERIALIZED (SELECT ordering_key, is_due, is_latest_only FROM (${blockedKeysSql(schema, channel, retries)}) k)
   SELECT (count(*) + (SELECT coalesce(sum(is_latest_only::integer - is_due::integer), 0) FROM head))::integer AS count
-    FROM (${orderedDeliveriesSql(schema, channel, 'd.ordering_key', `${waits.ordered.where} AND ${isWaiting}`)} LIMIT ${mostCounted}) d
+    FROM (${orderedDeliveriesSql(schema, channel, 'd.ordering_key', `${pendingIndexes.ordered.where} AND ${isWaiting}`)} LIMIT ${maxCountedDeliveries}) d
    WHERE EXISTS (SELECT FROM head) AND ${hasKeyOf('SELECT ordering_key FROM head')}`;
 }
 
@@ -100,11 +100,11 @@ export function workloadSql(schema: string, channel: string): string {
   const keys = besideLatestOnly(channel);
   const due = inEachIndex((index) => {
     const select = `SELECT FROM ${schema}.deliveries d WHERE ${index.where} AND d.channel = ${channel} AND ${index.dueSince} <= now()`;
-    if (index === waits.ordered) return `${unionOverRanges(keys, select)} LIMIT ${mostCounted}`;
-    return `${select} ${index === waits.inLane ? `AND NOT ${inHeldHandler(schema, channel)}` : ''} LIMIT ${mostCounted}`;
+    if (index === pendingIndexes.ordered) return `${unionOverRanges(keys, select)} LIMIT ${maxCountedDeliveries}`;
+    return `${select} ${index === pendingIndexes.inLane ? `AND NOT ${inHeldHandler(schema, channel)}` : ''} LIMIT ${maxCountedDeliveries}`;
   });
-  const latest = `SELECT FROM (${dueLatestOnlySql(schema, channel)}) d WHERE ${ofHandlers(channel)} LIMIT ${mostCounted}`;
-  const anyKey = `SELECT true FROM ${schema}.deliveries d WHERE ${waits.ordered.where} AND d.channel = ${channel}`;
+  const latest = `SELECT FROM (${dueLatestOnlySql(schema, channel)}) d WHERE ${isHandlerChannelSql(channel)} LIMIT ${maxCountedDeliveries}`;
+  const anyKey = `SELECT true FROM ${schema}.deliveries d WHERE ${pendingIndexes.ordered.where} AND d.channel = ${channel}`;
   const blocked = `CASE WHEN (${unionOverRanges(keys, anyKey)} LIMIT 1) THEN (${blockedSql(schema, channel, `NOT ${isLatestOnly('d')}`)}) ELSE 0 END`;
   return `SELECT greatest(0, count(*) - ${blocked}) FROM (${due} UNION ALL (${latest})) d`;
 }

@@ -7,7 +7,7 @@ import {
   isWaiting,
   laneHeld,
   preparedOf,
-  waits,
+  pendingIndexes,
 } from '../../queue/src';
 import { hasKeyOf, blockedKeysSql } from './due.sql';
 import { isDown } from './receivers.sql';
@@ -40,8 +40,12 @@ const maxCountedEmails = 50_000;
 const isNotBlocked = `NOT ${hasKeyOf('SELECT ordering_key FROM troubled WHERE NOT is_latest_only')}`;
 
 /** A query that counts the pending deliveries of the channel `c` in one index, by the column naming the handler. */
-function pendingInIndexSql(schema: string, { where }: (typeof waits)[keyof typeof waits], hasLanes: boolean): string {
-  const isDue = where === waits.ordered.where ? `${isWaiting} AND ${isNotBlocked}` : 'd.due_at <= now()';
+function pendingInIndexSql(
+  schema: string,
+  { where }: (typeof pendingIndexes)[keyof typeof pendingIndexes],
+  hasLanes: boolean,
+): string {
+  const isDue = where === pendingIndexes.ordered.where ? `${isWaiting} AND ${isNotBlocked}` : 'd.due_at <= now()';
   return `
     SELECT d.owner,
            count(*) AS pending,
@@ -74,7 +78,10 @@ function partialCountsSql(schema: string, hasLanes: boolean): string {
   const channels = [...handlerChannels, ...handlerChannels.map(incomingOf)]
     .filter((stored) => hasLanePerHandler(stored) === hasLanes)
     .map((stored) => `('${stored}', '${preparedOf(stored)}')`);
-  const parts = [...Object.values(waits).map((index) => pendingInIndexSql(schema, index, hasLanes)), dueCorrectionSql];
+  const parts = [
+    ...Object.values(pendingIndexes).map((index) => pendingInIndexSql(schema, index, hasLanes)),
+    dueCorrectionSql,
+  ];
   return `
   SELECT c.channel, ${handlerNameSql('part.owner')} AS lane, part.pending, part.due, part.oldest
     FROM (VALUES ${channels.join()}) c (stored, channel)

@@ -24,7 +24,7 @@ export interface HandlerPlan {
 }
 
 /** An attempt counts as long from this duration on, in ms. */
-export const longAttempt = 5 * 60_000;
+export const longAttemptMs = 5 * 60_000;
 
 /**
  * A query for the rows of {@link HandlerPlan}. They come from the reports of workers, so every process judges alike.

@@ -1,5 +1,5 @@
 // What the libraries above this one use. Applications import from `nest-deliveries`.
-export { blockedSql, hasKeyOf, mostCounted, postponedInKeysSql } from './due.sql';
+export { blockedSql, hasKeyOf, maxCountedDeliveries, postponedInKeysSql } from './due.sql';
 export {
   causeOf,
   type ErrorCause,
@@ -9,17 +9,17 @@ export {
   isFaultOf,
   readFailure,
 } from './error-cause';
-export { type HandlerPlan, handlerPlansSql, longAttempt } from './handler-plans.sql';
+export { type HandlerPlan, handlerPlansSql, longAttemptMs } from './handler-plans.sql';
 export { type DeliveriesHealth, DeliveriesHealthIndicator } from './health';
 export type { MetricDefinition } from './metric';
 export { DeliveriesMetrics } from './metrics';
 export { overdueSql } from './overdue.sql';
 export { type PendingCount, QueueCounter } from './queue-counter';
-export { type Part, readInBulk, readInParts } from './reading';
+export { type Part, readInBulk, readInSteps } from './reading';
 export { delayBounds } from './receiver-tally';
-export { inOrderSql, isDown, pendingOfReceiver, withWaiting } from './receivers.sql';
+export { waitingInOrderSql, isDown, pendingOfReceiver, withWaiting } from './receivers.sql';
 export { isRefusedAddress, isRefusedAddressSql } from './refused-addresses';
-export { endsStreak, longestGap, mayReadSenders, type SenderTrouble, senderTroubleSql } from './senders.sql';
+export { endsStreak, maxStreakGapSql, mayReadSenders, type SenderTrouble, senderTroubleSql } from './senders.sql';
 export { fromFailingKeys } from './streaks.sql';
 export { type StuckRow, stuckSql } from './stuck.sql';
 export { missingHandlerAdvice } from './missing-handler';

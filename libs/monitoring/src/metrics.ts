@@ -1,7 +1,7 @@
 import type * as PromClient from 'prom-client';
 import type { Metric, Registry } from 'prom-client';
 import { Injectable, type OnApplicationBootstrap, type OnApplicationShutdown, type OnModuleInit } from '@nestjs/common';
-import { continueWithout, installAdvice } from '../../options/src';
+import { continueWithoutPackage, installAdvice } from '../../options/src';
 import {
   AttemptObserver,
   AttemptTally,
@@ -230,7 +230,7 @@ function resolveRegistry(options: MetricsOptions | false | undefined): PromClien
     // Not `import()`: in compiled code, Jest supports it only with `--experimental-vm-modules`.
     return (require('prom-client') as typeof PromClient).register;
   } catch (error) {
-    if (options === undefined) return continueWithout('prom-client', error);
+    if (options === undefined) return continueWithoutPackage('prom-client', error);
     throw new DeliveriesOptionsError(
       `DeliveriesModule: metrics needs prom-client, which is not installed. ${installAdvice('prom-client', error)}, or set metrics: false.`,
     );

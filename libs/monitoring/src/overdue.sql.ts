@@ -4,12 +4,12 @@ import {
   isTenantOfHandler,
   laneHeld,
   lanePaused,
-  ofHandlers,
+  isHandlerChannelSql,
   unfinished,
   unleased,
-  waits,
+  pendingIndexes,
 } from '../../queue/src';
-import { handlerPlansSql, longAttempt } from './handler-plans.sql';
+import { handlerPlansSql, longAttemptMs } from './handler-plans.sql';
 
 /** The most lanes, and the most ordering keys, that are checked for overdue deliveries. */
 const maxCheckedLanesOrKeys = 1_000;
@@ -23,7 +23,7 @@ const maxCheckedTenants = 100;
 /** SQL condition: no worker holds a lease on the delivery `d`. */
 const unclaimed = unleased('d');
 /** SQL condition: `d` is in the index of pending deliveries that have a lane and no ordering key. */
-const inLane = waits.inLane.where;
+const inLane = pendingIndexes.inLane.where;
 
 /**
  * Defines two expressions for WITH RECURSIVE: the `lanes` of a channel that have unordered deliveries, and the `heads`
@@ -56,7 +56,7 @@ const lanesAndHeadsSql = (schema: string, channel: string): string => `lanes AS 
  */
 const plannedHandlersSql = (schema: string, channel: string): string => `planned AS MATERIALIZED (
   SELECT p.name FROM (${handlerPlansSql(schema, channel)}) p
-   WHERE ${ofHandlers(channel)} AND (coalesce(p."perSecond", p."lateAfter", p."globalConcurrency") IS NOT NULL OR p."sendTimeout" > ${longAttempt})
+   WHERE ${isHandlerChannelSql(channel)} AND (coalesce(p."perSecond", p."lateAfter", p."globalConcurrency") IS NOT NULL OR p."sendTimeout" > ${longAttemptMs})
      AND (p."isPaced" OR p."makesProgress" OR p."takenSeats" > 0 OR p.name IN (SELECT lane FROM heads WHERE NOT unclaimed))
 )`;
 
@@ -78,7 +78,7 @@ export const overdueSql = (schema: string): string => `
 WITH RECURSIVE ${lanesAndHeadsSql(schema, '$1')}, ${plannedHandlersSql(schema, '$1')}
 SELECT extract(epoch FROM clock_timestamp() - least(
   (SELECT d.due_at FROM ${schema}.deliveries d
-    WHERE d.channel = $1 AND ${waits.plain.where} AND d.due_at <= now() AND ${unclaimed}
+    WHERE d.channel = $1 AND ${pendingIndexes.plain.where} AND d.due_at <= now() AND ${unclaimed}
     ORDER BY d.due_at LIMIT 1),
   (SELECT min(greatest(longest.due_at, (SELECT h.held_until FROM ${schema}.delivery_lanes h WHERE h.channel = $1 AND h.lane = lanes.lane)))
      FROM lanes CROSS JOIN LATERAL (
@@ -95,8 +95,8 @@ SELECT extract(epoch FROM clock_timestamp() - least(
            WHERE NOT first.unclaimed))),
   (SELECT min(h.look_at) FROM ${schema}.delivery_lanes h
     WHERE h.channel = $1 AND h.look_at <= now() AND NOT ${lanePaused(schema, '$1', 'h.lane')}
-      AND (EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.channel = $1 AND ${waits.parked.where} AND d.lane = h.lane)
-           OR ${ofHandlers('h.channel')} AND EXISTS (
+      AND (EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.channel = $1 AND ${pendingIndexes.parked.where} AND d.lane = h.lane)
+           OR ${isHandlerChannelSql('h.channel')} AND EXISTS (
              SELECT FROM ${schema}.deliveries d
               WHERE d.channel = $1 AND ${inLane} AND ${inTenantsOfHandler('h.lane')} AND d.due_at <= now() AND ${unclaimed}))),
   (SELECT min(heads.due_at) FROM heads

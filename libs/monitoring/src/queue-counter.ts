@@ -6,7 +6,7 @@ import {
   everyChannel,
   handlersChannel,
   inEachIndex,
-  inForce,
+  isPauseInForce,
   isOutage,
   Loop,
   OwnDatabase,
@@ -20,7 +20,7 @@ import { gaugesSql } from './gauges.sql';
 import { type HandlerCount, handlerGaugesSql } from './handler-gauges.sql';
 import { overdueSql } from './overdue.sql';
 import { type QueueIdentity, readQueueIdentity } from './queue-identity';
-import { type Part, readInBulk, readInParts } from './reading';
+import { type Part, readInBulk, readInSteps } from './reading';
 import { mayReadSenders, type SenderTrouble } from './senders.sql';
 import { type StuckCount, type StuckRow, stuckSql } from './stuck.sql';
 
@@ -36,10 +36,10 @@ import { type StuckCount, type StuckRow, stuckSql } from './stuck.sql';
 export const pendingSql = (schema: string): string => `
 SELECT count(*)::float8 AS pending, extract(epoch FROM clock_timestamp() - min(waiting_since))::float8 AS oldest,
        (SELECT count(*)::float8 FROM ${schema}.delivery_pauses p
-         WHERE p.channel IN ($1, '${everyChannel}') AND p.lane = '' AND ${inForce}) AS pauses,
+         WHERE p.channel IN ($1, '${everyChannel}') AND p.lane = '' AND ${isPauseInForce}) AS pauses,
        (SELECT count(*)::float8
           FROM (SELECT p.lane FROM ${schema}.delivery_pauses p
-                 WHERE p.channel = $1 AND p.lane <> '' AND ${inForce}
+                 WHERE p.channel = $1 AND p.lane <> '' AND ${isPauseInForce}
                  UNION
                 SELECT l.lane FROM ${schema}.delivery_lanes l WHERE l.channel = $1 AND l.held_until > now() AND l.reason <> 'postponed') paused) AS lanes
   FROM (${inEachIndex(({ where }) => `SELECT d.waiting_since FROM ${schema}.deliveries d WHERE ${where} AND d.channel = $1`)}) waiting`;
@@ -243,7 +243,7 @@ export class QueueCounter implements BeforeApplicationShutdown {
     if (this.loop.isStopped) return;
     const known = this.channels.names();
     const found: CountResults = { counts: new Map() };
-    await readInParts(this.database, this.countSteps(known, found), countTimeoutMs).catch((error: unknown) => {
+    await readInSteps(this.database, this.countSteps(known, found), countTimeoutMs).catch((error: unknown) => {
       found.failed = error;
     });
     if (this.loop.isStopped) return;

@@ -1,6 +1,6 @@
 import { type OwnDatabase, RequestTimeoutError, type WorkerStatement } from '../../queue/src';
 
-/** One step of {@link readInParts}: related queries, without which the other steps are still useful. */
+/** One step of {@link readInSteps}: related queries, without which the other steps are still useful. */
 export interface Part {
   readonly read: (run: WorkerStatement) => Promise<unknown>;
   /** Handles the step's error, so that the next steps run. If it throws or is missing, the whole read fails. */
@@ -14,7 +14,7 @@ export interface Part {
  * @param shortenedTimeout replaces `timeout` once a statement has timed out, since one locked table can hold up many
  *   steps
  */
-export async function readInParts(
+export async function readInSteps(
   database: OwnDatabase,
   parts: readonly Part[],
   timeout: number,

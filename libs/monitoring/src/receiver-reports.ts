@@ -201,7 +201,7 @@ export class ReceiverReports implements SendSubscriber {
     let isDone = false;
     try {
       await this.database.transaction(async (run) => {
-        if (batch.receivers.length > 0) await run(this.statements.merge, reportsOf(batch.receivers));
+        if (batch.receivers.length > 0) await run(this.statements.merge, reportParameters(batch.receivers));
         await run(this.statements.count, countParameters(batch));
         isDone = true;
       }, statementTimeoutMs);
@@ -235,7 +235,7 @@ const receiverKey = ({ channel, lane }: { readonly channel: string; readonly lan
   `${channel} ${lane}`;
 
 /** Returns the parameters of {@link mergeReceiversSql} for these receivers: one array per column. */
-export function reportsOf(receivers: readonly ReceiverEntry[]): unknown[] {
+export function reportParameters(receivers: readonly ReceiverEntry[]): unknown[] {
   const now = performance.now();
   const reports = receivers.map(({ report }) => report);
   const column = <T>(pick: (report: ReceiverReport) => T): T[] => reports.map(pick);

@@ -1,14 +1,14 @@
-import { inTenantsOf, isPaused, isWaiting, waits } from '../../queue/src';
-import { mostCounted } from './due.sql';
+import { inTenantsOf, isPaused, isWaiting, pendingIndexes } from '../../queue/src';
+import { maxCountedDeliveries } from './due.sql';
 
 /**
  * SQL conditions for the pending deliveries `d` of the receiver `r` that have no ordering key, one for each range of an
  * index.
  */
 export const pendingOfReceiver = [
-  waits.plain.where,
-  ...inTenantsOf('r.channel', 'r.lane', 'r.tenant').map((tenant) => `${waits.inLane.where} AND ${tenant}`),
-  waits.parked.where,
+  pendingIndexes.plain.where,
+  ...inTenantsOf('r.channel', 'r.lane', 'r.tenant').map((tenant) => `${pendingIndexes.inLane.where} AND ${tenant}`),
+  pendingIndexes.parked.where,
 ].map((where) => `${where} AND d.channel = r.channel AND d.lane = r.lane`);
 
 /**
@@ -18,11 +18,11 @@ export const pendingOfReceiver = [
  * @param channelsQuery a query for the channels
  * @param and a further SQL condition on the deliveries `d`
  */
-export const inOrderSql = (schema: string, channelsQuery: string, and = 'true'): string => `
+export const waitingInOrderSql = (schema: string, channelsQuery: string, and = 'true'): string => `
   SELECT c.channel, d.lane, count(*) AS waiting, min(d.waiting_since) AS oldest
     FROM (${channelsQuery}) c CROSS JOIN LATERAL (
       SELECT d.lane, d.waiting_since FROM ${schema}.deliveries d
-       WHERE ${waits.ordered.where} AND d.channel = c.channel AND ${isWaiting} AND ${and} LIMIT ${mostCounted}) d
+       WHERE ${pendingIndexes.ordered.where} AND d.channel = c.channel AND ${isWaiting} AND ${and} LIMIT ${maxCountedDeliveries}) d
    GROUP BY c.channel, d.lane`;
 
 /**
@@ -32,7 +32,7 @@ export const inOrderSql = (schema: string, channelsQuery: string, and = 'true'):
  * @param receivers the name of a WITH expression with `channel`, `tenant` and `lane`
  */
 export const withWaiting = (schema: string, receivers: string): string => `(
-  WITH in_order AS MATERIALIZED (${inOrderSql(schema, `SELECT DISTINCT channel FROM ${receivers}`)})
+  WITH in_order AS MATERIALIZED (${waitingInOrderSql(schema, `SELECT DISTINCT channel FROM ${receivers}`)})
   SELECT r.*, (w.waiting + coalesce(o.waiting, 0))::integer AS waiting, least(w.oldest, o.oldest) AS oldest, w.next,
          (SELECT min(d.deadline) FROM ${schema}.deliveries d
            WHERE d.status = 'pending' AND d.deadline IS NOT NULL AND d.channel = r.channel AND d.lane = r.lane) AS deadline

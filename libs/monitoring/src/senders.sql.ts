@@ -35,7 +35,7 @@ export const mayReadSenders = (table: string): string =>
  * SQL expression: the longest time without a message that doesn't end the failure streak of the sender `s`. A quiet
  * site may get no message for a weekend.
  */
-export const longestGap = `CASE s.reason WHEN 'disconnected' THEN interval '1 hour' ELSE interval '3 days' END`;
+export const maxStreakGapSql = `CASE s.reason WHEN 'disconnected' THEN interval '1 hour' ELSE interval '3 days' END`;
 
 /**
  * A query for failing inbox senders, as rows of {@link SenderTrouble}. A sender fails if several messages in a row were
@@ -61,7 +61,7 @@ SELECT DISTINCT ON (s.source, s.outcome) s.source, s.reason, s.kind, s.problem, 
  WHERE s.outcome <> 'accepted' AND s.streak_since < now() - interval '1 minute'
    AND (worked.at IS NULL OR worked.at < s.streak_since AND (s.outcome = 'refused' OR s.kind IS NULL))
    AND CASE WHEN s.reason = 'disconnected' THEN s.last_at > now() - interval '1 minute'
-            ELSE s.last_at > now() - least(greatest(interval '1 hour', 3 * gap), ${longestGap})
+            ELSE s.last_at > now() - least(greatest(interval '1 hour', 3 * gap), ${maxStreakGapSql})
                  AND (s.streak >= 3 AND (goes_on OR is_silent) OR s.streak = 2 AND goes_on AND s.outcome = 'refused') END
  ORDER BY s.source, s.outcome, evidence, s.last_at DESC`;
 

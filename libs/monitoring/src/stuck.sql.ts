@@ -1,5 +1,12 @@
-import { besideLatestOnly, handlerNameSql, isPaused, ofHandlers, shutdownKind, unfinished } from '../../queue/src';
-import { hasKeyOf, mostCounted, maxExaminedHeads } from './due.sql';
+import {
+  besideLatestOnly,
+  handlerNameSql,
+  isPaused,
+  isHandlerChannelSql,
+  shutdownKind,
+  unfinished,
+} from '../../queue/src';
+import { hasKeyOf, maxCountedDeliveries, maxExaminedHeads } from './due.sql';
 import { isFaultOf } from './error-cause';
 import { fromFailingKeys, failedAttemptsSql, minStuckFailures } from './streaks.sql';
 
@@ -57,7 +64,7 @@ const wasOnlyInterrupted = `(d.is_pending AND d.failures <= 0 AND d.last_error =
  * SQL expression: the name of the handler of `d`, or null in other channels. It comes from the destination, because an
  * email's lane doesn't name its handler.
  */
-const handler = `CASE WHEN ${ofHandlers('c.channel')} THEN ${handlerNameSql('d.destination')} END COLLATE "C"`;
+const handler = `CASE WHEN ${isHandlerChannelSql('c.channel')} THEN ${handlerNameSql('d.destination')} END COLLATE "C"`;
 
 /** The select list for a delivery `d` that may be stuck, in the parts of {@link stuckSql}. */
 const candidateColumns = `
@@ -131,7 +138,7 @@ function keysWithBacklogSql(schema: string): string {
              AND ${unfinished('d')}
              AND ${range}
            ORDER BY d.ordering_key
-           LIMIT ${mostCounted}) d
+           LIMIT ${maxCountedDeliveries}) d
    GROUP BY d.ordering_key
   HAVING count(*) > 1
      AND (bool_or(d.status = 'failed') OR ${hasErredKey})`;

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { choiceIn, byDefault, duration, flag, type Given, instanceOf, names, OptionPath } from '../../options/src';
+import { matchChoice, byDefault, duration, flag, type Given, instanceOf, names, OptionPath } from '../../options/src';
 import {
   type Channel,
   ChannelRegistry,
@@ -79,7 +79,7 @@ export class DeliveryDrainer {
    */
   async drain(options: DrainerOptions = {}): Promise<DrainerReport> {
     const { for: ms, channels, cleanUp, signal } = drainOptionPath.read(drainOptions, options);
-    const chosen = this.selectChannels(channels?.map((name) => choiceIn(name, this.channels.names()) ?? name));
+    const chosen = this.selectChannels(channels?.map((name) => matchChoice(name, this.channels.names()) ?? name));
     const end = new AbortController();
     const stop = (): void => end.abort();
     // An interval also keeps the process alive while the last outcomes are written.
@@ -108,7 +108,7 @@ export class DeliveryDrainer {
     await Promise.allSettled(tasks);
     const [operationsResult, sent, cleanUp] = await Promise.all(tasks);
     // Log the reason if something that is due could not be sent.
-    if (sent.isComplete) await this.watch.lookAt(channels.map(({ name }) => name));
+    if (sent.isComplete) await this.watch.checkTables(channels.map(({ name }) => name));
     const counts = channels.map(({ name }) => sent.tally.of(name));
     const sum = (outcome: keyof (typeof counts)[number]): number =>
       counts.reduce((total, channelCounts) => total + channelCounts[outcome], 0);

@@ -1,6 +1,6 @@
 import { Injectable, type Type } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
-import { uuidIn } from '../../options/src';
+import { parseUuid } from '../../options/src';
 import {
   CallerTransactions,
   type ChannelHandler,
@@ -21,7 +21,7 @@ import {
 } from '../../queue/src';
 import { type AuditFilter, type AuditPage, AuditTrail } from './change/audit';
 import type { CappedCount, DeliveryDetail, DeliveryPage } from './find/views';
-import { actorOf, type DeliveryConditions, recipientJson } from './find/conditions';
+import { readActor, type DeliveryConditions, recipientJson } from './find/conditions';
 import { deleteChannelDeliveriesSql, forgetChannelSql, outboxPrefix } from './change/delete-channel.sql';
 import { type DeliveryFilter, DeliveryFinder } from './find/delivery-finder';
 import { type CancelledDelivery, OneDelivery, purge, type RetriedDelivery } from './change/one-delivery';
@@ -516,7 +516,7 @@ export class DeliveryOperations extends DeprecatedOperations {
     if (typeof channel !== 'string') return this.channels.of(channel);
     return handlerChannels.includes(channel) && !this.channels.get(channel)
       ? { name: channel }
-      : this.channels.named(channel);
+      : this.channels.getDeclared(channel);
   }
 
   /**
@@ -526,7 +526,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws InvalidRequestError for a channel of this application or of a webhook outbox
    */
   async deleteChannel(channel: string, options: { actor: string }): Promise<number> {
-    const actor = actorOf(options);
+    const actor = readActor(options);
     ({ channel } = await this.normalize({ channel }));
     if (typeof channel !== 'string' || channel === '') throw new InvalidRequestError('channel', 'must name a channel');
     if (isIncoming(channel)) {
@@ -582,7 +582,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * change to the whole message.
    */
   private async resolveDeliveryId(id: string): Promise<string> {
-    if (uuidIn(id) === undefined || !/msg_/i.test(id)) return normalizeId(id);
+    if (parseUuid(id) === undefined || !/msg_/i.test(id)) return normalizeId(id);
     const latest = (await this.show(id)).message?.deliveries.filter(({ isLatest }) => isLatest) ?? [];
     if (latest.length <= 1) return latest[0]?.id ?? normalizeId(id);
     const listed = latest.slice(0, 5).map((delivery) => delivery.id);
@@ -602,9 +602,9 @@ export class DeliveryOperations extends DeprecatedOperations {
       ...(eventId !== undefined && { eventId: normalizeId(eventId) }),
       ...(Array.isArray(ids) && { ids: ids.map(normalizeId) }),
     };
-    return this.channelList.spelled(Object.keys(found).length === 0 ? argument : { ...argument, ...found });
+    return this.channelList.correctSpelling(Object.keys(found).length === 0 ? argument : { ...argument, ...found });
   }
 }
 
 /** Extracts the UUID from an id as a user pasted it. Returns any other value unchanged. */
-const normalizeId = <T>(id: T): T | string => uuidIn(id) ?? id;
+const normalizeId = <T>(id: T): T | string => parseUuid(id) ?? id;

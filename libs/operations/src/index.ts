@@ -39,7 +39,7 @@ export {
   ofTenant,
   refuseUnknownKeys,
   selectsHandlers,
-  statesOf,
+  selectedStates,
 } from './find/conditions';
 export type { Hindrance } from './find/hindrances.sql';
 export type { CountedState, StateCounts } from './find/state-counts';
@@ -52,33 +52,33 @@ export type { ReceiverFilter, ReceiverHealth, SendNowTarget, SentNow } from './o
 export { type SearchHit, type SearchOptions } from './find/search';
 export type { HandlerFilter, HandlerSettings, HandlerView } from './handlers/handler';
 export { activeFirst, problemsOfHandler } from './handlers/handler-health';
-export { eventsOf, HandlerTable } from './handlers/handler-table';
+export { handledEventTypes, HandlerTable } from './handlers/handler-table';
 export {
   eitherDayText,
   eventText,
   lastHourText,
-  otherSourcesOf,
+  otherTriggerTexts,
   rateText,
   settingText,
-  timingWords,
-} from './handlers/handler-words';
+  timingTexts,
+} from './handlers/handler-text';
 export { type DeliveryRow, Descriptions } from './describe/descriptions';
 export { HandlerList, lacksLane, type ListedHandler } from './processes/handler-list';
-export { type ProcessView, unsubscribedText, workOf } from './processes/process';
+export { type ProcessView, unsubscribedText, processWorkload } from './processes/process';
 export type { Unsubscribed } from '../../queue/src';
 export type { Replay, ReplayOptions, ReplayPreview, ReplayRequest, ReplaySkips } from './replay/replay';
-export { eventsText, previewText, replayText, whyNoReplay } from './replay/replay-words';
+export { eventsText, previewText, replayText, whyNoReplay } from './replay/replay-text';
 export type { Story, StoryEntry } from './story/story';
 export {
   countsLabel,
-  countWords,
-  cutWords,
-  deliveriesIn,
-  entryWords,
-  hitsBeside,
-  isWorthTelling,
-  recipientWords,
-  unlistedWords,
+  statusCountLabels,
+  truncatedStoryNotice,
+  storyDeliveries,
+  entryHeading,
+  hitsOutsideStory,
+  addsToSearchResults,
+  recipientLabels,
+  unlistedDeliveriesText,
 } from './story/story-words';
 export { causeOf, type ErrorCause, errorCauses, errorInWords, type Failure, readFailure } from '../../monitoring/src';
 export { checksOmitted } from './situation/rules/finding';

@@ -10,9 +10,9 @@ export function hideTexts(value: unknown): unknown {
 }
 
 /** Formats a value for an error. Objects and functions are only named, and credentials in URLs are left out. */
-export function shown(value: unknown): string {
+export function formatForError(value: unknown): string {
   if (value === hiddenText) return 'text';
-  if (Array.isArray(value)) return `[${excerpt(value.map(shown).join(', '))}]`;
+  if (Array.isArray(value)) return `[${excerpt(value.map(formatForError).join(', '))}]`;
   if (typeof value === 'string') return JSON.stringify(excerpt(value.replace(/\/\/.*@/s, '//…@')));
   if (typeof value === 'function') return 'a function';
   return typeof value === 'object' && value !== null ? 'an object' : String(value);

@@ -3,29 +3,29 @@ export { recognizeAcrossCopies, warnOfOtherCopy } from './copies';
 export { excerpt } from './excerpt';
 export { healthResult, isOurHealthDetail } from './health-result';
 export { keepNames } from './keep-names';
-export { type FieldKinds, type FieldOptions, type Fields, InputReader, isTrackingParameter } from './input-reader';
-export { continueWithout, installAdvice } from './optional-packages';
+export { type FieldKinds, type ReadFieldsOptions, type Fields, InputReader, isTrackingParameter } from './input-reader';
+export { continueWithoutPackage, installAdvice } from './optional-packages';
 export { undiciProblem, warnOfOutdatedPeers } from './versions';
 export { printable } from './printable';
 export {
-  booleanIn,
-  choiceIn,
-  cleaned,
+  parseBoolean,
+  matchChoice,
+  trimAndUnquote,
   didYouMean,
   type Duration,
   isObject,
   milliseconds,
-  numberIn,
-  pasted,
-  serverUrlIn,
+  parseNumber,
+  cleanPasted,
+  cleanServerUrl,
   findSimilarName,
-  uuidIn,
-  visible,
+  parseUuid,
+  stripInvisible,
 } from './values';
 export { deliveriesOption } from './deliveries-option';
-export { shown } from './format-value';
+export { formatForError } from './format-value';
 export { integerAsText } from './integer-as-text';
-export { defaultsOf, type Given, OptionPath, type Resolved, type Rule, type Shape } from './rule';
+export { declaredDefaults, type Given, OptionPath, type Resolved, type Rule, type Shape } from './rule';
 export {
   count,
   duration,

@@ -1,7 +1,7 @@
 import { dayMs } from '../../utils/src';
 import { excerpt } from './excerpt';
 import { parseTime } from './times';
-import { booleanIn, choiceIn, didYouMean, milliseconds, numberIn, pasted, uuidIn } from './values';
+import { parseBoolean, matchChoice, didYouMean, milliseconds, parseNumber, cleanPasted, parseUuid } from './values';
 
 /** The type that each kind of field is read as. A field of kind `any` is checked later, by the call that gets it. */
 interface ValuesByKind {
@@ -33,7 +33,7 @@ export type Fields<K extends FieldKinds> = {
 };
 
 /** Settings for one call of `InputReader.fields`, which apply to all fields of the input. */
-export interface FieldOptions {
+export interface ReadFieldsOptions {
   /** The IANA time zone of times that don't name one. */
   readonly zone?: string;
   /**
@@ -93,36 +93,36 @@ export class InputReader {
   }
 
   flag(value: unknown, name: string): boolean {
-    return booleanIn(value) ?? this.refuse(name, 'must be true or false');
+    return parseBoolean(value) ?? this.refuse(name, 'must be true or false');
   }
 
   /** Reads the id of a delivery or message, and returns it as a UUID in lower case with hyphens. */
   id(value: unknown, name: string): string {
-    return uuidIn(value) ?? this.refuse(name, 'must be an id: a UUID, or msg_ and 32 hexadecimal digits');
+    return parseUuid(value) ?? this.refuse(name, 'must be an id: a UUID, or msg_ and 32 hexadecimal digits');
   }
 
   /** Reads up to 1,000 ids from a list, or from a text with commas or white space between them. */
   ids(value: unknown, name: string): string[] {
     const list =
       typeof value === 'string'
-        ? pasted(value)
+        ? cleanPasted(value)
             .split(/[\s,;]+/)
             .filter(Boolean)
         : value;
-    const ids = Array.isArray(list) && list.length <= 1_000 ? Array.from(list, uuidIn) : [undefined];
+    const ids = Array.isArray(list) && list.length <= 1_000 ? Array.from(list, parseUuid) : [undefined];
     return ids.map((id) => id ?? this.refuse(name, 'must be a list of at most 1000 ids of deliveries'));
   }
 
   number(value: unknown, name: string, min = 0, max = Number.MAX_SAFE_INTEGER): number {
-    const number = numberIn(value);
+    const number = parseNumber(value);
     if (number !== undefined && number >= min && number <= max) return number;
     const range = max === Number.MAX_SAFE_INTEGER ? '' : ` from ${min} to ${max}`;
     return this.refuse(name, `must be a number${range}${separatorAdvice(value)}`);
   }
 
   /** Reads a whole number from `min` to `max`. */
-  whole(value: unknown, name: string, min: number, max: number): number {
-    const number = numberIn(value);
+  wholeNumber(value: unknown, name: string, min: number, max: number): number {
+    const number = parseNumber(value);
     if (number !== undefined && Number.isInteger(number) && number >= min && number <= max) return number;
     return this.refuse(name, `must be a whole number from ${min} to ${max}${separatorAdvice(value)}`);
   }
@@ -159,8 +159,8 @@ export class InputReader {
 
   /** Reads one of the known values, in any letter case or as a synonym. The error suggests a similar value. */
   choice<T extends string>(value: unknown, name: string, known: readonly T[]): T {
-    const synonymGroup = synonyms.find((words) => choiceIn(value, words));
-    const found = choiceIn(value, known) ?? known.find((candidate) => synonymGroup?.includes(candidate));
+    const synonymGroup = synonyms.find((words) => matchChoice(value, words));
+    const found = matchChoice(value, known) ?? known.find((candidate) => synonymGroup?.includes(candidate));
     if (found !== undefined) return found;
     const listed = known.length > 12 ? `${known.slice(0, 12).join(', ')}, …` : known.join(', ');
     return this.refuse(name, `must be one of ${listed}${didYouMean(value, known)}`);
@@ -168,7 +168,7 @@ export class InputReader {
 
   /** Reads one choice, or several as a list or separated by commas. Several are returned in the order of `known`. */
   someOf<T extends string>(value: unknown, name: string, known: readonly T[]): T | T[] {
-    const given: unknown[] = typeof value === 'string' ? pasted(value).split(',') : [value].flat();
+    const given: unknown[] = typeof value === 'string' ? cleanPasted(value).split(',') : [value].flat();
     const chosen = new Set(given.map((candidate) => this.choice(candidate, name, known)));
     return chosen.size > 1 ? known.filter((candidate) => chosen.has(candidate)) : this.choice(given[0], name, known);
   }
@@ -177,7 +177,7 @@ export class InputReader {
    * Reads a query, a form or a JSON body. Empty values are left out, because forms send empty fields. Unknown names are
    * refused: if a misspelled filter were ignored, an action would affect too much.
    */
-  fields<const K extends FieldKinds>(given: unknown, kinds: K, { zone, keepEmpty }: FieldOptions = {}): Fields<K> {
+  fields<const K extends FieldKinds>(given: unknown, kinds: K, { zone, keepEmpty }: ReadFieldsOptions = {}): Fields<K> {
     const kindsByName = new Map(Object.entries(kinds));
     const names = [...kindsByName.keys()];
     const entries = this.listEntries(given).filter(

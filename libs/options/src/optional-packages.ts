@@ -8,7 +8,7 @@
  *
  * @throws the error, unless it says that a package is missing
  */
-export function continueWithout(name: string, error: unknown): undefined {
+export function continueWithoutPackage(name: string, error: unknown): undefined {
   const missing = findMissingPackage(error) ?? name;
   if (missing !== name) {
     process.emitWarning(

@@ -2,7 +2,7 @@ import { Logger } from '@nestjs/common';
 import { closest } from 'fastest-levenshtein';
 import { types } from 'node:util';
 import { excerpt } from './excerpt';
-import { shown, hideTexts } from './format-value';
+import { formatForError, hideTexts } from './format-value';
 import { isObject } from './values';
 
 // Options are declared once, as an object of rules with comments. Types, defaults, checks and the options tables of the
@@ -81,7 +81,7 @@ export class OptionPath {
   ): Resolved<S> {
     if (!isObject(given)) {
       throw new this.ErrorClass(
-        `${this.location()}: options must be an object; got ${shown(hideTexts(given))}. Write { … }.`,
+        `${this.location()}: options must be an object; got ${formatForError(hideTexts(given))}. Write { … }.`,
       );
     }
     this.warnIfMap(given);
@@ -113,7 +113,7 @@ export class OptionPath {
    * Throws if the factory of `forRootAsync` has returned an option that Nest must know before the factory runs.
    * TypeScript doesn't report such options.
    */
-  refuseLate(fromFactory: object, names: readonly string[]): void {
+  refuseFromFactory(fromFactory: object, names: readonly string[]): void {
     for (const name of names) {
       const value: unknown = (fromFactory as Readonly<Record<string, unknown>> | undefined)?.[name];
       if (value === undefined) continue;
@@ -127,7 +127,7 @@ export class OptionPath {
    * @param rule what the value breaks, such as `must be true or false`
    */
   refuse(value: unknown, rule: string, advice: string): never {
-    throw new this.ErrorClass(`${this.subject}: ${this.path} ${rule}; got ${shown(value)}. ${advice}.`);
+    throw new this.ErrorClass(`${this.subject}: ${this.path} ${rule}; got ${formatForError(value)}. ${advice}.`);
   }
 
   /**
@@ -135,7 +135,7 @@ export class OptionPath {
    *
    * @param problem such as `is empty`
    */
-  refuseUnseen(problem: string, advice: string): never {
+  refuseSecret(problem: string, advice: string): never {
     throw new this.ErrorClass(`${this.subject}: ${this.path} ${problem}. ${advice}.`);
   }
 
@@ -174,5 +174,5 @@ export class OptionPath {
 }
 
 /** Returns the default of each option as users would write it, or undefined for an option without a fixed default. */
-export const defaultsOf = <S extends Shape>(shape: S): { readonly [K in keyof S]: S[K]['byDefault'] } =>
+export const declaredDefaults = <S extends Shape>(shape: S): { readonly [K in keyof S]: S[K]['byDefault'] } =>
   Object.fromEntries(Object.entries(shape).map(([name, { byDefault: value }]) => [name, value])) as never;

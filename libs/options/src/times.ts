@@ -1,7 +1,7 @@
 // `new Date(text)` can't be used: it turns February 31 into March 3, guesses the order of day and month, and uses the
 // server's zone.
 import { dayMs, minuteMs, secondMs } from '../../utils/src';
-import { pasted } from './values';
+import { cleanPasted } from './values';
 
 /** The valid time that error messages show as an example. */
 const exampleTime = '2026-03-01T08:30:00Z';
@@ -33,7 +33,7 @@ const dateFormats = [
  * @param refuse gets the rule that the text breaks
  */
 export function parseTime(input: string, zone: string | undefined, refuse: (rule: string) => never): Date {
-  const text = pasted(input)
+  const text = cleanPasted(input)
     .toLowerCase()
     .replaceAll(/\s+/g, ' ')
     .replaceAll(/[\u2010-\u2015\u2212]/g, '-')

@@ -1,7 +1,15 @@
 // The rules for options that hold a single value.
-import { shown, hideTexts } from './format-value';
+import { formatForError, hideTexts } from './format-value';
 import type { Rule } from './rule';
-import { booleanIn, choiceIn, cleaned, type Duration, isObject, milliseconds, numberIn } from './values';
+import {
+  parseBoolean,
+  matchChoice,
+  trimAndUnquote,
+  type Duration,
+  isObject,
+  milliseconds,
+  parseNumber,
+} from './values';
 
 /** Creates a rule that accepts a value unchanged if it passes a test. */
 export const like = <T>(isValid: (value: any) => boolean, rule: string, advice: string): Rule<T, T> => ({
@@ -19,7 +27,7 @@ export const text = (pattern: RegExp, rule: string, advice: string): Rule<string
 
 /** The rule for a boolean option. It also accepts texts such as `'true'` and `'off'`. */
 export const flag: Rule<boolean, boolean> = {
-  read: (value, at) => booleanIn(value) ?? at.refuse(value, 'must be true or false', 'Set it to one of them'),
+  read: (value, at) => parseBoolean(value) ?? at.refuse(value, 'must be true or false', 'Set it to one of them'),
 };
 
 /** Creates a rule for a number that passes a test. It also accepts the number as text. */
@@ -29,7 +37,7 @@ export const numberLike = (
   advice: string,
 ): Rule<number, number> => ({
   read(value, at) {
-    const number = numberIn(value);
+    const number = parseNumber(value);
     if (number !== undefined && isValid(number)) return number;
     const isUnreadable = number === undefined && typeof value === 'string';
     return at.refuse(value, rule, isUnreadable ? 'Write it in digits, without a unit or separators' : advice);
@@ -48,14 +56,14 @@ export const count = (min: number, max: number): Rule<number, number> =>
 export const oneOf = <const T extends string>(...known: readonly T[]): Rule<T, T> => ({
   read: (value, at) =>
     known.find((choice) => isSpelling(value, choice)) ??
-    at.refuse(value, `must be one of ${known.map(shown).join(', ')}`, 'Choose one of them'),
+    at.refuse(value, `must be one of ${known.map(formatForError).join(', ')}`, 'Choose one of them'),
 });
 
 /** Whether a value is the literal, or a text that means it, such as `'off'` for `false`. */
 export function isSpelling(value: unknown, literal: unknown): boolean {
   if (typeof value !== 'string') return value === literal;
-  if (typeof literal === 'boolean') return booleanIn(value) === literal;
-  return choiceIn(value, [String(literal)]) !== undefined;
+  if (typeof literal === 'boolean') return parseBoolean(value) === literal;
+  return matchChoice(value, [String(literal)]) !== undefined;
 }
 
 /** Creates a rule for a duration from `min` to `max`, which it converts to whole milliseconds. */
@@ -78,7 +86,7 @@ export const duration = (min: Duration, max: Duration): Rule<Duration, number> =
 /** Creates a rule for a list of names. It also accepts one text with commas, as in an environment variable. */
 export const names = (rule: string, advice: string): Rule<readonly string[], readonly string[]> => ({
   read(value, at) {
-    const given = cleaned(value);
+    const given = trimAndUnquote(value);
     // An empty text is more likely a missing variable than an empty list.
     const isText = typeof given === 'string' && /^[\w.:-]+(\s*,\s*[\w.:-]+)*$/.test(given);
     const list: unknown = isText ? given.split(/\s*,\s*/) : value;

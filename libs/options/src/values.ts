@@ -7,7 +7,7 @@ import { dayMs, hourMs, minuteMs, secondMs } from '../../utils/src';
  * Removes what comes along when a text is pasted or read from a file: white space, a byte order mark, and quotes around
  * it.
  */
-export function cleaned<T>(value: T): T | string {
+export function trimAndUnquote<T>(value: T): T | string {
   if (typeof value !== 'string') return value;
   const text = value.trim();
   return /^(["']).*\1$/s.test(text) ? text.slice(1, -1).trim() : text;
@@ -22,14 +22,14 @@ const invisibleCharacters = /\p{Default_Ignorable_Code_Point}/gu;
 const quotedPattern = /^(?:["“”„].*["“”]|['‘’‚].*['‘’]|`.*`|<.*>|«.*»)$/s;
 
 /** Removes invisible characters, and white space at both ends. */
-export const visible = (text: string): string => text.replaceAll(invisibleCharacters, '').trim();
+export const stripInvisible = (text: string): string => text.replaceAll(invisibleCharacters, '').trim();
 
 /**
  * Removes invisible characters, white space at both ends, and enclosing quotes of any kind. Use it for values that
  * never contain invisible characters or begin with a quote: ids, times, numbers and URLs.
  */
-export function pasted(text: string): string {
-  const stripped = visible(text);
+export function cleanPasted(text: string): string {
+  const stripped = stripInvisible(text);
   return quotedPattern.test(stripped) ? stripped.slice(1, -1).trim() : stripped;
 }
 
@@ -40,24 +40,24 @@ const booleanWords = new Map([
 ]);
 
 /** Reads a boolean, or a word such as `yes` or `off`. Returns undefined for anything else. */
-export function booleanIn(value: unknown): boolean | undefined {
+export function parseBoolean(value: unknown): boolean | undefined {
   if (typeof value === 'boolean') return value;
-  return typeof value === 'string' ? booleanWords.get(pasted(value).toLowerCase()) : undefined;
+  return typeof value === 'string' ? booleanWords.get(cleanPasted(value).toLowerCase()) : undefined;
 }
 
 /** Reads a number, or a text of digits with an optional decimal point. Returns undefined for anything else. */
-export function numberIn(value: unknown): number | undefined {
+export function parseNumber(value: unknown): number | undefined {
   if (typeof value === 'number') return value;
   // `1.000` may mean a thousand.
-  const isPlain = typeof value === 'string' && /^(?![1-9]\d{0,2}\.000$)\d+(\.\d+)?$/.test(pasted(value));
-  return isPlain ? Number(pasted(value)) : undefined;
+  const isPlain = typeof value === 'string' && /^(?![1-9]\d{0,2}\.000$)\d+(\.\d+)?$/.test(cleanPasted(value));
+  return isPlain ? Number(cleanPasted(value)) : undefined;
 }
 
 /** Reads a UUID in any case, with or without hyphens, braces or `msg_`. Accepts all versions, as PostgreSQL does. */
-export function uuidIn(value: unknown): string | undefined {
+export function parseUuid(value: unknown): string | undefined {
   if (typeof value !== 'string') return undefined;
   // Punctuation comes along from a sentence or from JSON, and word processors replace hyphens.
-  const text = pasted(pasted(value).replace(/[.,;]$/, '')).replaceAll(/[\u2010-\u2015\u2212]/g, '-');
+  const text = cleanPasted(cleanPasted(value).replace(/[.,;]$/, '')).replaceAll(/[\u2010-\u2015\u2212]/g, '-');
   const digits = text.toLowerCase().replace(/^(?:msg_|urn:uuid:)|^\{(.*)\}$/, '$1');
   return /^([0-9a-f]{8})-?([0-9a-f]{4})-?([0-9a-f]{4})-?([0-9a-f]{4})-?([0-9a-f]{12})$/
     .exec(digits)
@@ -66,9 +66,9 @@ export function uuidIn(value: unknown): string | undefined {
 }
 
 /** Returns the known name that a value spells. Letter case is ignored, unless two names differ only in case. */
-export function choiceIn<T extends string>(value: unknown, known: readonly T[]): T | undefined {
+export function matchChoice<T extends string>(value: unknown, known: readonly T[]): T | undefined {
   if (typeof value !== 'string') return undefined;
-  const text = pasted(value);
+  const text = cleanPasted(value);
   const alike = known.filter((name) => name.toLowerCase() === text.toLowerCase());
   return known.find((name) => name === value || name === text) ?? (alike.length === 1 ? alike[0] : undefined);
 }
@@ -76,7 +76,7 @@ export function choiceIn<T extends string>(value: unknown, known: readonly T[]):
 /** The known name of which a value may be a misspelling. */
 export function findSimilarName(value: unknown, known: readonly string[]): string | undefined {
   if (typeof value !== 'string' || value.length > 200 || known.length === 0) return undefined;
-  const text = pasted(value).toLowerCase();
+  const text = cleanPasted(value).toLowerCase();
   const names = known.map((name) => name.toLowerCase());
   const nearest = closest(text, names);
   return distance(text, nearest) <= Math.max(2, nearest.length / 3) ? known[names.indexOf(nearest)] : undefined;
@@ -108,7 +108,7 @@ const durationUnits: readonly (readonly [spellings: RegExp, ms: number])[] = [
  * Returns undefined if it is unreadable, negative or not finite.
  */
 export function milliseconds(value: unknown): number | undefined {
-  const ms = numberIn(value) ?? (typeof value === 'string' ? sumDurationParts(pasted(value)) : undefined);
+  const ms = parseNumber(value) ?? (typeof value === 'string' ? sumDurationParts(cleanPasted(value)) : undefined);
   return ms !== undefined && Number.isFinite(ms) && ms >= 0 ? ms : undefined;
 }
 
@@ -133,8 +133,8 @@ function sumDurationParts(text: string): number | undefined {
  * Cleans the URL of a server, and escapes characters in its password that would end the host: `#`, `/` and `?`. A valid
  * URL stays as it is, unless its host would be in the fragment.
  */
-export function serverUrlIn(value: string): string {
-  const text = cleaned(value);
+export function cleanServerUrl(value: string): string {
+  const text = trimAndUnquote(value);
   if (URL.canParse(text) && !/#.*@/.test(text)) return text;
   return text.replace(
     /^(\w+:\/\/[^:/]*:)(.*)(?=@[^@]*$)/,

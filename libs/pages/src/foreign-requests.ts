@@ -1,5 +1,5 @@
 import { ForbiddenException } from '@nestjs/common';
-import { headerOf, type IncomingRequest } from './request';
+import { requestHeader, type IncomingRequest } from './request';
 
 /**
  * Rejects reads by pages of other sites. The browser hides the answers from them, but sends the user's cookies, so that
@@ -9,16 +9,16 @@ import { headerOf, type IncomingRequest } from './request';
  * @throws ForbiddenException
  */
 export function refuseForeignReads(request: IncomingRequest): void {
-  const site = headerOf(request, 'sec-fetch-site');
+  const site = requestHeader(request, 'sec-fetch-site');
   // Only browsers send this header. `none` means that the user entered the address.
   if (site === undefined || site === 'same-origin' || site === 'none') return;
   const isLink =
-    headerOf(request, 'sec-fetch-mode') === 'navigate' && headerOf(request, 'sec-fetch-dest') === 'document';
+    requestHeader(request, 'sec-fetch-mode') === 'navigate' && requestHeader(request, 'sec-fetch-dest') === 'document';
   if (!isLink && !hasBearerToken(request)) throw foreignRequestError();
 }
 
 export const hasBearerToken = (request: IncomingRequest): boolean =>
-  /^bearer +\S/i.test(headerOf(request, 'authorization') ?? '');
+  /^bearer +\S/i.test(requestHeader(request, 'authorization') ?? '');
 
 /** Creates the 403 error for a request that came from another site. */
 export const foreignRequestError = (): ForbiddenException =>

@@ -14,7 +14,7 @@ import { isObservable, lastValueFrom } from 'rxjs';
 export const hostGuardsToken = Symbol('nest-deliveries guards');
 
 /** The guards that the application has configured, provided under {@link hostGuardsToken}. */
-export interface GivenGuards {
+export interface ConfiguredGuards {
   readonly guards: readonly (Type<CanActivate> | CanActivate)[];
   /**
    * Makes the error for a guard that can't be created.
@@ -38,7 +38,7 @@ export class HostGuards implements CanActivate, OnModuleInit {
 
   constructor(
     private readonly modules: ModuleRef,
-    @Inject(hostGuardsToken) private readonly configured: GivenGuards,
+    @Inject(hostGuardsToken) private readonly configured: ConfiguredGuards,
   ) {}
 
   async onModuleInit(): Promise<void> {

@@ -1,5 +1,5 @@
 import type * as Swagger from '@nestjs/swagger';
-import { continueWithout } from '../../options/src';
+import { continueWithoutPackage } from '../../options/src';
 
 type Decorators = Pick<
   typeof Swagger,
@@ -22,7 +22,7 @@ function loadDecorators(): Decorators {
     // Not a static import, because the package is optional.
     return require('@nestjs/swagger') as typeof Swagger;
   } catch (error) {
-    continueWithout('@nestjs/swagger', error);
+    continueWithoutPackage('@nestjs/swagger', error);
     const names = ['Body', 'ExcludeController', 'OkResponse', 'Operation', 'Property', 'Query', 'Response', 'Tags'];
     return Object.fromEntries(names.map((name) => [`Api${name}`, noopDecorator])) as unknown as Decorators;
   }

@@ -13,10 +13,10 @@ export interface IncomingRequest {
 /** The path and query that the client asked for, including the prefixes of routers. */
 const requestedUrl = ({ originalUrl, url }: IncomingRequest): string => originalUrl ?? url;
 
-export const pathOf = (request: IncomingRequest): string => requestedUrl(request).replace(/\?.*/s, '');
+export const requestPath = (request: IncomingRequest): string => requestedUrl(request).replace(/\?.*/s, '');
 
 /** Returns the query of a request, without the tracking parameters that chats and mail programs append to links. */
-export function queryOf(request: IncomingRequest): URLSearchParams {
+export function requestQuery(request: IncomingRequest): URLSearchParams {
   const all = new URLSearchParams(requestedUrl(request).split('?').slice(1).join('?'));
   return new URLSearchParams([...all].filter(([name]) => !isTrackingParameter(name)));
 }
@@ -27,19 +27,19 @@ export function queryOf(request: IncomingRequest): URLSearchParams {
  *
  * @param depth number of path segments of the page below the root
  */
-export function rootOf(request: IncomingRequest, depth: number): string {
+export function relativeRoot(request: IncomingRequest, depth: number): string {
   // Routers treat `…/overview/` like `…/overview`, but browsers resolve relative links differently.
-  const steps = depth - 1 + (pathOf(request).endsWith('/') ? 1 : 0);
+  const steps = depth - 1 + (requestPath(request).endsWith('/') ? 1 : 0);
   return steps === 0 ? './' : '../'.repeat(steps);
 }
 
 /** Returns a header of a request by its name in lower case. Repeated values are joined with commas. */
-export function headerOf({ headers }: IncomingRequest, name: string): string | undefined {
+export function requestHeader({ headers }: IncomingRequest, name: string): string | undefined {
   const value = headers[name];
   return Array.isArray(value) ? value.join(', ') : value;
 }
 
-export function cookieOf(request: IncomingRequest, name: string): string | undefined {
-  const cookies = (headerOf(request, 'cookie') ?? '').split(/; */);
+export function requestCookie(request: IncomingRequest, name: string): string | undefined {
+  const cookies = (requestHeader(request, 'cookie') ?? '').split(/; */);
   return cookies.find((cookie) => cookie.startsWith(`${name}=`))?.slice(name.length + 1);
 }

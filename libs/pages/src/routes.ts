@@ -1,7 +1,7 @@
 import { type FactoryProvider, Logger, type OnModuleInit, RequestMethod, type Type } from '@nestjs/common';
 import { ApplicationConfig, MetadataScanner, ModulesContainer } from '@nestjs/core';
 import { RoutePathFactory } from '@nestjs/core/router/route-path-factory';
-import { type IncomingRequest, pathOf } from './request';
+import { type IncomingRequest, requestPath } from './request';
 
 /**
  * The path at which Nest serves a route without a version: below the global prefix, unless the application has excluded
@@ -66,7 +66,7 @@ export class SiteRoutes implements OnModuleInit {
    * removes a prefix.
    */
   folderFromStart(request: IncomingRequest): string {
-    const requested = pathOf(request);
+    const requested = requestPath(request);
     // Nest compares exclusions with the trailing slash of `@Get()`.
     const start = pathSegments(servedPath(this.config, `${this.withModulePath(this.site.path)}/`, RequestMethod.GET));
     const folder = pathSegments(this.pathOf(this.site.firstPage)).slice(0, -1);

@@ -8,7 +8,7 @@ import {
 import type { DataSource, QueryRunner } from 'typeorm';
 import { dataSourceOf, queryRunnerOf } from './clients/typeorm/adapter';
 import type { Transaction } from './transaction/caller-transaction';
-import { refuse } from './clients/registry';
+import { refuseWithoutTransaction } from './clients/registry';
 import { DeliveriesOptionsError, TransactionRequiredError } from './errors';
 import type { Queue } from './queue';
 
@@ -80,7 +80,7 @@ export abstract class DeprecatedRuntimeChannels {
    */
   connectionOf(tx: Transaction): QueryRunner {
     const runner = queryRunnerOf(tx);
-    if (!runner?.isTransactionActive || runner.isReleased) return refuse('typeorm');
+    if (!runner?.isTransactionActive || runner.isReleased) return refuseWithoutTransaction('typeorm');
     if (dataSourceOf(runner) === this.dataSource) return runner as QueryRunner;
     throw new TransactionRequiredError(
       'This transaction belongs to another DataSource than that of DeliveriesModule. Use a separate DeliveriesModule for each DataSource.',

@@ -16,7 +16,7 @@ export {
   mayReadProcesses,
   type Mismatch,
   readMismatches,
-  tooOldToPrepare,
+  oldWorkersHint,
 } from './applications/mismatches';
 export { ProcessReports } from './applications/process-reports';
 export {
@@ -53,7 +53,7 @@ export {
   type DeliveryChannelOptions,
   type Drafts,
 } from './channel/channel.decorator';
-export { type DeclaredLane, laneSettingNames, whereIs } from './channel/declared-lanes';
+export { type DeclaredLane, laneSettingNames, describeSettingSource } from './channel/declared-lanes';
 export { purgeMark } from './clean-up/clean-up.sql';
 export { type CleanUpBatch, DeliveryCleaner } from './clean-up/delivery-cleaner';
 export { type CleanUpReport, cleanUpInWords } from './clean-up/retention';
@@ -75,13 +75,13 @@ export { guardedCall, GuardedStatement, isOpen } from './database/guarded-statem
 export { type CurrentObstacle, obstacleInWords, type Obstacle, Obstacles } from './database/obstacles';
 export type { OpenTransaction, TransactionHandle } from './clients/adapter';
 export { followTransactions } from './clients/typeorm/data-source';
-export { saysPoolTimeout } from './clients/errors';
+export { isPoolTimeoutError } from './clients/errors';
 export { openTransaction } from './clients/registry';
 export { citusObstacle, warnOfCitus } from './database/citus-check';
 export { OwnDatabase } from './database/own-database';
 export { awaitsItsTime, dueLatestOnlySql, readyInKey } from './claim/scan.sql';
 export { copyObstacles } from './claim/copy-check';
-export { readByPg } from './database/connection-url';
+export { resolveWithPg } from './database/connection-url';
 export { isBeingRestored, isCopy, isSubscribed, readSystemIdentifier } from './database/copies.sql';
 export {
   checkServer,
@@ -89,7 +89,7 @@ export {
   readOnlyObstacle,
   readServer,
   refusedSettings,
-  type Server,
+  type ServerProperties,
 } from './database/server-check';
 export { passwordProblemOf } from './database/missing-password';
 export { tlsProblemOf } from './database/tls-errors';
@@ -123,8 +123,8 @@ export {
   unnamedKind,
 } from './delivery/outcome';
 export { libraryVersion } from './process/application';
-export { asyncValue, withAsyncValue } from './process/async-values';
-export { slowFromMs, waitsForLongerWork } from './channel/scarce-room';
+export { getAsyncValue, withAsyncValue } from './process/async-values';
+export { slowFromMs, waitsForLongerWork } from './channel/reserved-capacity';
 export {
   keepPlaceOf,
   lendPlaceIfUnused,
@@ -158,9 +158,9 @@ export {
   lastFailureSql,
   type PendingState,
   pendingStates,
-  placeOf,
+  lastErrorPlaceSql,
   stateSql,
-  waits,
+  pendingIndexes,
 } from './delivery/states.sql';
 export {
   ChannelDefinitionError,
@@ -182,14 +182,14 @@ export {
 export { handlerLimits, otherHandlers, type OverridesByName } from './options/handler-overrides';
 export type { ChannelSettings, LaneSettings, RetentionSettings, RetrySettings } from './options/channel-settings';
 export { markCommandProcess } from './options/command-process';
-export { databaseUrlIn } from './options/connection-rule';
+export { parseDatabaseUrl } from './options/connection-rule';
 export { adminPathToken, deliveriesToken, moduleNameToken } from './options/module-name';
 export {
   checkEarlyOptions,
   type HealthSettings,
   type LogAttempts,
   type MetricsOptions,
-  modulePlace,
+  moduleOptionPath,
   placeOptions,
   queueOptions,
 } from './options/queue-options';
@@ -220,10 +220,10 @@ export {
   isLatestOnly,
   isOfHandler,
   isTenantOfHandler,
-  ofHandlers,
+  isHandlerChannelSql,
   plainKey,
   preparedOf,
-  reactedTo,
+  parseGaveUpType,
   replacedByPrefix,
   wasReplaced,
   storedKey,
@@ -243,7 +243,7 @@ export { inSubjectKeys, isSubjectKey, pendingInLane } from './order/subject-keys
 export {
   ChannelPauses,
   everyChannel,
-  inForce,
+  isPauseInForce,
   isHold,
   isOwnPause,
   isPaused,
@@ -258,7 +258,7 @@ export { endHolds, inHeldHandler, laneHeld } from './pause/lane-holds.sql';
 export { DeliveriesLogger } from './process/deliveries-logger';
 export { Loop } from './process/loop';
 export { inOwnContext } from './process/own-context';
-export { ownScheduler, type Scheduler, schedulerClass } from './process/scheduler';
+export { createFallbackScheduler, type Scheduler, schedulerClass } from './process/scheduler';
 export { currentTraceparent } from './process/tracing';
 export { checkDataSource, dataSourceClass, Queue } from './queue';
 export { CommitWatch } from './wake-up/commit-watch';

@@ -2,7 +2,7 @@ import type { InjectionToken, OnApplicationShutdown } from '@nestjs/common';
 import type { PoolClient, PoolConfig } from 'pg';
 import type * as TypeOrm from 'typeorm';
 import type { DataSource } from 'typeorm';
-import { continueWithout } from '../../options/src';
+import { continueWithoutPackage } from '../../options/src';
 import type { ApplicationPool } from './clients/application-pool';
 import { TypeOrmPool } from './clients/typeorm/data-source';
 import { ApplicationTransactions, type TransactionOptions } from './transaction/application-transactions';
@@ -82,7 +82,7 @@ export function dataSourceClass(): InjectionToken | undefined {
   try {
     return (require('typeorm') as typeof TypeOrm).DataSource;
   } catch (error) {
-    return continueWithout('typeorm', error);
+    return continueWithoutPackage('typeorm', error);
   }
 }
 

@@ -19,8 +19,8 @@ export type { Answer, AnswerScript } from './scripted-receiver';
 // Test a channel
 export { channelContract, type ContractCase } from './contract/channel-contract';
 export { contractRules, type ContractRule } from './contract/contract-rules';
-export type { ChannelSubject } from './contract/contract-stage';
-export { httpReceiver, type ContractReceiver } from './contract/contract-stage';
+export type { ChannelSubject } from './contract/contract-fixture';
+export { httpReceiver, type ContractReceiver } from './contract/contract-fixture';
 
 // Errors
 export { ChannelContractError, EndlessDrainError, NotReceivedError, NotSettledError } from './errors';

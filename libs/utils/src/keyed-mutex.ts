@@ -1,6 +1,6 @@
 /** Runs one task at a time for each key, in the order of the calls. Tasks with different keys run concurrently. */
 export class KeyedMutex {
-  /** For each key in use, a promise that resolves when its last queued task has ended. */
+  /** The end of the last queued task of each key that is in use. */
   private readonly lastTasks = new Map<string, Promise<void>>();
 
   /** Runs `task` after all earlier tasks with this key have ended, and returns its result. */

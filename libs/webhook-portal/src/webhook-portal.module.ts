@@ -8,7 +8,7 @@ import {
 } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { WebhookConfigurationError, WebhookKeyring } from 'nest-deliveries/webhooks';
-import { acceptForms, type GivenGuards, hostGuardsToken, injectsReflector, SiteRoutes } from '../../pages/src';
+import { acceptForms, type ConfiguredGuards, hostGuardsToken, injectsReflector, SiteRoutes } from '../../pages/src';
 import { PortalLinks } from './link/portal-links';
 import { portalControllers } from './serve/controllers';
 import { portalOptionsToken, PortalServer } from './serve/portal-server';
@@ -104,7 +104,7 @@ function buildModule(given: EarlyPortalOptions, options: Provider): DynamicModul
  *
  * @throws WebhookConfigurationError if a guard injects `Reflector`, but `decorators` is not set
  */
-function sessionGuards({ guards, decorators }: ResolvedSession): GivenGuards {
+function sessionGuards({ guards, decorators }: ResolvedSession): ConfiguredGuards {
   const refuse = (advice: string, options?: { cause?: unknown }): Error =>
     new WebhookConfigurationError(`WebhookPortalModule: session: ${advice}`, options);
   if (decorators || !guards.some(injectsReflector)) return { guards, refuse };

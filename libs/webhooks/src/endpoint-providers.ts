@@ -19,18 +19,18 @@ import { Formats } from './format/formats';
 import { AttemptDetails } from './message/attempt-details';
 import { AttemptList } from './message/attempt-list';
 import { AttemptLog } from './message/attempt-log';
-import { cleanUpOf } from './message/clean-up';
+import { messageCleanUpSteps } from './message/clean-up';
 import { MessageLog } from './message/message-log';
 import { OldMessages } from './message/old-messages';
 import { TenantPaces } from './message/paces';
 import { Publisher } from './message/publisher';
 import { Resender } from './message/resender';
 import { Turns } from './message/tenant-tables';
-import { cleanUpOfOrder, MessageOrder } from './order/message-order';
+import { orderCleanUpStep, MessageOrder } from './order/message-order';
 import { FailedMessages } from './tenant/failed-messages';
 import { MistakeWarnings } from './tenant/mistake-warnings';
 import { Recoveries } from './tenant/recoveries';
-import { Repeats } from './tenant/repeats';
+import { IdempotentCalls } from './tenant/repeats';
 import { httpToken, optionsToken, tenantDatabaseToken } from './tokens';
 import { Webhooks } from './webhooks';
 import {
@@ -48,7 +48,7 @@ function createAttemptDetails(options: ResolvedWebhooksOptions, { userAgent }: O
 
 /** Adds the body of the event type's example request to a catalogue entry, if it has one. */
 function withExampleBody(entry: CatalogEntry, examples: FormatExamples): CatalogEntry {
-  const exampleBody = examples.requestOf(entry.type)?.body;
+  const exampleBody = examples.exampleRequest(entry.type)?.body;
   return exampleBody === undefined ? entry : { ...entry, exampleBody };
 }
 
@@ -210,8 +210,8 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
           eventTypes: new Set(Object.keys(eventTypes)),
           maxSize: endpoints.maxMessageSize,
         });
-        cleaner.add(cleanUpOfOrder(seam.schema, () => seam.retentionOf(channelClass).failed));
-        for (const batch of cleanUpOf(seam.schema, endpoints.keep)) cleaner.add(batch);
+        cleaner.add(orderCleanUpStep(seam.schema, () => seam.retentionOf(channelClass).failed));
+        for (const batch of messageCleanUpSteps(seam.schema, endpoints.keep)) cleaner.add(batch);
         const store = new EndpointStore(tables, keyring, lanes);
         const turns = new Turns();
         const details = createAttemptDetails(options, http);
@@ -221,7 +221,7 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
           attempts: new AttemptList(tables, details),
           summaries: new EndpointSummaries(tables, details, disableAfterMs),
           recoveries: new Recoveries(tables, operations),
-          repeats: new Repeats(tables, turns),
+          repeats: new IdempotentCalls(tables, turns),
           tables,
           publisher,
           resender: new Resender(tables, operations, publisher, lanes, turns),

@@ -5,7 +5,7 @@ import { resealInbox } from './inbox/reseal-inbox';
 import { storageKeySql } from './message/old-messages';
 import { controlEncryptionContext } from './outbox/namespace-store';
 import { SealBrokenError, type Sealed, type WebhookKeyring } from './seal/keyring';
-import { verifyStorageKeys } from './storage/recognize-keys';
+import { verifyStorageKeys } from './storage/verify-storage-keys';
 
 /** Data that still needs a storage key other than the primary one. */
 export interface StorageKeyUse {

@@ -1,7 +1,7 @@
 import {
   byDefault,
   count,
-  defaultsOf,
+  declaredDefaults,
   deliveriesOption,
   duration,
   flag,
@@ -153,7 +153,7 @@ export interface WebhooksOptions extends Given<typeof webhooksOptions> {}
 export interface ResolvedWebhooksOptions extends Resolved<typeof webhooksOptions> {}
 
 /** The default of each option, as you would write it. Undefined for options without a fixed default. */
-export const webhooksOptionDefaults = defaultsOf(webhooksOptions);
+export const webhooksOptionDefaults = declaredDefaults(webhooksOptions);
 
 /** Reads options, and throws errors that name `WebhooksModule` and the path of the invalid option. */
 const optionPath = new OptionPath('WebhooksModule', WebhookConfigurationError);
@@ -214,9 +214,9 @@ export function readLateOptions(
   given: WebhooksOptions,
   beside: EarlyOptions & Pick<WebhooksOptions, 'endpoints'>,
 ): ResolvedWebhooksOptions {
-  optionPath.refuseLate(given, Object.keys(earlyOptionRules));
+  optionPath.refuseFromFactory(given, Object.keys(earlyOptionRules));
   if (!beside.eventTypes && !beside.endpoints) {
-    optionPath.at('endpoints').refuseLate(given?.endpoints ?? {}, ['messages']);
+    optionPath.at('endpoints').refuseFromFactory(given?.endpoints ?? {}, ['messages']);
   }
   const mergedEndpoints = isObject(given?.endpoints) && { endpoints: { ...given.endpoints, ...beside.endpoints } };
   return readOptions({ ...given, ...beside, ...mergedEndpoints });

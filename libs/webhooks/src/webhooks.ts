@@ -1,6 +1,6 @@
 import type { Transaction } from 'nest-deliveries';
 import type { Catalog, Message } from './catalog/event-type';
-import { type OpenApiWebhooks, openApiOf } from './catalog/open-api';
+import { type OpenApiWebhooks, buildOpenApiWebhooks } from './catalog/open-api';
 import type { CatalogEntry } from './catalog/read-catalog';
 import { forgetTenant } from './message/forget';
 import type { Published } from './message/message-store';
@@ -70,6 +70,6 @@ export class Webhooks<C extends Catalog> {
 
   /** The catalogue as the `webhooks` of an OpenAPI 3.1 document. */
   openApi(): OpenApiWebhooks {
-    return openApiOf(this.parts.catalog, (type) => this.parts.examples.requestOf(type));
+    return buildOpenApiWebhooks(this.parts.catalog, (type) => this.parts.examples.exampleRequest(type));
   }
 }

@@ -3,10 +3,10 @@ import { migrationScript, migrationSteps } from 'nest-deliveries/migrations';
 import { Client } from 'pg';
 import { OperationRunner } from '../../../libs/operations/src/background/operation-runner';
 import { checkBacklogSql } from '../../../libs/queue/src/incoming/backlog.sql';
-import { ofOneStatement } from '../../../libs/queue/src/database/worker-settings';
+import { singleStatementSettingsSql } from '../../../libs/queue/src/database/worker-settings';
 import {
   applyPurgesSql,
-  frontSql,
+  backlogFrontSql,
   keepNewestSql,
   waitingHandlersSql,
 } from '../../../libs/queue/src/incoming/prepare.sql';
@@ -67,7 +67,7 @@ it('reports add three statements in two minutes to the polls for operations', as
   const runner = app.module.get(OperationRunner);
   // The test polls instead of the timer.
   await runner.beforeApplicationShutdown();
-  const poll = () => runner['untilNextTurn']();
+  const poll = () => runner['msUntilNextTurn']();
   const plain = await statementsOf(poll);
   let now = performance.now();
   jest.spyOn(performance, 'now').mockImplementation(() => now);
@@ -109,7 +109,7 @@ it('preparing and looking for mismatches read about as much of a long backlog as
   const api = await stage.start('api');
   const statements: [string, unknown[]][] = [
     [waitingHandlersSql('deliveries'), [['handlers'], ['crm']]],
-    [frontSql('deliveries'), ['handlers', 'crm', 100, []]],
+    [backlogFrontSql('deliveries'), ['handlers', 'crm', 100, []]],
     [checkBacklogSql('deliveries'), ['handlers', 'crm', ['crm (order_paid)'], [randomUUID()], [0]]],
     [factsSql('deliveries'), []],
   ];
@@ -142,7 +142,7 @@ it('preparing a latestOnly event reads only its own key', async () => {
   await worker.workers.sendDue();
   const ids = (await stage.rows()).slice(0, 10).map(({ id }) => id);
   const read = await worker.module.get(OwnDatabase).transaction(async (run) => {
-    await run(`SELECT ${ofOneStatement}, deliveries.note_purge('handlers', '"ada"')`);
+    await run(`SELECT ${singleStatementSettingsSql}, deliveries.note_purge('handlers', '"ada"')`);
     await run(keepNewestSql('deliveries'), ['handlers', ids, ids.map(() => '9000000000000000'), true]);
     await run(applyPurgesSql('deliveries'), ['handlers', ids, []]);
     return run<{ keys: number }>(

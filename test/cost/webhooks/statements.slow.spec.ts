@@ -83,7 +83,7 @@ describe.each(['typeorm', 'prisma', 'drizzle', 'pg'] as const)('with %s', (name)
     await allAreSettled();
     slowClock();
     const statements = watchStatements();
-    const [worker] = app.module.get(DeliveryWorkers)['workers'].of('webhooks') as any[];
+    const [worker] = app.module.get(DeliveryWorkers)['workers'].forChannel('webhooks') as any[];
     const claims = jest.spyOn(Claimer.prototype, 'claimRecorded');
 
     // What one second brings at 20 webhooks per second, including a poll.

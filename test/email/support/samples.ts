@@ -8,7 +8,7 @@ import {
   recoveryLink,
   verificationLink,
 } from '../../../src/mail/message-kinds';
-import { wordsOf } from '../../../src/notifications/notification';
+import { notificationText } from '../../../src/notifications/notification';
 import { receipt, templates } from './kinds';
 
 /** Sample emails, with the folder of their templates and all kinds in it. */
@@ -55,13 +55,16 @@ export const samples: readonly Samples[] = [
       'recovery-link': email(recoveryLink, ada, { handle: 'ada', link: longLink }),
       notification: email(notification, ada, {
         handle: 'ada',
-        ...wordsOf({ kind: 'recovered', data: { recoveryId: '1', passkey: 'New phone', undoable: true } }),
+        ...notificationText({ kind: 'recovered', data: { recoveryId: '1', passkey: 'New phone', undoable: true } }),
         link: 'https://accounts.example/inbox/1',
         undo: 'https://accounts.example/recoveries/1/undo',
       }),
       'notification-alert': email(notification, ada, {
         handle: 'ada',
-        ...wordsOf({ kind: 'alert', data: { subject: 'The client can’t be reached', text: 'Shop answers 503.' } }),
+        ...notificationText({
+          kind: 'alert',
+          data: { subject: 'The client can’t be reached', text: 'Shop answers 503.' },
+        }),
         link: 'https://accounts.example/inbox/1',
         alerts: 'https://accounts.example/admin/deliveries',
       }),

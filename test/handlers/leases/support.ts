@@ -17,7 +17,7 @@ export async function leasesDecided(app: Application): Promise<void> {
   const leases = app.get(RecordedLeases);
   await until(
     'all leases are decided',
-    () => leases['events'].size === 0 && !leases['slots'].isBehind() && leases['slots'].claimingFor() === 0,
+    () => leases['events'].size === 0 && !leases['slots'].isBehind() && leases['slots'].claimDurationMs() === 0,
   );
 }
 

@@ -16,7 +16,7 @@ it.each(zones)(
       const schedule = new Schedule(expression, new TimeZone(timeZone));
       const spans = ticks.length < 20 ? [[yearBegins, yearEnds]] : changes.map((at) => [at - day, at + day]);
       for (const [from, until] of spans as [number, number][]) {
-        const found = schedule.all(schedule.after(from), until);
+        const found = schedule.ticksUntil(schedule.after(from), until);
         expect({ expression, found }).toEqual({ expression, found: between(ticks, from, until) });
       }
     }

@@ -11,11 +11,11 @@ it.each(zones)('a year of ticks in %s matches the time zones of PostgreSQL', asy
   const { changes, expected } = await ticksIn(schedules.stage.database, zone);
   for (const [expression, ticks] of expected) {
     const schedule = new Schedule(expression, new TimeZone(zone));
-    expect(schedule.all(schedule.after(yearBegins - 1), yearEnds)).toEqual(ticks);
+    expect(schedule.ticksUntil(schedule.after(yearBegins - 1), yearEnds)).toEqual(ticks);
     // A process that starts near a change of the clocks, for the first time or after months.
     for (const now of changes.flatMap((at) => [-45, -15, 0, 15, 45, 75].map((minutes) => at + minutes * 60_000))) {
       expect(schedule.after(now)).toBe(ticks.find((at) => at > now));
-      expect(schedule.newest(ticks[0]!, now)).toBe(ticks.findLast((at) => at <= now));
+      expect(schedule.latestTick(ticks[0]!, now)).toBe(ticks.findLast((at) => at <= now));
     }
   }
 });

@@ -1,4 +1,4 @@
-import { backlogOf } from '../../../libs/operations/src/situation/rules/backlog';
+import { estimateBacklog } from '../../../libs/operations/src/situation/rules/backlog-trend';
 
 const now = new Date('2026-03-01T12:00:50Z');
 
@@ -8,7 +8,7 @@ function trendOf(samples: readonly number[], due: number): number | null {
     at: new Date(now.getTime() - 50_000 - (samples.length - 1 - nth) * 60_000),
     ...{ succeeded: 120, retried: 0, failed: 0, delays: null, due: each },
   }));
-  return backlogOf(minutes, due, now).perMinute;
+  return estimateBacklog(minutes, due, now).perMinute;
 }
 
 it.each([
@@ -26,5 +26,5 @@ it('does not take the end of the last burst for a fall if this minute has no sam
     at: new Date(now.getTime() - 98_000 - (2 - nth) * 60_000),
     ...{ succeeded: 120, retried: 0, failed: 0, delays: null, due },
   }));
-  expect(backlogOf(minutes, 540, now)).toEqual({ due: 540, perMinute: 180, goneAt: null });
+  expect(estimateBacklog(minutes, 540, now)).toEqual({ due: 540, perMinute: 180, goneAt: null });
 });

@@ -139,7 +139,7 @@ describe('deliveries that no handler takes', () => {
     const counter = app.module.get(QueueCounter);
     await counter.runOnce();
     expect(await registry.metrics()).toContain('deliveries_unhandled 2');
-    await app.module.get(QueueWatch).lookAt([]);
+    await app.module.get(QueueWatch).checkTables([]);
     expect(app.module.get(Obstacles).current.map(({ action }) => action)).toEqual([
       expect.stringMatching(/^Start a worker that has their handlers\./),
     ]);

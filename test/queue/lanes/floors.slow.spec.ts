@@ -1,10 +1,10 @@
 import { Claimer } from '../../../libs/queue/src/claim/claimer';
-import { Floors, type Measured } from '../../../libs/queue/src/claim/floors';
+import { Floors, type FloorMeasurement } from '../../../libs/queue/src/claim/floors';
 import { noLimits } from '../../../libs/queue/src/claim/limits';
 import { ScanCursor } from '../../../libs/queue/src/claim/scan-cursor';
 import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
 import type { Claim, ScanPath } from '../../../libs/queue/src/delivery/row';
-import { probingOf } from '../../../libs/queue/src/limits/probing';
+import { probeSchedule } from '../../../libs/queue/src/limits/probing';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { buffersOf, watchStatements } from '../wake-up/statements';
 
@@ -23,13 +23,13 @@ beforeAll(async () => {
 afterEach(() => jest.restoreAllMocks());
 afterAll(() => workers.close().then(() => database.drop()));
 
-const probing = probingOf({ maxAge: 86_400_000, sendTimeout: 10_000, retry: { first: 10_000, max: 3_600_000 } });
+const probing = probeSchedule({ maxAge: 86_400_000, sendTimeout: 10_000, retry: { first: 10_000, max: 3_600_000 } });
 const empty = () => database.query('DELETE FROM deliveries.deliveries');
 
 function makeBusy(floors: Floors, places: readonly Place[], path: ScanPath = 'lane', sends = 1_000): Floors {
   for (const [tenant, lane] of places) {
     const delivery = { tenant: tenant || null, lane: lane || null, orderingKey: path === 'lane' ? null : 'key' };
-    for (let n = 0; n < sends; n += 1) floors.sent({ delivery } as Claim);
+    for (let n = 0; n < sends; n += 1) floors.countSend({ delivery } as Claim);
   }
   return floors;
 }
@@ -124,7 +124,7 @@ it.each([
 const lanes = (count: number): Place[] => Array.from({ length: count }, (_, n) => ['acme', `lane ${n}`]);
 
 describe('a lane has no floor', () => {
-  const measured: Measured = { now: 0, floors: [0], scheduledFrom: 0, anyParked: false, isUtf8: true };
+  const measured: FloorMeasurement = { now: 0, floors: [0], scheduledFrom: 0, anyParked: false, isUtf8: true };
 
   it('before its 1,000th send, and after ten quiet minutes', async () => {
     const clock = jest.spyOn(performance, 'now').mockReturnValue(0);

@@ -15,7 +15,7 @@ function sharesOf(slots: number) {
   now += 2_000;
   return {
     limits: () => shares.limits([]),
-    forProbes: () => shares.forProbes(shares.limits([])),
+    forProbes: () => shares.slotsForProbes(shares.limits([])),
     room: (lane: string) => shares.limits([]).members.get(lane)?.[0],
     /**
      * A scan takes deliveries of the lane `tenant/name`.
@@ -25,12 +25,12 @@ function sharesOf(slots: number) {
     take: (lane: string, taken: number, hasMore = false) => {
       const tenant = lane.split('/')[0]!;
       const claims = Array.from({ length: taken }, () => ({ delivery: { tenant, lane } }) as Claim);
-      shares.started(claims, [{ group: tenant, member: lane, taken, hasMore }]);
+      shares.recordStarts(claims, [{ group: tenant, member: lane, taken, hasMore }]);
       const began = now;
       return (): void => {
         for (const claim of claims) {
-          shares.answered(claim, now - began);
-          shares.freed(claim);
+          shares.recordAnswer(claim, now - began);
+          shares.releaseSlot(claim);
         }
       };
     },

@@ -3,7 +3,7 @@ import { ScanCursor } from '../../../libs/queue/src/claim/scan-cursor';
 import type { Claim } from '../../../libs/queue/src/delivery/row';
 import { failed, type Outcome, retry, skipped, succeeded } from '../../../libs/queue/src/delivery/outcome';
 import { refusalToSend } from '../../../libs/queue/src/send/send';
-import { probingOf } from '../../../libs/queue/src/limits/probing';
+import { probeSchedule } from '../../../libs/queue/src/limits/probing';
 import { decideSettlement, type Settlement } from '../../../libs/queue/src/settle/decide-settlement';
 import type { Settled } from '../../../libs/queue/src/settle/settler';
 import { type Accident, type Answer, type ChannelName, channelNames, type Do } from './commands';
@@ -88,7 +88,7 @@ export class ReplicaSteps {
     const fromTheStart = cursor.start().keys.size === 0 && this.stage.model.locked === undefined;
     await within(this.replicas[replica]!.claimer.makeReady(channel), 'making deliveries ready');
     const { claims } = await within(
-      this.replicas[replica]!.claimer.claimHeads(channel, slots, lease, cursor, probingOf(settings)),
+      this.replicas[replica]!.claimer.claimHeads(channel, slots, lease, cursor, probeSchedule(settings)),
       'a claim of heads',
     );
     const heads = this.stage.model.heads(channel);

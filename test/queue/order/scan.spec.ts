@@ -2,14 +2,14 @@ import { failed, succeeded } from 'nest-deliveries';
 import { Claimer } from '../../../libs/queue/src/claim/claimer';
 import { ScanCursor } from '../../../libs/queue/src/claim/scan-cursor';
 import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
-import { probingOf } from '../../../libs/queue/src/limits/probing';
+import { probeSchedule } from '../../../libs/queue/src/limits/probing';
 import { gate, until } from '../../support/until';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { insertKeys } from './support/crowd';
 import { commit, draft, everyKeyWasLookedAt, receiver, unordered } from './support/parcels';
 
-const probing = probingOf({ maxAge: 86_400_000, sendTimeout: 10_000, retry: { first: 10_000, max: 3_600_000 } });
+const probing = probeSchedule({ maxAge: 86_400_000, sendTimeout: 10_000, retry: { first: 10_000, max: 3_600_000 } });
 
 let database: TestDatabase;
 let workerDatabase: WorkerDatabase | undefined;

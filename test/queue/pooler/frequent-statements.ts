@@ -1,10 +1,10 @@
 import { areValidSql, giveBackSql, postponeSql, renewSql, waitingSql } from '../../../libs/queue/src/claim/claim.sql';
 import {
-  nameOf,
+  statementName,
   recordedStatement,
   type Statement,
   statements,
-  textOf,
+  statementText,
   type Variant,
 } from '../../../libs/queue/src/claim/statements';
 import { statusSql as jobStatusSql } from '../../../libs/operations/src/wait/status.sql';
@@ -19,9 +19,9 @@ import { settleRunsSql, settleSql, settleSuccessesSql } from '../../../libs/queu
 import { statusSql } from '../../../libs/queue/src/wake-up/commit-watch';
 import { notifySql } from '../../../libs/queue/src/wake-up/wake-ups';
 import { takeSeatSql } from '../../../libs/queue/src/limits/seats.sql';
-import { currentSql } from '../../../libs/webhooks/src/endpoint/endpoint-health';
+import { readHealthSql } from '../../../libs/webhooks/src/endpoint/endpoint-health';
 import { shipmentOfDeliverySql, shipmentsSql } from '../../../libs/webhooks/src/endpoint/shipment.sql';
-import { bodySql as inboxBodySql } from '../../../libs/webhooks/src/inbox/inbox.sql';
+import { selectMessageSql as inboxBodySql } from '../../../libs/webhooks/src/inbox/inbox.sql';
 import { insertSql } from '../../../libs/webhooks/src/message/attempt-log';
 import { bodySql } from '../../../libs/webhooks/src/message/large-bodies';
 
@@ -45,7 +45,7 @@ export function frequentStatements(schema: string): [name: string, text: string]
     recordedStatement(path, { name: 'shipments', sql: shipmentOfDeliverySql }),
   );
   const inVariant = (variant: Variant, all: Statement[]): [string, string][] =>
-    all.map((each) => [nameOf(each, variant), textOf(each, schema, variant)]);
+    all.map((each) => [statementName(each, variant), statementText(each, schema, variant)]);
   return [
     ...inVariant('own', [
       plain,
@@ -82,7 +82,7 @@ export function frequentStatements(schema: string): [name: string, text: string]
     ['deliveries_job_status', jobStatusSql(schema)],
     ['webhooks_shipments', shipmentsSql(schema)],
     ['webhooks_body', bodySql(schema)],
-    ['webhooks_health', currentSql(schema)],
+    ['webhooks_health', readHealthSql(schema)],
     ['webhooks_attempts', insertSql(schema)],
     ['webhooks_inbox_message', inboxBodySql(schema)],
   ];

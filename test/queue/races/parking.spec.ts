@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { Client } from 'pg';
 import { Claimer } from '../../../libs/queue/src/claim/claimer';
-import { statements, textOf } from '../../../libs/queue/src/claim/statements';
+import { statements, statementText } from '../../../libs/queue/src/claim/statements';
 import { ScanCursor } from '../../../libs/queue/src/claim/scan-cursor';
 import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
 import { endHoldSql, holdLaneSql } from '../../../libs/queue/src/pause/lane-holds.sql';
@@ -64,7 +64,7 @@ const isWaiting = () =>
 
 const hold = (ms: number) => database.query(holdLaneSql(schema), ['parcels', 'a', ms, ms, 'retry_after', null]);
 const park = (client: { query(text: string, values: unknown[]): Promise<unknown> }) =>
-  client.query(textOf(statements.park, schema, 'own'), ['parcels', ['a'], ['a'], 100]);
+  client.query(statementText(statements.park, schema, 'own'), ['parcels', ['a'], ['a'], 100]);
 const claimed = async (): Promise<number> =>
   (await claimer.claimLanes('parcels', 10, 60_000, new ScanCursor())).claims.length;
 const isParked = async (): Promise<boolean[]> =>
@@ -101,7 +101,7 @@ test('the row of a lane stays if deliveries were parked after the snapshot in wh
 
   const waking = await session();
   const { query, release } = await gatedBy((gate) =>
-    textOf(statements.wake, schema, 'own').replace('h.look_at <= now()', `h.look_at <= now() AND ${gate}`),
+    statementText(statements.wake, schema, 'own').replace('h.look_at <= now()', `h.look_at <= now() AND ${gate}`),
   );
   const woken = waking.query<{ woken: number }>(query, ['parcels', 100, 100]);
   await isWaiting();
@@ -120,7 +120,7 @@ test('the row of a lane stays if deliveries were parked after the snapshot in wh
 test('deliveries that are parked after the snapshot of a claim end up either claimed or parked', async () => {
   const claiming = await session();
   const { query, release } = await gatedBy((gate) =>
-    textOf(statements.lanes, schema, 'own').replace('WHERE d.status ||', `WHERE ${gate} AND d.status ||`),
+    statementText(statements.lanes, schema, 'own').replace('WHERE d.status ||', `WHERE ${gate} AND d.status ||`),
   );
   const anyLane = ['{}', '{}', '{}', [10, 10, 10, 10, 10], '{}'];
   const claim = claiming.query<{ id: string | null }>(query, [

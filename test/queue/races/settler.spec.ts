@@ -70,10 +70,10 @@ it('pauses claims while more than 2,000 outcomes are waiting', async () => {
   const answered = new Promise<void>((resolve) => (answer = resolve));
   const { settler } = settlerOn((ids, name) => answered.then(() => successes(ids, name)));
   const written = [settled(settler, ...Array.from({ length: 2_000 }, () => outcome()))];
-  await settler.room();
+  await settler.waitForCapacity();
   written.push(settled(settler, outcome()));
   let hasRoom = false;
-  const room = settler.room().then(() => (hasRoom = true));
+  const room = settler.waitForCapacity().then(() => (hasRoom = true));
   // Everything that could free space without an answer has run by then.
   await new Promise((resolve) => setImmediate(resolve));
   expect(hasRoom).toBe(false);

@@ -12,13 +12,13 @@ beforeEach(() => jest.useFakeTimers());
 afterEach(() => jest.useRealTimers());
 
 function lose(contest: ClaimBackoff, ...events: string[]): void {
-  for (const event of events) contest.ended(work(event), true);
+  for (const event of events) contest.recordClaimResult(work(event), true);
 }
 
 it('a process that came too late three times in a row scans once a second for what it skips', () => {
   const scan = jest.fn();
   const contest = new ClaimBackoff(scan);
-  for (const wasLate of [true, true, false, true, true]) contest.ended(work('a'), wasLate);
+  for (const wasLate of [true, true, false, true, true]) contest.recordClaimResult(work('a'), wasLate);
   expect(contest.skips(work('first'))).toBe(false);
   lose(contest, 'first');
   expect([contest.skips(work('second', 'ordered')), contest.skips(work('third'))]).toEqual([true, true]);
@@ -36,7 +36,7 @@ it('a delivery that it claims ends the rest, and it scans at once for what it sk
   const contest = new ClaimBackoff(scan);
   lose(contest, 'a', 'b', 'c');
   expect(contest.skips(work('d', 'ordered'))).toBe(true);
-  contest.took('e');
+  contest.recordStart('e');
   expect(scan.mock.calls).toEqual([[['ordered']]]);
   expect(contest.skips(work('f'))).toBe(false);
   expect(jest.getTimerCount()).toBe(0);
@@ -44,7 +44,7 @@ it('a delivery that it claims ends the rest, and it scans at once for what it sk
 
 it('is not late for the last thousand events that it took, and forgets older ones', () => {
   const contest = new ClaimBackoff(jest.fn());
-  for (let n = 0; n <= 2_000; n += 1) contest.took(String(n));
+  for (let n = 0; n <= 2_000; n += 1) contest.recordStart(String(n));
   lose(contest, '1000', '1001', '1002');
   expect(contest.skips(work('next'))).toBe(false);
   lose(contest, '0', '1', '2');

@@ -18,7 +18,7 @@ afterEach(async () => {
 const mail = (options: Partial<DeliveryChannelOptions> = {}) =>
   scriptedChannel({ name: 'mail', maxAge: '1d', sendTimeout: '60s', lease: '90s', ...options });
 
-const workersOf = (app: DeliveriesApp): any[] => [...app.module.get(DeliveryWorkers)['workers'].of()];
+const workersOf = (app: DeliveriesApp): any[] => [...app.module.get(DeliveryWorkers)['workers'].forChannel()];
 const isIdle = (...apps: DeliveriesApp[]) => apps.flatMap(workersOf).every((worker) => worker.isIdle);
 
 async function startIdle(providers: unknown[], options: TestOptions = {}) {

@@ -5,7 +5,7 @@ import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
 import { until } from '../../support/until';
 
 export const noPolls: TestOptions = { pollInterval: '1h', wakeUps: true, runsOperations: false };
-export const workersOf = ({ module }: DeliveriesApp) => module.get(DeliveryWorkers)['workers'].of();
+export const workersOf = ({ module }: DeliveriesApp) => module.get(DeliveryWorkers)['workers'].forChannel();
 export const becomesIdle = (app: DeliveriesApp) =>
   until('it is idle', () => workersOf(app).every(({ isIdle }) => isIdle));
 

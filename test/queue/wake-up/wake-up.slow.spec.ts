@@ -213,7 +213,7 @@ describe('NOTIFY wakes other processes', () => {
 
 describe('a lost LISTEN connection is replaced', () => {
   /** 50 times faster than in production. */
-  const pace: ListenerPace = { pingEvery: 300, patience: 200, reconnectWithin: 60, deafFor: 300 };
+  const pace: ListenerPace = { pingIntervalMs: 300, timeoutMs: 200, maxReconnectDelayMs: 60, deafRetryDelayMs: 300 };
 
   interface Ear {
     readonly listener: Listener;
@@ -243,9 +243,9 @@ describe('a lost LISTEN connection is replaced', () => {
     database.query('SELECT pg_notify($1, $2)', ['deliveries_x', encodeNotification({ from, work: 'any' })]);
 
   it('within 35 seconds in production, however the connection was lost', () => {
-    const { pingEvery, patience, reconnectWithin } = listenerPace;
+    const { pingIntervalMs, timeoutMs, maxReconnectDelayMs } = listenerPace;
     // The connection fails just after a probe: the next probe times out, then come a delay, a new connection and its first probe.
-    expect(pingEvery + patience + reconnectWithin + 2 * patience).toBeLessThanOrEqual(35_000);
+    expect(pingIntervalMs + timeoutMs + maxReconnectDelayMs + 2 * timeoutMs).toBeLessThanOrEqual(35_000);
   });
 
   it('and can be stopped while it waits for its own notification, without keeping the process alive', async () => {

@@ -19,7 +19,7 @@ import { readConditions, readSingleValue } from './read-conditions';
 import { planRunAgain } from './run-again';
 import type { Sentence } from './view/clock';
 import type { Notice, View } from './view/view';
-import { numberText } from './view/words';
+import { numberText } from './view/text';
 
 /** Performs the action of a submitted form, and returns the notice to show on the next page. */
 type FormHandler = (form: URLSearchParams, actor: string, view: View) => Promise<Notice | undefined>;

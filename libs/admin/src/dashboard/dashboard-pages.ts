@@ -7,12 +7,12 @@ import {
   DeliveryFinder,
   DeliveryOperations,
   type DeliveryPage,
-  deliveriesIn,
+  storyDeliveries,
   Descriptions,
   HandlerList,
   handlerOf,
-  hitsBeside,
-  isWorthTelling,
+  hitsOutsideStory,
+  addsToSearchResults,
   listStart,
   read,
   ReceiverNames,
@@ -101,7 +101,7 @@ export class DashboardPages {
     const [pauses, operations, hindrances] = await Promise.all([
       status === 'pending' ? this.operations.pauses() : [],
       this.operations.operationList({ deliveryId: delivery.id }),
-      this.finder.hindrancesOf(delivery.message?.deliveries ?? [delivery]),
+      this.finder.readHindrances(delivery.message?.deliveries ?? [delivery]),
     ]);
     const pause = findPause(pauses, channel, lane);
     const receiverName = lane === null ? delivery.destination : (delivery.receiverName ?? lane);
@@ -142,17 +142,17 @@ export class DashboardPages {
     const isNarrowed = customer !== undefined || after !== undefined;
     const found = isNarrowed ? undefined : await this.operations.story(text, { after: before });
     const story =
-      found && (isWorthTelling(found) || before !== undefined) && found.entries.length > 0 ? found : undefined;
+      found && (addsToSearchResults(found) || before !== undefined) && found.entries.length > 0 ? found : undefined;
     const options = { recipients: view.canSeePayload, customer, after };
     const isOlder = story !== undefined && before !== undefined;
     const others = isOlder ? [] : await this.operations.search(story?.text ?? text, options);
     const all = isOlder || isNarrowed ? others : [...(await this.findHandlerHits(text, others)), ...others];
     const redirectHref = after === undefined ? singleResultHref(all, story) : undefined;
     if (redirectHref !== undefined) return { goTo: redirectHref };
-    const hits = story ? hitsBeside(story, all) : all;
-    const hindrances = await this.finder.hindrancesOf([
+    const hits = story ? hitsOutsideStory(story, all) : all;
+    const hindrances = await this.finder.readHindrances([
       ...hits.flatMap((hit) => ('message' in hit ? hit.message.deliveries : [])),
-      ...(story ? deliveriesIn(story) : []),
+      ...(story ? storyDeliveries(story) : []),
     ]);
     return { page: searchPage(view, { text: story?.text ?? text.trim(), customer, story, hits, hindrances }) };
   }
@@ -172,7 +172,7 @@ export class DashboardPages {
    * @throws InvalidRequestError for an invalid filter
    */
   private async renderFilteredList(view: View, query: URLSearchParams): Promise<DashboardResponse> {
-    const conditions = await this.channels.spelled(readConditions(query, view, ['after']));
+    const conditions = await this.channels.correctSpelling(readConditions(query, view, ['after']));
     const after = readSingleValue(query, 'after') || undefined;
     const isLaterPage = after !== undefined;
     const slow = new SlowParts();
@@ -194,7 +194,7 @@ export class DashboardPages {
     const { channel = page.deliveries[0]?.channel, lane } = conditions;
     const place = channel === undefined || lane === undefined ? undefined : { channel, lane: lane || null };
     const receiverName = place && (await this.names.of([place])).named(place).name;
-    const hindrances = await this.finder.hindrancesOf(page.deliveries);
+    const hindrances = await this.finder.readHindrances(page.deliveries);
     const lastSuccessAt = await slow.fallBackOnTimeout(
       'the last success',
       this.lastSuccessBeyondPage(page, conditions),

@@ -5,12 +5,12 @@ import { ChannelList } from '../../../operations/src';
 import {
   addCookie,
   formToken,
-  headerOf,
+  requestHeader,
   type IncomingRequest,
-  pathOf,
-  queryOf,
+  requestPath,
+  requestQuery,
   readForm,
-  rootOf,
+  relativeRoot,
   SiteRoutes,
   whyForeign,
 } from '../../../pages/src';
@@ -55,9 +55,9 @@ export class DashboardResponder {
     work: (view: View, query: URLSearchParams) => DashboardResponse | Promise<DashboardResponse>,
   ): Promise<void> {
     const { token, cookie } = formToken(request);
-    const isRefresh = headerOf(request, 'x-refresh') !== undefined;
+    const isRefresh = requestHeader(request, 'x-refresh') !== undefined;
     const notice = isRefresh ? undefined : readNotice(request);
-    const root = rootOf(request, depth);
+    const root = relativeRoot(request, depth);
     const view: View = {
       root,
       here: currentPagePath(request, depth),
@@ -75,7 +75,7 @@ export class DashboardResponder {
         this.operators.canAct(request),
         this.operators.canSeePayload(request),
       ]);
-      return work(Object.assign(view, { canAct, canSeePayload }), queryOf(request));
+      return work(Object.assign(view, { canAct, canSeePayload }), requestQuery(request));
     });
     if ('goTo' in answer) {
       if (answer.notice) this.addCookie(response, noticeCookie(answer.notice));
@@ -84,7 +84,7 @@ export class DashboardResponder {
     }
     if (cookie !== undefined) this.addCookie(response, cookie);
     if (notice) this.addCookie(response, expiredNoticeCookie);
-    const html = renderDocument({ search: queryOf(request).get('q') ?? undefined, ...answer.page }, view);
+    const html = renderDocument({ search: requestQuery(request).get('q') ?? undefined, ...answer.page }, view);
     this.send(response, answer.status ?? 200, html, { 'Content-Type': 'text/html; charset=utf-8' });
   }
 
@@ -105,7 +105,7 @@ export class DashboardResponder {
       if (why !== undefined) return errorResponse(view, csrfProblem(why));
       const actor = await this.operators.requireActor(request);
       const back = form.get('back') ?? '';
-      const key = form.has('once') ? JSON.stringify([actor, pathOf(request), form.toString()]) : undefined;
+      const key = form.has('once') ? JSON.stringify([actor, requestPath(request), form.toString()]) : undefined;
       for (const name of ['token', 'once', 'back']) form.delete(name);
       return this.sentForms.runOnce(key, () =>
         work(form, actor, { ...view, here: isReturnAddress(back) ? back : 'now' }),
@@ -175,7 +175,7 @@ const errorResponse = (view: View, found: Problem): DashboardResponse => ({
 
 /** The path and query of the requested page, relative to the root of the dashboard. */
 function currentPagePath(request: IncomingRequest, depth: number): string {
-  const path = pathOf(request).replace(/\/$/, '').split('/').slice(-depth).join('/');
-  const query = queryOf(request).toString();
+  const path = requestPath(request).replace(/\/$/, '').split('/').slice(-depth).join('/');
+  const query = requestQuery(request).toString();
   return query === '' ? path : `${path}?${query}`;
 }

@@ -1,12 +1,12 @@
 import { Injectable } from '@nestjs/common';
-import { choiceIn, pasted } from '../../../options/src';
+import { matchChoice, cleanPasted } from '../../../options/src';
 import {
   DeliveryFinder,
   DeliveryOperations,
   type DeliveryRow,
   type DeliverySummary,
   Descriptions,
-  eventsOf,
+  handledEventTypes,
   type FailureGroup,
   HandlerList,
   HandlerTable,
@@ -76,14 +76,14 @@ export class HandlerPages {
   /** Renders the table of all handlers, filtered by name or event type. */
   async list(view: View, query: URLSearchParams): Promise<DashboardResponse> {
     const { event, name: typed = '' } = read.fields(query, { event: 'text', name: 'text' });
-    const name = pasted(typed) || undefined;
+    const name = cleanPasted(typed) || undefined;
     const [all, ofEvent, situation] = await Promise.all([
       this.table.list(),
       this.table.list({ event }),
       this.operations.situation(),
     ]);
     const handlers = ofEvent.filter((each) => each.name.toLowerCase().includes(name?.toLowerCase() ?? ''));
-    const page = handlersPage(view, { handlers, name, event, events: eventsOf(all) });
+    const page = handlersPage(view, { handlers, name, event, events: handledEventTypes(all) });
     return { page: new SlowParts().addTimeoutWarning(page, situation) };
   }
 
@@ -92,7 +92,7 @@ export class HandlerPages {
     const given = read.fields(query, { name: 'text', channel: handlerChannels, window: handlerWindows });
     if (given.name === undefined) return { goTo: handlersPath };
     const all = await this.table.list();
-    const name = choiceIn(given.name, [...new Set(all.map((each) => each.name))]) ?? given.name;
+    const name = matchChoice(given.name, [...new Set(all.map((each) => each.name))]) ?? given.name;
     const [match, secondMatch] = all.filter((each) => each.name === name);
     const channel = given.channel ?? (match && !secondMatch ? match.channel : handlersChannel);
     return this.renderHandler(view, { channel, name }, given.window);
@@ -137,7 +137,7 @@ export class HandlerPages {
         processes,
         listed: listed.find((each) => each.channel === channel && each.name === name),
         latest,
-        hindrances: await this.finder.hindrancesOf(latest ?? []),
+        hindrances: await this.finder.readHindrances(latest ?? []),
         operations: recent.filter(
           ({ conditions }) =>
             (conditions.channel ?? channel) === channel && (conditions.handler ?? conditions.lane) === name,

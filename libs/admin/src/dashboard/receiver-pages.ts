@@ -36,7 +36,7 @@ export class ReceiverPages {
   async list(view: View, query: URLSearchParams): Promise<DashboardResponse> {
     const fields = read.fields(query, { channel: 'text', failing: 'flag', limit: 'number' });
     const { channel, failing = false } = fields;
-    const limit = read.whole(fields.limit ?? 100, 'limit', 1, maxListedReceivers);
+    const limit = read.wholeNumber(fields.limit ?? 100, 'limit', 1, maxListedReceivers);
     if (channel === undefined ? view.hasOnlyHandlers : handlerChannels.includes(channel)) {
       return this.handlerPages.list(view, new URLSearchParams());
     }
@@ -50,7 +50,7 @@ export class ReceiverPages {
 
   /** Renders the page that groups failed and retrying deliveries by error. */
   async failures(view: View, query: URLSearchParams): Promise<DashboardResponse> {
-    const fields = await this.channels.spelled(read.fields(query, { channel: 'text', lane: 'text' }));
+    const fields = await this.channels.correctSpelling(read.fields(query, { channel: 'text', lane: 'text' }));
     const [all, operations] = await Promise.all([
       this.groups.groups({ ...fields, limit: maxFailureGroups + 1, details: view.canSeePayload }, true),
       recentOperations(this.operations, view),
@@ -94,7 +94,7 @@ export class ReceiverPages {
       ({ conditions }) => conditions.channel === selection.channel && (conditions.lane || undefined) === selection.lane,
     );
     const latest = page?.deliveries ?? [];
-    const hindrances = await this.finder.hindrancesOf(latest);
+    const hindrances = await this.finder.readHindrances(latest);
     const handlers = all.filter((each) => each.channel === receiver.channel);
     const facts = { receiver, others, chart, window, situation, latest, hindrances, operations, failures, handlers };
     return { page: slow.addTimeoutWarning(receiverPage(view, facts), situation) };

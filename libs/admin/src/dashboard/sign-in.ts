@@ -13,12 +13,12 @@ import {
 import { BaseExceptionFilter, HttpAdapterHost } from '@nestjs/core';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import {
-  cookieOf,
+  requestCookie,
   formToken,
-  headerOf,
+  requestHeader,
   type IncomingRequest,
-  pathOf,
-  queryOf,
+  requestPath,
+  requestQuery,
   readForm,
   SiteRoutes,
   whyForeign,
@@ -35,7 +35,7 @@ import { isReturnAddress } from './view/links';
 // guards still decide about every request, and access ends when the token expires or is revoked.
 
 /** Whether the sign-in page has set the token of this request. */
-export const hasSignedIn = (request: IncomingRequest): boolean => Boolean(cookieOf(request, accessCookieName));
+export const hasSignedIn = (request: IncomingRequest): boolean => Boolean(requestCookie(request, accessCookieName));
 
 /**
  * The cookie that holds the access token. Browsers send it only to the dashboard: without `Path`, a cookie applies to
@@ -61,17 +61,22 @@ async function signInMiddleware(
   response: RawResponse,
   next: (error?: unknown) => void,
 ): Promise<void> {
-  const path = pathOf(request);
+  const path = requestPath(request);
   const assetName = /\/assets\/([^/]+)$/.exec(path)?.[1];
   try {
     if (assetName !== undefined && request.method === 'GET') sendAsset(response, assetName);
     else if (request.method === 'POST' && /\/sign-out\/?$/.test(path)) await signOut(request, response);
     else if (!/\/sign-in\/?$/.test(path)) {
-      const token = cookieOf(request, accessCookieName);
+      const token = requestCookie(request, accessCookieName);
       if (token && request.headers.authorization === undefined) request.headers.authorization = `Bearer ${token}`;
       next();
     } else if (request.method === 'POST') await signIn(request, response);
-    else sendSignInPage(request, response, queryOf(request).has('refused') ? 'This token is not accepted.' : undefined);
+    else
+      sendSignInPage(
+        request,
+        response,
+        requestQuery(request).has('refused') ? 'This token is not accepted.' : undefined,
+      );
   } catch (error) {
     next(error);
   }
@@ -115,7 +120,7 @@ function redirectWithCookie(
   response: RawResponse,
   to: { cookie: string; page: string },
 ): void {
-  const isEncrypted = 'encrypted' in request.socket || headerOf(request, 'x-forwarded-proto') === 'https';
+  const isEncrypted = 'encrypted' in request.socket || requestHeader(request, 'x-forwarded-proto') === 'https';
   response.statusCode = 303;
   const secure = isEncrypted ? '; Secure' : '';
   response.setHeader('Set-Cookie', `${accessCookieName}=${to.cookie}; HttpOnly; SameSite=Strict${secure}`);
@@ -128,7 +133,7 @@ function sendSignInPage(request: IncomingRequest, response: RawResponse, problem
   const { token, cookie } = formToken(request);
   const view = {
     root: './',
-    here: returnPage(queryOf(request).get('back')),
+    here: returnPage(requestQuery(request).get('back')),
     token,
     clock: Clock.fromRequest(request),
     canAct: false,
@@ -160,20 +165,20 @@ export class SignInFilter extends BaseExceptionFilter implements ExceptionFilter
   override catch(exception: UnauthorizedException | ForbiddenException, context: ArgumentsHost): void {
     const request = context.switchToHttp().getRequest<IncomingRequest>();
     const wantsPage =
-      headerOf(request, 'accept')?.includes('text/html') && headerOf(request, 'sec-fetch-dest') !== 'empty';
+      requestHeader(request, 'accept')?.includes('text/html') && requestHeader(request, 'sec-fetch-dest') !== 'empty';
     // The linter mistakes this for the `catch` of a promise.
     // oxlint-disable-next-line promise/valid-params
     if (!wantsPage) return super.catch(exception, context);
-    const path = pathOf(request);
+    const path = requestPath(request);
     // Express ignores the case of paths.
     const start = `${path}/`.toLowerCase().lastIndexOf(`/${this.path.toLowerCase()}/`) + this.path.length + 2;
     const here = path.slice(start);
     const folder = here === '' ? this.routes.folderFromStart(request) : './';
-    const query = queryOf(request).toString();
+    const query = requestQuery(request).toString();
     const signInQuery = new URLSearchParams({
       back: request.method === 'GET' ? `${here}${query && `?${query}`}` : 'now',
     });
-    if (cookieOf(request, accessCookieName)) signInQuery.set('refused', '');
+    if (requestCookie(request, accessCookieName)) signInQuery.set('refused', '');
     const { httpAdapter } = this.host;
     const response: unknown = context.switchToHttp().getResponse();
     httpAdapter.setHeader(

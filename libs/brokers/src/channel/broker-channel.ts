@@ -15,7 +15,7 @@ import {
   type Outcome,
   type TransactionHandle,
 } from 'nest-deliveries';
-import { shown } from '../../../options/src';
+import { formatForError } from '../../../options/src';
 import type { Broker } from '../broker/broker';
 import { isBrokerClient, unconfirmedClientError } from '../broker/options';
 import { BrokerOptionsError } from '../errors';
@@ -129,6 +129,6 @@ function validateBroker(broker: Broker, className: string): Broker {
   }
   if (typeof given.name === 'string' && /^[a-z][a-z0-9_]{0,31}$/.test(given.name)) return broker;
   throw new BrokerOptionsError(
-    `${className}: the name of its broker must be 1 to 32 of a-z 0-9 _ and begin with a letter; got ${shown(given.name)}. Rename it.`,
+    `${className}: the name of its broker must be 1 to 32 of a-z 0-9 _ and begin with a letter; got ${formatForError(given.name)}. Rename it.`,
   );
 }

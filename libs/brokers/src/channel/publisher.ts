@@ -14,7 +14,7 @@ import type { Broker, BrokerMessage } from '../broker/broker';
 import { validateCustomHeaders, encodeOrderingKey, orderingKeyHeader } from '../broker/headers';
 import { awaitReply, replyTimeoutMs } from '../broker/sessions';
 import { BrokerUnavailableError } from '../errors';
-import { toPauseReason } from './trouble';
+import { toPauseReason } from './pause-reason';
 
 /** The time between two health checks of a broker that is down. */
 const probeIntervalMs = 1_000;
@@ -37,8 +37,8 @@ export class Publisher {
     const probe = {
       key: `broker:${channel}`,
       channels: [channel],
-      interval: probeIntervalMs,
-      patience: healthCheckTimeoutMs,
+      checkIntervalMs: probeIntervalMs,
+      checkTimeoutMs: healthCheckTimeoutMs,
     };
     this.pause = new ProbedPause(pauses, obstacles, { ...probe, check: () => this.checkHealth() });
   }

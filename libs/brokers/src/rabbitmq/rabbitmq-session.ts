@@ -3,7 +3,7 @@ import { failed, type Outcome, retry, succeeded } from 'nest-deliveries';
 import { singleFlight } from '../../../utils/src';
 import { awaitReply, type Session } from '../broker/sessions';
 import { BrokerUnavailableError } from '../errors';
-import { ConfirmingChannel, type Publication } from './confirms';
+import { ConfirmingChannel, type Publication } from './confirming-channel';
 
 /** The AMQP reply code for a missing permission, or a queue that another consumer uses exclusively. */
 export const accessRefusedCode = 403;

@@ -6,7 +6,7 @@ import { formatServerAddresses, missingClientError, readOptions, serverUrlsRule 
 import { SessionKeeper } from '../broker/sessions';
 import { withMessageSource } from '../broker/source';
 import { BrokerOptionsError } from '../errors';
-import type { Publication } from './confirms';
+import type { Publication } from './confirming-channel';
 import { consumeQueue } from './consume-queue';
 import { envelopeHeader, wrapInEnvelope } from './envelope';
 import { RabbitMqSession, withDefaultQuery } from './rabbitmq-session';

@@ -3,10 +3,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type Attempt, type Delivery, type Outcome, postponed, retry } from 'nest-deliveries';
 import { keepPlaceOf, type Pacer, placeInQueue } from '../../../queue/src';
 import type { PreparedEmail, TransportResult } from '../relay/transport';
-import type { TransportWatches } from '../relay/transport-watches';
+import type { TransportWatches } from '../relay/transport-breakers';
 import type { LateAnswers } from './late-answers';
 import { SendSlots } from './send-slots';
-import { RoundRobinWaiters } from './waiting-line';
+import { RoundRobinWaiters } from './round-robin-waiters';
 
 /**
  * How far ahead the rate limiter reserves turns. Only as many emails of a queue as fit into this time ask for a turn,
@@ -87,7 +87,7 @@ export class Dispatcher {
     attempt: Attempt,
   ): Promise<Outcome | undefined> {
     if (attempt.signal.aborted) return retry('timeout');
-    const breaker = this.breakers.of(email.transport);
+    const breaker = this.breakers.forTransport(email.transport);
     return (
       this.lateAnswers.knownOutcome(id) ??
       (this.slotsFor(channel, email).isStalled ? breaker.postpone(1_000) : breaker.postponeIfPaused(channel))
@@ -102,7 +102,7 @@ export class Dispatcher {
     { send, finish }: SendCallbacks,
   ): Promise<Outcome> {
     const { attachmentBytes, to, transport } = email;
-    const breaker = this.breakers.of(transport);
+    const breaker = this.breakers.forTransport(transport);
     const slots = this.slotsFor(delivery.channel, email);
     const halfAttemptMs = attempt.remaining() / 2;
     const postponeWithoutSlot = (): Outcome => {

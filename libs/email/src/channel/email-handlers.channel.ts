@@ -15,7 +15,7 @@ import {
   handlerNames,
   type HandlerRunner,
   type OpenedMessage,
-  ratesOf,
+  rateLimitsByHandler,
   resultOfHandler,
   type Source,
 } from '../../../handlers/src';
@@ -51,7 +51,7 @@ export class EmailHandlersChannel implements ChannelHandler {
     for (const handler of handlers) rejectUnsupportedOptions(handler);
     this.subscriptions = handlers.flatMap((handler) => handler.sources.map((source) => [handler, source] as const));
     // One refused or postponed email must not hold back the others of its handler.
-    this[tuning] = { handlers: { rates: ratesOf(handlers), holdsLanes: false } };
+    this[tuning] = { handlers: { rates: rateLimitsByHandler(handlers), holdsLanes: false } };
     nameDeliveries(this, { namesOf: (draft) => handlerNames(emailHandlersChannel, draft) });
   }
 

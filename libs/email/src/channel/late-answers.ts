@@ -11,8 +11,8 @@ import {
 } from 'nest-deliveries';
 import { correctFailureSql, markUnansweredSql, prolong, type QueueSeam } from '../../../queue/src';
 import { BoundedMap, withTimeout } from '../../../utils/src';
-import { lateFactor } from '../relay/relay';
-import { noAnswerCode, type TransportBreaker } from '../relay/relay-watch';
+import { finalReplyTimeoutFactor } from '../relay/relay';
+import { noAnswerCode, type TransportBreaker } from '../relay/transport-breaker';
 
 /** How many outcomes of overdue emails a process remembers. */
 const maxRememberedOutcomes = 10_000;
@@ -73,7 +73,7 @@ export class LateAnswers {
     this.outcomesByDeliveryId.set(delivery.id, outcomeWhileWaiting);
     void answer.then((outcome) => outcome.type === 'succeeded' && this.outcomesByDeliveryId.set(delivery.id, outcome));
 
-    const usualWaitMs = Math.min(lateFactor * timeout, answerTimeout);
+    const usualWaitMs = Math.min(finalReplyTimeoutFactor * timeout, answerTimeout);
     let outcome = await withTimeout(usualWaitMs, answer, { ref: false });
     if (!outcome && usualWaitMs < answerTimeout) {
       const remainingWait = withTimeout(answerTimeout - usualWaitMs, answer, { ref: false });

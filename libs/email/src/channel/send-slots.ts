@@ -1,6 +1,6 @@
 import type { PlaceInQueue } from '../../../queue/src';
 import { minuteMs } from '../../../utils/src';
-import { RoundRobinWaiters } from './waiting-line';
+import { RoundRobinWaiters } from './round-robin-waiters';
 
 /**
  * Further emails with attachments wait while this many bytes are being sent. Sharing CPU and bandwidth could make all

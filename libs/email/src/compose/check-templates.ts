@@ -11,10 +11,10 @@ import {
   type TemplateFile,
   type TemplateSet,
 } from './templates';
-import { type ParsedPartials, createScope, type TemplateProblem, TemplateChecker } from './template-walk';
+import { type ParsedPartials, createScope, type TemplateProblem, TemplateChecker } from './template-checker';
 import { EmailTemplateError } from '../errors';
 
-export type { TemplateProblem } from './template-walk';
+export type { TemplateProblem } from './template-checker';
 
 /** The two formats of a kind's template, which are called its halves. */
 const halves = ['text', 'html'] as const;

@@ -1,4 +1,4 @@
-import { asyncValue, withAsyncValue } from '../../../queue/src';
+import { getAsyncValue, withAsyncValue } from '../../../queue/src';
 import type { MailerOptions } from '../relay/transport';
 
 /** The callback with which an adapter or a plugin of nodemailer reports its end. */
@@ -99,7 +99,7 @@ export class MailerRendering {
 
   /** The state of the email that this module is sending in the current async context, if any. */
   private get currentRendering(): RenderingState | undefined {
-    return asyncValue(this) as RenderingState | undefined;
+    return getAsyncValue(this) as RenderingState | undefined;
   }
 
   /**

@@ -2,7 +2,7 @@ import type * as NestMail from '@nestjs/mail';
 import { failed, retry, succeeded } from 'nest-deliveries';
 import { installAdvice } from '../../../options/src';
 import { EmailOptionsError } from '../errors';
-import { resultOfSmtpError } from '../relay/outcome-of';
+import { resultOfSmtpError } from '../relay/smtp-errors';
 import type { EmailTransport, TransportResult } from '../relay/transport';
 import { resultOfProviderError } from './provider-error';
 

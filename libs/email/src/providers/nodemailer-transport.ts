@@ -2,7 +2,7 @@ import { failed, retry, succeeded } from 'nest-deliveries';
 import { encodedAddress } from '../compose/address';
 import { EmailOptionsError } from '../errors';
 import { toSendMailOptions } from '../relay/mail-options';
-import { logRejectedCopies, type RelayFailure, resultOfSmtpError } from '../relay/outcome-of';
+import { logRejectedCopies, type RelayFailure, resultOfSmtpError } from '../relay/smtp-errors';
 import type { EmailTransport, MailerOptions, TransportResult } from '../relay/transport';
 import { resultOfProviderError } from './provider-error';
 

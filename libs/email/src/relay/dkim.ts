@@ -1,12 +1,12 @@
 import { createPrivateKey } from 'node:crypto';
-import { cleaned, nested, required, type Rule, text } from '../../../options/src';
+import { trimAndUnquote, nested, required, type Rule, text } from '../../../options/src';
 
 /** Checks the DKIM key at startup, because nodemailer sends a message unsigned if it can't use the key. */
 const rsaKeyRule: Rule<string, string> = {
   read(value, at) {
     try {
       // Environment variables often have `\n` for line breaks.
-      const key = createPrivateKey(cleaned(String(value)).replaceAll(/(?:\\r)?\\n/g, '\n'));
+      const key = createPrivateKey(trimAndUnquote(String(value)).replaceAll(/(?:\\r)?\\n/g, '\n'));
       if (key.asymmetricKeyType === 'rsa') return key.export({ type: 'pkcs8', format: 'pem' }).toString();
     } catch {
       // Refused below.

@@ -1,7 +1,7 @@
 import { healthResult } from '../../../options/src';
 import { singleFlight, withTimeout } from '../../../utils/src';
 import type { Relay, ProbeResult } from './relay';
-import type { TransportWatches } from './transport-watches';
+import type { TransportWatches } from './transport-breakers';
 
 /** The result of a terminus health indicator. Declared here so that terminus stays optional. */
 export type EmailHealth<Key extends string, Status extends string> = Record<

@@ -1,5 +1,5 @@
 import { isIPv4 } from 'node:net';
-import { serverUrlIn } from '../../../options/src';
+import { cleanServerUrl } from '../../../options/src';
 import { EmailOptionsError } from '../errors';
 
 /** The address and login of a relay. */
@@ -23,7 +23,7 @@ export function readRelayUrl(rawUrl: string): RelayAddress {
   const refuse = (rule: string): never => {
     throw new EmailOptionsError(`EmailModule: url ${rule}. ${urlAdvice}.`);
   };
-  const text = typeof rawUrl === 'string' ? serverUrlIn(rawUrl) : '';
+  const text = typeof rawUrl === 'string' ? cleanServerUrl(rawUrl) : '';
   if (!URL.canParse(text)) return refuse('must be the URL of an SMTP relay');
   const url = new URL(text);
   const secure = url.protocol === 'smtps:';

@@ -13,7 +13,7 @@ import {
   replyText,
   resultOfAmbiguousRefusal,
   resultOfSmtpError,
-} from './outcome-of';
+} from './smtp-errors';
 import { loadMailer } from './packages';
 import type { RelayAddress } from './relay-url';
 import { type Envelope, type OAuth2Login, Session } from './session';
@@ -28,7 +28,7 @@ export const tlsRequiredCode = 'tls_required';
  * The reply to a whole message may take this many times as long as other replies. Giving up earlier would cause a
  * second copy.
  */
-export const lateFactor = 6;
+export const finalReplyTimeoutFactor = 6;
 
 /** The options of `EmailModule` that the SMTP transport uses. */
 interface RelaySettings {
@@ -224,7 +224,10 @@ export class Relay implements EmailTransport {
       if (!idle) await this.openSession(session);
       return await work(session, () => {
         signal.removeEventListener('abort', abort);
-        timer = setTimeout(() => session.close({ timeoutType: 'SOCKET_TIMEOUT' }), lateFactor * this.settings.timeout);
+        timer = setTimeout(
+          () => session.close({ timeoutType: 'SOCKET_TIMEOUT' }),
+          finalReplyTimeoutFactor * this.settings.timeout,
+        );
       });
     } catch (error) {
       // After a rejected recipient, the session is as good as before.

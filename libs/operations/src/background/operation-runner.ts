@@ -129,7 +129,9 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
 
   /** Returns the time until the next turn of an operation or replay, in ms. Returns null if none is running. */
   private async msUntilNextTurn(): Promise<number | null> {
-    const rows = await this.reports.alongWith((run) => run<{ ms: number | null }>(nextTurnDelaySql(this.queue.schema)));
+    const rows = await this.reports.readWithDueReport((run) =>
+      run<{ ms: number | null }>(nextTurnDelaySql(this.queue.schema)),
+    );
     return onlyRow(rows).ms;
   }
 

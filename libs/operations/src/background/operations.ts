@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import { InvalidRequestError, OwnDatabase, Queue } from '../../../queue/src';
 import {
-  actorOf,
+  readActor,
   checkLimit,
   type DeliveryConditions,
   isUuid,
@@ -76,13 +76,13 @@ export class Operations {
       throw new InvalidRequestError('id', 'must be restored in an application that has its channels');
     }
     if (!cancelled.canRestore) throw new InvalidRequestError('id', 'must be that of a cancel that has ended');
-    const operation = this.newOperation('restore', cancelled.conditions, { actor: actorOf(options) });
+    const operation = this.newOperation('restore', cancelled.conditions, { actor: readActor(options) });
     const all = new Selection(this.queue.schema, {});
     return this.store(restoreSql(all, id, revivable, operation), operation.id);
   }
 
   async stop(id: string, options: { readonly actor: string }): Promise<Operation> {
-    const actor = actorOf(options);
+    const actor = readActor(options);
     await this.getById(id);
     await this.database.transaction((run) => run(stopSql(this.queue.schema), [id, actor]));
     return this.getById(id);
@@ -110,7 +110,7 @@ export class Operations {
       id: uuidv7(),
       kind,
       conditions: JSON.stringify(stored),
-      actor: actorOf(options),
+      actor: readActor(options),
       restartAgeBehind: optionalFlag(options.restartAgeBehind, 'restartAgeBehind'),
       startDelayMs,
       durationMs,

@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { InvalidRequestError, OwnDatabase, Queue } from '../../../queue/src';
 import { checkLimit, isUuid, optionalText, readCursor, refuseUnknownKeys, formatCursor } from '../find/conditions';
 import { read } from '../find/read';
-import { pasted } from '../../../options/src';
+import { cleanPasted } from '../../../options/src';
 import { eventColumns, type EventView } from '../find/views';
 
 /**
@@ -59,7 +59,7 @@ export class AuditTrail {
     const values = [
       deliveryId ?? null,
       optionalText(filter.actor, 'actor'),
-      filter.type === undefined ? null : pasted(read.text(filter.type, 'type')).toLowerCase(),
+      filter.type === undefined ? null : cleanPasted(read.text(filter.type, 'type')).toLowerCase(),
       from?.us ?? null,
       from?.id ?? null,
       maxScannedEvents,

@@ -5,7 +5,7 @@ import {
   libraryVersion,
   mayReadProcesses,
   scheduleDestination,
-  waits,
+  pendingIndexes,
   type WorkerStatement,
 } from '../../../queue/src';
 import { lacksLane, type ListedHandler } from '../processes/handler-list';
@@ -15,7 +15,7 @@ const maxRowsPerIndex = 50_000;
 
 /** Whether emails of a handler are pending without a lane. $1 handler */
 function hasEmailsWithoutLaneSql(schema: string): string {
-  const pending = [waits.plain, waits.ordered].map(
+  const pending = [pendingIndexes.plain, pendingIndexes.ordered].map(
     ({ where }) => `(
       SELECT d.lane, d.destination
         FROM ${schema}.deliveries d

@@ -20,7 +20,7 @@ import {
   WakeUps,
   type WorkerStatement,
 } from '../../../queue/src';
-import { actorOf, isUuid, optionalFlag } from '../find/conditions';
+import { readActor, isUuid, optionalFlag } from '../find/conditions';
 import { settingByChannelJson } from '../background/change.sql';
 import { operationsOfDeliverySql } from '../background/operation.sql';
 import { onlyRow } from '../only-row';
@@ -149,7 +149,7 @@ export class OneDelivery {
   ) {}
 
   async retry(id: string, options: { actor: string; restartAgeBehind?: boolean }): Promise<RetriedDelivery> {
-    const actor = actorOf(options);
+    const actor = readActor(options);
     const behind = optionalFlag(options.restartAgeBehind, 'restartAgeBehind');
     const values = [id, actor, uuidv7(), await this.revivable.names(), behind];
     // No timeout: there may be a million deliveries behind it.
@@ -159,7 +159,7 @@ export class OneDelivery {
   }
 
   async cancel(id: string, options: { actor: string }): Promise<CancelledDelivery> {
-    const actor = actorOf(options);
+    const actor = readActor(options);
     const leases = settingByChannelJson(this.channels.all(), 'lease');
     const values = [id, actor, uuidv7(), leases, skippedOptionKey in options ? skippedError : null];
     const row = await this.change('cancel', id, cancelSql(this.queue.schema), values, changeTimeoutMs);

@@ -13,7 +13,7 @@ import {
   WakeUps,
   type WorkerStatement,
 } from '../../../queue/src';
-import { actorOf, optionalDuration, optionalInstant, optionalText, refuseUnknownKeys } from '../find/conditions';
+import { readActor, optionalDuration, optionalInstant, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { ReceiverFinder } from '../describe/receiver-finder';
 import { waitingSql } from '../find/pairs.sql';
 import { onlyRow } from '../only-row';
@@ -123,10 +123,10 @@ export class Pauses {
 
   async pause(target: PauseTarget, options: PauseOptions): Promise<PauseResult> {
     const { channel, lane: requestedLane } = checkTarget(target);
-    const actor = actorOf(options);
+    const actor = readActor(options);
     const { until, length } = readPauseEnd(options);
     await this.requireChannel(channel);
-    const knownLane = requestedLane === '' ? undefined : await this.receivers.laneOf(channel, requestedLane);
+    const knownLane = requestedLane === '' ? undefined : await this.receivers.resolveLane(channel, requestedLane);
     const lane = knownLane ?? requestedLane;
     const handler = lane !== '' && hasHandlers(channel) ? await this.handlers.one(channel, lane) : undefined;
     const missedEmailsWarning =
@@ -157,12 +157,12 @@ export class Pauses {
 
   async resume(target: PauseTarget, options: { actor: string }): Promise<PauseView[]> {
     const { channel, lane } = checkTarget(target);
-    const actor = actorOf(options);
+    const actor = readActor(options);
     const removePauses = (pausedLane: string): Promise<PauseRow[]> =>
       this.runInTransaction(resumeSql(this.queue.schema), [channel, pausedLane, actor, uuidv7()]);
     // A pause with exactly this text comes first, even if the text has become the name of a receiver since.
     const rows = await removePauses(lane);
-    const resolvedLane = rows.length > 0 ? lane : (await this.receivers.resolved({ channel, lane })).lane;
+    const resolvedLane = rows.length > 0 ? lane : (await this.receivers.withResolvedLane({ channel, lane })).lane;
     if (resolvedLane !== lane) rows.push(...(await removePauses(resolvedLane)));
     const channelsToWake = channel === everyChannel ? this.channels.all().map(({ name }) => name) : [channel];
     for (const name of channelsToWake) this.wakeUps.changed(name);

@@ -52,6 +52,6 @@ export class RevivableChannels implements OnApplicationBootstrap {
         if (['42501', '42P01'].includes(codeOf(error))) return [];
         throw error;
       });
-    return [...this.channels.revivable(), ...stored.map(({ channel }) => channel)];
+    return [...this.channels.revivableNames(), ...stored.map(({ channel }) => channel)];
   }
 }

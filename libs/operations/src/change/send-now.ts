@@ -16,10 +16,10 @@ import {
   isWaiting,
   OwnDatabase,
   Queue,
-  waits,
+  pendingIndexes,
   WakeUps,
 } from '../../../queue/src';
-import { actorOf, isUuid, optionalText, refuseUnknownKeys } from '../find/conditions';
+import { readActor, isUuid, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { ReceiverFinder } from '../describe/receiver-finder';
 import { incomingChannelSql, isIncomingSql } from '../find/incoming.sql';
 import { tenantOfLaneSql } from '../find/pairs.sql';
@@ -44,13 +44,13 @@ const nextDeliverySql = (schema: string, inAnyLane: boolean): string => {
     WHERE ${where} AND d.channel = $1 AND ${inLane} AND ${isWaiting} AND NOT ${isInFlight} ${order} LIMIT 1)`;
   const tenants = inAnyLane ? ['true'] : inTenantsOf('$1', '$2', `(SELECT ${tenantOfLaneSql(schema, '$1', '$2')})`);
   return `
-SELECT id FROM (${first(waits.plain.where)}
-   UNION ALL ${tenants.map((tenant) => first(`${waits.inLane.where} AND ${tenant}`)).join(' UNION ALL ')}
-   UNION ALL ${first(waits.parked.where)}
-   UNION ALL ${first(`${waits.ordered.where} AND NOT ${isBehind(schema)} AND NOT ${isOutdated(schema)}`, '')}
+SELECT id FROM (${first(pendingIndexes.plain.where)}
+   UNION ALL ${tenants.map((tenant) => first(`${pendingIndexes.inLane.where} AND ${tenant}`)).join(' UNION ALL ')}
+   UNION ALL ${first(pendingIndexes.parked.where)}
+   UNION ALL ${first(`${pendingIndexes.ordered.where} AND NOT ${isBehind(schema)} AND NOT ${isOutdated(schema)}`, '')}
    UNION ALL
   (SELECT d.id, 'infinity' FROM ${schema}.deliveries d
-    WHERE ${waits.ordered.where} AND d.channel = ${incomingChannelSql('$1')} AND ${inLane} LIMIT 1)) d
+    WHERE ${pendingIndexes.ordered.where} AND d.channel = ${incomingChannelSql('$1')} AND ${inLane} LIMIT 1)) d
  ORDER BY due_at
  LIMIT 1`;
 };
@@ -117,7 +117,7 @@ export class SendNow {
   ) {}
 
   async send(target: SendNowTarget, options: { readonly actor: string }): Promise<SentNow> {
-    const actor = actorOf(options);
+    const actor = readActor(options);
     const id = await this.findDeliveryId(target);
     if (id === undefined) return { id: null, outcome: 'nothing', error: null, nextAttemptAt: null };
     const [row] = await this.database.transaction(
@@ -140,7 +140,7 @@ export class SendNow {
     }
     const requested = { channel: optionalText(channel, 'channel') ?? '', lane: optionalText(lane, 'lane') ?? '' };
     if (!requested.channel) throw new InvalidRequestError('channel', 'must name a channel, or id a delivery');
-    const receiver = await this.receivers.resolved(requested);
+    const receiver = await this.receivers.withResolvedLane(requested);
     // Up to 1.3.0, email handlers had no lanes, so programs name only their channel.
     const inAnyLane = receiver.channel === emailHandlersChannel && receiver.lane === '';
     const sql = nextDeliverySql(this.queue.schema, inAnyLane);

@@ -3,7 +3,7 @@ import { ChannelRegistry, InvalidRequestError, OwnDatabase, Queue, WakeUps } fro
 import { dayMs } from '../../../utils/src';
 import { type BatchChange, type BatchResult, changeSql, type Statement } from '../background/change.sql';
 import {
-  actorOf,
+  readActor,
   checkLimit,
   type Cursor,
   type DeliveryConditions,
@@ -118,7 +118,7 @@ export class BulkChanges {
     return {
       kind,
       spreadMs: spread,
-      actor: actorOf(options),
+      actor: readActor(options),
       restartAgeBehind: optionalFlag(options.restartAgeBehind, 'restartAgeBehind'),
       asOf: optionalInstant(options.asOf, 'asOf') ?? onlyRow(await this.database.rows<{ now: Date }>(nowSql)).now,
     };

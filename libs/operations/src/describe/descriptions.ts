@@ -13,7 +13,7 @@ import {
   isScheduled,
   lastFailureSql,
   type MessageDescription,
-  ofHandlers,
+  isHandlerChannelSql,
   OwnDatabase,
   Queue,
   replacedBySql,
@@ -43,7 +43,7 @@ const statusCodeSql = (
  * An SQL expression for the payload of a handler's delivery `d`, or null if it is above 2,000 bytes. A larger payload
  * is stored outside its row, and would cost further reads.
  */
-const smallPayloadSql = `CASE WHEN ${ofHandlers('d.channel')} AND pg_column_size(d.payload) <= 2000 THEN d.payload END`;
+const smallPayloadSql = `CASE WHEN ${isHandlerChannelSql('d.channel')} AND pg_column_size(d.payload) <= 2000 THEN d.payload END`;
 
 /** The optional columns to read for the description of a delivery. */
 interface ExtraColumns {
@@ -141,7 +141,7 @@ export class Descriptions {
    *
    * @param options.withSubjects false skips the stored subjects, and keeps only those that channels describe
    */
-  async of(
+  async describeAll(
     deliveries: readonly DeliverySummary[],
     { inDetail = false, withSubjects = true } = {},
   ): Promise<Map<string, MessageDescription>> {
@@ -171,7 +171,7 @@ export class Descriptions {
   ): Promise<{ found: Map<string, MessageDescription>; sources: Map<string, SourceRow> }> {
     if (deliveries.length === 0) return { found: new Map(), sources: new Map() };
     const channels = [...new Set(deliveries.map(({ channel }) => channel))];
-    const describing = channels.filter((channel) => this.channels.describerOf(channel)?.describe !== undefined);
+    const describing = channels.filter((channel) => this.channels.getDescriber(channel)?.describe !== undefined);
     const rows = await this.database.rows<SourceRow>(sourcesSql(this.queue.schema, extras), [
       deliveries.map(({ id }) => id),
       describing,
@@ -196,7 +196,7 @@ export class Descriptions {
 
   /** Adds the title, subject, customer and receiver name to each delivery of a list. */
   async summaries(deliveries: readonly DeliverySummary[]): Promise<DeliverySummary[]> {
-    const [described] = await Promise.all([this.of(deliveries), this.names.of(deliveries)]);
+    const [described] = await Promise.all([this.describeAll(deliveries), this.names.of(deliveries)]);
     return deliveries.map((delivery) => this.withLabels(delivery, described.get(delivery.id)));
   }
 
@@ -288,7 +288,7 @@ export class Descriptions {
     let described: readonly (MessageDescription | undefined)[] = [];
     const load = async (): Promise<void> => {
       try {
-        const describer = this.channels.describerOf(channel)!;
+        const describer = this.channels.getDescriber(channel)!;
         described = [...(await inOwnContext(async () => describer.describe!(deliveries, { inDetail })))];
         this.failingChannels.delete(channel);
       } catch (error) {

@@ -1,6 +1,13 @@
 import { Injectable } from '@nestjs/common';
-import { pasted, uuidIn } from '../../../options/src';
-import { ChannelRegistry, inOwnContext, InvalidRequestError, OwnDatabase, Queue, waits } from '../../../queue/src';
+import { cleanPasted, parseUuid } from '../../../options/src';
+import {
+  ChannelRegistry,
+  inOwnContext,
+  InvalidRequestError,
+  OwnDatabase,
+  Queue,
+  pendingIndexes,
+} from '../../../queue/src';
 import { onlyRow } from '../only-row';
 import { ReceiverNames } from '../situation/facts/receiver-names';
 import type { Receiver } from '../situation/situation';
@@ -14,7 +21,9 @@ const maxReceiversInError = 10;
 const isKnownLaneSql = (schema: string): string => {
   const has = (table: string, where = 'true'): string =>
     `EXISTS (SELECT FROM ${schema}.${table} d WHERE ${where} AND d.channel = $1 AND d.lane = $2)`;
-  const waiting = [waits.inLane, waits.parked, waits.ordered].map(({ where }) => has('deliveries', where));
+  const waiting = [pendingIndexes.inLane, pendingIndexes.parked, pendingIndexes.ordered].map(({ where }) =>
+    has('deliveries', where),
+  );
   return `
 SELECT EXISTS (SELECT FROM ${schema}.delivery_receivers r WHERE ($1::text IS NULL OR r.channel = $1) AND r.lane = $2)
     OR ${[has('deliveries', `d.status = 'failed'`), ...waiting].join('\n    OR ')} AS known`;
@@ -54,12 +63,12 @@ export class ReceiverFinder {
    */
   async byName(text: string, limit: number, onlyChannel?: string): Promise<FoundReceiver[]> {
     const channels = this.channels
-      .described()
+      .describedNames()
       .filter((channel) => onlyChannel === undefined || channel === onlyChannel);
     const fromChannels = (
       await Promise.all(channels.map((channel) => this.searchInChannel(channel, text, limit)))
     ).flat();
-    const unindexed = channels.filter((channel) => !this.channels.describerOf(channel)?.findReceivers);
+    const unindexed = channels.filter((channel) => !this.channels.getDescriber(channel)?.findReceivers);
     const others = await this.findByPartialName(
       text,
       fromChannels.some(({ isExact }) => isExact) ? unindexed : channels,
@@ -74,7 +83,7 @@ export class ReceiverFinder {
    */
   async byHost(text: string, limit: number): Promise<FoundReceiver[]> {
     const ask = (channel: string): Promise<FoundReceiver[]> => this.searchInChannel(channel, text, limit, 'findByHost');
-    return (await Promise.all(this.channels.described().map(ask))).flat();
+    return (await Promise.all(this.channels.describedNames().map(ask))).flat();
   }
 
   /**
@@ -84,21 +93,21 @@ export class ReceiverFinder {
    * @returns undefined if no such receiver is known
    * @throws InvalidRequestError if several receivers have this name
    */
-  async laneOf(channel: string | undefined, input: string): Promise<string | undefined> {
-    for (const lane of new Set([input, uuidIn(input) ?? pasted(input)])) {
+  async resolveLane(channel: string | undefined, input: string): Promise<string | undefined> {
+    for (const lane of new Set([input, parseUuid(input) ?? cleanPasted(input)])) {
       const rows = await this.database.rows<{ known: boolean }>(isKnownLaneSql(this.queue.schema), [
         channel ?? null,
         lane,
       ]);
       if (onlyRow(rows).known) return lane;
     }
-    for (const text of new Set([input, pasted(input)])) {
+    for (const text of new Set([input, cleanPasted(input)])) {
       const exact = (await this.byName(text, maxReceiversInError + 1, channel)).filter(({ isExact }) => isExact);
       if (exact.length > 1) throw ambiguousNameError(text, exact);
       if (exact[0]) return exact[0].receiver.lane!;
     }
     // The input may be the id of a receiver to which nothing has been sent yet.
-    const id = uuidIn(input);
+    const id = parseUuid(input);
     return id && channel && (await this.readName(channel, id)) !== id ? id : undefined;
   }
 
@@ -112,9 +121,9 @@ export class ReceiverFinder {
    *
    * @throws InvalidRequestError
    */
-  async resolved<T extends { readonly channel?: string; readonly lane?: string }>(target: T): Promise<T> {
+  async withResolvedLane<T extends { readonly channel?: string; readonly lane?: string }>(target: T): Promise<T> {
     const { channel, lane } = target;
-    return lane ? { ...target, lane: (await this.laneOf(channel, lane)) ?? lane } : target;
+    return lane ? { ...target, lane: (await this.resolveLane(channel, lane)) ?? lane } : target;
   }
 
   /** Runs a channel's own search for receivers, if it has one, and adds their names. */
@@ -124,7 +133,7 @@ export class ReceiverFinder {
     limit: number,
     by: 'findReceivers' | 'findByHost' = 'findReceivers',
   ): Promise<FoundReceiver[]> {
-    const describer = this.channels.describerOf(channel);
+    const describer = this.channels.getDescriber(channel);
     const lanes = (await inOwnContext(async () => describer?.[by]?.(text, limit))) ?? [];
     await this.names.of(lanes.map(({ lane }) => ({ channel, lane })));
     return lanes.map(({ lane, isExact }) => ({ receiver: this.names.named({ channel, lane }), isExact }));

@@ -14,21 +14,21 @@ import {
   pausedAsCopy,
   Queue,
   QueueSchema,
-  readByPg,
+  resolveWithPg,
   readOnlyObstacle,
   readServer,
   readSystemIdentifier,
   refusedSettings,
   SchemaBehindError,
-  type Server,
+  type ServerProperties,
   WakeUps,
   WorkerDatabase,
 } from '../../../queue/src';
 import { overdueSql } from '../../../monitoring/src';
 import { secondMs } from '../../../utils/src';
 import { onlyRow } from '../only-row';
-import type { OwnPauseFacts } from '../situation/facts/facts';
-import { ownPausesSql } from '../situation/facts/facts.sql';
+import type { SelfPauseFacts } from '../situation/facts/facts';
+import { selfPausesSql } from '../situation/facts/facts.sql';
 import { firstLine, plainLine } from '../situation/text/first-line';
 import { checksOmitted } from '../situation/rules/finding';
 import { judge } from '../situation/rules/judge';
@@ -36,8 +36,8 @@ import { QueueState } from '../situation/queue-state';
 import {
   pausedObstacle,
   type PauseRow,
-  pausesOfSql,
-  unknownAfter,
+  channelPausesSql,
+  unknownAfterSeconds,
   unknownChannelsSql,
 } from '../situation/facts/queue-watch';
 import type { Situation } from '../situation/situation';
@@ -66,7 +66,7 @@ export class Doctor {
 
   /** Runs all checks and returns their findings. Skips the checks that an earlier problem makes pointless. */
   async examine(): Promise<Finding[]> {
-    let server: Server;
+    let server: ServerProperties;
     try {
       server = await readServer(this.database);
     } catch (error) {
@@ -101,8 +101,8 @@ export class Doctor {
   }
 
   /** Reports the server, database, user and TLS mode of the connection. */
-  private checkConnection({ version }: Server): Verdicts {
-    const { host, database, user, ssl } = readByPg(this.queue.connection) ?? {};
+  private checkConnection({ version }: ServerProperties): Verdicts {
+    const { host, database, user, ssl } = resolveWithPg(this.queue.connection) ?? {};
     const isVerified = typeof ssl !== 'object' || ssl.rejectUnauthorized !== false;
     const tlsCaveat = isVerified ? '' : ', without verifying the certificate';
     const tls = ssl ? `with TLS${tlsCaveat}` : 'without TLS';
@@ -189,7 +189,7 @@ export class Doctor {
    * transports. Channels with the same problem share one verdict.
    */
   private async checkSelfImposedPauses(listed: readonly PauseRow[]): Promise<Verdicts> {
-    const selfImposed = await this.database.rows<OwnPauseFacts>(ownPausesSql(this.queue.schema));
+    const selfImposed = await this.database.rows<SelfPauseFacts>(selfPausesSql(this.queue.schema));
     const adviceByProblem = new Map(selfImposed.map((pause) => [pause.problem, pause.advice]));
     for (const { channel, reason, problem: text } of selfImposed) {
       if (listed.some((pause) => pause.channel === channel && pause.reason === reason)) adviceByProblem.delete(text);
@@ -221,7 +221,7 @@ export class Doctor {
       const overdueSeconds = Math.round(activity.overdue ?? 0);
       const isHandlers = channel === handlersChannel;
       const due = `A delivery of ${isHandlers ? 'a handler' : `channel "${channel}"`} has been due for ${overdueSeconds} s`;
-      if (!activity.active && overdueSeconds > unknownAfter + options.pollInterval / secondMs) {
+      if (!activity.active && overdueSeconds > unknownAfterSeconds + options.pollInterval / secondMs) {
         const action = isHandlers
           ? unrunHandlerAdvice
           : `Start a process that has the channel's class and workers, and whose option run includes it. If the channel was removed, use the command "delete-channel ${channel}".`;
@@ -241,7 +241,7 @@ export class Doctor {
   /** Returns the problems that the dashboard reports about handlers and the processes that run them. */
   private async handlerProblems(): Promise<Situation[]> {
     const situation = judge(await this.state.load());
-    const usualWaitMs = unknownAfter * 1_000 + this.queue.options.pollInterval;
+    const usualWaitMs = unknownAfterSeconds * 1_000 + this.queue.options.pollInterval;
     return [situation, ...situation.further].filter(({ kind, harm, handler, error, since, at }) => {
       if (kind === 'obstacle' && (error === 'no_answer' || error === checksOmitted)) return true;
       if (harm === 'at_risk') return kind !== 'sender_fails';
@@ -257,7 +257,7 @@ export class Doctor {
 
   /** Reads the pauses that stop these channels. */
   private readPauses(channels: readonly string[]): Promise<PauseRow[]> {
-    return this.database.rows<PauseRow>(pausesOfSql(this.queue.schema), [channels]);
+    return this.database.rows<PauseRow>(channelPausesSql(this.queue.schema), [channels]);
   }
 }
 
@@ -272,7 +272,7 @@ const situationToVerdict = (situation: Situation): Verdict => ({
 });
 
 /** Checks the server's encoding and settings, and that it accepts writes. */
-function checkSettings(server: Server): Verdicts {
+function checkSettings(server: ServerProperties): Verdicts {
   const found = [
     encodingObstacle(server),
     ...refusedSettings(server),

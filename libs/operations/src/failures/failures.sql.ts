@@ -1,4 +1,4 @@
-import { handlerNameSql, lastFailureSql, ofHandlers, shutdownKind } from '../../../queue/src';
+import { handlerNameSql, lastFailureSql, isHandlerChannelSql, shutdownKind } from '../../../queue/src';
 import { incomingChannelSql, shownChannelSql } from '../find/incoming.sql';
 import { pendingRanges } from '../find/pending.sql';
 
@@ -126,8 +126,8 @@ WITH RECURSIVE ${hasLane ? laneFailuresCtes(schema, isHandler) : channelFailures
          bool_or(d.capped) AS capped,
          max(a.ended_at) AS "lastAt",
          coalesce($2::text, CASE WHEN min(d.lane) = max(d.lane) THEN nullif(min(d.lane), '') END) AS lane,
-         CASE WHEN ${ofHandlers('d.channel')} AND min(${handlerName}) = max(${handlerName}) THEN min(${handlerName}) END AS handler,
-         $5::boolean AND (${ofHandlers('d.channel')} OR a.place IS NOT NULL OR max(d.lane) = '') AS is_first,
+         CASE WHEN ${isHandlerChannelSql('d.channel')} AND min(${handlerName}) = max(${handlerName}) THEN min(${handlerName}) END AS handler,
+         $5::boolean AND (${isHandlerChannelSql('d.channel')} OR a.place IS NOT NULL OR max(d.lane) = '') AS is_first,
          count(*) FILTER (WHERE d.status = 'pending')::integer AS retrying,
          count(*) FILTER (WHERE d.status = 'failed')::integer AS failed,
          (array_agg(d.id ORDER BY a.ended_at DESC NULLS LAST))[1] AS id

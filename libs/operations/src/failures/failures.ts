@@ -78,7 +78,7 @@ export class Failures {
     if (optionalText(filter.lane, 'lane') !== null && requestedChannel === null) {
       throw new InvalidRequestError('channel', 'must be given with a lane');
     }
-    const { lane: resolvedLane } = await this.receivers.resolved(filter);
+    const { lane: resolvedLane } = await this.receivers.withResolvedLane(filter);
     const values = [
       requestedChannel,
       resolvedLane ?? null,

@@ -1,5 +1,5 @@
 import { closest } from 'fastest-levenshtein';
-import { type Duration, type FieldKinds, type FieldOptions } from '../../../options/src';
+import { type Duration, type FieldKinds, type ReadFieldsOptions } from '../../../options/src';
 import {
   type DeliveryStatus,
   deliveryStatuses,
@@ -38,7 +38,7 @@ export function refuseUnknownKeys(input: object, known: readonly string[]): void
  * @throws InvalidRequestError
  */
 export function checkLimit(limit: unknown, defaultLimit: number, maxLimit: number): number {
-  return limit === undefined ? defaultLimit : read.whole(limit, 'limit', 1, maxLimit);
+  return limit === undefined ? defaultLimit : read.wholeNumber(limit, 'limit', 1, maxLimit);
 }
 
 /** Position in a list: the last row of the previous page, with its creation time in µs since 1970. */
@@ -86,7 +86,7 @@ export function optionalInstant(value: unknown, path: string): Date | null {
  *
  * @throws InvalidRequestError
  */
-export function actorOf(options: { readonly actor: string }): string {
+export function readActor(options: { readonly actor: string }): string {
   const { actor } = Object(options) as { actor?: unknown };
   const rule = 'must be the name of the user, in 1 to 200 characters';
   if (typeof actor !== 'string' || actor.length < 1 || actor.length > 200) throw new InvalidRequestError('actor', rule);
@@ -271,7 +271,7 @@ export const isInstant = (name: string): boolean => conditionKinds[name] === 'ti
  *
  * @throws InvalidRequestError
  */
-export const readConditions = (input: unknown, options?: FieldOptions): DeliveryConditions =>
+export const readConditions = (input: unknown, options?: ReadFieldsOptions): DeliveryConditions =>
   read.fields(input, conditionKinds, options) as DeliveryConditions;
 
 /** Whether only deliveries of handlers can match. */
@@ -289,7 +289,7 @@ const situationStateLists = ['running,due,retrying', 'running,due'];
  *
  * @throws InvalidRequestError
  */
-export function statesOf(
+export function selectedStates(
   conditions: DeliveryConditions,
   kind?: keyof typeof changeableStatuses,
 ): PendingState[] | undefined {
@@ -312,7 +312,7 @@ export function checkConditions(conditions: DeliveryConditions): void {
   if (status !== undefined && !deliveryStatuses.includes(status)) {
     throw new InvalidRequestError('status', `must be one of ${deliveryStatuses.join(', ')}`);
   }
-  if (statesOf(conditions) && status !== undefined && status !== 'pending') {
+  if (selectedStates(conditions) && status !== undefined && status !== 'pending') {
     throw new InvalidRequestError(
       'state',
       `must be left out with the status ${status}: only pending deliveries have a state`,
@@ -366,7 +366,7 @@ export function requireConditions(conditions: DeliveryConditions, kind: keyof ty
       `must be ${states.join(' or ')}: only those can be ${pastParticiples[kind]}`,
     );
   }
-  const pending = statesOf(conditions, kind);
+  const pending = selectedStates(conditions, kind);
   if (pending && kind === 'retry') {
     throw new InvalidRequestError(
       'state',

@@ -75,7 +75,7 @@ export class DeliveryFinder {
       ...purpose,
       revivable: purpose.kind === 'retry' ? await this.revivable.names() : [],
     };
-    const resolvedConditions = ofTenant in conditions ? conditions : await this.receivers.resolved(conditions);
+    const resolvedConditions = ofTenant in conditions ? conditions : await this.receivers.withResolvedLane(conditions);
     const eventId = conditions.eventId === undefined ? undefined : read.id(conditions.eventId, 'eventId');
     return (more) =>
       new Selection(this.queue.schema, { ...resolvedConditions, eventId, ...more }, recipientPatterns, fullPurpose);
@@ -164,7 +164,7 @@ export class DeliveryFinder {
   }
 
   /** Reads what keeps each delivery from running, by id. Deliveries that ended without an error have no entry. */
-  async hindrancesOf(
+  async readHindrances(
     deliveries: readonly Pick<DeliverySummary, 'id' | 'status' | 'lastError'>[],
   ): Promise<ReadonlyMap<string, Hindrance>> {
     const ids = deliveries

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { MAX } from 'uuid';
-import { uuidIn } from '../../../options/src';
+import { parseUuid } from '../../../options/src';
 import {
   type ChannelDescriber,
   ChannelRegistry,
@@ -47,7 +47,7 @@ export type MessageField = (typeof searchedFields)[number];
 export function matchedField(message: ChannelMessage | MessageView, text: string): MessageField | undefined {
   return searchedFields.find((field) => {
     const value = message[field];
-    if (field === 'id' && uuidIn(text) !== undefined) return uuidIn(value) === uuidIn(text);
+    if (field === 'id' && parseUuid(text) !== undefined) return parseUuid(value) === parseUuid(text);
     return field === 'title' ? value?.toLowerCase() === text.toLowerCase() : value === text;
   });
 }
@@ -90,7 +90,7 @@ export class MessageSearch {
   /** Runs the query in each channel that implements a message search, and returns all results. */
   async searchInChannels(query: MessageQuery): Promise<ChannelMessage[]> {
     const ask = async (channel: string): Promise<ChannelMessage[]> => {
-      const found = await inOwnContext(async () => this.channels.describerOf(channel)!.find!(query));
+      const found = await inOwnContext(async () => this.channels.getDescriber(channel)!.find!(query));
       return found.filter(({ deliveryIds }) => deliveryIds.length > 0).map((message) => ({ ...message, channel }));
     };
     return (await Promise.all(this.channelsWithSearch().map(ask))).flat();
@@ -98,7 +98,7 @@ export class MessageSearch {
 
   /** Returns the names of the channels that implement a message search. */
   private channelsWithSearch(): string[] {
-    return this.channels.described().filter((channel) => this.channels.describerOf(channel)?.find !== undefined);
+    return this.channels.describedNames().filter((channel) => this.channels.getDescriber(channel)?.find !== undefined);
   }
 
   /** Finds messages by the names, such as subjects and keys, that were indexed when they were recorded. */
@@ -132,7 +132,7 @@ export class MessageSearch {
       this.groupIntoMessages((await this.finder.list({ channel, limit: maxComparedDeliveries })).deliveries, false);
     const channels = stored
       .filter((channel) => !finding.includes(channel) && !channel.startsWith(outboxPrefix))
-      .filter((channel) => types.length > 0 || describesMore(this.channels.describerOf(channel)));
+      .filter((channel) => types.length > 0 || describesMore(this.channels.getDescriber(channel)));
     const messages = (await Promise.all(channels.slice(0, maxComparedChannels).map(readNewestMessages))).flat();
     return messages.filter(
       (message) =>
@@ -147,7 +147,7 @@ export class MessageSearch {
     deliveries: readonly DeliverySummary[],
     withSubjects: boolean,
   ): Promise<ChannelMessage[]> {
-    const descriptions = await this.descriptions.of(deliveries, { withSubjects });
+    const descriptions = await this.descriptions.describeAll(deliveries, { withSubjects });
     const messages = new Map<string, ChannelMessage>();
     for (const { id, channel } of deliveries.toSorted((a, b) => (a.id < b.id ? -1 : 1))) {
       const described = descriptions.get(id);

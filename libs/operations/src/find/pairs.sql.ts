@@ -1,4 +1,4 @@
-import { inEachIndex, unfinished, waits } from '../../../queue/src';
+import { inEachIndex, unfinished, pendingIndexes } from '../../../queue/src';
 
 /**
  * Returns a subquery for the pending deliveries of a channel, including those in flight.
@@ -15,7 +15,7 @@ export const waitingSql = (schema: string, columns: string, channel: string): st
  */
 export const waitingChannelsSql = (schema: string): string => {
   const after = (channel: string): string =>
-    `least(${[waits.plain.where, waits.inLane.where, waits.parked.where, unfinished('d')]
+    `least(${[pendingIndexes.plain.where, pendingIndexes.inLane.where, pendingIndexes.parked.where, unfinished('d')]
       .map(
         (where) =>
           `\n    (SELECT d.channel FROM ${schema}.deliveries d WHERE ${where} AND d.channel > ${channel} ORDER BY d.channel LIMIT 1)`,
@@ -58,5 +58,5 @@ export const allChannelsSql = (
  */
 export const tenantOfLaneSql = (schema: string, channel: string, lane: string): string => `coalesce(
   (SELECT nullif(known.tenant, '') FROM ${schema}.delivery_receivers known WHERE known.channel = ${channel} AND known.lane = ${lane}),
-  (SELECT d.tenant FROM ${schema}.deliveries d WHERE ${lane} <> '' AND ${waits.inLane.where} AND d.channel = ${channel} AND d.lane = ${lane} LIMIT 1),
+  (SELECT d.tenant FROM ${schema}.deliveries d WHERE ${lane} <> '' AND ${pendingIndexes.inLane.where} AND d.channel = ${channel} AND d.lane = ${lane} LIMIT 1),
   ${lane})`;

@@ -6,7 +6,7 @@ import {
   isWaiting,
   type PendingState,
   readyInKey,
-  waits,
+  pendingIndexes,
 } from '../../../queue/src';
 
 /*
@@ -33,18 +33,18 @@ interface PendingQuery {
 }
 
 /** The index range of pending deliveries that have a last error. */
-export const withError: PendingRange = { where: `d.status = 'pending' AND d.last_error IS NOT NULL` };
+export const withErrorRange: PendingRange = { where: `d.status = 'pending' AND d.last_error IS NOT NULL` };
 
 /** Returns the index ranges that together contain all pending deliveries that a statement needs. */
 export function pendingRanges(schema: string, wanted: PendingQuery): PendingRange[] {
   const { states, handler, lane } = wanted;
   if (states?.length === 1 && (handler ?? lane) === undefined) {
-    if (states[0] === 'retrying') return [withError];
+    if (states[0] === 'retrying') return [withErrorRange];
     // The first two ranges are ordered by due time.
-    if (states[0] === 'scheduled') return [waits.plain, { where: awaitsItsTime }, waits.parked];
+    if (states[0] === 'scheduled') return [pendingIndexes.plain, { where: awaitsItsTime }, pendingIndexes.parked];
   }
   const inLane = lane === undefined ? 'true' : `d.lane = ${lane}`;
-  const indexes = handler === undefined ? Object.values(waits) : rangesOfHandler(handler);
+  const indexes = handler === undefined ? Object.values(pendingIndexes) : rangesOfHandler(handler);
   const ranges = indexes.map((index) => narrowIndex(index, inLane));
   if (states === undefined || states.includes('scheduled')) return ranges;
   return [
@@ -69,12 +69,12 @@ const narrowIndex = ({ where, order }: PendingIndex, range: string): PendingInde
 /** Returns the index ranges that can hold the pending deliveries of one handler. */
 function rangesOfHandler(handler: string): PendingIndex[] {
   return [
-    waits.plain,
-    narrowIndex(waits.inLane, inTenantsOfHandler(handler)),
-    narrowIndex(waits.parked, `d.lane = ${handler}`),
-    narrowIndex(waits.ordered, inKeysOfHandler(handler, 'orderingKey')),
-    narrowIndex(waits.ordered, inKeysOfHandler(handler, 'latestOnly')),
-    narrowIndex(waits.ordered, `d.ordering_key = ${handler}`),
+    pendingIndexes.plain,
+    narrowIndex(pendingIndexes.inLane, inTenantsOfHandler(handler)),
+    narrowIndex(pendingIndexes.parked, `d.lane = ${handler}`),
+    narrowIndex(pendingIndexes.ordered, inKeysOfHandler(handler, 'orderingKey')),
+    narrowIndex(pendingIndexes.ordered, inKeysOfHandler(handler, 'latestOnly')),
+    narrowIndex(pendingIndexes.ordered, `d.ordering_key = ${handler}`),
   ];
 }
 
@@ -90,8 +90,8 @@ function withoutScheduled(
 ): PendingRange {
   const groups = order.split(', ');
   const last = groups.pop()!;
-  const wanted = order === waits.ordered.order ? isWaiting : `(${isWaiting} OR d.due_at <= now())`;
-  const index = Object.values(waits).find((candidate) => candidate.order === order)!;
+  const wanted = order === pendingIndexes.ordered.order ? isWaiting : `(${isWaiting} OR d.due_at <= now())`;
+  const index = Object.values(pendingIndexes).find((candidate) => candidate.order === order)!;
   return {
     bounds: `SELECT ${[...groups, `max(${last}) AS last`].join(', ')}
                FROM (SELECT ${order} FROM ${schema}.deliveries d

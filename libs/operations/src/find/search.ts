@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { pasted, uuidIn } from '../../../options/src';
+import { cleanPasted, parseUuid } from '../../../options/src';
 import { InvalidRequestError, OwnDatabase, Queue } from '../../../queue/src';
 import { Descriptions } from '../describe/descriptions';
 import type { MessageView } from '../describe/messages';
@@ -120,7 +120,7 @@ export class Search {
     const customer = optionalText(numberAsText(options.customer), 'customer') ?? undefined;
     optionalFlag(options.recipients, 'recipients');
     // Subjects and keys are compared exactly, and may begin with a space or a quote.
-    const cleaned = pasted(text);
+    const cleaned = cleanPasted(text);
     for (const spelling of new Set([text, cleaned || text])) {
       const found = await this.findSpelling(spelling, { ...options, customer });
       if (found.length > 0) return found;
@@ -131,9 +131,9 @@ export class Search {
   /** Runs all kinds of search for one spelling of the text, and orders their hits with exact matches first. */
   private async findSpelling(text: string, { recipients, customer, after }: SearchOptions): Promise<SearchHit[]> {
     const isNarrowed = customer !== undefined || after !== undefined;
-    const id = uuidIn(text);
+    const id = parseUuid(text);
     // Channels put prefixes before ids, and an email's Message-ID is `<id@domain>`.
-    const embeddedId = id ?? uuidIn(text.replace(/^[a-z]{2,10}_|^<?([^@]{36})@.*$/i, '$1'));
+    const embeddedId = id ?? parseUuid(text.replace(/^[a-z]{2,10}_|^<?([^@]{36})@.*$/i, '$1'));
     const byId = embeddedId === undefined || isNarrowed ? [] : await this.findById(embeddedId);
     if (byId.length > 0) return byId;
     const channels = await this.channels.names();
@@ -163,7 +163,7 @@ export class Search {
     if (delivery) {
       const { message } = await this.descriptions.detail(await this.oneDelivery.show(delivery.id));
       const isMessage =
-        message && message.id !== delivery.id && uuidIn(message.id) === id && message.deliveries.length > 1;
+        message && message.id !== delivery.id && parseUuid(message.id) === id && message.deliveries.length > 1;
       return [isMessage ? messageHit(message, 'id') : { kind: 'delivery', id: delivery.id }];
     }
     if (rows.length === 0) return [];

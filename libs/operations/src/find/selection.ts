@@ -7,18 +7,18 @@ import {
   isOfHandler,
   isWaiting,
   type PendingState,
-  placeOf,
+  lastErrorPlaceSql,
   retryRefusal,
   runningSince,
   unfinished,
 } from '../../../queue/src';
-import { type DeliveryConditions, noPlace, ofTenant, optionalDuration, statesOf } from './conditions';
+import { type DeliveryConditions, noPlace, ofTenant, optionalDuration, selectedStates } from './conditions';
 import { eventTreeSql } from './event-tree.sql';
 import { idsBetween } from './id-range';
 import { storedChannels } from './incoming.sql';
 import { endedPairsSql, waitingChannelsSql } from './pairs.sql';
 import { tenantDeliveryIdsSql } from './named.sql';
-import { type PendingRange, pendingRanges, withError } from './pending.sql';
+import { type PendingRange, pendingRanges, withErrorRange } from './pending.sql';
 
 /** Restricts a selection to the deliveries that an operation can change, and already could at `asOf`. */
 export interface OperationScope {
@@ -110,7 +110,7 @@ export class Selection extends Parameters {
   ) {
     super();
     const { from, until, place } = conditions;
-    this.states = statesOf(conditions, purpose?.kind);
+    this.states = selectedStates(conditions, purpose?.kind);
     const status = this.states ? 'pending' : conditions.status;
     this.statuses = status === undefined ? defaultStatuses(conditions, purpose) : [status];
     this.indexedCondition = chooseIndexedCondition(conditions, this.statuses);
@@ -126,7 +126,9 @@ export class Selection extends Parameters {
     const others = [
       ...(tenant === undefined ? [] : [`d.tenant = ${this.add(tenant, 'text')}`]),
       ...[...fits].filter(([name]) => name !== this.indexedCondition).map(([, sql]) => sql),
-      ...(place === undefined ? [] : [`coalesce(${placeOf(schema)}, '${noPlace}') = ${this.add(place, 'text')}`]),
+      ...(place === undefined
+        ? []
+        : [`coalesce(${lastErrorPlaceSql(schema)}, '${noPlace}') = ${this.add(place, 'text')}`]),
       ...this.ageConditions(),
       ...(purpose ? this.changeableConditions(purpose) : []),
     ];
@@ -289,7 +291,7 @@ export class Selection extends Parameters {
 
   /** Chooses the index ranges in which the selection reads pending deliveries. */
   private ranges(maxRows: number | undefined): PendingRange[] {
-    if (this.indexedCondition === 'error') return [withError];
+    if (this.indexedCondition === 'error') return [withErrorRange];
     if (this.indexedCondition === 'orderingKey') return [{ where: `${unfinished('d')} AND d.status = 'pending'` }];
     if (this.isDirectLookup) return [{ where: `d.status = 'pending'` }];
     return pendingRanges(this.schema, {

@@ -1,5 +1,5 @@
 import { isHold } from '../../../queue/src';
-import { tickSkipped } from '../situation/rules/ticks';
+import { tickSkipped } from '../situation/rules/overdue-ticks';
 import type { Severity, Situation } from '../situation/situation';
 import type { HandlerView } from './handler';
 

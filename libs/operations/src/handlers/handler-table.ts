@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { choiceIn } from '../../../options/src';
+import { matchChoice } from '../../../options/src';
 import {
   everyChannel,
   inboxSenderOf,
@@ -60,7 +60,7 @@ export class HandlerTable {
     const requestedEvent = optionalText(filter.event, 'event');
     const all = await this.read();
     if (requestedEvent === null) return all;
-    const event = choiceIn(requestedEvent, eventsOf(all)) ?? requestedEvent;
+    const event = matchChoice(requestedEvent, handledEventTypes(all)) ?? requestedEvent;
     return all.filter(({ events }) => events.includes(event));
   }
 
@@ -114,7 +114,7 @@ export class HandlerTable {
 }
 
 /** The event types that any of these handlers runs on, sorted. */
-export const eventsOf = (handlers: readonly HandlerView[]): string[] =>
+export const handledEventTypes = (handlers: readonly HandlerView[]): string[] =>
   [...new Set(handlers.flatMap(({ events }) => events))].toSorted();
 
 const handlerMapKey = ({ channel, name }: HandlerKey): string => `${channel} ${name}`;

@@ -1,4 +1,4 @@
-import { mostCounted } from '../../../monitoring/src';
+import { maxCountedDeliveries } from '../../../monitoring/src';
 import {
   handlerChannels,
   handlerNameSql,
@@ -9,10 +9,10 @@ import {
   lastRun,
   preparedOf,
   runningSince,
-  waits,
+  pendingIndexes,
 } from '../../../queue/src';
 import { shownChannelSql, storedChannels } from '../find/incoming.sql';
-import { pendingRanges, withError } from '../find/pending.sql';
+import { pendingRanges, withErrorRange } from '../find/pending.sql';
 
 /** The maximum number of pending deliveries that are read of one index to count them by state. */
 const maxRowsPerIndex = 30_000;
@@ -34,8 +34,8 @@ const handlerColumns = `${shownChannelSql('c.channel')} AS channel, ${handlerNam
 function pendingSql(schema: string): string {
   const parts = storedHandlerChannels.flatMap((channel) => {
     const key = hasLanePerHandler(channel) ? 'd.lane' : 'd.destination';
-    const maxCounted = hasLanePerHandler(channel) ? mostCounted : maxCountedEmails;
-    return Object.values(waits).map(
+    const maxCounted = hasLanePerHandler(channel) ? maxCountedDeliveries : maxCountedEmails;
+    return Object.values(pendingIndexes).map(
       ({ where }) => `
     SELECT '${preparedOf(channel)}' AS channel, ${handlerNameSql(key)} COLLATE "default" AS name, count(*) AS total,
            count(*) FILTER (WHERE ${isScheduled}) AS later, min(d.waiting_since) FILTER (WHERE ${isScheduled}) AS next,
@@ -75,13 +75,13 @@ WITH pending AS (${pendingSql(schema)}), waiting AS (${waitingSql(schema)}), ret
   SELECT ${handlerColumns}, count(*) AS total, min(d.due_at) AS next
     FROM ${handlerChannelsTable} CROSS JOIN LATERAL (
       SELECT d.destination, d.due_at FROM ${schema}.deliveries d
-       WHERE ${withError.where} AND d.channel = c.channel AND ${inState.retrying} LIMIT ${maxRowsPerIndex}) d
+       WHERE ${withErrorRange.where} AND d.channel = c.channel AND ${inState.retrying} LIMIT ${maxRowsPerIndex}) d
    GROUP BY 1, 2
 ), failed AS (
   SELECT ${handlerColumns}, sum(d.total) AS total, bool_or(d.capped) AS capped
     FROM ${handlerChannelsTable} CROSS JOIN LATERAL (
-      SELECT d.destination, count(*) AS total, sum(count(*)) OVER () = ${mostCounted} AS capped
-        FROM (SELECT d.destination FROM ${schema}.deliveries d WHERE d.status = 'failed' AND d.channel = c.channel LIMIT ${mostCounted}) d
+      SELECT d.destination, count(*) AS total, sum(count(*)) OVER () = ${maxCountedDeliveries} AS capped
+        FROM (SELECT d.destination FROM ${schema}.deliveries d WHERE d.status = 'failed' AND d.channel = c.channel LIMIT ${maxCountedDeliveries}) d
        GROUP BY d.destination) d
    GROUP BY 1, 2
 )

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { choiceIn, pasted } from '../../../options/src';
+import { matchChoice, cleanPasted } from '../../../options/src';
 import { ChannelRegistry, hasHandlers, OwnDatabase, preparedOf, Queue } from '../../../queue/src';
 import { minuteMs, withTimeout } from '../../../utils/src';
 import { Cached } from '../cached';
@@ -81,15 +81,15 @@ export class ChannelList {
    * Cleans a filter that an operator has typed. It corrects the case of `channel`, and removes spaces and quotes that
    * were pasted with `channel`, `handler` or `error`. An unknown channel stays, since another application may have it.
    */
-  async spelled<T>(typed: T): Promise<T> {
+  async correctSpelling<T>(typed: T): Promise<T> {
     const filter = withoutPasted(typed);
     const { channel } = Object(filter) as { channel?: unknown };
     const localChannels = this.registry.names();
     if (typeof channel !== 'string' || localChannels.includes(channel)) return filter;
     read.text(channel, 'channel');
     // A clean lower-case name that matches no local channel is hardly a misspelling, so it is not worth a statement.
-    if (channel === pasted(channel).toLowerCase() && !choiceIn(channel, localChannels)) return filter;
-    return { ...filter, channel: choiceIn(channel, await this.names()) ?? channel };
+    if (channel === cleanPasted(channel).toLowerCase() && !matchChoice(channel, localChannels)) return filter;
+    return { ...filter, channel: matchChoice(channel, await this.names()) ?? channel };
   }
 
   /** Returns the last hour's chart for all channels, without outages, from the same reading as their states. */
@@ -156,7 +156,7 @@ function currentBacklog(channel: string, minutes: readonly MinuteFacts[], due: n
 function withoutPasted<T>(filter: T): T {
   const cleaned = ['handler', 'error'].flatMap((name) => {
     const value = (Object(filter) as Record<string, unknown>)[name];
-    return typeof value === 'string' ? [[name, pasted(read.text(value, name)) || value] as const] : [];
+    return typeof value === 'string' ? [[name, cleanPasted(read.text(value, name)) || value] as const] : [];
   });
   return cleaned.length === 0 ? filter : { ...filter, ...Object.fromEntries(cleaned) };
 }

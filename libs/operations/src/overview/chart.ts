@@ -138,7 +138,7 @@ export class Charts {
     const channel = optionalText(options.channel, 'channel');
     const requestedLane = optionalText(options.lane, 'lane');
     if (requestedLane !== null && channel === null) throw new InvalidRequestError('lane', 'needs its channel');
-    const lane = requestedLane && ((await this.receivers.laneOf(channel!, requestedLane)) ?? requestedLane);
+    const lane = requestedLane && ((await this.receivers.resolveLane(channel!, requestedLane)) ?? requestedLane);
     return this.cache.get(JSON.stringify([windowMs, channel, lane]), () => this.load(windowMs, channel, lane));
   }
 

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
-import { ChannelRegistry, InvalidRequestError, OwnDatabase, Queue, waits } from '../../../queue/src';
-import { causeOf, mostCounted, withWaiting } from '../../../monitoring/src';
+import { ChannelRegistry, InvalidRequestError, OwnDatabase, Queue, pendingIndexes } from '../../../queue/src';
+import { causeOf, maxCountedDeliveries, withWaiting } from '../../../monitoring/src';
 import { checkLimit, optionalFlag, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { incomingChannelSql } from '../find/incoming.sql';
 import { tenantOfLaneSql } from '../find/pairs.sql';
@@ -17,8 +17,8 @@ function incomingSql(schema: string): string {
    SELECT count(*)::integer AS waiting, min(d.waiting_since) AS oldest,
           (SELECT count(*)::integer FROM ${schema}.deliveries d WHERE d.status = 'failed' AND ${ofReceiver}) AS failed
      FROM (SELECT d.waiting_since FROM ${schema}.deliveries d
-            WHERE ${waits.ordered.where} AND ${ofReceiver} AND d.ordering_key = r.lane
-            LIMIT ${mostCounted}) d`;
+            WHERE ${pendingIndexes.ordered.where} AND ${ofReceiver} AND d.ordering_key = r.lane
+            LIMIT ${maxCountedDeliveries}) d`;
 }
 
 /**
@@ -81,7 +81,7 @@ export class ReceiverList {
     refuseUnknownKeys(target, ['channel', 'lane']);
     const channel = optionalText(target.channel, 'channel');
     if (!channel) throw new InvalidRequestError('channel', 'must name a channel');
-    const { lane } = await this.finder.resolved({ channel, lane: optionalText(target.lane, 'lane') ?? '' });
+    const { lane } = await this.finder.withResolvedLane({ channel, lane: optionalText(target.lane, 'lane') ?? '' });
     const [found] = await this.read([channel, lane, false, 1]);
     return found!;
   }
@@ -102,7 +102,7 @@ export class ReceiverList {
         ...row,
         cause: isRemoved(row)
           ? ('disabled' as const)
-          : row.failingSince && causeOf(row.lastError ?? '', this.channels.describerOf(channel)?.disabledErrors),
+          : row.failingSince && causeOf(row.lastError ?? '', this.channels.getDescriber(channel)?.disabledErrors),
         pauses: pauses.filter((pause) => pause.channel === channel && (pause.lane === null || pause.lane === lane)),
       };
     });

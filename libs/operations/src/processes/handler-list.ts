@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { choiceIn, didYouMean } from '../../../options/src';
+import { matchChoice, didYouMean } from '../../../options/src';
 import {
   type HandlerTiming,
   hasLaneInEveryRelease,
@@ -76,7 +76,7 @@ export class HandlerList {
    *
    * @param isNeeded must be true for at least one handler of this process, or nothing is stored
    */
-  async introduce(isNeeded: (handler: LocalHandler) => boolean): Promise<void> {
+  async reportLocalHandlers(isNeeded: (handler: LocalHandler) => boolean): Promise<void> {
     const { start, options } = this.queue;
     if (start.isComplete || !start.hasTables || options.passive || !this.known.local.some(isNeeded)) return;
     await this.reports.report();
@@ -90,7 +90,7 @@ export class HandlerList {
 
   /** Finds the handler with exactly this channel and name. */
   async one(channel: string, name: string): Promise<ListedHandler | undefined> {
-    await this.introduce((handler) => handler.name === name);
+    await this.reportLocalHandlers((handler) => handler.name === name);
     return (await this.all()).find((handler) => handler.channel === channel && handler.name === name);
   }
 
@@ -100,10 +100,10 @@ export class HandlerList {
    * @throws InvalidRequestError that lists the known handlers
    */
   async named(requestedName: unknown): Promise<ListedHandler[]> {
-    await this.introduce(({ name }) => choiceIn(requestedName, [name]) !== undefined);
+    await this.reportLocalHandlers(({ name }) => matchChoice(requestedName, [name]) !== undefined);
     const all = await this.all();
     const names = [...new Set(all.map(({ name }) => name))];
-    const found = choiceIn(requestedName, names);
+    const found = matchChoice(requestedName, names);
     if (found !== undefined) return all.filter(({ name }) => name === found);
     const listed = names.slice(0, maxNamesInError).join(', ') + (names.length > maxNamesInError ? ', …' : '');
     const known = names.length > 0 ? `one of ${listed}${didYouMean(requestedName, names)}` : 'known, and none is yet';

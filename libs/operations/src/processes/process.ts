@@ -44,7 +44,7 @@ export function unsubscribedText({ ended, kept, cancelled }: Unsubscribed): stri
 }
 
 /** Returns the names of the handlers that a process runs, and of the other channels that it sends. */
-export const workOf = ({ handlers, channels }: ProcessView): string[] => [
+export const processWorkload = ({ handlers, channels }: ProcessView): string[] => [
   ...handlers.filter(({ runs }) => runs).map(({ name, subscribed }) => (subscribed ? `${name} (subscribed)` : name)),
   ...channels.filter((name) => !handlers.some(({ channel }) => channel === name)),
 ];

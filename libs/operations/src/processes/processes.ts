@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import { OwnDatabase, Queue, unsubscribe, type Unsubscribed } from '../../../queue/src';
-import { actorOf } from '../find/conditions';
+import { readActor } from '../find/conditions';
 import { read } from '../find/read';
 import { HandlerList } from './handler-list';
 import type { ProcessView } from './process';
@@ -47,7 +47,7 @@ export class Processes {
 
   /** Ends the subscriptions of a handler that no live process declares, cancels their deliveries, and audits that. */
   async unsubscribe(handlerName: string, options: { readonly actor: string }): Promise<Unsubscribed> {
-    const actor = actorOf(options);
+    const actor = readActor(options);
     const { name: handler, channel } = (await this.handlers.named(handlerName))[0]!;
     return this.database.transaction(async (run) => {
       const result = await unsubscribe(run, this.queue.schema, handler);

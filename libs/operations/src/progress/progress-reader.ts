@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { didYouMean, uuidIn } from '../../../options/src';
+import { didYouMean, parseUuid } from '../../../options/src';
 import {
   ChannelRegistry,
   DeliveryNotFoundError,
@@ -36,7 +36,7 @@ export class ProgressReader {
 
   async readProgress(givenId: unknown, givenNames: unknown): Promise<EventProgress> {
     const names = readNames(givenNames);
-    const eventId = uuidIn(givenId);
+    const eventId = parseUuid(givenId);
     if (eventId === undefined) {
       throw eventNotFound(String(givenId), 'Pass the eventId that emit or record returned.');
     }

@@ -1,4 +1,4 @@
-import { handlerNameSql, ofHandlers, replacedBySql } from '../../../queue/src';
+import { handlerNameSql, isHandlerChannelSql, replacedBySql } from '../../../queue/src';
 import { shownChannelSql } from '../find/incoming.sql';
 import type { EventProgress } from './event-progress';
 
@@ -34,7 +34,7 @@ export interface ProgressRow extends Catalog {
  * The handler of the delivery `d`, or else its channel. The lane can't tell, because older releases store emails
  * without one.
  */
-const nameSql = `CASE WHEN ${ofHandlers(shownChannelSql('d.channel'))} THEN ${handlerNameSql('d.destination')} ELSE d.channel END`;
+const nameSql = `CASE WHEN ${isHandlerChannelSql(shownChannelSql('d.channel'))} THEN ${handlerNameSql('d.destination')} ELSE d.channel END`;
 
 /**
  * An SQL expression for the status of the delivery `d`, or `skipped`. A success clears `last_error`, and a skip stores

@@ -5,7 +5,7 @@ import { numberAsText, read } from '../find/read';
 import { idsAround, idsBetween } from '../find/id-range';
 import { onlyRow } from '../only-row';
 import { type ListedHandler, HandlerList } from '../processes/handler-list';
-import { addSkips, judgeEvents, maxScannedEvents, nextEvents, type EventRange } from './event-walk';
+import { addSkips, judgeEvents, maxScannedEvents, nextEvents, type EventRange } from './event-range';
 import { noSkips, type ReplayPreview, type ReplayRequest } from './replay';
 import {
   type StoredPeriod,
@@ -14,7 +14,7 @@ import {
   subjectLimitWarning,
   replayWarnings,
   whyNoReplay,
-} from './replay-words';
+} from './replay-text';
 import { StaleEvents, type Staleness } from './stale-events';
 
 /** The maximum time for counting the events of a replay. */

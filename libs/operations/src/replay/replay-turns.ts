@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import { codeOf, incomingOf, OwnDatabase, Queue, WakeUps, type WorkerStatement } from '../../../queue/src';
 import { onlyRow } from '../only-row';
-import { addSkips, judgeEvents, nextEvents, type EventRange } from './event-walk';
+import { addSkips, judgeEvents, nextEvents, type EventRange } from './event-range';
 import type { ReplaySkips } from './replay';
 import {
   advanceSql,
@@ -10,7 +10,7 @@ import {
   lockEventsSql,
   queueSql,
   lockDueReplaySql,
-  turnSize,
+  maxDeliveriesPerTurn,
   postponeReplaySql,
 } from './replay.sql';
 
@@ -55,7 +55,8 @@ export class ReplayTurns {
         return lockedReplay && this.advance(run, lockedReplay);
       }, turnTimeoutMs);
       // Wake the workers even without new deliveries, because a preparation may have found the handler locked.
-      if (lockedReplay && lockedReplay.waiting <= turnSize) this.wakeUps.changed(incomingOf(lockedReplay.channel));
+      if (lockedReplay && lockedReplay.waiting <= maxDeliveriesPerTurn)
+        this.wakeUps.changed(incomingOf(lockedReplay.channel));
       return queued;
     } catch (error) {
       const failedReplay = lockedReplay;
@@ -73,8 +74,8 @@ export class ReplayTurns {
   /** Queues the next events of a locked replay, and stores its position. Returns the number of new deliveries. */
   private async advance(run: WorkerStatement, replay: LockedReplay): Promise<number> {
     const { schema } = this.queue;
-    if (replay.waiting > turnSize) return this.postpone(run, replay, minDelaysMs.handler);
-    const page = await nextEvents(run, schema, replay, turnSize);
+    if (replay.waiting > maxDeliveriesPerTurn) return this.postpone(run, replay, minDelaysMs.handler);
+    const page = await nextEvents(run, schema, replay, maxDeliveriesPerTurn);
     if (page.ids.length > 0 && !(await this.lockHandler(run, replay))) {
       return this.postpone(run, replay, minDelaysMs.lock);
     }

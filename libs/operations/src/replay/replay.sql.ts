@@ -1,16 +1,16 @@
-import { isPayloadErased } from './event-walk';
+import { isPayloadErased } from './event-range';
 
 /**
  * The maximum number of deliveries that a replay queues per turn. A turn adds none while more than this many are
  * waiting, so at most twice as many wait.
  */
-export const turnSize = 500;
+export const maxDeliveriesPerTurn = 500;
 
 /** The SQL columns of a `Replay`, from the row `r`. */
 const replayColumns = `r.id, r.channel, r.handler, r.since AS "from", r.until, r.subject, r.again, r.actor,
        CASE WHEN r.ended_at IS NULL THEN 'running' WHEN r.stopped_by IS NULL THEN 'done' ELSE 'stopped' END AS status,
        r.expected, r.capped, r.queued, r.skipped,
-       r.ended_at IS NULL AND r.waiting > ${turnSize} AND r.moved_at < now() - interval '10 s' AS stalled,
+       r.ended_at IS NULL AND r.waiting > ${maxDeliveriesPerTurn} AND r.moved_at < now() - interval '10 s' AS stalled,
        r.started_at AS "startedAt", r.ended_at AS "endedAt", r.stopped_by AS "stoppedBy"`;
 
 /** Lists replays: running ones first, then the newest. $1 id and $2 handler, which may be null · $3 maximum number */
@@ -110,7 +110,7 @@ SELECT id, event_id, $3, $5::jsonb->>type, $4::text, $4::text, $4::text, ordinal
 export const advanceSql = (schema: string): string => `
 UPDATE ${schema}.delivery_replays r
    SET queued = r.queued + cardinality($2::uuid[]), skipped = $3, after_id = coalesce($4::uuid, r.after_id), waiting = 0,
-       latest = CASE WHEN $4 IS NULL THEN '{}' WHEN $2 = '{}' THEN r.latest ELSE ($2 || r.latest)[:${2 * turnSize}] END,
+       latest = CASE WHEN $4 IS NULL THEN '{}' WHEN $2 = '{}' THEN r.latest ELSE ($2 || r.latest)[:${2 * maxDeliveriesPerTurn}] END,
        moved_at = clock_timestamp(), next_at = now() + cardinality($2) * r.gap_ms * interval '1 ms',
        ended_at = CASE WHEN $4 IS NULL THEN clock_timestamp() END
  WHERE r.id = $1`;

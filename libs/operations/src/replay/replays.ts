@@ -3,7 +3,7 @@ import { v7 as uuidv7 } from 'uuid';
 import { OwnDatabase, Queue } from '../../../queue/src';
 import { optionalDelay } from '../background/delay';
 import { OperationRunner } from '../background/operation-runner';
-import { actorOf, checkLimit, isUuid, optionalText, refuseUnknownKeys } from '../find/conditions';
+import { readActor, checkLimit, isUuid, optionalText, refuseUnknownKeys } from '../find/conditions';
 import { read } from '../find/read';
 import { onlyRow } from '../only-row';
 import { noSkips, type Replay, type ReplayOptions, type ReplayPreview, type ReplayRequest } from './replay';
@@ -31,7 +31,7 @@ export class Replays {
 
   /** Stores a new replay, runs a first turn, and leaves the rest to the background. */
   async begin(request: ReplayRequest, options: ReplayOptions): Promise<Replay & Pick<ReplayPreview, 'warnings'>> {
-    const actor = actorOf(options);
+    const actor = readActor(options);
     refuseUnknownKeys(options, ['actor', 'over']);
     const over = optionalDelay(options.over, 'over') ?? 0;
     const { handler, eventId, range, preview } = await this.planner.plan(request);
@@ -55,7 +55,7 @@ export class Replays {
   }
 
   async stop(id: string, options: { readonly actor: string }): Promise<Replay> {
-    const actor = actorOf(options);
+    const actor = readActor(options);
     await this.getById(id);
     await this.database.transaction((run) => run(stopSql(this.queue.schema), [id, actor, uuidv7()]), changeTimeoutMs);
     return this.getById(id);

@@ -1,6 +1,6 @@
 import { MAX } from 'uuid';
 import type { HandlerTiming, LocalHandler, LocalSource, WorkerStatement } from '../../../queue/src';
-import { type JudgedEvent, judgeEvents, nextEvents, type EventRange } from './event-walk';
+import { type JudgedEvent, judgeEvents, nextEvents, type EventRange } from './event-range';
 
 /** The number of events that a replay would give to the handler too late or out of order. */
 export interface StaleCount {

@@ -1,8 +1,8 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
-import { choiceIn, didYouMean } from '../../../options/src';
+import { matchChoice, didYouMean } from '../../../options/src';
 import { incomingOf, OwnDatabase, Queue, WakeUps } from '../../../queue/src';
-import { actorOf, refuseUnknownKeys } from '../find/conditions';
+import { readActor, refuseUnknownKeys } from '../find/conditions';
 import { read } from '../find/read';
 import { onlyRow } from '../only-row';
 import { HandlerList, lacksLane } from '../processes/handler-list';
@@ -25,13 +25,13 @@ export class Schedules {
   ) {}
 
   async list(): Promise<ScheduleView[]> {
-    await this.handlers.introduce(({ schedule }) => schedule !== undefined);
+    await this.handlers.reportLocalHandlers(({ schedule }) => schedule !== undefined);
     return this.database.read((run) => readSchedules(run, this.queue.schema));
   }
 
   /** Records an extra tick for a scheduled handler, and warns if the run has to wait. */
   async runNow(name: string, options: { readonly actor: string; readonly channel?: string }): Promise<ExtraRun> {
-    const actor = actorOf(options);
+    const actor = readActor(options);
     refuseUnknownKeys(options, ['actor', 'channel']);
     const { channel, handler, paused } = await this.findSchedule(name, options.channel);
     const listed = paused ? await this.handlers.one(channel, handler) : undefined;
@@ -54,7 +54,7 @@ export class Schedules {
   private async findSchedule(input: unknown, channel: string | undefined): Promise<ScheduleView> {
     const all = await this.list();
     const names = [...new Set(all.map(({ handler }) => handler))];
-    const name = choiceIn(input, names);
+    const name = matchChoice(input, names);
     if (name === undefined) {
       const listed = names.slice(0, maxNamesInError).join(', ') + (names.length > maxNamesInError ? ', …' : '');
       const known = names.length > 0 ? `: one of ${listed}${didYouMean(input, names)}` : ', and none has one yet';

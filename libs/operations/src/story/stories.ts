@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { pasted, uuidIn } from '../../../options/src';
+import { cleanPasted, parseUuid } from '../../../options/src';
 import {
   ChannelRegistry,
   inboxSenderOf,
@@ -51,7 +51,7 @@ export class Stories {
     const { after } = options;
     if (after !== undefined && !isUuid(after)) throw new InvalidRequestError('after', 'must be the `next` of a story');
     // A subject may begin with a space or a quote, so the text is first taken as it is.
-    for (const spelling of new Set([text, text.trim(), pasted(text), uuidIn(text) ?? text])) {
+    for (const spelling of new Set([text, text.trim(), cleanPasted(text), parseUuid(text) ?? text])) {
       const places = await this.places.findPage(spelling, after);
       if (!places) continue;
       return {
@@ -62,7 +62,7 @@ export class Stories {
       };
     }
     // A recorded subject can have any length, so the limit applies only to a text that names nothing.
-    return { text: storedName(pasted(readSearchText(text)) || text), entries: [], next: null, isCut: false };
+    return { text: storedName(cleanPasted(readSearchText(text)) || text), entries: [], next: null, isCut: false };
   }
 
   /** Reads the events and deliveries of a page of a story, and returns them as entries, oldest first. */
@@ -138,8 +138,8 @@ export class Stories {
   ): Promise<Map<string, ChannelMessage>> {
     const publishedDeliveries = ids
       .flatMap((id) => stored.get(id) ?? [])
-      .filter(({ channel }) => this.channels.describerOf(channel)?.find !== undefined);
-    const described = await this.descriptions.of(publishedDeliveries, { inDetail: true, withSubjects: false });
+      .filter(({ channel }) => this.channels.getDescriber(channel)?.find !== undefined);
+    const described = await this.descriptions.describeAll(publishedDeliveries, { inDetail: true, withSubjects: false });
     const messages = new Map<string, ChannelMessage>();
     for (const { id, channel } of publishedDeliveries) {
       const { deliveryIds = [], ...message } = described.get(id) ?? {};

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { MAX } from 'uuid';
-import { uuidIn } from '../../../options/src';
+import { parseUuid } from '../../../options/src';
 import { digestOf, OwnDatabase, Queue, storedName } from '../../../queue/src';
 import { type ChannelMessage, firstDeliveryId } from '../describe/descriptions';
 import { matchedField, MessageSearch } from '../find/message-search';
@@ -76,7 +76,7 @@ export class StoryPlaces {
   /** Finds the events and deliveries that have the text as an indexed name or as their id. */
   private async findByName(text: string, before: string): Promise<StoryNode[]> {
     const { schema } = this.queue;
-    const id = uuidIn(text);
+    const id = parseUuid(text);
     return this.database.read(async (run) => [
       ...(await run<StoryNode>(nodesByNameSql(schema, maxNameMatches), [storedName(text), digestOf(text), before])),
       ...(id === undefined ? [] : await run<StoryNode>(nodeByIdSql(schema), [id, before])),

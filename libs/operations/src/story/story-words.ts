@@ -26,7 +26,7 @@ const uuidPattern = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i;
  * Returns the labels of a delivery in a story: who gets it, and through which channel. A handler is shown by its name,
  * without the event that it listens to.
  */
-export function recipientWords({ receiver, destination }: MessageDelivery): { name: string; channel: string } {
+export function recipientLabels({ receiver, destination }: MessageDelivery): { name: string; channel: string } {
   const { channel, lane, name } = receiver;
   const handler = handlerChannels.includes(channel) ? (lane ?? (destination && handlerNameOf(destination))) : undefined;
   // A UUID tells the reader of a story nothing. The delivery's own page has it.
@@ -47,12 +47,12 @@ const entryVerbs: Readonly<Record<StoryEntry['kind'], string>> = {
  * Returns the parts of a story entry's heading, such as `Recorded`, `order_paid` and `by payments`. `note` is the
  * entry's key or subject, unless the story is named after it.
  */
-export function entryWords(
+export function entryHeading(
   { kind, title, sender, causedBy, key, subject }: StoryEntry,
   story: Story,
 ): { verb: string; title: string | null; origin: string | null; note: string | null } {
-  const cause = causedBy === null ? undefined : deliveriesIn(story).find(({ id }) => id === causedBy);
-  const by = cause ? `by ${recipientWords(cause).name}` : causedBy && 'by a handler';
+  const cause = causedBy === null ? undefined : storyDeliveries(story).find(({ id }) => id === causedBy);
+  const by = cause ? `by ${recipientLabels(cause).name}` : causedBy && 'by a handler';
   const note = kind === 'received' ? key : subject;
   return {
     verb: entryVerbs[kind],
@@ -66,7 +66,7 @@ export function entryWords(
  * The statuses that the deliveries of a large event have, each with words such as `1,900 pending`. Empty if they
  * weren't counted.
  */
-export function countWords({ counts }: StoryEntry): { status: DeliveryStatus; words: string }[] {
+export function statusCountLabels({ counts }: StoryEntry): { status: DeliveryStatus; words: string }[] {
   if (counts === undefined) {
     return [];
   }
@@ -82,32 +82,33 @@ export const countsLabel = 'All deliveries that followed from this event';
  * Says how many deliveries a story entry neither lists nor counts, such as `3 deliveries no longer kept`. The text is
  * empty if there are none.
  */
-export function unlistedWords(entry: StoryEntry): string {
+export function unlistedDeliveriesText(entry: StoryEntry): string {
   const { deliveries, omitted, deleted } = entry;
   const count = (number: number, more = ''): string => `${number} ${more}${number === 1 ? 'delivery' : 'deliveries'}`;
   if (deliveries.length + omitted + deleted === 0) return 'No deliveries';
-  const isUncounted = omitted > 0 && countWords(entry).length === 0;
+  const isUncounted = omitted > 0 && statusCountLabels(entry).length === 0;
   return [isUncounted && `${count(omitted, 'more ')} not shown`, deleted > 0 && `${count(deleted)} no longer kept`]
     .filter(Boolean)
     .join(', ');
 }
 
 /** The notice on a page of a story that leaves out entries or deliveries. */
-export const cutWords = 'This story is too large to show all of it.';
+export const truncatedStoryNotice = 'This story is too large to show all of it.';
 
 /** Returns all deliveries that a page of a story lists. */
-export const deliveriesIn = ({ entries }: Story): MessageDelivery[] => entries.flatMap(({ deliveries }) => deliveries);
+export const storyDeliveries = ({ entries }: Story): MessageDelivery[] =>
+  entries.flatMap(({ deliveries }) => deliveries);
 
 /**
  * Whether a story adds anything to the results of a search. It doesn't if it has only webhooks that no handler has
  * published, because the search shows those just as well.
  */
-export const isWorthTelling = ({ entries }: Story): boolean =>
+export const addsToSearchResults = ({ entries }: Story): boolean =>
   entries.some(({ kind, causedBy }) => kind !== 'published' || causedBy !== null);
 
 /** The hits of a search that a story neither shows nor has on its later pages. */
-export function hitsBeside(story: Story, hits: readonly SearchHit[]): SearchHit[] {
-  const shownIds = new Set(deliveriesIn(story).map(({ id }) => id));
+export function hitsOutsideStory(story: Story, hits: readonly SearchHit[]): SearchHit[] {
+  const shownIds = new Set(storyDeliveries(story).map(({ id }) => id));
   return hits.filter((hit) => {
     if (hit.kind !== 'message') return true;
     const isOlder = story.next !== null && (hit.matched === 'subject' || hit.matched === 'key');

@@ -1,5 +1,5 @@
 import { Injectable, type OnModuleDestroy } from '@nestjs/common';
-import { didYouMean, uuidIn } from '../../../options/src';
+import { didYouMean, parseUuid } from '../../../options/src';
 import {
   BatchLoader,
   codeOf,
@@ -80,7 +80,7 @@ export class Waits implements OnModuleDestroy {
     const timeoutMs = read.duration(timeout, 'timeout');
     const handler = read.text(name, 'handler');
     if (signal !== undefined && !(signal instanceof AbortSignal)) read.refuse('signal', 'must be an AbortSignal');
-    const eventId = uuidIn(id);
+    const eventId = parseUuid(id);
     if (eventId === undefined) throw this.notFoundError(String(id), handler);
     // Node warns of a leak if many waits listen to one signal.
     const wait = {

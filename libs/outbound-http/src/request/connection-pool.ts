@@ -23,14 +23,14 @@ export class ConnectionPool {
   /** Returns the most recently used idle connection to one of the attempt's checked addresses, or a new one. */
   acquire(route: Route): Connection {
     const idle = this.#takeIdle(route);
-    idle?.hold(route);
+    idle?.assign(route);
     return idle ?? this.open(route);
   }
 
   /** Creates a connection for the attempt, without looking for an idle one. */
   open(route: Route): Connection {
     const connection = new Connection(route.destination.origin, this.context, this.limits.idleTimeout);
-    connection.hold(route);
+    connection.assign(route);
     return connection;
   }
 

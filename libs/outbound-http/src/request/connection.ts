@@ -276,7 +276,7 @@ export class Connection {
   }
 
   /** Assigns the connection to an attempt. */
-  hold(route: Route): void {
+  assign(route: Route): void {
     this.#route = route;
     this.#setNextPath?.(route.destination.path);
     this.#readLimit = (this.#socket?.bytesRead ?? 0) + maxResponseBytes;

@@ -1,7 +1,7 @@
 import type { Channel } from '../channel/channel-registry';
 import { codeOf } from '../database/connection-errors';
 import type { WorkerStatement } from '../database/worker-database';
-import { handlerNameSql, ofHandlers } from '../delivery/handler-rows';
+import { handlerNameSql, isHandlerChannelSql } from '../delivery/handler-rows';
 import { inEachIndex } from '../delivery/states.sql';
 import { shutdownHooksAdvice } from '../process/shutdown-hooks';
 
@@ -54,7 +54,7 @@ function earlierLeasesSql(schema: string): string {
       WHERE d.channel = c.channel AND ${where} ORDER BY ${order} LIMIT ${maxRowsPerIndex}`,
   );
   return `
-SELECT c.channel, CASE WHEN ${ofHandlers('c.channel')} THEN ${handlerNameSql('d.destination')} END AS handler,
+SELECT c.channel, CASE WHEN ${isHandlerChannelSql('c.channel')} THEN ${handlerNameSql('d.destination')} END AS handler,
        count(*)::integer, greatest(max(d.lease_expires_at), now()) AS until
   FROM unnest($2::text[], $3::float8[]) AS c (channel, lease) CROSS JOIN LATERAL (${fronts}) d
  WHERE d.claim_token IS NOT NULL

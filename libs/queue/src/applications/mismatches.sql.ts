@@ -6,9 +6,9 @@ import {
   incomingOfSql,
   inKeysOfHandler,
   inTenantsOfHandler,
-  ofHandlers,
+  isHandlerChannelSql,
 } from '../delivery/handler-rows';
-import { headSql, inEachIndex, waits } from '../delivery/states.sql';
+import { headSql, inEachIndex, pendingIndexes } from '../delivery/states.sql';
 import { isPaused } from '../pause/channel-pauses';
 import { laneHeld } from '../pause/lane-holds.sql';
 
@@ -38,10 +38,10 @@ function pendingSampleSql(schema: string): string {
     FROM (SELECT DISTINCT h.channel, h.name FROM ${schema}.delivery_handlers h
            WHERE (${incomingOfSql('h.channel')}, h.destination) NOT IN (SELECT * FROM attended)) h
    CROSS JOIN LATERAL (
-     (${firstRowsSql(incomingOfSql('h.channel'), waits.ordered, 'd.ordering_key = h.name')}) UNION ALL
-     (${firstRowsSql('h.channel', waits.ordered, inKeysOfHandler('h.name', 'orderingKey'))}) UNION ALL
-     (${firstRowsSql('h.channel', waits.ordered, inKeysOfHandler('h.name', 'latestOnly'))}) UNION ALL
-     (${firstRowsSql('h.channel', waits.inLane, inTenantsOfHandler('h.name'))})) d`;
+     (${firstRowsSql(incomingOfSql('h.channel'), pendingIndexes.ordered, 'd.ordering_key = h.name')}) UNION ALL
+     (${firstRowsSql('h.channel', pendingIndexes.ordered, inKeysOfHandler('h.name', 'orderingKey'))}) UNION ALL
+     (${firstRowsSql('h.channel', pendingIndexes.ordered, inKeysOfHandler('h.name', 'latestOnly'))}) UNION ALL
+     (${firstRowsSql('h.channel', pendingIndexes.inLane, inTenantsOfHandler('h.name'))})) d`;
 }
 
 /**
@@ -59,7 +59,7 @@ const isOverdue = (schema: string, row: string): string => `
 /** SQL condition: a worker with the handler would have taken the delivery `d`, or the head of its key, by now. */
 const isLeftWaiting = (schema: string): string => `
   d.waiting_since < now() - interval '1 minute' AND ${isOverdue(schema, 'd')}
-  AND (d.ordering_key IS NULL OR NOT (${ofHandlers('d.channel')}) OR (${headSql(schema, `h.status = 'pending' AND ${isOverdue(schema, 'h')}`)}) IS NOT FALSE)`;
+  AND (d.ordering_key IS NULL OR NOT (${isHandlerChannelSql('d.channel')}) OR (${headSql(schema, `h.status = 'pending' AND ${isOverdue(schema, 'h')}`)}) IS NOT FALSE)`;
 
 /**
  * Selects everything that the search for mismatches needs, as one row of {@link MismatchFacts}.

@@ -45,7 +45,7 @@ export const deploymentOverlapSeconds = 15 * 60;
  * A hint for warnings about unprepared deliveries. Workers of 1.0.0 don't report, so a rollback to them looks like
  * downtime.
  */
-export const tooOldToPrepare = "Workers of nest-deliveries 1.0.0 can't run these deliveries.";
+export const oldWorkersHint = "Workers of nest-deliveries 1.0.0 can't run these deliveries.";
 
 /** SQL condition: the role may call {@link findMismatches}. */
 export const mayReadProcesses = (schema: string): string =>
@@ -372,7 +372,7 @@ function findMissingHandlers({ unattended, subscribed }: MismatchFacts): Mismatc
     const unsubscribeAdvice = subscriptions.has(key) ? `, run "npx nest-deliveries unsubscribe ${handler}" and` : '';
     const older = found.get(key);
     const isUnprepared = isIncoming(stored) || older?.isIncoming === true;
-    const releaseHint = isUnprepared ? ` ${tooOldToPrepare}` : '';
+    const releaseHint = isUnprepared ? ` ${oldWorkersHint}` : '';
     found.set(key, {
       kind: 'missing_handler',
       key: `missing:${key}`,

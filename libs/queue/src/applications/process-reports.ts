@@ -134,7 +134,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     }
   }
 
-  /** Lets the process report between its start and its shutdown. Called by the poll that uses {@link alongWith}. */
+  /** Lets the process report between its start and its shutdown. Called by the poll that uses {@link readWithDueReport}. */
   continueInBackground(): void {
     this.isInBackground = true;
   }
@@ -157,7 +157,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
    * Runs the read of a regular poll. A report that is due shares its transaction, so that reports alone don't wake an
    * idle database.
    */
-  async alongWith<T>(read: (run: WorkerStatement) => Promise<T>): Promise<T> {
+  async readWithDueReport<T>(read: (run: WorkerStatement) => Promise<T>): Promise<T> {
     let result: [T] | undefined;
     const age = performance.now() - this.reportedAt;
     const isDue = age >= reportIntervalMs || age + this.queue.options.pollInterval >= overdueFactor * this.intervalMs;

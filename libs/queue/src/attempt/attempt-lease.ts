@@ -1,5 +1,5 @@
 import type { Channel } from '../channel/channel-registry';
-import { whereIs } from '../channel/declared-lanes';
+import { describeSettingSource } from '../channel/declared-lanes';
 import type { Claimer } from '../claim/claimer';
 import type { Claim } from '../delivery/row';
 import { outlastsLease } from '../options/channel-settings';
@@ -116,7 +116,7 @@ export class Lease implements SendLease {
     logger.warn(
       `${declared?.title ?? `Channel "${name}"`} is still running delivery ${this.claim.delivery.id} after its timeout of ${sendTimeout} ms. ` +
         `Its result counts if it returns within ${Math.max(0, Math.floor(this.left() / 1_000) - 1)} s. Raise sendTimeout` +
-        `${declared ? ` in ${whereIs(declared, 'sendTimeout')}` : ''}, or pass its signal to what it waits for.`,
+        `${declared ? ` in ${describeSettingSource(declared, 'sendTimeout')}` : ''}, or pass its signal to what it waits for.`,
     );
   }
 

@@ -19,8 +19,8 @@ import { hasWaitTimedOut, markWaitTimedOut } from '../send/own-waits';
 import { refusalToSend, send, type Sent, type Shutdown } from '../send/send';
 import { decideSettlement, maxHoldMs, type Settlement } from '../settle/decide-settlement';
 import { HookedWrite, type OutcomeToWrite, type Settler, type SettleResult } from '../settle/settler';
-import { type HandlerRates, rateOf } from '../limits/handler-rates';
-import { type HandlerSeats, seatsOf } from '../limits/handler-seats';
+import { type HandlerRates, handlerRate } from '../limits/handler-rates';
+import { type HandlerSeats, handlerSeatLimit } from '../limits/handler-seats';
 import { InFlightCount } from './in-flight-count';
 import { Lease } from './attempt-lease';
 import { hasPriority } from '../fairness/priorities';
@@ -193,7 +193,7 @@ export class AttemptRunner {
   async deliverByHand(channel: Channel, claim: Claim): Promise<DeliveredByHand> {
     this.sending.begin();
     const delivered = await this.attempt(channel, claim, 'report').finally(() => this.sending.end());
-    await this.parts.seats.restAfter(claim);
+    await this.parts.seats.waitAfterRefusal(claim);
     return delivered;
   }
 
@@ -264,7 +264,7 @@ export class AttemptRunner {
       const { delivery } = claim;
       const { handlers } = this.parts;
       const maxAge = handlers.isForeign(delivery)
-        ? await handlers.maxAgeOf(delivery, startedAt - claim.waitingSince, channel.maxAge)
+        ? await handlers.loadForeignMaxAge(delivery, startedAt - claim.waitingSince, channel.maxAge)
         : channel.maxAge;
       const refusal = refusalToSend(claim, startedAt, maxAge);
       if (refusal) return { outcome: refusal, startedAt };
@@ -272,8 +272,8 @@ export class AttemptRunner {
       // Scans leave out unknown destinations, but the settle statement claims the next delivery of a key unchecked.
       if (isUnknownDestination(channel, delivery)) return undefined;
 
-      const perSecond = rateOf(channel, claim);
-      const seats = seatsOf(channel, claim);
+      const perSecond = handlerRate(channel, claim);
+      const seats = handlerSeatLimit(channel, claim);
       if (perSecond !== undefined || seats !== undefined || limit) {
         // These waits come before the attempt's time limit begins. The seat comes first, so that a claim without one
         // uses up no turn.
@@ -478,7 +478,7 @@ export class AttemptRunner {
       isInterrupted: sent.outcome.type === 'interrupted',
       mayWait: settlement.status === 'succeeded' && afterwards === 'refill' ? this.maxSuccessWaitMs(lease) : 0,
       withHook: this.hookedWrite(channel, claim, settlement),
-      gaveUp: settlement.status === 'failed' ? this.parts.reactions.to(delivery) : undefined,
+      gaveUp: settlement.status === 'failed' ? this.parts.reactions.findForFailure(delivery) : undefined,
     };
   }
 
@@ -489,9 +489,9 @@ export class AttemptRunner {
   private maxSuccessWaitMs(lease: Lease): number {
     const { channel, claim } = lease;
     if (isOrdered(claim)) return 0;
-    const { successesWait = 0 } = channel.instance[tuning] ?? {};
-    const waitsLong = claim.attempt === 1 && !this.stopping && lease.left() > 10 * successesWait;
-    return Math.max(waitsLong ? successesWait : 0, this.sending.size > 1 ? successGatherMs : 0);
+    const { successBatchWaitMs = 0 } = channel.instance[tuning] ?? {};
+    const waitsLong = claim.attempt === 1 && !this.stopping && lease.left() > 10 * successBatchWaitMs;
+    return Math.max(waitsLong ? successBatchWaitMs : 0, this.sending.size > 1 ? successGatherMs : 0);
   }
 
   /**
@@ -548,7 +548,7 @@ const isOrdered = (claim: Claim): boolean => claim.delivery.orderingKey !== null
 /** Whether writing this claim's success may also claim the next delivery of its ordering key, without a scan. */
 function mayChain(channel: Channel, claim: Claim): boolean {
   // Only scans replace outdated deliveries, share a rate or seats among keys, and find more urgent ones.
-  const hasSharedLimit = (rateOf(channel, claim) ?? seatsOf(channel, claim)) !== undefined;
+  const hasSharedLimit = (handlerRate(channel, claim) ?? handlerSeatLimit(channel, claim)) !== undefined;
   const needsScan = hasSharedLimit || hasPriority(channel, claim);
   return isOrdered(claim) && !hasLatestOnlyKey(claim.delivery) && !needsScan;
 }

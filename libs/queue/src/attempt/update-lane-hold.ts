@@ -27,7 +27,7 @@ export function updateLaneHold(
     isUnanswered && !channel.declared && (times?.took ?? 0) >= hangThresholdMs(channel, settlement.attempt.error);
   // Extra attempts that hang must not hold the regular ones.
   const isHungExtraAttempt = hasHung && plannedAt !== null;
-  const isSilent = !isHungExtraAttempt && holds.isSilent(lane, hasHung && !stopping);
+  const isSilent = !isHungExtraAttempt && holds.countUnansweredSend(lane, hasHung && !stopping);
   const probeInMs = backoff(1, channel.retry, Math.random());
   if (succeeded) {
     if (inHeldLane && !settlement.attempt) holds.end(lane);

@@ -50,14 +50,14 @@ export class Schedule {
   }
 
   /** Returns the tick `first`, and all ticks that follow it up to `now`. */
-  all(first: number, now: number): number[] {
+  ticksUntil(first: number, now: number): number[] {
     const ticks: number[] = [];
     for (let tick = first; tick <= now; tick = this.after(tick)) ticks.push(tick);
     return ticks;
   }
 
   /** Returns the latest tick from `first` up to `now`, without computing the ticks between them. */
-  newest(first: number, now: number): number {
+  latestTick(first: number, now: number): number {
     const isLast = (time: number): boolean => this.after(time) > now;
     return isLast(first) ? first : findFirstSecond(floorToSecond(first), floorToSecond(now), isLast);
   }

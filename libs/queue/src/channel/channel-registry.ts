@@ -1,6 +1,6 @@
 import { Injectable, type Type } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
-import { OptionPath, shown } from '../../../options/src';
+import { OptionPath, formatForError } from '../../../options/src';
 import { channelSettings, requireLeaseOverTimeout, type ResolvedSettings } from '../options/channel-settings';
 import { handlersChannel } from '../delivery/handler-rows';
 import { retry } from '../delivery/outcome';
@@ -43,7 +43,7 @@ export interface Channel extends ResolvedSettings {
 
 /** Describes a module in an error message. */
 const describeModule = (name: string | undefined): string =>
-  name === undefined ? 'the DeliveriesModule without a name' : `the DeliveriesModule named ${shown(name)}`;
+  name === undefined ? 'the DeliveriesModule without a name' : `the DeliveriesModule named ${formatForError(name)}`;
 
 /** A placeholder for a channel that Nest has not created yet, so that its name and settings are already known. */
 const placeholderHandler: ChannelHandler = { deliveries: () => [], send: () => Promise.resolve(retry('not_started')) };
@@ -237,24 +237,24 @@ export class ChannelRegistry {
   }
 
   /** Returns the hooks that describe a channel to operators, even if this process doesn't have the channel. */
-  hooksOf(name: string): OperatorHooks | undefined {
+  getOperatorHooks(name: string): OperatorHooks | undefined {
     return this.get(name)?.instance ?? this.absentChannelHooks.get(name);
   }
 
   /** Returns the object that describes and finds a channel's messages for operators, if the channel has one. */
-  describerOf(name: string): ChannelDescriber | undefined {
-    return this.hooksOf(name)?.forOperators;
+  getDescriber(name: string): ChannelDescriber | undefined {
+    return this.getOperatorHooks(name)?.forOperators;
   }
 
   /** Names of the channels that describe their deliveries or name their receivers. */
-  described(): string[] {
+  describedNames(): string[] {
     return [...new Set([...this.names(), ...this.absentChannelHooks.keys()])].filter(
-      (name) => this.describerOf(name) !== undefined || this.hooksOf(name)?.receiverNames !== undefined,
+      (name) => this.getDescriber(name) !== undefined || this.getOperatorHooks(name)?.receiverNames !== undefined,
     );
   }
 
   /** Names of the channels whose cancelled deliveries may be retried. */
-  revivable(): string[] {
+  revivableNames(): string[] {
     return this.all()
       .filter(({ revivesCancelled }) => revivesCancelled)
       .map(({ name }) => name);
@@ -266,12 +266,14 @@ export class ChannelRegistry {
    *
    * @throws UnknownChannelError
    */
-  named(name: string): Channel {
+  getDeclared(name: string): Channel {
     const declared = this.all().filter(({ opened }) => !opened);
     const channel = declared.find((candidate) => candidate.name === name);
     if (channel) return channel;
     const known = declared.map((candidate) => candidate.name).join(', ') || 'none';
-    throw new UnknownChannelError(`${shown(name)} is not a channel of this application. Known channels: ${known}.`);
+    throw new UnknownChannelError(
+      `${formatForError(name)} is not a channel of this application. Known channels: ${known}.`,
+    );
   }
 
   /**
@@ -394,7 +396,7 @@ export class ChannelRegistry {
     const { name, module: _home, ...settings } = declared;
     if (typeof name !== 'string' || !/^[A-Za-z0-9._:-]{1,160}$/.test(name)) {
       throw new ChannelDefinitionError(
-        `${subject}: name must be 1 to 160 of A-Z a-z 0-9 . _ : - and is stored with each delivery; got ${shown(name)}. Rename it.`,
+        `${subject}: name must be 1 to 160 of A-Z a-z 0-9 . _ : - and is stored with each delivery; got ${formatForError(name)}. Rename it.`,
       );
     }
     for (const method of ['deliveries', 'send'] as const) {

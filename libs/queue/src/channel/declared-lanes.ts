@@ -41,7 +41,7 @@ const findSettingSource = (lane: DeclaredLane, name: keyof LaneSettingsSource['s
   lane.overrides?.settings[name] === undefined ? lane : lane.overrides;
 
 /** Names the place where the effective value of a lane's setting is written, for a warning. */
-export const whereIs = (lane: DeclaredLane, name: keyof LaneSettingsSource['settings']): string =>
+export const describeSettingSource = (lane: DeclaredLane, name: keyof LaneSettingsSource['settings']): string =>
   findSettingSource(lane, name) === lane ? lane.where : 'handlers.byName';
 
 /**
@@ -89,7 +89,8 @@ function requireEnoughDelays(lane: DeclaredLane, { maxAttempts = 0 }: ResolvedSe
   if (attemptsSource.settings.maxAttempts === undefined || !Array.isArray(retry) || maxAttempts <= retry.length + 1) {
     return;
   }
-  const delays = retrySource === attemptsSource ? 'retry' : `the retry of ${lane.title} in ${whereIs(lane, 'retry')}`;
+  const delays =
+    retrySource === attemptsSource ? 'retry' : `the retry of ${lane.title} in ${describeSettingSource(lane, 'retry')}`;
   const rule = `must be at most ${retry.length + 1}, because there is no attempt after the last delay in ${delays}`;
   attemptsSource.place
     .at('maxAttempts')

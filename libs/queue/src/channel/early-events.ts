@@ -1,5 +1,5 @@
 import type { DiscoveryService } from '@nestjs/core';
-import { shown } from '../../../options/src';
+import { formatForError } from '../../../options/src';
 import { ChannelDefinitionError, SchemaBehindError } from '../errors';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 
@@ -44,7 +44,7 @@ export class EarlyEvents {
     const [missing] = this.missingProviderFinders.flatMap((find) => find() ?? []);
     if (missing !== undefined) {
       throw new ChannelDefinitionError(
-        `Event ${shown(type)} can't be recorded before Nest has created ${missing}, which would get no delivery for it. ${recordLaterAdvice}`,
+        `Event ${formatForError(type)} can't be recorded before Nest has created ${missing}, which would get no delivery for it. ${recordLaterAdvice}`,
       );
     }
     this.firstEvent ??= { type, receivers };
@@ -59,7 +59,7 @@ export class EarlyEvents {
     const missed = firstEvent && receivers.filter((name) => !firstEvent.receivers.includes(name));
     if (!firstEvent || !missed?.length) return;
     new DeliveriesLogger().warn(
-      `Event ${shown(firstEvent.type)} was recorded before a factory had provided ${missed.map((name) => shown(name)).join(', ')}, ` +
+      `Event ${formatForError(firstEvent.type)} was recorded before a factory had provided ${missed.map((name) => formatForError(name)).join(', ')}, ` +
         `which got no delivery for it. ${recordLaterAdvice}`,
     );
   }

@@ -12,7 +12,7 @@ const setConcurrencyPath = new OptionPath('DeliveryWorkers.setConcurrency', Deli
  *
  * @param channel the channel of the handlers, if the application has one
  */
-export function checkedConcurrency(
+export function validateConcurrency(
   channel: Channel | undefined,
   { run, passive }: ResolvedOptions,
   handler: string,

@@ -245,7 +245,7 @@ export class KnownHandlers {
    * @param age the age of the delivery, in ms
    * @param fallback the `maxAge` for a handler that no process has reported
    */
-  async maxAgeOf({ channel, destination }: Delivery, age: number, fallback: number): Promise<number> {
+  async loadForeignMaxAge({ channel, destination }: Delivery, age: number, fallback: number): Promise<number> {
     const knownMaxAge = (): number => this.foreignMaxAges.get(channel)?.get(handlerNameOf(destination)) ?? fallback;
     return age <= knownMaxAge() ? knownMaxAge() : this.refresh().then(knownMaxAge, () => Infinity);
   }

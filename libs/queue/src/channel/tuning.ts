@@ -20,7 +20,7 @@ export interface Tuning {
    * How long the success of a first attempt may wait for others before it is written, in ms. `docs/guarantees.md`
    * promises the limits.
    */
-  readonly successesWait?: number;
+  readonly successBatchWaitMs?: number;
   /**
    * The kind with which the channel cancels a delivery that was never meant for its receiver. Logs and metrics leave
    * such deliveries out.
@@ -49,7 +49,7 @@ export interface StartLimit {
    *
    * @param demands how many the other handlers want to start, at least one each
    */
-  roomOf(handler: string, demands: ReadonlyMap<string, number>): number;
+  availableStarts(handler: string, demands: ReadonlyMap<string, number>): number;
   /**
    * Waits until the limit lets the delivery's attempt start.
    *

@@ -45,7 +45,7 @@ export class UnwantedEvents {
    * @param count how many drafts and queries the channels returned for the event
    * @throws ChannelDefinitionError during startup, if a channel could not be asked yet
    */
-  note(type: string, count: number): void {
+  checkEvent(type: string, count: number): void {
     this.channels.checkEarlyEvent(type);
     if (this.checkedTypes.has(type) || this.checkedTypes.size >= maxCheckedEventTypes) return;
     this.checkedTypes.add(type);

@@ -1,6 +1,13 @@
 import { isUncheckedCopy } from '../database/copies.sql';
-import { byId, claimable, laneConditions, plainColumns, stillPending, unleased } from '../delivery/row';
-import { channelPaused, everyChannel, inForce } from '../pause/channel-pauses';
+import {
+  byId,
+  claimable,
+  laneConditions,
+  claimedColumnsWithoutPosition,
+  stillPending,
+  unleased,
+} from '../delivery/row';
+import { channelPaused, everyChannel, isPauseInForce } from '../pause/channel-pauses';
 import { anyBecameDue, readyInKey, readyInLane } from './scan.sql';
 
 /*
@@ -85,7 +92,7 @@ WITH due AS MATERIALIZED (
    LIMIT $slots
      FOR UPDATE SKIP LOCKED
 ), ${recordCrashesSql(schema)}
-${leaseDueRowsSql(schema, plainColumns)}`;
+${leaseDueRowsSql(schema, claimedColumnsWithoutPosition)}`;
 
 /**
  * Checks which claims might find something. An idle worker polls with this statement instead of three claims. It leaves
@@ -96,7 +103,7 @@ ${leaseDueRowsSql(schema, plainColumns)}`;
  */
 export const waitingSql = (schema: string): string => `
 SELECT ${isUncheckedCopy(schema)} AS copied,
-       EXISTS (SELECT FROM ${schema}.delivery_pauses p WHERE p.channel = ANY ($1::text[] || '${everyChannel}'::text) AND p.lane = '' AND ${inForce}) AS paused,
+       EXISTS (SELECT FROM ${schema}.delivery_pauses p WHERE p.channel = ANY ($1::text[] || '${everyChannel}'::text) AND p.lane = '' AND ${isPauseInForce}) AS paused,
        EXISTS (SELECT 1 FROM ${schema}.deliveries d
                 WHERE d.channel = c.channel AND d.status = 'pending' AND d.ordering_key IS NULL AND d.lane = ''
                   AND ${claimable('d')} OFFSET 0) AS plain,

@@ -2,11 +2,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { readWithClaim, tuning } from '../channel/tuning';
 import type { Channel } from '../channel/channel-registry';
 import { BatchLoader } from '../database/batch-loader';
-import { textsFor } from '../database/texts-for';
+import { statementTextCache } from '../database/texts-for';
 import type { WorkerDatabase } from '../database/worker-database';
 import { newClaimToken } from '../delivery/claim-token';
 import {
-  arrayOf,
+  toArrayLiteral,
   type Claim,
   claimOf,
   type ClaimPath,
@@ -20,25 +20,25 @@ import type { Probing } from '../pause/lane-holds';
 import { areValidSql, giveBackSql, postponeSql, renewSql, uncountCrashSql, waitingSql } from './claim.sql';
 import { CopyCheck } from './copy-check';
 import type { StoredLane } from './floor-ranges';
-import type { Measured, ScanFloors } from './floors';
-import { type Limits, noLimits, type QuickLimits } from './limits';
+import type { FloorMeasurement, ScanFloors } from './floors';
+import { type Limits, noLimits, type FastPathLimits } from './limits';
 import { RefusedClaims } from './refused-claims';
 import type { ScanCursor, ScanReport, ScanStart, Turn, Visit } from './scan-cursor';
 import {
   type ClaimParameter,
   scanLayout,
-  nameOf,
+  statementName,
   recordedStatement,
   type ScanParameter,
   type Statement,
   statements,
-  textOf,
+  statementText,
   type Variant,
 } from './statements';
 import type { Position } from './round-robin-positions';
 
 /** The result of a scan of lanes or ordering keys: its claims, its visits, and the follow-up work that it found. */
-export interface Scanned extends ScanReport, Turn {
+export interface ScanResult extends ScanReport, Turn {
   readonly claims: Claim[];
   /** Whether scheduled deliveries have become due, so that {@link Claimer.makeReady} has something to do. */
   readonly becameDue: boolean;
@@ -63,13 +63,13 @@ export interface RecordedClaims {
 
 /** The first row of a scan's result, with its report. The SQL names a group `tenant` and a member `lane`. */
 type ScanRow = {
-  readonly report: Omit<Scanned, 'claims' | 'start' | 'visits'> & {
+  readonly report: Omit<ScanResult, 'claims' | 'start' | 'visits'> & {
     readonly visits: readonly (Omit<Visit, 'group' | 'member'> & { readonly tenant: string; readonly lane: string })[];
   };
 };
 
 /** Reads the report from a scan's first row, and gives each visit its `group` and `member`. */
-const readScanReport = ({ report }: ScanRow): Omit<Scanned, 'claims' | 'start'> => ({
+const readScanReport = ({ report }: ScanRow): Omit<ScanResult, 'claims' | 'start'> => ({
   ...report,
   visits: report.visits.map((visit) => Object.assign(visit, { group: visit.tenant, member: visit.lane })),
 });
@@ -107,7 +107,7 @@ type CallerParameter = Exclude<ClaimParameter, 'token'>;
 /** Claims deliveries for this process, and returns claims that it won't send. */
 export class Claimer {
   /** Returns the cached text of a statement for this claimer's schema. */
-  private readonly cachedText: ReturnType<typeof textsFor>;
+  private readonly cachedText: ReturnType<typeof statementTextCache>;
   /** Combines the validity checks of several claims into one statement. */
   private readonly validityChecks = new BatchLoader((claims: readonly Claim[]) => this.areValid(claims));
   /** Combines the polls of several channels into one statement. */
@@ -130,7 +130,7 @@ export class Claimer {
     private readonly getKnownWork: (channel: string) => string | undefined = () => undefined,
     private readonly isHandlerChannel: (channel: string) => boolean = () => false,
   ) {
-    this.cachedText = textsFor(schema);
+    this.cachedText = statementTextCache(schema);
     this.refusedClaims = new RefusedClaims(database.obstacles);
     this.copyCheck = new CopyCheck(database, this.refusedClaims, schema, startPaused);
   }
@@ -171,7 +171,7 @@ export class Claimer {
     { name: channel, lease, instance }: Channel,
     path: ClaimPath,
     events: readonly string[],
-    { slots, groups, anyGroup }: QuickLimits,
+    { slots, groups, anyGroup }: FastPathLimits,
     closedLanes: readonly string[],
   ): Promise<RecordedClaims> {
     const askedAt = performance.now();
@@ -181,7 +181,7 @@ export class Claimer {
       slots,
       lease,
       token,
-      events: arrayOf(events),
+      events: toArrayLiteral(events),
       closedLanes,
       groupLimits: toJsonObject(groups),
       anyGroup,
@@ -213,16 +213,16 @@ export class Claimer {
     cursor: ScanCursor,
     limits = noLimits,
     floors?: ScanFloors,
-  ): Promise<Scanned> {
+  ): Promise<ScanResult> {
     const statement = floors ? statements.lanesFromFloors : statements.lanes;
     return this.scan<never>(statement, cursor, limits, floors, () => ({ channel, slots, lease }));
   }
 
   /** Finds the due time at which the waiting deliveries of each busy lane begin; see `Floors`. */
-  async measureFloors(channel: string, busyLanes: readonly StoredLane[]): Promise<Measured> {
+  async measureFloors(channel: string, busyLanes: readonly StoredLane[]): Promise<FloorMeasurement> {
     const tenants = busyLanes.map(({ tenant }) => tenant);
     const lanes = busyLanes.map(({ lane }) => lane);
-    const [row]: Measured[] = await this.run(statements.floors, { channel, tenants, lanes });
+    const [row]: FloorMeasurement[] = await this.run(statements.floors, { channel, tenants, lanes });
     return row!;
   }
 
@@ -265,7 +265,7 @@ export class Claimer {
   async putToSleep(channel: string, visits: readonly Visit[]): Promise<void> {
     const heads = visits.flatMap(({ blocking }) => blocking ?? []).slice(0, moveBatchSize);
     if (heads.length === 0) return;
-    await this.runWatched(statements.sleep, { channel, heads: arrayOf(heads), most: moveBatchSize });
+    await this.runWatched(statements.sleep, { channel, heads: toArrayLiteral(heads), most: moveBatchSize });
   }
 
   /**
@@ -308,7 +308,7 @@ export class Claimer {
     limits = noLimits,
     readsHeld = true,
     floors?: ScanFloors,
-  ): Promise<Scanned> {
+  ): Promise<ScanResult> {
     const statement = floors ? statements.headsFromFloors : statements.heads;
     return this.scan(statement, cursor, limits, floors, ({ keys }) => ({
       channel,
@@ -331,7 +331,7 @@ export class Claimer {
     limits: Limits,
     floors: ScanFloors | undefined,
     statementValues: (start: ScanStart) => ParameterValues<CallerParameter | Extra>,
-  ): Promise<Scanned> {
+  ): Promise<ScanResult> {
     const start = cursor.start();
     const commonValues = scanValues(start, limits);
     const values = statementValues(start);
@@ -387,10 +387,10 @@ export class Claimer {
     values: ParameterValues<Name>,
   ): Promise<Row[]> {
     const variant = statement.isUniform ? 'own' : this.statementVariant(values.channel);
-    const name = nameOf(statement, variant);
+    const name = statementName(statement, variant);
     let text = this.variantTexts.get(name);
     if (text === undefined) {
-      text = textOf(statement, this.schema, variant);
+      text = statementText(statement, this.schema, variant);
       this.variantTexts.set(name, text);
     }
     const orderedValues = statement.parameters.map((parameter): unknown => values[parameter]);
@@ -425,8 +425,8 @@ export class Claimer {
 
   /** Checks several claims in one statement, and returns for each whether it is still valid. */
   private async areValid(claims: readonly Claim[]): Promise<boolean[]> {
-    const ids = arrayOf(claims.map(({ delivery }) => delivery.id));
-    const tokens = arrayOf(claims.map(({ token }) => token));
+    const ids = toArrayLiteral(claims.map(({ delivery }) => delivery.id));
+    const tokens = toArrayLiteral(claims.map(({ token }) => token));
     const [row] = await this.database.query<{ valid: number[] | null }>(
       'deliveries_is_valid',
       this.cachedText(areValidSql),
@@ -511,7 +511,7 @@ function scanValues(start: ScanStart, limits: Limits): Record<ScanParameter, unk
     memberLimits: toJsonObject(limits.members),
     groupLimits: toJsonObject(limits.groups),
     firstMembers: JSON.stringify(pickFromPositions(start.members, 'next')),
-    limits: arrayOf([limits.free, limits.spare, limits.anyGroup, limits.anyMember, limits.sameNameMember]),
+    limits: toArrayLiteral([limits.free, limits.spare, limits.anyGroup, limits.anyMember, limits.sameNameMember]),
     rounds: JSON.stringify({
       groups: { '': start.group?.round },
       members: pickFromPositions(start.members, 'round'),

@@ -21,7 +21,7 @@ const measurementTtlMs = 2_000;
 const maxClockSkewMs = 100;
 
 /** Where a channel's waiting deliveries begin, as `measureFloorsSql` finds it. Times are in microseconds since 1970. */
-export interface Measured {
+export interface FloorMeasurement {
   /** The time of the measurement, by the database's clock. */
   readonly now: number;
   /** The earliest due time that waits in each busy lane, in the order in which the lanes were given. */
@@ -35,7 +35,7 @@ export interface Measured {
 }
 
 /** The further parameters of a scan that enters busy lanes at their floors. */
-export interface ScanFloors extends Pick<Measured, 'scheduledFrom' | 'anyParked'> {
+export interface ScanFloors extends Pick<FloorMeasurement, 'scheduledFrom' | 'anyParked'> {
   /**
    * Returns the parts of the index that the scan reads, as JSON for the parameter $ranges.
    *
@@ -80,7 +80,7 @@ export class Floors {
   /** When the floors must be measured again, by `performance.now()`. */
   private validUntil = 0;
   /** The last measurement of the floors. It is undefined before the first one, and after one that failed. */
-  private measurement: Measured | undefined;
+  private measurement: FloorMeasurement | undefined;
   /** How far the database's clock is ahead of `Date.now()`. */
   private clockOffsetMs = 0;
   /**
@@ -89,10 +89,10 @@ export class Floors {
    */
   private lowerTo = Infinity;
 
-  constructor(private readonly measure: (lanes: readonly StoredLane[]) => Promise<Measured>) {}
+  constructor(private readonly measure: (lanes: readonly StoredLane[]) => Promise<FloorMeasurement>) {}
 
   /** Counts a send for its lane, and gives the lane a floor when that makes it busy. Call it after each send. */
-  sent(claim: Claim): void {
+  countSend(claim: Claim): void {
     if (claim.delivery.lane === null && claim.delivery.orderingKey === null) return;
     this.endPeriodIfOver();
     const location = locateLane(claim);
@@ -115,7 +115,7 @@ export class Floors {
    * Lowers the floors for the deliveries of events that have just been committed. An event's id begins with its time,
    * before which none of its deliveries is due.
    */
-  committed(eventIds: readonly string[]): void {
+  lowerForEvents(eventIds: readonly string[]): void {
     if (!this.measurement) return this.expire();
     const earliestEventMs = Math.min(...eventIds.map(eventTimeMs));
     const earliestDueMs = earliestEventMs + this.clockOffsetMs - maxClockSkewMs;
@@ -123,7 +123,7 @@ export class Floors {
   }
 
   /** Lowers the floors for retries and scheduled deliveries that have just been made ready. */
-  readied(): void {
+  lowerForReadied(): void {
     this.lowerTo = Math.min(this.lowerTo, this.measurement?.scheduledFrom ?? 0);
   }
 

@@ -2,7 +2,7 @@ import { isLatestOnly } from '../delivery/handler-rows';
 import { byId, claimable, claimedColumns, stillPending, unfinished, unleased } from '../delivery/row';
 import { replaceOlderSql, replacesAllOlder } from '../order/latest-only.sql';
 import { isAgeless, startAge } from '../order/subject-keys';
-import { laneHeld, takeTurnsSql } from '../pause/lane-holds.sql';
+import { laneHeld, chooseProbesSql } from '../pause/lane-holds.sql';
 import { recordCrashesSql, dueColumns, leaseDueRowsSql } from './claim.sql';
 import { canRun, knowsLane, mayTake } from './known-work.sql';
 import { lateTimes } from './last-chance.sql';
@@ -164,6 +164,6 @@ WITH RECURSIVE ${scanSql(schema, layout, index, headsInLane(schema, layout, know
      FOR UPDATE OF d SKIP LOCKED
 ), released AS (
   UPDATE ${schema}.deliveries d SET lease_expires_at = NULL, blocks_key = false FROM spent WHERE ${byId('d', 'spent.id')} RETURNING d.id
-), ${takeTurnsSql(schema, 'head', '$waits')}, ${recordCrashesSql(schema)}, claimed AS (${leaseDueRowsSql(schema, `${claimedColumns}, due.held`, [startAge])}
+), ${chooseProbesSql(schema, 'head', '$waits')}, ${recordCrashesSql(schema)}, claimed AS (${leaseDueRowsSql(schema, `${claimedColumns}, due.held`, [startAge])}
 )${reportSql(index, 'next_key AS "nextKey", is_glance AS "isGlance", blocking, unknown', `EXISTS (SELECT FROM released) OR ${replace.didAny} AS released`)}`;
 }

@@ -1,7 +1,7 @@
 import { afterTenantsOf, inTenantsOfHandler } from '../delivery/handler-rows';
 import { byId, claimable, claimedColumns, stillPending } from '../delivery/row';
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
-import { firstParkedSql, isFarFromOver, isLongHold, seenLanes, takeTurnsSql } from '../pause/lane-holds.sql';
+import { firstParkedSql, isFarFromOver, isLongHold, lockDueLanesSql, chooseProbesSql } from '../pause/lane-holds.sql';
 import { recordCrashesSql, dueColumns, leaseDueRowsSql, asyncCommit } from './claim.sql';
 import { knowsLane, mayTake } from './known-work.sql';
 import { lateTimes } from './last-chance.sql';
@@ -109,7 +109,7 @@ export function claimHeldSql(schema: string, known: string | undefined, layout: 
   const unparked = parks ? noUnparkedQueries : heldHandlerQueries(schema, known);
   const probes = ['SELECT id, tenant FROM first WHERE turn_at <= now() AND due_at <= now()', ...unparked.probes];
   return `
-WITH RECURSIVE ${seenLanes(schema, `h.held_until > now() AND ${knowsLane(known, 'h.lane')}`, 200)}, first AS MATERIALIZED (
+WITH RECURSIVE ${lockDueLanesSql(schema, `h.held_until > now() AND ${knowsLane(known, 'h.lane')}`, 200)}, first AS MATERIALIZED (
   SELECT lane.lane, lane.turn_at, lane.held_until, d.id, d.tenant, d.due_at
     FROM lane LEFT JOIN LATERAL (${firstParkedSql(schema, 'lane.lane', `d.id, d.${layout.group} AS tenant, d.due_at`)}) d ON true
 ), ${unparked.tables}late AS MATERIALIZED (${[...lateParkedQueries(schema, layout), ...unparked.late].join('\n  UNION')}
@@ -128,7 +128,7 @@ WITH RECURSIVE ${seenLanes(schema, `h.held_until > now() AND ${knowsLane(known, 
      FOR UPDATE OF d SKIP LOCKED
 ), free AS (
   SELECT * FROM locked WHERE NOT paused
-), ${takeTurnsSql(schema, 'free', '$waits')}, ${recordCrashesSql(schema)}, claimed AS (${leaseDueRowsSql(schema, `${claimedColumns}, due.held`)}
+), ${chooseProbesSql(schema, 'free', '$waits')}, ${recordCrashesSql(schema)}, claimed AS (${leaseDueRowsSql(schema, `${claimedColumns}, due.held`)}
 ), woken AS (
   UPDATE ${schema}.deliveries d SET parked = false FROM locked WHERE locked.paused AND ${byId('d', 'locked.id')}
 ), rested AS (

@@ -56,7 +56,7 @@ function dueInLane(schema: string, layout: ScanLayout, known: string | undefined
  * Claims unordered deliveries, tenant by tenant and lane by lane, longest due first within each lane.
  *
  * Held lanes are skipped and reported, so that their deliveries can be parked. Then the next claim doesn't find them.
- * `probesDue` and `anyHeld` say whether `claimHeldSql` may have work, and `holdsOver` whether `wakeSql` has.
+ * `probesDue` and `anyHeld` say whether `claimHeldSql` may have work, and `holdsOver` whether `unparkSql` has.
  *
  * Lock and lease find a row by the position (`ctid`) at which the scan saw it, which saves two look-ups in the primary
  * key. If the row has changed since, both follow it to its newest version, or the lock skips it, depending on the

@@ -94,7 +94,7 @@ export function withClosedMembers(limits: Limits, closed: readonly string[]): Li
  * How many deliveries a claim by id may take. That claim doesn't see who else waits, so these limits are low enough
  * that no rule of {@link Limits} could forbid them.
  */
-export interface QuickLimits {
+export interface FastPathLimits {
   /** How many deliveries the claim may take in all. */
   readonly slots: number;
   /** How many deliveries each listed group may get. */

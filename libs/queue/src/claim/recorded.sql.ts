@@ -38,7 +38,7 @@ const isHead = (schema: string): string => `d.id = (
  * - `has_left` says if a scan must follow: a tenant lacked capacity, some deliveries of a `latestOnly` key must be
  *   replaced, or a hold has just ended, after which older deliveries may be waiting.
  *
- * $events their ids · $closedLanes lanes that get nothing · $groupLimits and $anyGroup from `QuickLimits`
+ * $events their ids · $closedLanes lanes that get nothing · $groupLimits and $anyGroup from `FastPathLimits`
  *
  * @param extra an expression on the claimed row `d`, which is returned as `extra`
  * @param known the parameter with `Channel.knownWork`, if any

@@ -1,6 +1,6 @@
 import type { Tuning } from '../channel/tuning';
 import type { ClaimPath } from '../delivery/row';
-import { parkSql, wakeSql } from '../pause/lane-holds.sql';
+import { parkSql, unparkSql } from '../pause/lane-holds.sql';
 import { claimSql } from './claim.sql';
 import { claimHeadsSql } from './heads.sql';
 import { claimHeldSql } from './held.sql';
@@ -92,14 +92,14 @@ export const statements = {
   wake: {
     name: 'deliveries_wake',
     parameters: ['channel', 'perLane', 'most'],
-    sql: (schema) => wakeSql(schema, true),
+    sql: (schema) => unparkSql(schema, true),
     isUniform: true,
   },
   wakeAll: {
     name: 'deliveries_wake_all',
     standsFor: 'deliveries_wake',
     parameters: ['channel', 'perLane', 'most'],
-    sql: (schema) => wakeSql(schema, false),
+    sql: (schema) => unparkSql(schema, false),
     isUniform: true,
   },
   sleep: { name: 'deliveries_sleep', parameters: ['channel', 'heads', 'most'], sql: sleepSql, isUniform: true },
@@ -120,14 +120,14 @@ export const recordedStatement = (
 });
 
 /** Returns the name under which a variant of a statement is prepared. */
-export const nameOf = ({ name }: Statement, variant: Variant): string =>
+export const statementName = ({ name }: Statement, variant: Variant): string =>
   variant === 'own' ? name : `${name}_${variant}`;
 
 /**
  * Returns the SQL of a statement's variant with numbered parameters. A name that the statement doesn't list becomes
  * `$0`, which PostgreSQL refuses.
  */
-export function textOf({ sql, parameters }: Statement, schema: string, variant: Variant): string {
+export function statementText({ sql, parameters }: Statement, schema: string, variant: Variant): string {
   const names = [...parameters, 'known'];
   const text = sql(schema, variant === 'known' ? '$known' : undefined, scanLayout(variant));
   return text.replaceAll(/\$([a-z]\w*)/g, (_, name: string) => `$${names.indexOf(name) + 1}`);

@@ -27,7 +27,7 @@ export function isEndedError(error: unknown): boolean {
 }
 
 /** Whether a client's pool had no connection in time. It doesn't look at the error's cause. */
-export const saysPoolTimeout = (error: unknown): boolean =>
+export const isPoolTimeoutError = (error: unknown): boolean =>
   collectErrorSigns('poolTimeout').some((signs) => matchesSigns(error, signs));
 
 /** Whether PostgreSQL has answered with this SQLSTATE, however the client has wrapped its error. */

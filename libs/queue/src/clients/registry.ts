@@ -40,7 +40,7 @@ export const adviceFor = (client: Client): string => `Pass ${clientAdvice(client
  *
  * @throws TransactionRequiredError always
  */
-export function refuse(client: Client): never {
+export function refuseWithoutTransaction(client: Client): never {
   throw new TransactionRequiredError(
     `No transaction is open on this ${clientAdvice(client).passed}. ${adviceFor(client)}`,
   );
@@ -73,11 +73,11 @@ export function openTransaction(tx: TransactionHandle): OpenTransaction {
 
 /** Recognizes a transaction like {@link openTransaction}, but also returns the abilities that `transaction/` needs. */
 export function clientOf(tx: TransactionHandle): ClientTransaction {
-  if (tx === null || (typeof tx !== 'object' && typeof tx !== 'function')) return refuse('other');
+  if (tx === null || (typeof tx !== 'object' && typeof tx !== 'function')) return refuseWithoutTransaction('other');
   const candidate = (Reflect.get(tx, behindProxy) ?? tx) as object;
   const watched: unknown = Reflect.get(tx, watchedHandle) ?? candidate;
   const adapter = adapters.find((entry) => entry.recognizes(candidate))!;
-  return adapter.open(candidate, { watched, clientOf }) ?? refuse(adapter.name);
+  return adapter.open(candidate, { watched, clientOf }) ?? refuseWithoutTransaction(adapter.name);
 }
 
 /**

@@ -32,7 +32,7 @@ export function withUrlMerged(config: PoolConfig): PoolConfig {
   const losesTls = typeof separate.ssl === 'object' && Object.keys(parameters).some((name) => name.startsWith('ssl'));
   if (!losesPassword && !losesTls) return config;
 
-  const resolved = readByPg(config);
+  const resolved = resolveWithPg(config);
   if (!resolved) return config;
   const { host, port, user, database } = resolved;
   const isSameUser = (separate.user ?? user) === user;
@@ -45,9 +45,9 @@ export function withUrlMerged(config: PoolConfig): PoolConfig {
  * Completes the option `listen.connection`. Where it has no TLS settings or password, it inherits those of the module's
  * connection.
  */
-export function inheriting(config: PoolConfig, moduleConfig: PoolConfig): PoolConfig {
-  const resolved = readByPg(config);
-  const base = readByPg(moduleConfig);
+export function inheritCredentials(config: PoolConfig, moduleConfig: PoolConfig): PoolConfig {
+  const resolved = resolveWithPg(config);
+  const base = resolveWithPg(moduleConfig);
   if (!resolved || !base) return config;
   // A custom stream, such as that of Cloud SQL's connector, brings its own TLS.
   const ssl = config.ssl ?? (config.stream ? undefined : base.ssl || undefined);
@@ -62,7 +62,7 @@ type ResolvedConnection = Pick<PoolConfig, 'host' | 'port' | 'user' | 'database'
  * Lets `pg` resolve connection options, without connecting. Returns undefined if `pg` refuses them, which it reports
  * later, when it connects.
  */
-export function readByPg({ stream: _opensSocket, ...config }: PoolConfig): ResolvedConnection | undefined {
+export function resolveWithPg({ stream: _opensSocket, ...config }: PoolConfig): ResolvedConnection | undefined {
   try {
     return new Client(config);
   } catch {

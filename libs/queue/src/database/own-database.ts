@@ -38,7 +38,7 @@ const readSettings: Settings = {
  * An SQL column that turns off `idle_session_timeout`. The server would otherwise end the idle connection, and fail a
  * statement that is sent at that moment. A pooler makes up process ids, so its shared sessions are left alone.
  */
-export const stayConnected = (client: object): string =>
+export const disableIdleTimeoutSql = (client: object): string =>
   `CASE WHEN pg_backend_pid() = ${Number(propertyOf(client, 'processID')) || 0} THEN set_config('idle_session_timeout', '0', false) END`;
 
 /**
@@ -98,7 +98,7 @@ export class OwnDatabase implements OnApplicationShutdown {
   private async run<T>(settings: Settings, timeout: number, work: (run: WorkerStatement) => Promise<T>): Promise<T> {
     const clientTimeoutMs = timeout > 0 ? timeout + clientTimeoutMarginMs : undefined;
     const select = (client: PoolClient): string =>
-      `${localSettings({ ...settings, statement_timeout: String(timeout) })}, ${stayConnected(client)}`;
+      `${localSettings({ ...settings, statement_timeout: String(timeout) })}, ${disableIdleTimeoutSql(client)}`;
     const client = await this.pool.begin({ select, timeout: clientTimeoutMs }).catch((error: unknown) => {
       const password = passwordProblemOf(error);
       if (password) throw new Error(obstacleInWords(password), { cause: error });

@@ -4,7 +4,7 @@ import { minuteMs } from '../../../utils/src';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { codeOf, isOutage } from './connection-errors';
 import type { ConnectionPool } from './connection-pool';
-import { functionSettings, ofOneStatement } from './worker-settings';
+import { functionSettings, singleStatementSettingsSql } from './worker-settings';
 import { onlyRow } from './only-row';
 
 /** Returns a statement as migrations store it: without indentation, and with a placeholder for the quoted schema. */
@@ -133,7 +133,7 @@ export class PooledStatements {
   /** Checks which worker functions can be called, and logs new advice. After an outage, the next call checks again. */
   private async takeSurvey(): Promise<FunctionSurvey> {
     try {
-      const settings = `${saveBlockingSettingSql(this.timeoutMs)}, ${ofOneStatement}`;
+      const settings = `${saveBlockingSettingSql(this.timeoutMs)}, ${singleStatementSettingsSql}`;
       const { rows } = await this.inTransaction<FunctionSurvey>({ text: surveySql, values: [this.schema] }, settings);
       const survey = onlyRow(rows);
       const advice = this.adviceFor(survey);
@@ -159,7 +159,7 @@ export class PooledStatements {
   /** Runs one statement in a separate transaction that applies the workers' settings. */
   private async inTransaction<Row extends QueryResultRow>(
     statement: QueryConfig,
-    settings = ofOneStatement,
+    settings = singleStatementSettingsSql,
   ): Promise<QueryResult<Row>> {
     const client = await this.pool.begin({ select: () => settings });
     let isBroken = true;

@@ -4,7 +4,7 @@ import type { OwnDatabase } from './own-database';
 import { onlyRow } from './only-row';
 
 /** The properties of a PostgreSQL server that the module can't set, or can't set in the application's transactions. */
-export interface Server {
+export interface ServerProperties {
   readonly version: string;
   readonly encoding: string;
   readonly replicationRole: string;
@@ -13,8 +13,8 @@ export interface Server {
 }
 
 /** Reads the server's version, its encoding and the settings that the module checks at startup. */
-export async function readServer(database: OwnDatabase): Promise<Server> {
-  const rows = await database.rows<Server>(`
+export async function readServer(database: OwnDatabase): Promise<ServerProperties> {
+  const rows = await database.rows<ServerProperties>(`
 SELECT current_setting('server_version') AS version, current_setting('server_encoding') AS encoding,
        current_setting('session_replication_role') AS "replicationRole",
        (SELECT reset_val::integer FROM pg_settings WHERE name = 'extra_float_digits') AS "floatDigits",
@@ -29,7 +29,7 @@ export const readOnlyObstacle: Obstacle = {
 };
 
 /** Returns a warning for operators if the database's encoding is not UTF8. */
-export function encodingObstacle({ encoding }: Server): Obstacle | undefined {
+export function encodingObstacle({ encoding }: ServerProperties): Obstacle | undefined {
   if (encoding === 'UTF8') return undefined;
   return {
     problem: `The encoding of the database is ${encoding}, not UTF8. Recording text with other characters, such as emoji, can fail and roll back your transaction.`,
@@ -39,7 +39,7 @@ export function encodingObstacle({ encoding }: Server): Obstacle | undefined {
 }
 
 /** Returns an obstacle for each server setting with which the module refuses to start. */
-export function refusedSettings({ replicationRole, floatDigits }: Server): Obstacle[] {
+export function refusedSettings({ replicationRole, floatDigits }: ServerProperties): Obstacle[] {
   const refused: Obstacle[] = [];
   const refuse = (name: string, value: string | number, effect: string): void =>
     void refused.push({

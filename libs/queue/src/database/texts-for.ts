@@ -5,7 +5,7 @@ type SqlBuilder = (schema: string, variant?: string) => string;
  * Returns a function that builds each statement's text for this schema once and caches it, since building a claim takes
  * up to 6 µs.
  */
-export function textsFor(schema: string): (sql: SqlBuilder, variant?: string) => string {
+export function statementTextCache(schema: string): (sql: SqlBuilder, variant?: string) => string {
   const plain = new Map<SqlBuilder, string>();
   const varied = new Map<SqlBuilder, string>();
   // A statement has one variant at most.

@@ -20,7 +20,7 @@ const controlStatementPattern =
  * Finds the statements of a query that begin or end transactions and savepoints, in order. It runs twice for each query
  * of the application, so the common cases return first.
  */
-export function controlsIn(query: string): TransactionControl[] {
+export function findTransactionControls(query: string): TransactionControl[] {
   if (query === 'START TRANSACTION') return [{ does: 'begin', savepoint: '' }];
   if (query === 'COMMIT') return [{ does: 'commit', savepoint: '' }];
   if (!controlPrefixPattern.test(query) && !query.includes(';')) return [];

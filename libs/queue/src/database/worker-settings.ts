@@ -34,7 +34,7 @@ export const workerSettings: Settings = {
 /** The workers' settings for one transaction. Its statements are unprepared, and so planned with their values. */
 const transactionSettings = { ...workerSettings, plan_cache_mode: 'auto', statement_timeout: '0' };
 /** SQL columns that apply the workers' settings to a transaction that runs one statement behind a pooler. */
-export const ofOneStatement = localSettings(transactionSettings);
+export const singleStatementSettingsSql = localSettings(transactionSettings);
 /**
  * SQL columns that apply the workers' settings to a longer transaction, such as a batch of clean-up. It reads many
  * rows, and so may use bitmap scans.

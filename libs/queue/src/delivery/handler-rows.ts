@@ -31,7 +31,8 @@ export const emailHandlersChannel = 'email.handlers';
 export const handlerChannels: readonly string[] = [handlersChannel, emailHandlersChannel];
 
 /** SQL condition: the channel is one of {@link handlerChannels}. It is written so that no index matches. */
-export const ofHandlers = (channel: string): string => `${channel} || '' IN ('${handlerChannels.join("', '")}')`;
+export const isHandlerChannelSql = (channel: string): string =>
+  `${channel} || '' IN ('${handlerChannels.join("', '")}')`;
 
 /**
  * Returns the name of the incoming channel, where deliveries for handlers wait until a process with their code has
@@ -109,7 +110,7 @@ export function gaveUpType(destination: string): string {
 }
 
 /** Parses a {@link gaveUpType} into the handler that failed and its event type. Returns undefined for other types. */
-export function reactedTo(eventType: string): { readonly handler: string; readonly type: string } | undefined {
+export function parseGaveUpType(eventType: string): { readonly handler: string; readonly type: string } | undefined {
   const [, handler, type] = /^gave_up:([^/]+)\/(.+)$/s.exec(eventType) ?? [];
   return handler === undefined || type === undefined ? undefined : { handler, type };
 }
@@ -164,7 +165,7 @@ export function besideLatestOnly(channel: string): string[] {
   const to = `'${latestOnlyPrefix.replace(':', ';')}'`;
   return [
     `d.ordering_key < ${from}`,
-    `d.ordering_key >= ${from} AND d.ordering_key < ${to} AND NOT ${ofHandlers(channel)}`,
+    `d.ordering_key >= ${from} AND d.ordering_key < ${to} AND NOT ${isHandlerChannelSql(channel)}`,
     `d.ordering_key >= ${to}`,
   ];
 }
@@ -193,7 +194,7 @@ export const hasLatestOnlyKey = (delivery: {
 
 /** SQL condition: the delivery has a `latestOnly` key, like {@link hasLatestOnlyKey}. It is never null. */
 export const isLatestOnly = (alias: string): string =>
-  `coalesce(starts_with(${alias}.ordering_key, '${latestOnlyPrefix}') AND ${ofHandlers(`${alias}.channel`)}, false)`;
+  `coalesce(starts_with(${alias}.ordering_key, '${latestOnlyPrefix}') AND ${isHandlerChannelSql(`${alias}.channel`)}, false)`;
 
 // Tenants
 
@@ -253,7 +254,7 @@ export const inTenantsOf = (channel: string, lane: string, knownTenant: string):
   `d.tenant = ${knownTenant}`,
   // With <>, the index would return the known tenant's rows a second time.
   ...['<', '>'].map(
-    (side) => `${ofHandlers(channel)} AND ${inTenantsOfHandler(lane)} AND d.tenant ${side} ${knownTenant}`,
+    (side) => `${isHandlerChannelSql(channel)} AND ${inTenantsOfHandler(lane)} AND d.tenant ${side} ${knownTenant}`,
   ),
 ];
 

@@ -154,10 +154,10 @@ export const claimedColumns = selectList(claimColumnSql);
  * The SQL columns of a {@link ClaimRow} without its position in the queue, for a claim that knows the position.
  * Returning it takes 1 % of a claim's time.
  */
-export const plainColumns = selectList(deliveryColumns);
+export const claimedColumnsWithoutPosition = selectList(deliveryColumns);
 
 /** An SQL list with a NULL for each of {@link claimedColumns}, for a result row that is no claimed delivery. */
-export const noColumns = Object.keys(claimColumnSql)
+export const nullClaimColumns = Object.keys(claimColumnSql)
   .map(() => 'NULL')
   .join(', ');
 
@@ -237,7 +237,7 @@ export function claimPathOf(orderingKey: string | null, lane: string | null): Cl
 }
 
 /** Formats UUIDs or numbers as a PostgreSQL array literal. This is faster than `pg`, which escapes each element. */
-export const arrayOf = (values: readonly (string | number)[]): string => `{${values.join(',')}}`;
+export const toArrayLiteral = (values: readonly (string | number)[]): string => `{${values.join(',')}}`;
 
 /**
  * SQL for `d.id = x.id` that makes the planner look up each id in the primary key.

@@ -77,7 +77,7 @@ const { unparked, parked } = laneConditions('d');
  * null unless the delivery is due. The index of keys has no due time, so it includes what is blocked or waits for a
  * retry; see `blockedSql`.
  */
-export const waits = {
+export const pendingIndexes = {
   plain: {
     where: `d.status = 'pending' AND d.ordering_key IS NULL AND d.lane = ''`,
     order: 'd.due_at',
@@ -94,15 +94,15 @@ export const waits = {
 
 /** SQL condition: `d` is in a handler's backlog, which is the queue of its deliveries that wait to be prepared. */
 export const inBacklog = (channel: string, name: string): string =>
-  `d.channel = ${incomingOfSql(channel)} AND ${waits.ordered.where} AND d.ordering_key = ${name}`;
+  `d.channel = ${incomingOfSql(channel)} AND ${pendingIndexes.ordered.where} AND d.ordering_key = ${name}`;
 
 /**
  * Builds a query over all pending deliveries, as a UNION ALL with one part for each of their indexes.
  *
  * @param select returns the SELECT for one index
  */
-export const inEachIndex = (select: (index: (typeof waits)[keyof typeof waits]) => string): string =>
-  Object.values(waits)
+export const inEachIndex = (select: (index: (typeof pendingIndexes)[keyof typeof pendingIndexes]) => string): string =>
+  Object.values(pendingIndexes)
     .map((index) => `(${select(index)})`)
     .join('\n UNION ALL ');
 
@@ -116,4 +116,4 @@ export const lastFailureSql = (schema: string, columns: string): string => `
    WHERE a.delivery_id = d.id AND a.error = d.last_error ORDER BY a.number DESC LIMIT 1`;
 
 /** SQL for the place in the code where the last error of `d` was thrown; null if it wasn't thrown. */
-export const placeOf = (schema: string): string => `(${lastFailureSql(schema, 'a.place')})`;
+export const lastErrorPlaceSql = (schema: string): string => `(${lastFailureSql(schema, 'a.place')})`;

@@ -1,11 +1,11 @@
 import { minuteMs } from '../../../utils/src';
-import { slowFromMs, waitsForLongerWork } from '../channel/scarce-room';
+import { slowFromMs, waitsForLongerWork } from '../channel/reserved-capacity';
 import {
   type DraftLimits,
   groupLimit,
   type Limits,
   memberLimit,
-  type QuickLimits,
+  type FastPathLimits,
   toSqlLimits,
   unlimited,
 } from '../claim/limits';
@@ -30,11 +30,11 @@ export type MemberKey = Pick<Visit, 'group' | 'member'>;
 export type VisitResult = MemberKey & Pick<Visit, 'taken' | 'hasMore'>;
 
 /** Returns the group and the member in which scans find a claim's delivery. A missing tenant or lane is `''`. */
-export const memberOf = ({ sharesAs, delivery }: Claim): MemberKey =>
+export const memberKeyForClaim = ({ sharesAs, delivery }: Claim): MemberKey =>
   sharesAs ?? { group: delivery.tenant ?? '', member: delivery.lane ?? '' };
 
 /** Upper limits on how many more deliveries some groups or members may get, however large their shares are. */
-export type Rooms = readonly (readonly [name: string, capacity: number])[];
+export type CapacityCeilings = readonly (readonly [name: string, capacity: number])[];
 
 /**
  * Shares the slots that a channel has in this process among groups, and the slots of a group among its members. Groups
@@ -71,22 +71,22 @@ export class FairShareAllocator {
   }
 
   /** Returns a scan's visits with one visit for each member that has a share. A subclass may merge several into one. */
-  counted<Result extends VisitResult>(visits: readonly Result[]): readonly Result[] {
+  mergeVisits<Result extends VisitResult>(visits: readonly Result[]): readonly Result[] {
     return visits;
   }
 
   /** Returns the group and the member to whose shares a claim counts. */
   protected shareHolder(claim: Claim): MemberKey {
-    return memberOf(claim);
+    return memberKeyForClaim(claim);
   }
 
   /** Counts new claims as sends in flight, and remembers in which members their scan took or left deliveries. */
-  started(claims: readonly Claim[], visits: readonly VisitResult[] = []): void {
+  recordStarts(claims: readonly Claim[], visits: readonly VisitResult[] = []): void {
     const now = performance.now();
     for (const claim of claims) {
       if (claim.delivery.lane !== null) this.sendStartTimes.set(claim, now);
     }
-    for (const { group, member, taken, hasMore } of this.counted(visits)) {
+    for (const { group, member, taken, hasMore } of this.mergeVisits(visits)) {
       if (member === '') continue;
       if (hasMore) this.waitingMembers.add(member, group, now);
       else this.waitingMembers.delete(member);
@@ -95,7 +95,7 @@ export class FairShareAllocator {
   }
 
   /** Counts a claim that no scan has found as a send in flight. It doesn't show what else waits in its member. */
-  startedUnseen(claim: Claim): void {
+  recordStartWithoutScan(claim: Claim): void {
     const { member, group } = this.shareHolder(claim);
     const now = performance.now();
     this.sendStartTimes.set(claim, now);
@@ -103,7 +103,7 @@ export class FairShareAllocator {
   }
 
   /** Updates a member's speed after a send. The slot stays in use, since the next delivery of the key may get it. */
-  answered(claim: Claim, tookMs: number): void {
+  recordAnswer(claim: Claim, tookMs: number): void {
     const { member, group } = this.shareHolder(claim);
     if (member === '') return;
     const now = performance.now();
@@ -120,7 +120,7 @@ export class FairShareAllocator {
   }
 
   /** Stops counting a claim as a send in flight, once its slot is free. */
-  freed(claim: Claim): void {
+  releaseSlot(claim: Claim): void {
     this.sendStartTimes.delete(claim);
   }
 
@@ -130,12 +130,12 @@ export class FairShareAllocator {
    * @param memberCeilings further limits of some members, such as those from rates and holds
    * @param groupCeilings further limits of some groups
    */
-  limits(memberCeilings: Rooms, groupCeilings: Rooms = []): Limits {
+  limits(memberCeilings: CapacityCeilings, groupCeilings: CapacityCeilings = []): Limits {
     return toSqlLimits(this.draftLimits(memberCeilings, groupCeilings));
   }
 
   /** Calculates the limits of the next scan step by step: shares, groups' ceilings, lent slots, members' ceilings. */
-  protected draftLimits(memberCeilings: Rooms, groupCeilings: Rooms): DraftLimits {
+  protected draftLimits(memberCeilings: CapacityCeilings, groupCeilings: CapacityCeilings): DraftLimits {
     const load = this.currentLoad();
     const limits = this.rules.calculate(load);
     for (const [group, cap] of this.caps) {
@@ -182,13 +182,13 @@ export class FairShareAllocator {
    *
    * @param groupsAreHandlers whether each group is a handler, which may use its whole share
    */
-  quickLimits(groupsAreHandlers: boolean, groupCeilings: Rooms = []): QuickLimits {
+  fastPathLimits(groupsAreHandlers: boolean, groupCeilings: CapacityCeilings = []): FastPathLimits {
     const { groupShare } = this.rules;
     const anyGroup = groupsAreHandlers ? groupShare : this.rules.shareOfSlots(groupShare);
     const groups = new Map<string, number>();
     for (const [group, cap] of this.caps) groups.set(group, Math.min(cap, anyGroup));
     for (const claim of this.sendStartTimes.keys()) {
-      const { group } = memberOf(claim);
+      const { group } = memberKeyForClaim(claim);
       groups.set(group, (groups.get(group) ?? anyGroup) - 1);
     }
     for (const [group, ceiling] of groupCeilings) groups.set(group, Math.min(ceiling, groups.get(group) ?? anyGroup));
@@ -202,7 +202,7 @@ export class FairShareAllocator {
    *
    * @param capacityInScan only called if a claim by id could take none, because it takes far longer to calculate
    */
-  leaseRoom(handler: string, capacityInScan: () => number): number {
+  leaseCapacity(handler: string, capacityInScan: () => number): number {
     const cap = this.caps.get(handler) ?? unlimited;
     // Later events overtake a lease that is being confirmed or returned. That shows if deliveries run one at a time.
     if (Math.min(cap, this.slots) === 1) return 0;
@@ -231,7 +231,7 @@ export class FairShareAllocator {
   }
 
   /** Returns how many slots may go to the probes of held lanes, whose receivers are likely to be slow. */
-  forProbes({ free, spare }: Limits): number {
+  slotsForProbes({ free, spare }: Limits): number {
     const minSlots = free > this.rules.reservedSlots ? 1 : 0;
     return Math.max(spare, minSlots);
   }
@@ -298,15 +298,15 @@ function capMember(limits: DraftLimits, member: string, ceiling: number): void {
 }
 
 /** Returns how many deliveries a scan with these limits would at least give a handler that has no tenants. */
-export function scanRoom(limits: Limits, handler: string): number {
-  if (!hasRoom(limits, { group: handler, member: handler, isFull: false })) return 0;
+export function handlerCapacityInScan(limits: Limits, handler: string): number {
+  if (!hasCapacity(limits, { group: handler, member: handler, isFull: false })) return 0;
   const groupCapacity = groupLimit(limits, handler).capacity;
   const memberCapacity = memberLimit(limits, handler, limits.sameNameMember).capacity;
   return Math.min(groupCapacity, memberCapacity, Math.max(1, limits.spare), limits.free);
 }
 
 /** Whether a scan with these limits would take more from where an earlier visit left deliveries. */
-export function hasRoom(limits: Limits, visit: MemberKey & Pick<Visit, 'isFull'>): boolean {
+export function hasCapacity(limits: Limits, visit: MemberKey & Pick<Visit, 'isFull'>): boolean {
   const hasSpare = limits.spare > 0;
   const group = groupLimit(limits, visit.group);
   const groupHasCapacity = group.capacity > 0 && (hasSpare || limits.free > group.keepFree);

@@ -5,7 +5,13 @@ import type { ScanCursor, Visit } from '../claim/scan-cursor';
 import { byBytes } from '../claim/round-robin-positions';
 import { levelsOf } from '../delivery/handler-rows';
 import type { Claim } from '../delivery/row';
-import { FairShareAllocator, type MemberKey, memberOf, type Rooms, type VisitResult } from './fair-share-allocator';
+import {
+  FairShareAllocator,
+  type MemberKey,
+  memberKeyForClaim,
+  type CapacityCeilings,
+  type VisitResult,
+} from './fair-share-allocator';
 
 /*
  * How workers serve the handlers that have a `priority`. Priority levels are stored as tenants, so the indexes sort
@@ -19,7 +25,7 @@ export function hasPriority({ instance }: Channel, { delivery: { lane } }: Claim
 }
 
 /** An allocator that counts all priority levels of a handler as one member, which has the handler's name. */
-export class PriorityShares extends FairShareAllocator {
+export class PriorityShareAllocator extends FairShareAllocator {
   constructor(
     private readonly prioritizedHandlers: ReadonlySet<string>,
     ...settings: ConstructorParameters<typeof FairShareAllocator>
@@ -28,7 +34,7 @@ export class PriorityShares extends FairShareAllocator {
   }
 
   /** Merges a scan's visits to the priority levels of each handler into one visit. */
-  override counted<Result extends VisitResult>(visits: readonly Result[]): readonly Result[] {
+  override mergeVisits<Result extends VisitResult>(visits: readonly Result[]): readonly Result[] {
     const merged = new Map<string, Result>();
     for (const visit of visits) {
       if (!this.prioritizedHandlers.has(visit.group)) continue;
@@ -48,7 +54,7 @@ export class PriorityShares extends FairShareAllocator {
    * Calculates the limits of a scan, and moves each prioritized handler's limit from its member to its group. A scan
    * that met a limit in one level would go on to the next level, but it leaves a group that is full.
    */
-  protected override draftLimits(memberCeilings: Rooms, groupCeilings: Rooms): DraftLimits {
+  protected override draftLimits(memberCeilings: CapacityCeilings, groupCeilings: CapacityCeilings): DraftLimits {
     const limits = super.draftLimits(memberCeilings, groupCeilings);
     for (const handler of this.prioritizedHandlers) {
       const group = limits.groups.get(handler) ?? { capacity: limits.anyGroup, keepFree: 0 };
@@ -65,7 +71,7 @@ export class PriorityShares extends FairShareAllocator {
 
   /** Counts a claim of any priority level to the member that has the name of its handler. */
   protected override shareHolder(claim: Claim): MemberKey {
-    const key = memberOf(claim);
+    const key = memberKeyForClaim(claim);
     return this.prioritizedHandlers.has(key.group) ? { group: key.group, member: key.group } : key;
   }
 }
@@ -137,7 +143,7 @@ export class LevelOrder {
    * Returns the prioritized handlers' ceilings for a claim by id. That claim ignores priority levels, so it may only
    * take a delivery that was recorded alone.
    */
-  roomsWithoutScan(recordedCount: number): (readonly [handler: string, capacity: number])[] {
+  ceilingsWithoutScan(recordedCount: number): (readonly [handler: string, capacity: number])[] {
     return recordedCount > 1 ? Array.from(this.prioritizedHandlers, (handler) => [handler, 0]) : [];
   }
 

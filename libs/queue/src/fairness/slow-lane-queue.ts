@@ -1,7 +1,7 @@
 import { BoundedMap } from '../../../utils/src';
 import type { Limits } from '../claim/limits';
 import type { Detour, ScanStart, Visit } from '../claim/scan-cursor';
-import { hasRoom } from './fair-share-allocator';
+import { hasCapacity } from './fair-share-allocator';
 
 /** How many slow members the queue holds. Further ones wait for their turn in the round. */
 const maxQueuedLanes = 1_000;
@@ -49,7 +49,7 @@ export class SlowLaneQueue {
    *
    * @param nextGroupInRound the group at which a scan would start otherwise
    */
-  next(limits: Limits, nextGroupInRound: string): QueuedScan | undefined {
+  takeNextScan(limits: Limits, nextGroupInRound: string): QueuedScan | undefined {
     // The last free slot is for the round, so that it finds the members that aren't queued.
     const slots = Math.min(limits.spare, limits.free - 1);
     if (slots <= 0) return undefined;
@@ -79,14 +79,14 @@ export class SlowLaneQueue {
         this.recordTurn(visit, hasSlowBacklog);
       } else if (!visit.hasMore) {
         this.remove(visit.group, visit.member);
-      } else if (hasSlowBacklog && !hasRoom(limits(), visit)) {
+      } else if (hasSlowBacklog && !hasCapacity(limits(), visit)) {
         this.enqueue(visit.member, visit);
       }
     }
   }
 
   /** Whether the queue will give a turn to every group that a scan passed over after the last delivery that it took. */
-  coversRestOf(visits: readonly Visit[]): boolean {
+  coversPassedOverGroups(visits: readonly Visit[]): boolean {
     const lastServedIndex = visits.findLastIndex(({ taken }) => taken > 0);
     const laterVisits = visits.slice(lastServedIndex + 1);
     return this.isActive && laterVisits.every(({ group, hasMore }) => !hasMore || this.queued.has(group));
@@ -97,7 +97,7 @@ export class SlowLaneQueue {
     if (!this.isActive) return undefined;
     for (const [group, members] of this.queued) {
       for (const [member, visit] of members) {
-        if (!hasRoom(limits, visit)) continue;
+        if (!hasCapacity(limits, visit)) continue;
         this.remove(group, member);
         return { group, member: member === nextMemberInRound ? undefined : member };
       }

@@ -5,7 +5,7 @@ import { SlowLaneQueue } from './slow-lane-queue';
 /** Whose turn it is on one claim path that is scanned: the round-robin cursor, and the queue of slow lanes. */
 export class ScanTurns {
   readonly cursor = new ScanCursor();
-  readonly line = new SlowLaneQueue();
+  readonly slowLanes = new SlowLaneQueue();
 }
 
 /** Whose turn it is in a channel. This state outlives the channel's workers if a drain ends before it has caught up. */

@@ -4,8 +4,8 @@ import type { WorkerStatement } from '../database/worker-database';
 import { hasLatestOnlyKey } from '../delivery/handler-rows';
 import { takeOrdinals } from '../order/ordinals.sql';
 import type { FinalFailure, Reactions } from '../reactions/reactions';
-import { giveOrdinals, type NewDelivery } from '../record/delivery-inserter';
-import { namedDraft, newDelivery } from '../record/fan-out';
+import { assignOrdinals, type NewDelivery } from '../record/delivery-inserter';
+import { checkAndNameDraft, newDelivery } from '../record/fan-out';
 import { classOf } from '../send/describe-thrown';
 import { storyCall, storySql } from '../story/story.sql';
 import {
@@ -13,7 +13,7 @@ import {
   cancelOutdatedSql,
   deleteDuplicatesSql,
   failInvalidDraftsSql,
-  frontSql,
+  backlogFrontSql,
   type IncomingRow,
   keepNewestSql,
   lockHandlerSql,
@@ -68,7 +68,9 @@ export class IncomingBatch {
     if (failures.length > 0) {
       await run(failInvalidDraftsSql(schema), [toIds(failures), failures.map(({ error }) => classOf(error))]);
     }
-    const reacted = failures.flatMap((failure) => this.reactions.to({ ...failure, channel: handler.channel }) ?? []);
+    const reacted = failures.flatMap(
+      (failure) => this.reactions.findForFailure({ ...failure, channel: handler.channel }) ?? [],
+    );
     await this.reactions.record(run, reacted);
     if (deliveries.length > 0) await this.moveToChannel(deliveries);
     // This comes before the purges, because a purged delivery that is still pending replaces the others of its key.
@@ -92,7 +94,7 @@ export class IncomingBatch {
     const { channel, name, sources } = this.handler;
     const skippedDestinations: string[] = [];
     for (;;) {
-      const rows = await run<IncomingRow>(frontSql(schema), [channel, name, batchSize, skippedDestinations]);
+      const rows = await run<IncomingRow>(backlogFrontSql(schema), [channel, name, batchSize, skippedDestinations]);
       const unknown = rows.find((row) => !sources.some(({ destination }) => destination === row.destination));
       if (!unknown) return rows;
       const [result] = await run<{ stored: StoredHandler[] }>(`SELECT ${schema}.stored_handlers() AS stored`);
@@ -122,7 +124,10 @@ export class IncomingBatch {
           payload: null,
         };
         deliveries.push({
-          ...newDelivery(event_id, namedDraft(channel.name, channel.instance, draft, `Handler "${handler.name}"`)),
+          ...newDelivery(
+            event_id,
+            checkAndNameDraft(channel.name, channel.instance, draft, `Handler "${handler.name}"`),
+          ),
           id,
         });
       } catch (error) {
@@ -137,7 +142,7 @@ export class IncomingBatch {
     const { run, schema, channel } = this;
     const ordered = deliveries.filter(({ draft }) => draft.orderingKey !== null);
     if (ordered.length > 0) {
-      await giveOrdinals(ordered, (wanted) => run(takeOrdinals(schema).plain.text, [null, wanted]));
+      await assignOrdinals(ordered, (wanted) => run(takeOrdinals(schema).plain.text, [null, wanted]));
     }
     // Claims take deliveries without a key by due time, so those times rise through the batch.
     const rows = deliveries.map(({ id, ordinal, draft }, index) => ({

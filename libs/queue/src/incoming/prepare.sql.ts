@@ -1,7 +1,7 @@
 import { eraseSql } from '../clean-up/purge.sql';
 import { incomingOfSql, isLatestOnly, replacedError } from '../delivery/handler-rows';
 import { byId } from '../delivery/row';
-import { inBacklog, waits } from '../delivery/states.sql';
+import { inBacklog, pendingIndexes } from '../delivery/states.sql';
 import { purgedSinceSql } from '../reactions/reactions.sql';
 import { epochMicrosecondsSql } from './backlog.sql';
 
@@ -13,7 +13,7 @@ const invalidDraftError = 'invalid_draft';
  * backlog yet.
  */
 const isRetriedSql = (channel: string, name: string): string =>
-  `d.channel = ${incomingOfSql(channel)} AND ${waits.inLane.where} AND d.tenant = ${name} AND d.lane = ${name} AND d.due_at <= now()`;
+  `d.channel = ${incomingOfSql(channel)} AND ${pendingIndexes.inLane.where} AND d.tenant = ${name} AND d.lane = ${name} AND d.due_at <= now()`;
 
 /**
  * SQL condition: `o` is the row in `delivery_orderings` of a key in `table`, which the batch has locked. It avoids a
@@ -65,7 +65,7 @@ UPDATE ${schema}.deliveries d SET ordering_key = d.lane, ordinal = numbered.ordi
  *
  * $1 channel · $2 name · $3 maximum number · $4 destinations to leave out
  */
-export const frontSql = (schema: string): string => `
+export const backlogFrontSql = (schema: string): string => `
 SELECT d.id, d.event_id, d.destination, d.payload, d.retried_at IS NOT NULL AS is_retried, coalesce(e.occurred_at, d.created_at) AS occurred_at,
        CASE WHEN d.retried_at IS NULL THEN d.ordinal ELSE ${epochMicrosecondsSql('d.ready_at')} END::text AS commit_ordinal,
        d.created_at = e.occurred_at AND EXISTS (

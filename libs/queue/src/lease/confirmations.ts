@@ -1,5 +1,5 @@
 import type { WorkerDatabase } from '../database/worker-database';
-import { arrayOf } from '../delivery/row';
+import { toArrayLiteral } from '../delivery/row';
 import { Loop } from '../process/loop';
 import { type ConfirmationRow, confirmSql } from './lease.sql';
 import type { LeasedEvent } from './leased-event';
@@ -77,7 +77,7 @@ export class Confirmations {
     ];
     // The connection reports an outage, and the next pass asks again.
     const rows = await this.database
-      .query<ConfirmationRow>('deliveries_confirm', this.confirmText, values.map(arrayOf), { mayRepeat: true })
+      .query<ConfirmationRow>('deliveries_confirm', this.confirmText, values.map(toArrayLiteral), { mayRepeat: true })
       .catch(() => undefined);
     if (!rows) return;
     for (const { leased, xid, deliveries } of snapshots) {

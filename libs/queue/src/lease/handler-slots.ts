@@ -9,7 +9,7 @@ export interface HandlerSlots {
   /** How many more deliveries of a handler may start without a scan. */
   roomFor(handler: string): number;
   /** How long the longest running claim has taken so far, in ms, or 0 without one. */
-  claimingFor(): number;
+  claimDurationMs(): number;
   /**
    * Calls `work` in a later turn of the event loop, while no claim is running. Claims that are asked for later wait for
    * it.

@@ -1,5 +1,5 @@
 import { enteringCall, guardedCall, type GuardedStatement } from '../database/guarded-statement';
-import { arrayOf, byId } from '../delivery/row';
+import { toArrayLiteral, byId } from '../delivery/row';
 import { handlersChannel } from '../delivery/handler-rows';
 import { callWithStory, type StoryCall, storySql } from '../story/story.sql';
 
@@ -60,4 +60,4 @@ SELECT pg_visible_in_snapshot(given.xid, pg_current_snapshot()) IS NOT FALSE AS 
  */
 export const returnAtExitSql = (schema: string, ids: readonly string[], tokens: readonly string[]): string => `
 UPDATE ${schema}.deliveries SET claim_token = NULL, lease_expires_at = NULL, attempts = 0
- WHERE id = ANY ('${arrayOf(ids)}') AND claim_token = ANY ('${arrayOf(tokens)}')`;
+ WHERE id = ANY ('${toArrayLiteral(ids)}') AND claim_token = ANY ('${toArrayLiteral(tokens)}')`;

@@ -1,6 +1,6 @@
 import { newClaimToken } from '../delivery/claim-token';
 import { handlersChannel } from '../delivery/handler-rows';
-import { arrayOf, type Claim, claimOf } from '../delivery/row';
+import { toArrayLiteral, type Claim, claimOf } from '../delivery/row';
 import { pauseCheckValidityMs, leaseCommitWindowMs } from './times';
 
 /** The columns of an event that is recorded with leased deliveries. Its payload is JSON text. */
@@ -63,9 +63,9 @@ export class LeasedEvent {
       event.type,
       event.payload,
       event.actor,
-      arrayOf(deliveries.map(({ id }) => id)),
-      arrayOf(deliveries.map(({ draft }) => quoteArrayElement(draft.lane))),
-      arrayOf(deliveries.map(({ draft }) => quoteArrayElement(draft.destination))),
+      toArrayLiteral(deliveries.map(({ id }) => id)),
+      toArrayLiteral(deliveries.map(({ draft }) => quoteArrayElement(draft.lane))),
+      toArrayLiteral(deliveries.map(({ draft }) => quoteArrayElement(draft.destination))),
       deliveries[0]!.traceparent,
       this.token,
       String(leaseMs),

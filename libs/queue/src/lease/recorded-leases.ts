@@ -14,7 +14,7 @@ import { Confirmations } from './confirmations';
 import type { HandlerSlots } from './handler-slots';
 import { type ConfirmationRow, type LeasingStatements, leasingStatements, returnAtExitSql } from './lease.sql';
 import { type DeliveryToLease, type EventToLease, LeasedEvent } from './leased-event';
-import { LeaseStarter } from './starts';
+import { LeaseStarter } from './lease-starter';
 import { leaseCommitWindowMs } from './times';
 import { TransactionEnds } from './transaction-ends';
 
@@ -106,7 +106,7 @@ export class RecordedLeases {
       return undefined;
     }
     // Without the workers' connections, a lease could be neither settled nor returned.
-    if (!this.database.isConnected || slots.claimingFor() > leaseCommitWindowMs) return undefined;
+    if (!this.database.isConnected || slots.claimDurationMs() > leaseCommitWindowMs) return undefined;
     let earlierInTransaction = 0;
     for (const other of events) if (other.connection === connection) earlierInTransaction += 1;
     if (deliveries.some(({ draft }) => slots.roomFor(draft.lane) <= earlierInTransaction)) return undefined;

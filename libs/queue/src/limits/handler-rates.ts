@@ -8,7 +8,7 @@ import { DeliveriesLogger } from '../process/deliveries-logger';
 import { codeOf } from '../database/connection-errors';
 
 /** Returns the `perSecond` of a delivery's handler, if it has one. */
-export const rateOf = ({ instance }: Channel, { delivery: { lane } }: Claim): number | undefined =>
+export const handlerRate = ({ instance }: Channel, { delivery: { lane } }: Claim): number | undefined =>
   lane === null ? undefined : instance[tuning]?.handlers?.rates.get(lane);
 
 /** How long a delivery is postponed if its handler's rate can't be checked. */

@@ -11,7 +11,7 @@ import { takeSeatSql } from './seats.sql';
 const maxAnswerTtlMs = 500;
 
 /** Returns the `globalConcurrency` of a delivery's handler, if it has one. */
-export const seatsOf = ({ instance }: Channel, { delivery: { lane } }: Claim): number | undefined =>
+export const handlerSeatLimit = ({ instance }: Channel, { delivery: { lane } }: Claim): number | undefined =>
   lane === null ? undefined : instance[tuning]?.handlers?.seats?.get(lane);
 
 /** What a set of workers knows about the seats of one handler. */
@@ -125,7 +125,7 @@ export class HandlerSeats {
    * @returns whether the attempt may go on
    */
   async regain(channel: Channel, claim: Claim): Promise<boolean> {
-    const maxSeats = seatsOf(channel, claim);
+    const maxSeats = handlerSeatLimit(channel, claim);
     if (maxSeats === undefined) return true;
     const seats = this.state(claim.delivery.lane);
     if (!seats.holders.has(claim)) return true;
@@ -137,7 +137,7 @@ export class HandlerSeats {
    * Waits a moment if the claim's handler has just been refused a seat. Callers that claim without workers would
    * otherwise claim the refused delivery again at once.
    */
-  async restAfter({ delivery }: Claim): Promise<void> {
+  async waitAfterRefusal({ delivery }: Claim): Promise<void> {
     const refusedAt = this.stateByHandler.get(delivery.lane)?.refusedAt ?? -Infinity;
     const remainingMs = refusedAt + this.answerTtlMs - performance.now();
     if (remainingMs > 0) await sleep(remainingMs);

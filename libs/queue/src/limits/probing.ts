@@ -26,7 +26,7 @@ function lastChanceTimes(maxAgeMs: number): LastChance {
  * Returns the schedule for probing the held lanes of a channel. Probes follow the channel's backoff, and never start
  * while the previous probe may still be running.
  */
-export function probingOf(channel: Pick<Channel, 'maxAge' | 'sendTimeout' | 'retry' | 'lanes'>): Probing {
+export function probeSchedule(channel: Pick<Channel, 'maxAge' | 'sendTimeout' | 'retry' | 'lanes'>): Probing {
   const { maxAge, sendTimeout, retry, lanes } = channel;
   const maxBackoffMs = Math.max(maxProbeBackoffMs, backoff(1, retry, 1));
   const waits = Array.from({ length: probeDelayCount }, (_, index) => {

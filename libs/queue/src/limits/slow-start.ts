@@ -1,5 +1,5 @@
 import type { Claim } from '../delivery/row';
-import type { Rooms } from '../fairness/fair-share-allocator';
+import type { CapacityCeilings } from '../fairness/fair-share-allocator';
 
 /**
  * How many more attempts may start in each step of a slow start. After the last one, the handler has its usual
@@ -22,7 +22,7 @@ interface Ramp {
 
 /**
  * Starts the backlog of a handler gradually after a long hold. If the receiver still refuses, only a few deliveries use
- * up an attempt. The lanes of other channels get the same from parking; see `wakeSql`.
+ * up an attempt. The lanes of other channels get the same from parking; see `unparkSql`.
  */
 export class SlowStart {
   /** The slow starts that are under way or will follow a hold, by handler. */
@@ -35,14 +35,14 @@ export class SlowStart {
    * Prepares a slow start for a handler that a scan has found on hold. A brief hold only restarts a slow start that is
    * under way.
    */
-  held(handler: string, isLongHold: boolean): void {
+  recordHold(handler: string, isLongHold: boolean): void {
     const ramp = this.ramps.get(handler);
     clearTimeout(ramp?.timer);
     if (ramp || isLongHold) this.ramps.set(handler, { capacity: stepSizes[0] });
   }
 
   /** Counts new claims against their handlers' slow starts, except those that are sent during a hold. */
-  started(claims: readonly Claim[]): void {
+  recordStarts(claims: readonly Claim[]): void {
     if (this.ramps.size === 0) return;
     for (const { delivery, inHeldLane } of claims) {
       if (delivery.lane === null || inHeldLane) continue;
@@ -54,7 +54,7 @@ export class SlowStart {
   }
 
   /** Returns how many more deliveries may be claimed for each handler that is in a slow start. */
-  rooms(): Rooms {
+  ceilings(): CapacityCeilings {
     return [...this.ramps].map(([handler, { capacity }]) => [handler, Math.max(0, capacity)]);
   }
 

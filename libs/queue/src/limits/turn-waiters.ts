@@ -104,7 +104,7 @@ export class TurnWaiters {
    *
    * @returns whether the other handlers may have more capacity now
    */
-  scanned(visits: readonly Visit[]): boolean {
+  afterScan(visits: readonly Visit[]): boolean {
     const backlogged = this.backloggedHandlers;
     const withUnusedCapacity = [...backlogged].filter((handler) => this.startLimitCapacity(handler) > 0);
     for (const handler of withUnusedCapacity) backlogged.delete(handler);
@@ -119,7 +119,7 @@ export class TurnWaiters {
   }
 
   /** Returns how many more deliveries of a lane may be claimed now under its rate, its seats and the start limit. */
-  roomOf(lane: string): number {
+  capacity(lane: string): number {
     if (this.restTimers.has(lane)) return 0;
     const perSecond = this.rates.get(lane) ?? Infinity;
     const rateCapacity = Math.ceil(perSecond * claimAheadSeconds) - this.countWaiting(lane);
@@ -130,14 +130,14 @@ export class TurnWaiters {
    * Returns how many more deliveries of a handler may start without a scan. Only scans share a rate or seats, and new
    * deliveries must not pass waiting ones.
    */
-  roomWithoutScan(handler: string): number {
+  capacityWithoutScan(handler: string): number {
     const needsScan = this.rates.has(handler) || this.maxSeats.has(handler) || this.backloggedHandlers.has(handler);
     return needsScan ? 0 : this.startLimitCapacity(handler);
   }
 
   /** Returns how many more deliveries may be claimed now for each lane whose claims may have to wait for a turn. */
-  rooms(): (readonly [lane: string, capacity: number])[] {
-    return [...this.claimsByLane.keys()].map((lane) => [lane, Math.max(0, this.roomOf(lane))]);
+  ceilings(): (readonly [lane: string, capacity: number])[] {
+    return [...this.claimsByLane.keys()].map((lane) => [lane, Math.max(0, this.capacity(lane))]);
   }
 
   /** Forgets the rate that a channel has reported for a lane. Rates that handlers have declared stay. */
@@ -161,7 +161,7 @@ export class TurnWaiters {
       const demand = this.backloggedHandlers.has(other) ? Infinity : this.countWaiting(other);
       if (demand > 0) demands.set(other, demand);
     }
-    return Math.max(0, this.startLimit.roomOf(handler, demands) - this.countWaiting(handler));
+    return Math.max(0, this.startLimit.availableStarts(handler, demands) - this.countWaiting(handler));
   }
 
   /** Counts the claims of a lane that still wait for their turn. */

@@ -1,5 +1,5 @@
 import type { PoolConfig } from 'pg';
-import { cleaned, isObject, type OptionPath, type Rule, secretLike, serverUrlIn } from '../../../options/src';
+import { trimAndUnquote, isObject, type OptionPath, type Rule, secretLike, cleanServerUrl } from '../../../options/src';
 
 /** Matches the start of a PostgreSQL URL. */
 const postgresSchemePattern = /^postgres(ql)?:\/\//i;
@@ -28,7 +28,7 @@ export const connection: Rule<string | PoolConfig, PoolConfig> = {
 };
 
 /** Throws an error about an option without showing its value. */
-type SecretOptionPath = Pick<OptionPath, 'refuseUnseen'>;
+type SecretOptionPath = Pick<OptionPath, 'refuseSecret'>;
 
 /** The advice in errors about a malformed database URL. */
 const urlFormatAdvice = 'Write postgres://user:password@host:5432/database';
@@ -55,17 +55,17 @@ const urlMistakes: readonly (readonly [pattern: RegExp, problem: string, advice:
 /** Cleans up a pasted database URL, and throws an options error for a known mistake. Any other text is returned. */
 function cleanDatabaseUrl(given: string, at: SecretOptionPath): string {
   // The consoles of hosting providers offer the URL as a command, or as a line for `.env`.
-  const url = serverUrlIn(cleaned(given).replace(/^(psql\s+|[A-Z_]+=)/, ''));
+  const url = cleanServerUrl(trimAndUnquote(given).replace(/^(psql\s+|[A-Z_]+=)/, ''));
   // `pg` accepts a user without a host, for sockets.
   if (postgresSchemePattern.test(url) && URL.canParse(url.replace('@/', '@host/'))) return url;
   const mistake = urlMistakes.find(([pattern]) => pattern.test(url));
   if (!mistake) return url;
   const [, problem, advice] = mistake;
-  return at.refuseUnseen(problem, advice);
+  return at.refuseSecret(problem, advice);
 }
 
 /** Validates a PostgreSQL URL, and returns it cleaned up. Unlike {@link connection}, it accepts no options of `pg`. */
-export function databaseUrlIn(given: string, at: SecretOptionPath): string {
+export function parseDatabaseUrl(given: string, at: SecretOptionPath): string {
   const url = cleanDatabaseUrl(given, at);
-  return postgresSchemePattern.test(url) ? url : at.refuseUnseen('is not a PostgreSQL URL', urlFormatAdvice);
+  return postgresSchemePattern.test(url) ? url : at.refuseSecret('is not a PostgreSQL URL', urlFormatAdvice);
 }

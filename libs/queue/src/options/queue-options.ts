@@ -182,7 +182,7 @@ export interface QueueOptions extends Given<typeof queueOptions> {}
 export type LogAttempts = NonNullable<QueueOptions['logAttempts']>;
 
 /** The root option path, with which errors about the module's options begin. */
-export const modulePlace = new OptionPath('DeliveriesModule', DeliveriesOptionsError);
+export const moduleOptionPath = new OptionPath('DeliveriesModule', DeliveriesOptionsError);
 
 /**
  * Checks the options that Nest needs before the factory of `forRootAsync` runs.
@@ -190,5 +190,5 @@ export const modulePlace = new OptionPath('DeliveriesModule', DeliveriesOptionsE
  * @throws DeliveriesOptionsError
  */
 export function checkEarlyOptions({ name, dataSource }: Pick<QueueOptions, 'name' | 'dataSource'>): void {
-  modulePlace.read(placeOptions, { name, dataSource });
+  moduleOptionPath.read(placeOptions, { name, dataSource });
 }

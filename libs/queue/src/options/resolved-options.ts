@@ -2,7 +2,7 @@ import type { Resolved } from '../../../options/src';
 import { manual } from '../clean-up/retention';
 import { type ChannelDefaults, channelSettings, type commonSettings, requireBoundsInOrder } from './channel-settings';
 import { isCommandProcess } from './command-process';
-import { modulePlace, type QueueOptions, type queueOptions } from './queue-options';
+import { moduleOptionPath, type QueueOptions, type queueOptions } from './queue-options';
 
 /** The resolved options that apply to the whole module, without the defaults for channels. */
 type ModuleWideOptions = Omit<Resolved<typeof queueOptions>, keyof typeof commonSettings | 'dataSource'>;
@@ -33,11 +33,11 @@ export function resolveQueueOptions(
   options: Resolved<typeof queueOptions>,
   name: string | undefined,
 ): ResolvedOptions {
-  requireBoundsInOrder(modulePlace, given, options);
+  requireBoundsInOrder(moduleOptionPath, given, options);
   const { workers, concurrency, sendTimeout, lease, retry, retention: kept, ...others } = options;
   const { events, ...retention } = kept;
   const { dataSource: _dataSource, ...moduleWide } = others;
-  const { maxAge: _none, ...builtInDefaults } = channelSettings(modulePlace, {});
+  const { maxAge: _none, ...builtInDefaults } = channelSettings(moduleOptionPath, {});
   const resolved: ResolvedOptions = {
     ...moduleWide,
     passive: false,

@@ -14,7 +14,7 @@ import { GuardedStatement, isOpen } from '../database/guarded-statement';
  *
  * $2 list of `{ channel, ordering_key, count }`, each key once
  */
-export const takenSql = (schema: string, condition: string): string => `taken AS (
+export const takeOrdinalsSql = (schema: string, condition: string): string => `taken AS (
   INSERT INTO ${schema}.delivery_orderings AS o (channel, ordering_key, last_ordinal, last_taken, last_recorded_at)
   SELECT n.channel, n.ordering_key, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint + n.count, n.count, clock_timestamp()
     FROM json_to_recordset($2::text::json) AS n (channel text, ordering_key text, count integer)
@@ -29,7 +29,7 @@ export const takenSql = (schema: string, condition: string): string => `taken AS
 
 /** The statement that reserves ordinals in the caller's transaction, and returns the last one of each key. */
 export const takeOrdinals = (schema: string): GuardedStatement =>
-  new GuardedStatement(takenSql(schema, isOpen()), {
+  new GuardedStatement(takeOrdinalsSql(schema, isOpen()), {
     name: 'deliveries_ordinals',
     rows: 'SELECT channel, ordering_key, last_ordinal::text AS last_ordinal FROM taken',
   });

@@ -1,4 +1,4 @@
-import { waits } from '../delivery/states.sql';
+import { pendingIndexes } from '../delivery/states.sql';
 
 /*
  * Webhooks to ordered endpoints have subject keys: ordering keys of the form `subject/<lane>/<digest>`. So the keys of
@@ -19,8 +19,8 @@ export const inSubjectKeys = (alias: string, lane: string): string =>
  * subject key. Add the channel, the tenant and the lane to each.
  */
 export const pendingInLane = (lane: string): string[] => [
-  waits.inLane.where,
-  waits.parked.where,
+  pendingIndexes.inLane.where,
+  pendingIndexes.parked.where,
   `d.status = 'pending' AND ${inSubjectKeys('d', lane)}`,
 ];
 

@@ -2,11 +2,11 @@ import { Injectable } from '@nestjs/common';
 import { BatchLoader } from '../database/batch-loader';
 import { WorkerDatabase } from '../database/worker-database';
 import type { Attempt, Delivery } from '../delivery/delivery';
-import { arrayOf, type Claim } from '../delivery/row';
+import { toArrayLiteral, type Claim } from '../delivery/row';
 import { InvalidRequestError } from '../errors';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Queue } from '../queue';
-import { payloadLimit } from '../record/check-draft';
+import { maxPayloadBytes } from '../record/check-draft';
 import { strictJson } from '../record/strict-json';
 import { claimOfAttempt, endOfAttempt } from '../send/send';
 import { AttemptOutput } from './attempt-output';
@@ -53,8 +53,8 @@ export class Outputs {
   constructor({ schema }: Queue, database: WorkerDatabase) {
     const text = storeOutputsSql(schema);
     this.writes = new BatchLoader(async (writes) => {
-      const ids = arrayOf(writes.map(({ claim }) => claim.delivery.id));
-      const tokens = arrayOf(writes.map(({ claim }) => claim.token));
+      const ids = toArrayLiteral(writes.map(({ claim }) => claim.delivery.id));
+      const tokens = toArrayLiteral(writes.map(({ claim }) => claim.token));
       const values = [ids, tokens, writes.map(({ json }) => json)];
       const rows = await database.query<{ answer: OutputWriteResult }>('deliveries_outputs', text, values);
       return rows.map(({ answer }) => answer);
@@ -127,9 +127,10 @@ function refuse(path: string, rule: string): never {
 
 /** The size limit and the errors with which `strictJson` serialises an output. */
 const outputJsonRules = {
-  limit: payloadLimit,
+  limit: maxPayloadBytes,
   refuse,
-  tooLarge: (size: number | 'more') => refuse('output', `must be at most ${payloadLimit} bytes of JSON; got ${size}`),
+  tooLarge: (size: number | 'more') =>
+    refuse('output', `must be at most ${maxPayloadBytes} bytes of JSON; got ${size}`),
   mayLeaveOut: true,
   isJsonb: true,
 };

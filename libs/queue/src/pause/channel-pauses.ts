@@ -155,14 +155,14 @@ export const isHold = (reason: string): boolean => ['retry_after', 'timeouts'].i
  * the trial after the pause, until a delivery succeeds.
  */
 export const isOwnPause = (schema: string): string => `
-  ((p.lane = '' OR p.problem IS NOT NULL) AND p.channel <> '${everyChannel}' AND p.reason <> 'operator' AND (${inForce} OR ${isInTrialPeriod} AND NOT EXISTS (
+  ((p.lane = '' OR p.problem IS NOT NULL) AND p.channel <> '${everyChannel}' AND p.reason <> 'operator' AND (${isPauseInForce} OR ${isInTrialPeriod} AND NOT EXISTS (
      SELECT FROM ${schema}.deliveries d WHERE p.lane = '' AND d.channel = p.channel AND d.status = 'succeeded' AND d.settled_at > p.until)))`;
 
 /**
  * SQL condition: the pause `p` is in force. A pause ends at `until` without being deleted. Like every predicate, this
  * uses `now()`, which the planner treats as constant during the statement.
  */
-export const inForce = `(p.until IS NULL OR p.until > now())`;
+export const isPauseInForce = `(p.until IS NULL OR p.until > now())`;
 
 /**
  * SQL condition: the channel is paused, by itself or with all others (`*`), or the database is a copy whose pause is
@@ -171,7 +171,7 @@ export const inForce = `(p.until IS NULL OR p.until > now())`;
  * @param channel an SQL expression, such as a parameter
  */
 export const channelPaused = (schema: string, channel: string): string =>
-  `(EXISTS (SELECT 1 FROM ${schema}.delivery_pauses p WHERE p.channel IN (${channel}, '${everyChannel}') AND p.lane = '' AND ${inForce})
+  `(EXISTS (SELECT 1 FROM ${schema}.delivery_pauses p WHERE p.channel IN (${channel}, '${everyChannel}') AND p.lane = '' AND ${isPauseInForce})
     OR ${isUncheckedCopy(schema)})`;
 
 /**
@@ -180,8 +180,8 @@ export const channelPaused = (schema: string, channel: string): string =>
  * @param lane an SQL expression
  */
 export const lanePaused = (schema: string, channel: string, lane: string): string =>
-  `(${lane} <> '' AND EXISTS (SELECT 1 FROM ${schema}.delivery_pauses p WHERE p.channel = ${channel} AND p.lane = ${lane} AND ${inForce}))`;
+  `(${lane} <> '' AND EXISTS (SELECT 1 FROM ${schema}.delivery_pauses p WHERE p.channel = ${channel} AND p.lane = ${lane} AND ${isPauseInForce}))`;
 
 /** SQL condition: a stored pause applies to the `channel` and `lane` of a row. */
 export const isPaused = (schema: string, alias: string): string =>
-  `EXISTS (SELECT FROM ${schema}.delivery_pauses p WHERE p.channel IN (${alias}.channel, '${everyChannel}') AND p.lane IN ('', ${alias}.lane) AND ${inForce})`;
+  `EXISTS (SELECT FROM ${schema}.delivery_pauses p WHERE p.channel IN (${alias}.channel, '${everyChannel}') AND p.lane IN ('', ${alias}.lane) AND ${isPauseInForce})`;

@@ -1,4 +1,4 @@
-import { ofHandlers } from '../delivery/handler-rows';
+import { isHandlerChannelSql } from '../delivery/handler-rows';
 import { byId, laneConditions, unleased } from '../delivery/row';
 
 /*
@@ -13,7 +13,7 @@ import { byId, laneConditions, unleased } from '../delivery/row';
  *
  * A parked delivery always has a row in `delivery_lanes`, since workers find it only through that row. The row is
  * deleted when nothing is parked any more. The statement that finds this out may have started before another one that
- * parks deliveries has committed, so it also checks that `parkings` has not changed since; see {@link seenLanes}.
+ * parks deliveries has committed, so it also checks that `parkings` has not changed since; see {@link lockDueLanesSql}.
  * Clean-up inserts rows again that were deleted by hand or with their channel; see {@link restoreLanesSql}.
  *
  * The columns of `delivery_lanes` that schedule this work:
@@ -57,7 +57,7 @@ export const inHeldHandler = (
   holdCondition = 'true',
 ): string => `d.lane IN (SELECT unnest(ARRAY (
   SELECT h.lane FROM ${schema}.delivery_lanes h
-   WHERE ${ofHandlers(channel)} AND h.channel = ${channel} AND h.held_until > now() AND ${isLongHold('h')} AND ${holdCondition})))`;
+   WHERE ${isHandlerChannelSql(channel)} AND h.channel = ${channel} AND h.held_until > now() AND ${isLongHold('h')} AND ${holdCondition})))`;
 
 /**
  * Holds a lane for all processes. The longest request counts, and requests that end within half a second of each other
@@ -136,7 +136,11 @@ SELECT count(*)::integer AS parked FROM waiting`;
  *
  * @param holdCondition a condition on the lane's row `h`
  */
-export const seenLanes = (schema: string, holdCondition: string, maxLanes: number): string => `seen AS MATERIALIZED (
+export const lockDueLanesSql = (
+  schema: string,
+  holdCondition: string,
+  maxLanes: number,
+): string => `seen AS MATERIALIZED (
   SELECT h.lane, h.parkings
     FROM ${schema}.delivery_lanes h
    WHERE h.channel = $channel AND h.look_at <= now() AND ${holdCondition}
@@ -183,8 +187,8 @@ const unparkCountSql = (schema: string): string => `
  *
  * @param startsSlowly false for handlers, whose tenants are only served round-robin once all are unparked
  */
-export const wakeSql = (schema: string, startsSlowly: boolean): string => `
-WITH ${seenLanes(schema, 'h.held_until <= now()', 100)}, first AS MATERIALIZED (
+export const unparkSql = (schema: string, startsSlowly: boolean): string => `
+WITH ${lockDueLanesSql(schema, 'h.held_until <= now()', 100)}, first AS MATERIALIZED (
   SELECT lane.lane, d.tenant, d.due_at, least($perLane::integer, 5 + 2 * lane.probes) AS most
     FROM lane LEFT JOIN LATERAL (${firstParkedSql(schema, 'lane.lane', 'd.tenant, d.due_at')}) d ON true
 ), waiting AS MATERIALIZED (
@@ -241,7 +245,7 @@ ON CONFLICT DO NOTHING`;
  *   hold) and `late` (the delivery would expire during the hold)
  * @param probeDelays the SQL parameter with the delays before the probes, from `Probing`
  */
-export const takeTurnsSql = (schema: string, locked: string, probeDelays: string): string => `
+export const chooseProbesSql = (schema: string, locked: string, probeDelays: string): string => `
 turn AS MATERIALIZED (
   SELECT p.id, h.lane
     FROM (SELECT DISTINCT ON (lane) id, lane FROM ${locked} WHERE held AND NOT late ORDER BY lane, due_at) p

@@ -126,7 +126,7 @@ export class LaneHolds {
     this.lanesWithWakeUp.add(key);
     this.shortHolds.add(shortHold);
 
-    await this.written();
+    await this.waitForWrites();
     // Timers count whole ms, and can fire up to one early.
     await sleep(holdDurationMs + 1, undefined, { ref: false });
 
@@ -137,7 +137,7 @@ export class LaneHolds {
   }
 
   /** Whether a lane of the channel has a short hold whose end {@link wakeAfter} is waiting for. */
-  endsSoon(channel: string): boolean {
+  hasShortHold(channel: string): boolean {
     return [...this.shortHolds].some((hold) => hold.channel === channel);
   }
 
@@ -147,7 +147,7 @@ export class LaneHolds {
    * @param wasUnanswered whether the send waited long for a response, and got none
    * @returns whether so many sends in a row were unanswered that the lane should be held
    */
-  isSilent({ channel, lane }: Lane, wasUnanswered: boolean): boolean {
+  countUnansweredSend({ channel, lane }: Lane, wasUnanswered: boolean): boolean {
     if (!wasUnanswered && this.unansweredSendsByLane.size === 0) return false;
     const key = laneKey(channel, lane);
     if (!wasUnanswered) {
@@ -170,12 +170,12 @@ export class LaneHolds {
   }
 
   /** Resolves when all pending writes of holds have committed or failed. */
-  async written(): Promise<void> {
+  async waitForWrites(): Promise<void> {
     await Promise.all([...this.pendingWrites].map(({ done }) => done));
   }
 
   /** The lanes of a channel whose holds are not committed yet, and therefore not visible to claims. */
-  uncommitted(channel: string): string[] {
+  lanesWithUncommittedHolds(channel: string): string[] {
     return [...this.pendingWrites].flatMap((write) =>
       write.channel === channel && write.hold?.lane ? [write.hold.lane] : [],
     );
@@ -189,7 +189,7 @@ export class LaneHolds {
   hasHeldHandler(handler: string, sentAt: number): boolean {
     const lastHoldAt = this.lastHoldAtByHandler.get(handler) ?? -Infinity;
     if (lastHoldAt >= sentAt) return true;
-    return this.pendingWrites.size > 0 && this.uncommitted(handlersChannel).includes(handler);
+    return this.pendingWrites.size > 0 && this.lanesWithUncommittedHolds(handlersChannel).includes(handler);
   }
 
   /** Lists a write as pending until it is done. If it holds a handler, this then records the time. */

@@ -15,10 +15,10 @@ interface Probe<T> {
   /** The key under which the obstacle is reported. */
   readonly key: string;
   readonly channels: readonly string[];
-  /** The time between two checks, in ms. */
-  readonly interval: number;
-  /** The timeout of one check, in ms. */
-  readonly patience: number;
+  /** The time between two checks. */
+  readonly checkIntervalMs: number;
+  /** The timeout of one check. */
+  readonly checkTimeoutMs: number;
   /**
    * Checks whether the channels can send, and must not reject.
    *
@@ -52,7 +52,7 @@ export class ProbedPause<T extends Trouble = Trouble> {
    * Begins or extends the pause, and schedules the next probe. It never rejects: database errors are logged elsewhere,
    * and the next probe writes again.
    */
-  async pause(trouble: T, probeDelayMs: number = this.probe.interval): Promise<void> {
+  async pause(trouble: T, probeDelayMs: number = this.probe.checkIntervalMs): Promise<void> {
     const generation = this.startGeneration();
     this.trouble = trouble;
     this.storedReasons.add(trouble.reason);
@@ -60,7 +60,7 @@ export class ProbedPause<T extends Trouble = Trouble> {
     this.obstacles.report(this.probe.key, trouble.obstacle);
 
     await this.changePauses([trouble.reason], (channel, reason) =>
-      this.pauses.pause(channel, reason, this.length, trouble.obstacle),
+      this.pauses.pause(channel, reason, this.pauseDurationMs, trouble.obstacle),
     );
     if (outdatedReasons.length > 0) {
       const areDeleted = await this.deletePauses(outdatedReasons);
@@ -85,8 +85,8 @@ export class ProbedPause<T extends Trouble = Trouble> {
    * How long a stored pause lasts, in ms: the time of two probes. If this process is gone, the pause expires, and the
    * next process that sends finds the problem.
    */
-  get length(): number {
-    return 2 * (this.probe.interval + this.probe.patience);
+  get pauseDurationMs(): number {
+    return 2 * (this.probe.checkIntervalMs + this.probe.checkTimeoutMs);
   }
 
   /** Checks whether the channels can send, and then extends the pause, ends it, or allows a trial delivery. */
@@ -100,10 +100,10 @@ export class ProbedPause<T extends Trouble = Trouble> {
     const reasons = [...this.storedReasons];
     const isWritten = await (needsTrial ? this.endPausesForTrial(reasons) : this.deletePauses(reasons));
     if (!isWritten) {
-      this.schedule(this.probe.interval, generation, () => this.runProbe());
+      this.schedule(this.probe.checkIntervalMs, generation, () => this.runProbe());
     } else if (needsTrial) {
       // If other processes take the waiting deliveries, this one never sees the result of the trial.
-      this.schedule(this.length, generation, () => this.clearTrouble());
+      this.schedule(this.pauseDurationMs, generation, () => this.clearTrouble());
     } else if (generation === this.generation) {
       this.clearTrouble();
     }

@@ -6,9 +6,9 @@ import { AsyncLocalStorage } from 'node:async_hooks';
  */
 const asyncValueStorage = new AsyncLocalStorage<ReadonlyMap<object, unknown>>();
 
-/** Calls `work` in an async context in which {@link asyncValue} returns `value` for `key`. */
+/** Calls `work` in an async context in which {@link getAsyncValue} returns `value` for `key`. */
 export const withAsyncValue = <T>(key: object, value: unknown, work: () => T): T =>
   asyncValueStorage.run(new Map(asyncValueStorage.getStore()).set(key, value), work);
 
 /** Returns the value that a surrounding {@link withAsyncValue} has set for `key`. */
-export const asyncValue = (key: object): unknown => asyncValueStorage.getStore()?.get(key);
+export const getAsyncValue = (key: object): unknown => asyncValueStorage.getStore()?.get(key);

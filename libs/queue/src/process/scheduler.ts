@@ -21,7 +21,7 @@ export type Scheduler = Pick<Schedule.SchedulerRegistry, 'doesExist' | 'addInter
  * Creates a substitute for Nest's `SchedulerRegistry`, which keeps the intervals of an application without
  * `ScheduleModule`.
  */
-export function ownScheduler(): Scheduler {
+export function createFallbackScheduler(): Scheduler {
   const intervals = new Map<string, NodeJS.Timeout>();
   return {
     doesExist: (_type, name) => intervals.has(name),

@@ -1,5 +1,5 @@
 import type * as OpenTelemetry from '@opentelemetry/api';
-import { continueWithout } from '../../../options/src';
+import { continueWithoutPackage } from '../../../options/src';
 import type { Claim, ThrownError } from '../delivery/row';
 
 /** The OpenTelemetry API; undefined if the application has not installed it. */
@@ -10,7 +10,7 @@ function loadApi(): typeof OpenTelemetry | undefined {
   try {
     return require('@opentelemetry/api') as typeof OpenTelemetry;
   } catch (error) {
-    return continueWithout('@opentelemetry/api', error);
+    return continueWithoutPackage('@opentelemetry/api', error);
   }
 }
 

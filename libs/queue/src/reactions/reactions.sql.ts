@@ -1,6 +1,6 @@
 import { incomingOfSql } from '../delivery/handler-rows';
 import { byId } from '../delivery/row';
-import { payloadLimit } from '../record/check-draft';
+import { maxPayloadBytes } from '../record/check-draft';
 import { maxDepth } from '../record/strict-json';
 import { wholeEvent } from '../story/story.sql';
 
@@ -16,10 +16,10 @@ const eventOverheadBytes = 200;
 
 /**
  * SQL condition: the payload of the failed delivery `d` fits into its `gaveUp` event. The tables take twice
- * `payloadLimit`, so only extreme numbers or nesting exceed their limits. That must not stop the failure from being
+ * `maxPayloadBytes`, so only extreme numbers or nesting exceed their limits. That must not stop the failure from being
  * stored.
  */
-const payloadFitsSql = `octet_length(d.payload::text) <= ${2 * payloadLimit - eventOverheadBytes} AND NOT jsonb_path_exists(d.payload, '$.**{${maxDepth}}')`;
+const payloadFitsSql = `octet_length(d.payload::text) <= ${2 * maxPayloadBytes - eventOverheadBytes} AND NOT jsonb_path_exists(d.payload, '$.**{${maxDepth}}')`;
 
 /**
  * A failed delivery, with the `gaveUp` event and the reactions to record for it. The statements take a JSON list of

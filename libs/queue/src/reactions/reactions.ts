@@ -6,7 +6,7 @@ import type { Delivery } from '../delivery/delivery';
 import { DueWorkSum } from '../delivery/due-work';
 import { eventDestination, gaveUpType, handlerChannels, incomingOf } from '../delivery/handler-rows';
 import { Queue } from '../queue';
-import { jsonText, recipientLimit } from '../record/check-draft';
+import { jsonText, maxRecipientBytes } from '../record/check-draft';
 import { WakeUps } from '../wake-up/wake-ups';
 import { configureTransactionSql, type FailureRow, linkCausesSql, recordReactionsSql } from './reactions.sql';
 
@@ -36,7 +36,11 @@ export class Reactions {
    *
    * @returns undefined if no handler reacts
    */
-  to({ id, channel, destination }: Pick<Delivery, 'id' | 'channel' | 'destination'>): FinalFailure | undefined {
+  findForFailure({
+    id,
+    channel,
+    destination,
+  }: Pick<Delivery, 'id' | 'channel' | 'destination'>): FinalFailure | undefined {
     const reactions = handlerChannels.includes(channel) ? this.handlers.reactionsTo(channel, destination) : [];
     return reactions.length > 0 ? { id, type: gaveUpType(destination), reactions } : undefined;
   }
@@ -46,7 +50,7 @@ export class Reactions {
    *
    * @param getFailures returns the failures that the statement has stored
    */
-  async along<Row extends object>(
+  async runAndRecord<Row extends object>(
     text: string,
     values: unknown[],
     getFailures: (rows: Row[]) => FinalFailure[],
@@ -96,7 +100,7 @@ export class Reactions {
     );
     try {
       const recipient = failed?.recipient?.((event as { payload: unknown }).payload);
-      if (recipient !== undefined) jsonText(recipient, 'recipient', recipientLimit, '', { mayLeaveOut: false });
+      if (recipient !== undefined) jsonText(recipient, 'recipient', maxRecipientBytes, '', { mayLeaveOut: false });
       return recipient;
     } catch {
       // The handler's `recipient` may be the reason why the delivery failed, and its reaction must still run.

@@ -27,9 +27,9 @@ export function jsonText(
 }
 
 /** The maximum size of the payload of an event or delivery, in bytes of JSON. */
-export const payloadLimit = 256 * 1_024;
+export const maxPayloadBytes = 256 * 1_024;
 /** The maximum size of a delivery's recipient, in bytes of JSON. */
-export const recipientLimit = 2 * 1_024;
+export const maxRecipientBytes = 2 * 1_024;
 /** The maximum length of a delivery's destination, in characters. */
 export const maxDestinationLength = 500;
 /** The maximum length of a delivery's lane, and of its tenant, in characters. */
@@ -76,7 +76,7 @@ export function checkEvent(event: DeliveryEvent): CheckedEvent {
   return {
     type: requiredText(fields['type'], 'event.type', 200, subject),
     payload:
-      fields['payload'] === undefined ? null : jsonText(fields['payload'], 'event.payload', payloadLimit, subject),
+      fields['payload'] === undefined ? null : jsonText(fields['payload'], 'event.payload', maxPayloadBytes, subject),
     actor: optionalText(fields['actor'], 'event.actor', 200, subject),
     subject: optionalSubject(fields['subject'], 'event.subject', subject),
   };
@@ -147,8 +147,8 @@ export function checkDraft(
       fields['recipient'] === undefined
         ? null
         : // Without its id, a recipient couldn't be found to delete the person's data.
-          jsonText(fields['recipient'], 'recipient', recipientLimit, subject, { mayLeaveOut: false }),
-    payload: jsonText(fields['payload'], 'payload', payloadLimit, subject),
+          jsonText(fields['recipient'], 'recipient', maxRecipientBytes, subject, { mayLeaveOut: false }),
+    payload: jsonText(fields['payload'], 'payload', maxPayloadBytes, subject),
     orderingKey,
     lane: lane ?? '',
     tenant: tenant ?? '',

@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { DedupeConflictError, DedupeUnsettledError, DeliveriesError } from '../errors';
 import type { CallerTransaction, Shortcut } from '../transaction/caller-transaction';
 import type { GuardedStatement } from '../database/guarded-statement';
-import { arrayOf } from '../delivery/row';
+import { toArrayLiteral } from '../delivery/row';
 import { takeOrdinals } from '../order/ordinals.sql';
 import { Queue } from '../queue';
 import type { Names } from '../story/names';
@@ -107,7 +107,8 @@ export class DeliveryInserter {
    */
   async lockKeys(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
     const ordered = deliveries.filter(({ draft }) => draft.orderingKey !== null);
-    if (ordered.length > 0) await giveOrdinals(ordered, (request) => tx.query(this.takeOrdinals, [tx.token, request]));
+    if (ordered.length > 0)
+      await assignOrdinals(ordered, (request) => tx.query(this.takeOrdinals, [tx.token, request]));
     const withDedupeKey = deliveries.filter(({ draft }) => draft.dedupeKey !== null);
     if (withDedupeKey.length > 0) await this.insertWithDedupeKeys(tx, withDedupeKey);
   }
@@ -172,7 +173,7 @@ export class DeliveryInserter {
 
   /** Returns those of `eventIds` that still exist, because no savepoint's rollback has removed them. */
   async findSurvivingEvents(tx: CallerTransaction, eventIds: string[]): Promise<Set<string>> {
-    const rows = await tx.query<{ id: string }>(this.survivingEvents, [tx.token, arrayOf(eventIds)]);
+    const rows = await tx.query<{ id: string }>(this.survivingEvents, [tx.token, toArrayLiteral(eventIds)]);
     return new Set(rows.map((row) => row.id));
   }
 
@@ -180,7 +181,7 @@ export class DeliveryInserter {
   private async deleteInserted(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
     const inserted = deliveries.filter(({ recorded }) => recorded.state === 'inserted');
     if (inserted.length === 0) return;
-    await tx.query(this.deleteDeliveries, [tx.token, arrayOf(inserted.map(({ id }) => id))]);
+    await tx.query(this.deleteDeliveries, [tx.token, toArrayLiteral(inserted.map(({ id }) => id))]);
   }
 
   /**
@@ -189,7 +190,7 @@ export class DeliveryInserter {
    */
   async reportDuplicatesToCleanUp(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
     const eventIds = [...new Set(deliveries.map(({ eventId }) => eventId))];
-    await tx.query(this.neverInserted, [tx.token, arrayOf(eventIds)]);
+    await tx.query(this.neverInserted, [tx.token, toArrayLiteral(eventIds)]);
   }
 
   /** Tries once to insert deliveries with a dedupe key, and returns those that must be tried again. */
@@ -227,7 +228,7 @@ export class DeliveryInserter {
  *
  * @param take runs {@link takeOrdinals}
  */
-export async function giveOrdinals(
+export async function assignOrdinals(
   ordered: readonly NewDelivery[],
   take: (request: string) => Promise<OrdinalRow[]>,
 ): Promise<void> {

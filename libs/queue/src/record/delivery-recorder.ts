@@ -7,7 +7,7 @@ import { UnwantedEvents } from '../channel/unwanted-events';
 import type { TransactionHandle } from '../clients/adapter';
 import type { Isolation } from '../clients/application-pool';
 import { type DeliveryDraft, type DeliveryEvent, DraftQuery } from '../delivery/delivery';
-import { FanOut, namedDraft, newDelivery, describeQuery, type FanOutResult } from './fan-out';
+import { FanOut, checkAndNameDraft, newDelivery, describeQuery, type FanOutResult } from './fan-out';
 import { QueryInserter, type EventQuery } from './query-inserter';
 import type { DueWork } from '../delivery/due-work';
 import { claimPathOf } from '../delivery/row';
@@ -299,7 +299,7 @@ export class DeliveryRecorder {
       return queried.get(event.id) ?? 0;
     }
     const drafts = (Array.isArray(input) ? input : [input]) as readonly DeliveryDraft[];
-    const deliveries = drafts.map((draft) => newDelivery(event.id, namedDraft(name, instance, draft)));
+    const deliveries = drafts.map((draft) => newDelivery(event.id, checkAndNameDraft(name, instance, draft)));
     await this.insert(tx, [event], deliveries, { skipIdleEvent: true });
     const recorded = deliveries.map((delivery) => delivery.recorded);
     return oneOrMany(input, recorded);
@@ -314,7 +314,7 @@ export class DeliveryRecorder {
   enqueueAtOnce(tx: Transaction, channel: string, draft: DeliveryDraft): Promise<RecordedDelivery> {
     return this.transactions.join(tx, async (joined) => {
       const event = newEnqueuedEvent(channel);
-      const delivery = newDelivery(event.id, namedDraft(channel, null, draft));
+      const delivery = newDelivery(event.id, checkAndNameDraft(channel, null, draft));
       await this.insert(joined, [event], [delivery], { skipIdleEvent: true, atOnce: true });
       return delivery.recorded;
     });

@@ -20,7 +20,7 @@ type NamedDraft = Pick<NewDelivery, 'draft' | 'names'>;
  *
  * @throws InvalidDraftError
  */
-export function namedDraft(
+export function checkAndNameDraft(
   channel: string,
   instance: object | null,
   rawDraft: DeliveryDraft,
@@ -128,11 +128,11 @@ function* fanOutSteps(
       } else {
         for (const draft of checkDraftList(name, drafts)) {
           const handlerTitle = lanes?.get(draft.lane!)!.declared.title;
-          deliveries.push(newDelivery(id, namedDraft(name, instance, draft, handlerTitle)));
+          deliveries.push(newDelivery(id, checkAndNameDraft(name, instance, draft, handlerTitle)));
         }
       }
     }
-    unwanted.note(type, deliveries.length + result.queries.length - queriesBefore);
+    unwanted.checkEvent(type, deliveries.length + result.queries.length - queriesBefore);
     result.deliveries.push(deliveries);
   }
   return result;

@@ -1,5 +1,5 @@
 import { GuardedStatement, isOpen } from '../database/guarded-statement';
-import { longestName } from '../story/names';
+import { maxNameLength } from '../story/names';
 import { anyId } from './insert.sql';
 
 /**
@@ -82,7 +82,7 @@ SELECT (SELECT path FROM refused) AS refused, count(*)::integer AS inserted,
  */
 const storeAccountsSql = (schema: string, event: string): string => `
        ${schema}.record_story('', (json_agg(json_build_object('event_id', ${event}, 'delivery_id', id, 'kind', 'account', 'name', destination))
-         FILTER (WHERE length(destination) <= ${longestName}))::text, NULL, NULL, NULL) AS named`;
+         FILTER (WHERE length(destination) <= ${maxNameLength}))::text, NULL, NULL, NULL) AS named`;
 
 /** Builds the SQL condition that a jsonb column is nested deeper than the 200 levels that the tables allow. */
 const isTooDeepSql = (column: string): string => `jsonb_path_exists(${column}, '$.**{201}')`;

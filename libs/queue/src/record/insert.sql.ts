@@ -1,7 +1,7 @@
 import { enteringCall, guardedCall, GuardedStatement, isOpen } from '../database/guarded-statement';
 import { prepared } from '../database/host-connection';
-import { arrayOf } from '../delivery/row';
-import { takenSql } from '../order/ordinals.sql';
+import { toArrayLiteral } from '../delivery/row';
+import { takeOrdinalsSql } from '../order/ordinals.sql';
 import { callWithStory, type StoryCall, storySql } from '../story/story.sql';
 import type { CheckedDraft, CheckedEvent } from './check-draft';
 
@@ -47,7 +47,7 @@ const eventColumns: readonly Column<NewEvent>[] = [
   column('type', 'text', ({ type }) => type),
   column('payload', 'jsonb', ({ payload }) => payload),
   column('actor', 'text', ({ actor }) => actor),
-  column('delivery_ids', 'uuid[]', ({ deliveryIds }) => arrayOf(deliveryIds)),
+  column('delivery_ids', 'uuid[]', ({ deliveryIds }) => toArrayLiteral(deliveryIds)),
 ];
 
 /** Describes a timestamp column that gets the draft's `notBefore`, or the current time if that is later. */
@@ -194,8 +194,8 @@ const lastOrdinalSql = `((SELECT ordinals FROM latest) ->> (n.channel || ' ' || 
  * Takes ordinals and inserts the deliveries that a batch has held back. If one of their events was rolled back, it
  * locks and writes nothing, and returns no row. All keys are locked before the first delivery is inserted.
  *
- * $2 as for {@link takenSql} · $3 ids of the events, each once · $4 deliveries, with ordinals relative to the last one
- * of their key
+ * $2 as for {@link takeOrdinalsSql} · $3 ids of the events, each once · $4 deliveries, with ordinals relative to the
+ * last one of their key
  */
 export const insertOrdered = (schema: string): GuardedStatement => {
   const allExist = `(SELECT count(id) = cardinality($3::text::uuid[]) FROM ${schema}.events WHERE id = ${anyId('$3')})`;
@@ -203,7 +203,7 @@ export const insertOrdered = (schema: string): GuardedStatement => {
     ({ name, toSql }) => toSql(`n.${name}`) + (name === 'ordinal' ? ` + ${lastOrdinalSql}` : ''),
   );
   return new GuardedStatement(
-    `${takenSql(schema, `${isOpen()} AND ${allExist}`)}, latest AS MATERIALIZED (
+    `${takeOrdinalsSql(schema, `${isOpen()} AND ${allExist}`)}, latest AS MATERIALIZED (
   SELECT jsonb_object_agg(channel || ' ' || ordering_key, last_ordinal) AS ordinals FROM taken HAVING count(*) > 0
 ), inserted AS (
   INSERT INTO ${schema}.deliveries (${deliveryColumns.map(({ name }) => name).join(', ')}, created_at)
@@ -221,7 +221,7 @@ export const insertOrderedValues = (
   keys: string,
   eventIds: readonly string[],
   rows: readonly DeliveryRow[],
-): SqlText[] => [token, keys, arrayOf(eventIds), rowsToJson(deliveryColumns, rows)];
+): SqlText[] => [token, keys, toArrayLiteral(eventIds), rowsToJson(deliveryColumns, rows)];
 
 /**
  * Inserts deliveries whose dedupe key is not used by a retained delivery of their channel. Waits for an open

@@ -5,9 +5,9 @@ import type { DueWork } from '../delivery/due-work';
 import type { DraftQuery } from '../delivery/delivery';
 import { InvalidDraftError } from '../errors';
 import { Queue } from '../queue';
-import { maxDestinationLength, maxLaneLength, payloadLimit, recipientLimit } from './check-draft';
+import { maxDestinationLength, maxLaneLength, maxPayloadBytes, maxRecipientBytes } from './check-draft';
 import { insertQuery, deleteEvents } from './insert-query.sql';
-import { arrayOf } from '../delivery/row';
+import { toArrayLiteral } from '../delivery/row';
 import { currentTraceparent } from '../process/tracing';
 
 /** A channel's query, and the event that its deliveries belong to. */
@@ -22,8 +22,8 @@ export interface EventQuery {
 /** The rule that an InvalidDraftError states for each column that a channel's query can get wrong. */
 const rulesByColumn: Readonly<Record<string, string>> = {
   destination: `must have 1 to ${maxDestinationLength} characters in each row`,
-  payload: `is required, with at most ${payloadLimit} bytes of JSON in 200 levels, in each row`,
-  recipient: `must be at most ${recipientLimit} bytes of JSON in 200 levels, in each row`,
+  payload: `is required, with at most ${maxPayloadBytes} bytes of JSON in 200 levels, in each row`,
+  recipient: `must be at most ${maxRecipientBytes} bytes of JSON in 200 levels, in each row`,
   lane: `must have at most ${maxLaneLength} characters in each row`,
   tenant: `must have at most ${maxLaneLength} characters in each row, and requires a lane`,
   not_before: 'must be before the year 10000 in each row',
@@ -58,7 +58,7 @@ export class QueryInserter {
     { eventId, channel, query, hasAccounts }: EventQuery,
   ): Promise<{ count: number; due: DueWork[] }> {
     const { sql, parameters } = query;
-    const limits = [maxDestinationLength, payloadLimit, recipientLimit, maxLaneLength];
+    const limits = [maxDestinationLength, maxPayloadBytes, maxRecipientBytes, maxLaneLength];
     const [row] = await tx.query<InsertQueryRow>(insertQuery(this.queue.schema, sql, parameters.length, hasAccounts), [
       ...parameters,
       tx.token,
@@ -80,6 +80,6 @@ export class QueryInserter {
 
   /** Deletes events and their deliveries. */
   async deleteRecorded(tx: CallerTransaction, eventIds: readonly string[]): Promise<void> {
-    await tx.query(this.deleteEventsStatement, [tx.token, arrayOf(eventIds)]);
+    await tx.query(this.deleteEventsStatement, [tx.token, toArrayLiteral(eventIds)]);
   }
 }

@@ -87,7 +87,7 @@ export function decideMove(
   const first = stored.nextAt + clockAhead;
   const now = clock.now + clockAhead;
   const wasWatching = stored.nextAt > Math.max(watchedSince, clock.now - maxCatchUpMs);
-  const ticks = wasWatching ? schedule.all(first, now) : [schedule.newest(first, now)];
+  const ticks = wasWatching ? schedule.ticksUntil(first, now) : [schedule.latestTick(first, now)];
   const newest = ticks.at(-1)!;
   const cursor = { ...stored, version: stored.version + 1, nextAt: schedule.after(newest) - clockAhead };
   if (now - newest > local.maxAge) {

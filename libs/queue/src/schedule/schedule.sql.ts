@@ -1,7 +1,7 @@
 import type { OffBy } from '../channel/known-handlers';
 import { isUncheckedCopy } from '../database/copies.sql';
 import { incomingOfSql, scheduleDestinationSql } from '../delivery/handler-rows';
-import { channelPaused, everyChannel, inForce, lanePaused } from '../pause/channel-pauses';
+import { channelPaused, everyChannel, isPauseInForce, lanePaused } from '../pause/channel-pauses';
 
 /** The type of the events that schedules record. */
 export const tickType = 'delivery_tick';
@@ -41,7 +41,7 @@ export const isSchedulePaused = (schema: string): string =>
  */
 const stopsTicks = (schema: string): string => `(${isUncheckedCopy(schema)} OR EXISTS (
   SELECT FROM ${schema}.delivery_pauses p
-   WHERE (p.channel = '${everyChannel}' AND p.lane = '' OR p.channel = s.channel AND p.lane IN ('', s.name) AND p.reason = 'operator') AND ${inForce}))`;
+   WHERE (p.channel = '${everyChannel}' AND p.lane = '' OR p.channel = s.channel AND p.lane IN ('', s.name) AND p.reason = 'operator') AND ${isPauseInForce}))`;
 
 /** Identifies a schedule by the channel and the name of its handler. */
 export interface ScheduleId {

@@ -95,7 +95,7 @@ export class Ticker {
    * Reads the cursors again if the last read is too old. Call it when workers poll or are woken: reading only then lets
    * an idle database sleep.
    */
-  lookIfStale(): void {
+  refreshIfStale(): void {
     if (this.runningSchedules.length === 0) return;
     const age = performance.now() - this.lastReadAt;
     if (this.inTests || age >= idleReadIntervalMs) this.loop.wake();

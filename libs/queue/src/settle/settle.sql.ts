@@ -1,6 +1,6 @@
-import { ofHandlers } from '../delivery/handler-rows';
+import { isHandlerChannelSql } from '../delivery/handler-rows';
 import { storeRun } from '../delivery/last-run';
-import { byId, claimedColumns, noColumns, stillPending, unfinished } from '../delivery/row';
+import { byId, claimedColumns, nullClaimColumns, stillPending, unfinished } from '../delivery/row';
 import { startAge } from '../order/subject-keys';
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
 import { laneHeld } from '../pause/lane-holds.sql';
@@ -124,13 +124,13 @@ WITH outcome AS (
 )
 SELECT 'settled' AS answer, next.* FROM next
  UNION ALL
-SELECT 'settled', n::integer, ${noColumns}
+SELECT 'settled', n::integer, ${nullClaimColumns}
   FROM settled
  WHERE n NOT IN (SELECT after FROM next)
  UNION ALL
 SELECT CASE (SELECT count(*) FROM ${schema}.deliveries d WHERE d.id = o.id AND d.claim_token = o.token)
             WHEN 0 THEN 'gone' ELSE 'locked' END,
-       n::integer, ${noColumns}
+       n::integer, ${nullClaimColumns}
   FROM outcome o
  WHERE n NOT IN (SELECT n FROM settled)`;
 
@@ -148,7 +148,7 @@ const isInterruptedSql = '($14::boolean[])[l.n]';
 export const settleInterruptedSql = (schema: string): string =>
   settleSql(schema, '_detailed', {
     keepsPlace: `l.due_in IS NULL OR ${isInterruptedSql} AND l.due_in = 0 AND NOT ${isExtraAttemptSql}`,
-    isUncounted: `${isExtraAttemptSql} OR ${isInterruptedSql} AND ${ofHandlers('d.channel')}`,
+    isUncounted: `${isExtraAttemptSql} OR ${isInterruptedSql} AND ${isHandlerChannelSql('d.channel')}`,
     lastError: `coalesce(CASE WHEN ${isInterruptedSql} THEN d.last_error END, l.error)`,
   });
 

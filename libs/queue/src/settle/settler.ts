@@ -3,9 +3,9 @@ import { withTimeout } from '../../../utils/src';
 import type { TransactionHandle } from '../clients/adapter';
 import { newClaimToken } from '../delivery/claim-token';
 import { thisProcess } from '../delivery/last-run';
-import { arrayOf, type Claim, claimOf, type ClaimRow, type ThrownError } from '../delivery/row';
+import { toArrayLiteral, type Claim, claimOf, type ClaimRow, type ThrownError } from '../delivery/row';
 import type { Settlement } from './decide-settlement';
-import { textsFor } from '../database/texts-for';
+import { statementTextCache } from '../database/texts-for';
 import { codeOf, isOutage } from '../database/connection-errors';
 import { shortageOf } from '../database/shortages';
 import type { WorkerDatabase } from '../database/worker-database';
@@ -117,7 +117,7 @@ export class Settler {
   readonly unstored = new UnstoredOutcomes<PendingOutcome>((entries) => this.writeAgain(entries));
   private readonly logger = new DeliveriesLogger();
   /** Builds the SQL text of a statement for this schema, and caches it. */
-  private readonly statementText: ReturnType<typeof textsFor>;
+  private readonly statementText: ReturnType<typeof statementTextCache>;
   /** The outcomes that wait for the next batch. */
   private queue: PendingOutcome[] = [];
   /** How many loops are writing batches: 0, 1 or 2. */
@@ -144,7 +144,7 @@ export class Settler {
     /** Records the events of final failures. It is needed for outcomes with `gaveUp`. */
     private readonly reactions?: Reactions,
   ) {
-    this.statementText = textsFor(schema);
+    this.statementText = statementTextCache(schema);
   }
 
   /**
@@ -177,7 +177,7 @@ export class Settler {
   }
 
   /** Resolves when the backlog is small enough to claim more deliveries, usually immediately. */
-  async room(): Promise<void> {
+  async waitForCapacity(): Promise<void> {
     while (this.isFull) await new Promise<void>((resolve) => this.capacityWaiters.push(resolve));
   }
 
@@ -256,11 +256,11 @@ export class Settler {
 
   /** Runs the statement for plain successes. Its only row has the ids of the deliveries that it has settled. */
   private querySuccesses(outcomes: readonly OutcomeToWrite[]): Promise<{ ids: string[] }[]> {
-    const values = [arrayOf(outcomes.map(({ id }) => id)), arrayOf(outcomes.map(({ token }) => token))];
+    const values = [toArrayLiteral(outcomes.map(({ id }) => id)), toArrayLiteral(outcomes.map(({ token }) => token))];
     if (!outcomes.some(isHandlerRun)) {
       return this.database.query('deliveries_settle_successes', this.statementText(settleSuccessesSql), values);
     }
-    values.push(arrayOf(outcomes.map(({ startedAt }) => startedAt)), ...runParameters(outcomes));
+    values.push(toArrayLiteral(outcomes.map(({ startedAt }) => startedAt)), ...runParameters(outcomes));
     return this.database.query('deliveries_settle_runs', this.statementText(settleRunsSql), values);
   }
 
@@ -274,7 +274,7 @@ export class Settler {
     const text =
       variant === '_interrupted' ? this.statementText(settleInterruptedSql) : this.statementText(settleSql, variant);
     const rows = await (batch.some(({ gaveUp }) => gaveUp)
-      ? this.reactions!.along<SettleRow>(text, values, (written) => storedFailures(batch, written))
+      ? this.reactions!.runAndRecord<SettleRow>(text, values, (written) => storedFailures(batch, written))
       : this.database.query<SettleRow>(name, text, values));
     const answers: SettleAnswer[] = [];
     for (const row of rows) answers[row.after - 1] = toAnswer(row, chainToken, askedAt);
@@ -447,7 +447,7 @@ const isHandlerRun = ({ took }: OutcomeToWrite): boolean => took !== undefined;
 
 /** The two parameters with which a settle statement stores handlers' runs: their durations, and this process. */
 const runParameters = (batch: readonly OutcomeToWrite[]): string[] => [
-  arrayOf(batch.map(({ took }) => took ?? 'NULL')),
+  toArrayLiteral(batch.map(({ took }) => took ?? 'NULL')),
   thisProcess,
 ];
 
@@ -480,8 +480,8 @@ const toAnswer = (row: SettleRow, chainToken: string, askedAt: number): SettleAn
 function settleParameters(batch: readonly OutcomeToWrite[], chainToken: string): unknown[] {
   const variant = statementVariant(batch);
   return [
-    arrayOf(batch.map((entry) => entry.id)),
-    arrayOf(batch.map((entry) => entry.token)),
+    toArrayLiteral(batch.map((entry) => entry.id)),
+    toArrayLiteral(batch.map((entry) => entry.token)),
     batch.map((entry) => entry.settlement.status),
     batch.map(({ settlement }) => (settlement.status === 'pending' ? settlement.dueIn : null)),
     batch.map((entry) => entry.settlement.attempt?.outcome ?? null),

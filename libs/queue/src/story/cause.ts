@@ -1,5 +1,5 @@
 import type { Delivery } from '../delivery/delivery';
-import { asyncValue, withAsyncValue } from '../process/async-values';
+import { getAsyncValue, withAsyncValue } from '../process/async-values';
 
 /** The delivery whose handler is running, which is stored as the cause of the events that the handler records. */
 export type Cause = Pick<Delivery, 'id' | 'eventId'>;
@@ -27,4 +27,4 @@ export async function asCause<T>({ id, eventId }: Cause, work: () => Promise<T>)
 }
 
 /** Returns the delivery whose handler is running in the current async context, if there is one. */
-export const currentCause = (): Cause | undefined => (asyncValue(causeContextKey) as CauseHolder | undefined)?.cause;
+export const currentCause = (): Cause | undefined => (getAsyncValue(causeContextKey) as CauseHolder | undefined)?.cause;

@@ -14,14 +14,14 @@ export type NameKind = (typeof nameKinds)[number];
 export type Names = { readonly [Kind in NameKind]?: string | undefined };
 
 /** The longest searchable name that is stored in full, in characters. The subject of a webhook has the same limit. */
-export const longestName = 255;
+export const maxNameLength = 255;
 
 /**
  * Returns a delivery's name in the form in which it is stored and searched. The end of a long one is replaced by a
  * digest, since an index entry must fit on a page.
  */
 export function storedName(name: string): string {
-  if (name.length <= longestName) return name;
+  if (name.length <= maxNameLength) return name;
   // The cut must not leave half of a surrogate pair.
   const start = name.slice(0, 200).replace(/[\uD800-\uDBFF]$/, '');
   return `${start}…${digestOf(name).slice(0, 32)}`;

@@ -1,6 +1,6 @@
 import { NIL } from 'uuid';
 import { answerStatement, type GuardedStatement } from '../database/guarded-statement';
-import { arrayOf } from '../delivery/row';
+import { toArrayLiteral } from '../delivery/row';
 import type { Cause } from './cause';
 import { type NameKind, nameKinds, type Names, storedName } from './names';
 
@@ -58,7 +58,7 @@ export function storyCall(
     return { of: 'record_subject', values: [event_id, delivery_id, kind, name] };
   }
   const names = rows.length > 0 ? JSON.stringify(rows) : null;
-  const ids = arrayOf(events.map(({ id }) => id));
+  const ids = toArrayLiteral(events.map(({ id }) => id));
   return { of: 'record_story', values: [names, ids, cause?.eventId ?? null, cause?.id ?? null] };
 }
 

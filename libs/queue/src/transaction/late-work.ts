@@ -1,9 +1,9 @@
 import { withTimeout } from '../../../utils/src';
-import { asyncValue, withAsyncValue } from '../process/async-values';
+import { getAsyncValue, withAsyncValue } from '../process/async-values';
 import { commitOverdueError, committingError, rolledBackError } from './refusals';
 import type { Scope } from './scope';
-import { controlsIn } from '../database/transaction-control';
-import { longWaitMs } from './traps';
+import { findTransactionControls } from '../database/transaction-control';
+import { longWaitMs } from './misuse-warnings';
 
 // "Late work" is code that uses a transaction package after its transaction has stopped taking new work. It waits for
 // the outcome, and runs on the pool after a commit.
@@ -25,7 +25,7 @@ export const asOwnCall = <T>(scope: Scope, call: () => T): T => withAsyncValue(a
 export async function afterCommit(scope: Scope): Promise<void> {
   const { root, statements } = scope;
   if (statements.isEnding && !scope.isRolledBack) {
-    if (asyncValue(asOwnCall) === root) throw committingError();
+    if (getAsyncValue(asOwnCall) === root) throw committingError();
     if (!outcomes.has(root)) outcomes.set(root, waitForOutcome(root));
     await outcomes.get(root);
   }
@@ -49,7 +49,7 @@ async function waitForOutcome({ kept, statements }: Scope): Promise<void> {
  * @throws TransactionRequiredError
  */
 export function refuseControl(text: unknown): void {
-  const controls = controlsIn(String(text));
+  const controls = findTransactionControls(String(text));
   const isWhole = controls[0]?.does === 'begin' && controls.at(-1)?.does === 'commit';
   if (controls.length > 0 && !isWhole) throw committingError();
 }

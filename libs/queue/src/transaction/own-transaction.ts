@@ -4,7 +4,7 @@ import type { OwnDatabase } from '../database/own-database';
 import type { WorkerStatement } from '../database/worker-database';
 import { TransactionRequiredError } from '../errors';
 import { CallerTransaction } from './caller-transaction';
-import { refuse } from '../clients/registry';
+import { refuseWithoutTransaction } from '../clients/registry';
 
 /**
  * A transaction on the module's own connections. No code of the application can end it, so it needs no token, and its
@@ -34,7 +34,7 @@ export class OwnTransaction extends CallerTransaction {
   }
 
   get handle(): TransactionHandle {
-    return refuse('other');
+    return refuseWithoutTransaction('other');
   }
 
   async query<Row extends object>({ plain }: GuardedStatement, values: readonly unknown[]): Promise<Row[]> {

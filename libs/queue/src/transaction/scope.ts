@@ -1,12 +1,12 @@
 import type { TransactionHandle } from '../clients/adapter';
 import type { Isolation } from '../clients/application-pool';
 import { TransactionRequiredError } from '../errors';
-import { asyncValue, withAsyncValue } from '../process/async-values';
-import { refuse } from '../clients/registry';
+import { getAsyncValue, withAsyncValue } from '../process/async-values';
+import { refuseWithoutTransaction } from '../clients/registry';
 import { notUndoneError, notReloadedError, rolledBackError, unflushedChangesError } from './refusals';
 import { textColumns } from '../clients/reshaped-results';
 import type { StatementAuthor, StatementTracker } from './statements';
-import type { CallSite, MisuseWarnings } from './traps';
+import type { CallSite, MisuseWarnings } from './misuse-warnings';
 
 /** The isolation levels, from the weakest to the strongest. */
 const isolationLevelsByStrength: readonly string[] = ['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'];
@@ -41,7 +41,7 @@ export class Scope implements StatementAuthor {
 
   /** Returns each module's innermost scope around the calling code. */
   static all(): readonly Scope[] {
-    return (asyncValue(Scope) as Scope[] | undefined) ?? [];
+    return (getAsyncValue(Scope) as Scope[] | undefined) ?? [];
   }
 
   /** Returns one module's innermost scope around the calling code. */
@@ -199,7 +199,7 @@ export class Scope implements StatementAuthor {
   private async query(text: string): Promise<object[]> {
     const { client } = this.statements;
     if (this.parent?.isRolledBack) throw rolledBackError();
-    if (client.hasEnded?.()) refuse(client.client);
+    if (client.hasEnded?.()) refuseWithoutTransaction(client.client);
     return await this.statements.runAsModule(() => client.query(text, []));
   }
 

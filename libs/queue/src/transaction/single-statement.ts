@@ -4,7 +4,7 @@ import type { GuardedStatement } from '../database/guarded-statement';
 import { type PreparedStatement, selectPrepared, stopPreparing } from '../database/host-connection';
 import { TransactionRequiredError } from '../errors';
 import { CallerTransaction } from './caller-transaction';
-import { refuse } from '../clients/registry';
+import { refuseWithoutTransaction } from '../clients/registry';
 
 /** Stands in for the transaction of a call that writes with one statement, which saves BEGIN and COMMIT. */
 export class SingleStatement extends CallerTransaction {
@@ -19,7 +19,7 @@ export class SingleStatement extends CallerTransaction {
   }
 
   get handle(): PoolClient {
-    return refuse('other');
+    return refuseWithoutTransaction('other');
   }
 
   /** Sends the call's only statement, which calls a function that writes events and commits by itself. */

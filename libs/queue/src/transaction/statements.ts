@@ -1,10 +1,10 @@
 import * as timers from 'node:timers/promises';
 import type { ClientTransaction, TransactionHandle } from '../clients/adapter';
-import { asyncValue, withAsyncValue } from '../process/async-values';
+import { getAsyncValue, withAsyncValue } from '../process/async-values';
 import { clientOf, connectionBehind } from '../clients/registry';
 import { committingError, explainAborted, rolledBackError, isAbortedError } from './refusals';
 import { revocable } from './revocable';
-import type { MisuseWarnings } from './traps';
+import type { MisuseWarnings } from './misuse-warnings';
 import type { Gate, Watch } from '../clients/watch';
 
 /** Waits for the next turn of the event loop. It is read on import, because the application's tests may fake timers. */
@@ -230,7 +230,7 @@ export class StatementTracker implements Gate {
 
   /** The author of the statement that is being sent. It is undefined for the client's own, such as COMMIT. */
   private get author(): StatementAuthor | undefined {
-    return asyncValue(this) as StatementAuthor | undefined;
+    return getAsyncValue(this) as StatementAuthor | undefined;
   }
 
   /** Returns the promise that a statement has to wait for before it is sent, if there is one. */

@@ -12,7 +12,7 @@ import { Scope } from './scope';
 import { SingleStatement } from './single-statement';
 import { StatementTracker } from './statements';
 import type { TransactionPackage } from './transaction-package';
-import { callSite, MisuseWarnings } from './traps';
+import { callSite, MisuseWarnings } from './misuse-warnings';
 
 /** A callback that runs in a transaction. */
 type Work<T> = (tx: TransactionHandle) => Promise<T>;

@@ -3,9 +3,9 @@ import { type Client, type ClientConfig } from 'pg';
 import { OwnClient } from '../database/own-client';
 import { ownTypes } from '../database/type-parsers';
 import { codeOf } from '../database/connection-errors';
-import { readByPg } from '../database/connection-url';
+import { resolveWithPg } from '../database/connection-url';
 import { obstacleInWords } from '../database/obstacles';
-import { stayConnected } from '../database/own-database';
+import { disableIdleTimeoutSql } from '../database/own-database';
 import { tlsProblemOf, tlsProblems } from '../database/tls-errors';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { decodeNotification, encodeNotification, type Notification } from './notification';
@@ -33,24 +33,24 @@ export interface ListenConfig extends ClientConfig {
 /** The intervals and timeouts of a {@link Listener}, in ms. Tests use shorter ones. */
 export interface ListenerPace {
   /**
-   * The time between two pings. A dead connection is replaced after at most this time plus {@link patience} and
-   * {@link reconnectWithin}.
+   * The time between two pings. A dead connection is replaced after at most this time plus {@link timeoutMs} and
+   * {@link maxReconnectDelayMs}.
    */
-  readonly pingEvery: number;
+  readonly pingIntervalMs: number;
   /** Timeout for connecting, for a query, and for the arrival of a ping. */
-  readonly patience: number;
+  readonly timeoutMs: number;
   /** Maximum time between attempts to connect. */
-  readonly reconnectWithin: number;
+  readonly maxReconnectDelayMs: number;
   /** Time until the next attempt after a connection that received no notifications. */
-  readonly deafFor: number;
+  readonly deafRetryDelayMs: number;
 }
 
 /** The default intervals and timeouts of the connection for LISTEN. */
 export const listenerPace: ListenerPace = {
-  pingEvery: 15_000,
-  patience: 5_000,
-  reconnectWithin: 3_000,
-  deafFor: 30_000,
+  pingIntervalMs: 15_000,
+  timeoutMs: 5_000,
+  maxReconnectDelayMs: 3_000,
+  deafRetryDelayMs: 30_000,
 };
 
 /**
@@ -115,8 +115,8 @@ export class Listener {
       application_name: 'nest-deliveries listen',
       ...this.config,
       types: ownTypes,
-      connectionTimeoutMillis: this.pace.patience,
-      query_timeout: this.pace.patience,
+      connectionTimeoutMillis: this.pace.timeoutMs,
+      query_timeout: this.pace.timeoutMs,
     });
     this.client = client;
     // An idle connection ends with an `error` and an `end` event, or with `end` alone. The second event is ignored,
@@ -127,7 +127,9 @@ export class Listener {
     try {
       await client.connect();
       // Pings are sent on another connection, so this one is always idle.
-      const { rows } = await client.query<{ timeout: string | null }>(`SELECT ${stayConnected(client)} AS timeout`);
+      const { rows } = await client.query<{ timeout: string | null }>(
+        `SELECT ${disableIdleTimeoutSql(client)} AS timeout`,
+      );
       this.isPooled = rows[0]!.timeout === null;
       await client.query(`LISTEN ${client.escapeIdentifier(this.channel)}`);
       await this.ping(client);
@@ -154,7 +156,7 @@ export class Listener {
     }
     this.timer = setTimeout(() => {
       this.ping(client).catch((error: unknown) => this.handleLostConnection(client, codeOf(error)));
-    }, this.pace.pingEvery);
+    }, this.pace.pingIntervalMs);
   }
 
   /**
@@ -170,7 +172,7 @@ export class Listener {
     const echo = new Promise<true>((resolve) => {
       this.onPing = (number) => number === ping && resolve(true);
     });
-    const timeout = sleep(this.pace.patience, false as const, { signal: controller.signal }).catch(() => undefined);
+    const timeout = sleep(this.pace.timeoutMs, false as const, { signal: controller.signal }).catch(() => undefined);
     try {
       await Promise.race([this.notify(encodeNotification({ from: this.senderId, probe: ping })), timeout]);
       return await Promise.race([echo, timeout]);
@@ -204,7 +206,7 @@ export class Listener {
     const tls = tlsProblemOf(error);
     const { withoutInheritedTls } = this.config;
     // A bad certificate never turns TLS off.
-    if (withoutInheritedTls && (tls === tlsProblems.unsupported || (tls && readByPg(withoutInheritedTls)?.ssl))) {
+    if (withoutInheritedTls && (tls === tlsProblems.unsupported || (tls && resolveWithPg(withoutInheritedTls)?.ssl))) {
       this.config = withoutInheritedTls;
       void this.disconnect();
       return void this.listen();
@@ -220,7 +222,7 @@ export class Listener {
     }
     this.currentState = 'connecting';
     void this.disconnect();
-    this.timer = setTimeout(() => void this.listen(), this.pace.reconnectWithin * (0.3 + 0.7 * Math.random()));
+    this.timer = setTimeout(() => void this.listen(), this.pace.maxReconnectDelayMs * (0.3 + 0.7 * Math.random()));
   }
 
   /** Warns that the connection receives no notifications, closes it, and tries a new one later. */
@@ -234,7 +236,7 @@ export class Listener {
     }
     this.currentState = 'deaf';
     void this.disconnect();
-    this.timer = setTimeout(() => void this.listen(), this.pace.deafFor);
+    this.timer = setTimeout(() => void this.listen(), this.pace.deafRetryDelayMs);
   }
 
   /** Logs a warning once for each outage of LISTEN, and passes every warning to {@link onTrouble}. */

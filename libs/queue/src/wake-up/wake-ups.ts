@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { Injectable } from '@nestjs/common';
 import { withTimeout } from '../../../utils/src';
 import { codeOf } from '../database/connection-errors';
-import { inheriting, withUrlMerged } from '../database/connection-url';
+import { inheritCredentials, withUrlMerged } from '../database/connection-url';
 import { WorkerDatabase } from '../database/worker-database';
 import { type DueWork, DueWorkSum } from '../delivery/due-work';
 import { type ClaimPath, claimPaths } from '../delivery/row';
@@ -157,12 +157,12 @@ export class WakeUps {
     this.channel = notificationChannel(schema);
     if (typeof listen === 'object') {
       this.listen = {
-        ...inheriting(listen.connection, queue.connection),
+        ...inheritCredentials(listen.connection, queue.connection),
         withoutInheritedTls: withUrlMerged(listen.connection),
       };
     } else if (listen) this.listen = queue.connection;
     // No more pings than polls, so that an idle database can sleep.
-    this.pace = { ...listenerPace, pingEvery: Math.max(listenerPace.pingEvery, queue.options.pollInterval) };
+    this.pace = { ...listenerPace, pingIntervalMs: Math.max(listenerPace.pingIntervalMs, queue.options.pollInterval) };
     this.notifier = new Notifier(database, this.channel, this.senderId);
   }
 

@@ -96,7 +96,7 @@ export class ChannelWorker {
    */
   wakeFor(work: DueWork, isFromOtherProcess = false): void {
     if (!work.events) return this.wake([work.path]);
-    if (work.path === 'lane') this.lanes.floors.committed(work.events);
+    if (work.path === 'lane') this.lanes.floors.lowerForEvents(work.events);
     const handlers = work.handlers?.filter((name) => this.runsHandler(name));
     if (handlers && (handlers.length === 0 || this.lanes.areAtCapacity(handlers))) return;
     if (this.freeSlots === 0) return this.scan([work.path]);
@@ -247,7 +247,7 @@ export class ChannelWorker {
       // If the claim fails, a scan follows, and reports the error if it persists.
       const claimed = await this.lanes.claimRecorded(work, () => this.nextClaimSize()).catch(() => undefined);
       if (!claimed || claimed.hasMore) this.requestScan(work.path);
-      this.claimBackoff.ended(work, claimed?.wasLate ?? false);
+      this.claimBackoff.recordClaimResult(work, claimed?.wasLate ?? false);
       await this.startAll(claimed?.claims ?? []);
     } finally {
       this.gate.leave(holder);
@@ -322,7 +322,7 @@ export class ChannelWorker {
   start(claim: Claim): void {
     if (claim.crashes < minCrashesToSendAlone) void this.deliver(claim);
     else this.trackPendingStart(this.gate.open ? this.deliverAlone(claim) : this.giveBackLater(claim));
-    this.claimBackoff.took(claim.delivery.eventId);
+    this.claimBackoff.recordStart(claim.delivery.eventId);
   }
 
   /**
@@ -361,7 +361,7 @@ export class ChannelWorker {
         sent: (took) => this.lanes.recordSendDuration(claim, took),
         keptPlace: (returned) => this.lanes.rewindCursorTo(returned),
         returned: (returned) => this.rescanForReturned(returned),
-        chained: (next) => this.claimBackoff.took(next.delivery.eventId),
+        chained: (next) => this.claimBackoff.recordStart(next.delivery.eventId),
       });
     } finally {
       this.slots.end();

@@ -1,4 +1,4 @@
-import type { Claimer, Scanned } from '../claim/claimer';
+import type { Claimer, ScanResult } from '../claim/claimer';
 import { emailHandlersChannel } from '../delivery/handler-rows';
 import type { ScanPath } from '../delivery/row';
 
@@ -24,7 +24,7 @@ interface ChoreResults {
 export async function doChores(
   claimer: Claimer,
   channel: string,
-  { becameDue, holdsOver, visits }: Scanned,
+  { becameDue, holdsOver, visits }: ScanResult,
   onError: (error: unknown) => undefined,
 ): Promise<ChoreResults> {
   const readied = becameDue ? await makeReady(claimer, channel).catch(onError) : undefined;

@@ -47,7 +47,7 @@ export class ClaimBackoff {
    * Ends the backoff, and remembers the event, whose notification may still be on its way. Call it for each delivery
    * that this process starts, however it was claimed.
    */
-  took(eventId: string): void {
+  recordStart(eventId: string): void {
     if (this.recentEventIds.size >= rememberedEventCount) {
       this.olderEventIds = this.recentEventIds;
       this.recentEventIds = new Set();
@@ -61,7 +61,7 @@ export class ClaimBackoff {
    *
    * @param wasLate whether other claims were first, perhaps those of this process
    */
-  ended({ events = [], lanes = [] }: DueWork, wasLate: boolean): void {
+  recordClaimResult({ events = [], lanes = [] }: DueWork, wasLate: boolean): void {
     const isStartedHere = (id: string): boolean => this.recentEventIds.has(id) || this.olderEventIds.has(id);
     if (!wasLate || events.some(isStartedHere)) return this.endBackoff();
     this.lostClaims += 1;

@@ -1,10 +1,10 @@
 import type { Channel } from '../channel/channel-registry';
-import type { Claimer, Scanned } from '../claim/claimer';
+import type { Claimer, ScanResult } from '../claim/claimer';
 import { ScanCursor } from '../claim/scan-cursor';
 import type { Claim } from '../delivery/row';
 import type { LaneHolds } from '../pause/lane-holds';
 import { doChores } from './chores';
-import { probingOf } from '../limits/probing';
+import { probeSchedule } from '../limits/probing';
 
 /** Claims one delivery at a time, for callers that send without workers. */
 export class ClaimByHand {
@@ -18,7 +18,7 @@ export class ClaimByHand {
    * an ordering key.
    */
   async claimUnordered(channel: Channel): Promise<Claim | undefined> {
-    await this.holds.written();
+    await this.holds.waitForWrites();
     const { name, lease } = channel;
     const [plain] = await this.claimer.claim(name, 1, lease, 0);
     if (plain) return plain;
@@ -26,22 +26,22 @@ export class ClaimByHand {
     await this.claimer.makeReady(name);
     const inLane = await this.scanUntilClaimed(name, (cursor) => this.claimer.claimLanes(name, 1, lease, cursor));
     if (inLane) return inLane;
-    const [inHeldLane] = await this.claimer.claimHeld(name, 1, lease, probingOf(channel));
+    const [inHeldLane] = await this.claimer.claimHeld(name, 1, lease, probeSchedule(channel));
     return inHeldLane;
   }
 
   /** Claims one due delivery of the channel. It takes one with an ordering key only if no other is due. */
   async claimAny(channel: Channel): Promise<Claim | undefined> {
     const { name, lease } = channel;
-    const scanKeys = (cursor: ScanCursor): Promise<Scanned> =>
-      this.claimer.claimHeads(name, 1, lease, cursor, probingOf(channel));
+    const scanKeys = (cursor: ScanCursor): Promise<ScanResult> =>
+      this.claimer.claimHeads(name, 1, lease, cursor, probeSchedule(channel));
     return (await this.claimUnordered(channel)) ?? (await this.scanUntilClaimed(name, scanKeys));
   }
 
   /** Repeats `scan` until it claims a delivery or has finished its round, and does the chores in between. */
   private async scanUntilClaimed(
     channel: string,
-    scan: (cursor: ScanCursor) => Promise<Scanned>,
+    scan: (cursor: ScanCursor) => Promise<ScanResult>,
   ): Promise<Claim | undefined> {
     const cursor = new ScanCursor();
     while (!cursor.isDone) {

@@ -1,6 +1,6 @@
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap, type Type } from '@nestjs/common';
 import { type Channel, ChannelRegistry } from '../channel/channel-registry';
-import { checkedConcurrency } from '../channel/handler-concurrency';
+import { validateConcurrency } from '../channel/handler-concurrency';
 import { KnownHandlers } from '../channel/known-handlers';
 import { Claimer } from '../claim/claimer';
 import type { DueWork } from '../delivery/due-work';
@@ -21,7 +21,7 @@ import { WakeUps } from '../wake-up/wake-ups';
 import type { DeliveredByHand } from '../attempt/attempt-runner';
 import { Drain, type DrainLimits } from './drain';
 import { LeaseSlots } from './lease-slots';
-import { PollScheduler } from './polls';
+import { PollScheduler } from './poll-scheduler';
 import { SoloGate } from '../limits/solo-gate';
 import type { Turns } from '../fairness/turns';
 import { type WorkerParts, WorkerSet } from './worker-set';
@@ -163,7 +163,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   private startWorkers(channel: Channel): void {
     this.workers.add(channel);
     if (channel.name === handlersChannel && channel.lanes) {
-      this.leases.open(new LeaseSlots(this.workers.of(channel.name), this.parts, () => this.drains.size > 0));
+      this.leases.open(new LeaseSlots(this.workers.forChannel(channel.name), this.parts, () => this.drains.size > 0));
     }
     this.polls.start(channel.name);
     this.subscribeToWakeUps();
@@ -173,7 +173,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /** Runs one poll of a channel: for due deliveries, the state of schedules, and incoming deliveries. */
   private async poll(channel: string): Promise<void> {
     void this.workers.idlest(channel)?.poll();
-    this.ticker.lookIfStale();
+    this.ticker.refreshIfStale();
     if (!this.preparer.serves(channel) || this.pollingIncoming.has(channel)) return;
     this.pollingIncoming.add(channel);
     // This shares the statement of the worker's poll. The claimer reports its errors.
@@ -184,7 +184,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
 
   /** Starts preparing the channel's incoming deliveries, if this process has workers for the channel. */
   private prepareIncoming(channel: string): void {
-    if (this.preparer.serves(channel) && this.workers.of(channel).length > 0) this.preparer.wake(channel);
+    if (this.preparer.serves(channel) && this.workers.forChannel(channel).length > 0) this.preparer.wake(channel);
   }
 
   /** Subscribes the workers to wake-ups. Later calls do nothing. */
@@ -200,7 +200,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /** Makes every worker of the channel, or of all channels, claim now, because deliveries may be due. */
   wake(channel?: string): void {
     inOwnContext(() => {
-      for (const worker of this.workers.of(channel)) worker.wake();
+      for (const worker of this.workers.forChannel(channel)) worker.wake();
       for (const name of channel === undefined ? this.workers.channels : [channel]) this.prepareIncoming(name);
     });
   }
@@ -216,11 +216,11 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       // Some may be for the handlers of other applications.
       return false;
     }
-    this.ticker.lookIfStale();
+    this.ticker.refreshIfStale();
     const worker = this.workers.idlest(work.channel);
     worker?.wakeFor(work, isFromOtherProcess);
     if (work.path !== 'plain' && worker?.lanes.isOverflowing(work.path, work.handlers)) return false;
-    const freeSlots = this.workers.of(work.channel).reduce((sum, sibling) => sum + sibling.freeSlots, 0);
+    const freeSlots = this.workers.forChannel(work.channel).reduce((sum, sibling) => sum + sibling.freeSlots, 0);
     return freeSlots >= work.count;
   }
 
@@ -235,7 +235,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   setConcurrency(handler: string, concurrency: number): void {
     this.channels.whenComplete(() => {
       const channel = this.channels.get(handlersChannel);
-      const cap = checkedConcurrency(channel, this.queue.options, handler, concurrency);
+      const cap = validateConcurrency(channel, this.queue.options, handler, concurrency);
       // The check has thrown unless this process runs the handler, so the channel exists.
       const caps = channel!.caps!;
       if (cap === caps.get(handler)) return;
@@ -389,7 +389,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     return this.polls.lastPolls().map(({ channel, polledAt }) => ({
       channel,
       sincePoll: performance.now() - polledAt,
-      claiming: Math.max(...this.workers.of(channel).map((worker) => worker.claimDurationMs)),
+      claiming: Math.max(...this.workers.forChannel(channel).map((worker) => worker.claimDurationMs)),
       inFlight: this.workers.inFlight(channel),
     }));
   }

@@ -78,7 +78,7 @@ export class Drain {
     await this.workers.stopClaiming();
     await this.workers.finish(limits.signal);
     await this.workers.runner.whenOutcomesWritten();
-    await this.parts.holds.written();
+    await this.parts.holds.waitForWrites();
     if (!isComplete) for (const [channel, turns] of this.turns) this.unfinishedTurns.set(channel, turns);
     return isComplete;
   }
@@ -105,15 +105,15 @@ export class Drain {
     const { workers } = this;
     let polledAt = performance.now();
     while (!signal.aborted && !this.isInterrupted) {
-      const backloggedWorkers = workers.of().filter((worker) => worker.isIdle && worker.lanes.hasBacklog);
+      const backloggedWorkers = workers.forChannel().filter((worker) => worker.isIdle && worker.lanes.hasBacklog);
       // A lane that is held for a moment, such as one with a rate limit, has more to send. So has a handler that waits
       // for a seat, or for transactions that the permanent workers or another drain have.
-      const holdEndsSoon = workers.channels.some((name) => this.parts.holds.endsSoon(name));
+      const holdEndsSoon = workers.channels.some((name) => this.parts.holds.hasShortHold(name));
       const mustWait = expectsMore() || this.seats.isWaiting || holdEndsSoon || backloggedWorkers.length > 0;
       this.mayHaveDueWork ||= mustWait;
-      if (!mustWait && workers.of().every((worker) => worker.isIdle)) {
+      if (!mustWait && workers.forChannel().every((worker) => worker.isIdle)) {
         await workers.runner.whenOutcomesWritten();
-        await this.parts.holds.written();
+        await this.parts.holds.waitForWrites();
         await this.prepareIncoming();
         if (signal.aborted) break;
         if (!this.mayHaveDueWork) return true;
@@ -127,7 +127,7 @@ export class Drain {
         for (const worker of backloggedWorkers) worker.wake();
       }
       // The solo gate wakes only the permanent workers when it opens.
-      for (const worker of workers.of()) worker.wake([]);
+      for (const worker of workers.forChannel()) worker.wake([]);
       await sleep(idleCheckIntervalMs, undefined, { signal }).catch(() => undefined);
     }
     return false;

@@ -1,8 +1,8 @@
 import type { Channel } from '../channel/channel-registry';
 import { tuning } from '../channel/tuning';
-import type { Claimer, RecordedClaims, Scanned } from '../claim/claimer';
+import type { Claimer, RecordedClaims, ScanResult } from '../claim/claimer';
 import { Floors } from '../claim/floors';
-import type { Limits, QuickLimits } from '../claim/limits';
+import type { Limits, FastPathLimits } from '../claim/limits';
 import type { ScanCursor, Turn, Visit } from '../claim/scan-cursor';
 import type { DueWork } from '../delivery/due-work';
 import { type Claim, type ScanPath, scanPaths } from '../delivery/row';
@@ -10,9 +10,15 @@ import type { LaneHolds } from '../pause/lane-holds';
 import { doChores } from './chores';
 import type { HandlerSeats } from '../limits/handler-seats';
 import { OverflowingHandlers } from './overflows';
-import { LevelOrder, PriorityShares } from '../fairness/priorities';
-import { probingOf } from '../limits/probing';
-import { hasRoom, memberOf, type Rooms, scanRoom, FairShareAllocator } from '../fairness/fair-share-allocator';
+import { LevelOrder, PriorityShareAllocator } from '../fairness/priorities';
+import { probeSchedule } from '../limits/probing';
+import {
+  hasCapacity,
+  memberKeyForClaim,
+  type CapacityCeilings,
+  handlerCapacityInScan,
+  FairShareAllocator,
+} from '../fairness/fair-share-allocator';
 import type { SlowLaneQueue } from '../fairness/slow-lane-queue';
 import { SlowStart } from '../limits/slow-start';
 import { TurnWaiters } from '../limits/turn-waiters';
@@ -64,15 +70,15 @@ class ScanState {
    * The result of the last scan, until the maintenance that it asks for is done. That happens before the next claim, so
    * that it delays no send.
    */
-  pendingChores: Scanned | undefined;
+  pendingChores: ScanResult | undefined;
   /** When to look into held lanes again, by `performance.now()`. */
   nextHeldCheckAt = 0;
   /** How many scans in a row have claimed nothing of what they chose, because other processes had locked it. */
   lostScans = 0;
 
-  constructor({ cursor, line }: ScanTurns, prioritized: ReadonlySet<string>) {
+  constructor({ cursor, slowLanes }: ScanTurns, prioritized: ReadonlySet<string>) {
     this.cursor = cursor;
-    this.slowLanes = line;
+    this.slowLanes = slowLanes;
     this.levels = new LevelOrder(prioritized, cursor);
   }
 }
@@ -128,7 +134,7 @@ export class LaneScheduler {
     // Each handler is a group; see `ScanLayout`.
     const settings = [channel.workers * channel.concurrency, channel.lane.share, channel.caps] as const;
     this.shares =
-      prioritized.size > 0 ? new PriorityShares(prioritized, ...settings) : new FairShareAllocator(...settings);
+      prioritized.size > 0 ? new PriorityShareAllocator(prioritized, ...settings) : new FairShareAllocator(...settings);
   }
 
   /** Makes the scans of this path cover a whole round again, because deliveries may have become due anywhere on it. */
@@ -160,10 +166,10 @@ export class LaneScheduler {
       if (!events || !limits || count > capacity) return undefined;
       // Another worker is in the middle of a round.
       if (path !== 'plain' && !this.scans[path].cursor.isDone) return undefined;
-      const heldLanes = this.holds.uncommitted(this.channel.name);
+      const heldLanes = this.holds.lanesWithUncommittedHolds(this.channel.name);
       const claimLimits = { ...limits, slots: capacity };
       const claimed = await this.claimer.claimRecorded(this.channel, path, events, claimLimits, heldLanes);
-      const visits = claimed.claims.map((claim) => ({ ...memberOf(claim), taken: 1, hasMore: false }));
+      const visits = claimed.claims.map((claim) => ({ ...memberKeyForClaim(claim), taken: 1, hasMore: false }));
       this.countStarts(claimed.claims, visits);
       if (path === 'lane') this.trackHeldHandlers(visits);
       return claimed;
@@ -174,10 +180,10 @@ export class LaneScheduler {
    * The limits for a claim by id, or undefined if a scan has to decide. They are the quick limits if those suffice.
    * Otherwise, the handlers that the wake-up names get the capacity that a scan would give them.
    */
-  private limitsForClaimById({ count, handlers }: DueWork): QuickLimits | undefined {
-    const priorityCapacities = this.scans.lane.levels.roomsWithoutScan(count);
-    const handlerCapacities = this.isHandlerChannel ? [...this.waiters.rooms(), ...priorityCapacities] : [];
-    const quickLimits = this.shares.quickLimits(this.isHandlerChannel, handlerCapacities);
+  private limitsForClaimById({ count, handlers }: DueWork): FastPathLimits | undefined {
+    const priorityCapacities = this.scans.lane.levels.ceilingsWithoutScan(count);
+    const handlerCapacities = this.isHandlerChannel ? [...this.waiters.ceilings(), ...priorityCapacities] : [];
+    const quickLimits = this.shares.fastPathLimits(this.isHandlerChannel, handlerCapacities);
     const othersWait = scanPaths.some((path) => this.scans[path].hasMore);
     const fallback = othersWait ? undefined : quickLimits;
     if (!handlers) return fallback;
@@ -187,7 +193,8 @@ export class LaneScheduler {
 
     const scanLimits = this.limits();
     const capacities = handlers.map(
-      (handler) => [handler, Math.min(this.capacityForNew(handler), scanRoom(scanLimits, handler))] as const,
+      (handler) =>
+        [handler, Math.min(this.capacityForNew(handler), handlerCapacityInScan(scanLimits, handler))] as const,
     );
     if (capacities.some(([, capacity]) => capacity <= 0)) return fallback;
     const groups = new Map([...capacities, ...priorityCapacities]);
@@ -200,7 +207,7 @@ export class LaneScheduler {
    */
   private capacityForNew(handler: string): number {
     const waits = this.shares.isWaiting(handler) || scanPaths.some((path) => this.isOverflowing(path, [handler]));
-    return waits || this.heldHandlers.has(handler) ? 0 : this.waiters.roomWithoutScan(handler);
+    return waits || this.heldHandlers.has(handler) ? 0 : this.waiters.capacityWithoutScan(handler);
   }
 
   /**
@@ -224,7 +231,7 @@ export class LaneScheduler {
   areAtCapacity(handlers: readonly string[]): boolean {
     if (!this.scans.lane.hasMore || !handlers.every((handler) => this.isOverflowing('lane', [handler]))) return false;
     const limits = this.limits();
-    return handlers.every((handler) => scanRoom(limits, handler) <= 0);
+    return handlers.every((handler) => handlerCapacityInScan(limits, handler) <= 0);
   }
 
   /** Whether deliveries wait for a slot. */
@@ -234,15 +241,15 @@ export class LaneScheduler {
 
   /** How many more deliveries of a handler may start with the lease that they were recorded with. */
   capacityWithoutScan(handler: string): number {
-    const scanCapacity = (): number => scanRoom(this.limits(), handler);
-    return Math.min(this.capacityForNew(handler), this.shares.leaseRoom(handler, scanCapacity));
+    const scanCapacity = (): number => handlerCapacityInScan(this.limits(), handler);
+    return Math.min(this.capacityForNew(handler), this.shares.leaseCapacity(handler, scanCapacity));
   }
 
   /** Counts a delivery against the limits of its handler when it starts with the lease that it was recorded with. */
   countLeasedStart(claim: Claim): void {
     this.waiters.add([claim]);
-    this.slowStart.started([claim]);
-    this.shares.startedUnseen(claim);
+    this.slowStart.recordStarts([claim]);
+    this.shares.recordStartWithoutScan(claim);
   }
 
   /**
@@ -254,15 +261,15 @@ export class LaneScheduler {
   }
 
   /** Counts new claims against the rate limits, slow starts and fair shares of their lanes. */
-  private countStarts(...[claims, visits = []]: Parameters<FairShareAllocator['started']>): void {
+  private countStarts(...[claims, visits = []]: Parameters<FairShareAllocator['recordStarts']>): void {
     this.waiters.add(claims);
-    this.slowStart.started(claims);
+    this.slowStart.recordStarts(claims);
     // A lane that waits for its turn has no use for more slots, so the others needn't keep to their shares.
     const competingVisits = visits.map((visit) => {
       const lane = this.isHandlerChannel ? visit.group : visit.member;
-      return this.waiters.roomOf(lane) > 0 ? visit : { ...visit, hasMore: false };
+      return this.waiters.capacity(lane) > 0 ? visit : { ...visit, hasMore: false };
     });
-    this.shares.started(claims, competingVisits);
+    this.shares.recordStarts(claims, competingVisits);
   }
 
   /** Remembers which of the visited handlers are on hold, for {@link heldHandlers} and for their slow start. */
@@ -271,7 +278,7 @@ export class LaneScheduler {
     for (const { group, isHeld } of visits) {
       if (isHeld) {
         this.heldHandlers.add(group);
-        this.slowStart.held(group, isAnyHoldLong);
+        this.slowStart.recordHold(group, isAnyHoldLong);
       } else {
         this.heldHandlers.delete(group);
       }
@@ -301,7 +308,7 @@ export class LaneScheduler {
     const turn = this.turnsByClaim.get(claim);
     if (!turn) return;
     const { cursor } = this.scanStateFor(claim);
-    const { group, member } = memberOf(claim);
+    const { group, member } = memberKeyForClaim(claim);
     // The tenants of a handler share its hold. The lanes of a tenant don't, and go on meanwhile.
     if (this.isHandlerChannel) cursor.returnToMember(turn, group, member);
     if (claim.delivery.orderingKey !== null) cursor.returnToKey(turn, member, claim.delivery.orderingKey);
@@ -324,8 +331,8 @@ export class LaneScheduler {
    * a claim.
    */
   recordSendDuration(claim: Claim, durationMs: number): void {
-    this.shares.answered(claim, durationMs);
-    this.floors.sent(claim);
+    this.shares.recordAnswer(claim, durationMs);
+    this.floors.countSend(claim);
   }
 
   /**
@@ -335,7 +342,7 @@ export class LaneScheduler {
    */
   release(claim: Claim): ScanPath[] {
     if (claim.delivery.lane === null) return [];
-    this.shares.freed(claim);
+    this.shares.releaseSlot(claim);
     this.waiters.forgetUnusedRate(claim);
     this.onFree?.();
     if (claim.inHeldLane) {
@@ -393,7 +400,7 @@ export class LaneScheduler {
       { ...pendingChores, holdsOver },
       () => undefined,
     );
-    if (readied.includes('lane')) this.floors.readied();
+    if (readied.includes('lane')) this.floors.lowerForReadied();
     if (parked > 0 || woken) this.floors.expire();
     for (const readiedPath of readied) this.changed(readiedPath);
     if (woken) this.changed('lane');
@@ -403,16 +410,16 @@ export class LaneScheduler {
   }
 
   /** Runs the scan statement from the cursor, or from a slow lane whose turn in the queue of slow lanes has come. */
-  private async claimFromCursor(path: ScanPath, free: number): Promise<Scanned> {
+  private async claimFromCursor(path: ScanPath, free: number): Promise<ScanResult> {
     const { name, lease } = this.channel;
     const { cursor, slowLanes, levels } = this.scans[path];
     const floors = await this.floors.forScan(path);
     const limits = levels.beforeScan(this.limits());
-    const detour = slowLanes.next(limits, cursor.nextGroup);
+    const detour = slowLanes.takeNextScan(limits, cursor.nextGroup);
     if (detour) cursor.detourTo(detour);
     const slots = Math.min(free, detour?.slots ?? free);
     if (path === 'ordered') {
-      const probing = probingOf(this.channel);
+      const probing = probeSchedule(this.channel);
       return this.claimer.claimHeads(name, slots, lease, cursor, probing, limits, this.shouldReadHeldKeys(), floors);
     }
     const scanned = await this.claimer.claimLanes(name, slots, lease, cursor, limits, floors);
@@ -451,7 +458,7 @@ export class LaneScheduler {
    */
   private planNextRound(
     path: ScanPath,
-    { claims, visits, holdsOver }: Scanned,
+    { claims, visits, holdsOver }: ScanResult,
     wasCapacityFreed: boolean,
     limits: () => Limits,
   ): void {
@@ -464,33 +471,33 @@ export class LaneScheduler {
     const mayRetryRace = hasLostRace && scans.lostScans < maxLostScans;
     const isWorthRepeating = claims.length > 0 || wasCapacityFreed || mayRetryRace;
 
-    if (this.waiters.scanned(visits)) this.changed(path);
+    if (this.waiters.afterScan(visits)) this.changed(path);
     if (scans.levels.afterScan(visits)) this.changed(path);
-    if (isWorthRepeating && unfinishedVisits.some((visit) => hasRoom(limits(), visit))) this.changed(path);
+    if (isWorthRepeating && unfinishedVisits.some((visit) => hasCapacity(limits(), visit))) this.changed(path);
   }
 
   /** Updates which handlers have deliveries waiting for capacity, and calls {@link onOverflow} if one has begun to. */
   private updateOverflows(path: ScanPath, visits: readonly Visit[], limits: () => Limits): void {
     const scans = this.scans[path];
     if (this.isHandlerChannel) {
-      const hasNewOverflow = scans.overflows.update(visits, (visit) => hasRoom(limits(), visit));
+      const hasNewOverflow = scans.overflows.update(visits, (visit) => hasCapacity(limits(), visit));
       if (hasNewOverflow) this.onOverflow?.(path);
     }
     if (scans.cursor.isDone && !scans.hasMore) scans.overflows.clear();
   }
 
   /** Queues the slow lanes that a scan has left waiting, and restarts the round if only queued lanes remain in it. */
-  private updateSlowLaneQueue(path: ScanPath, { visits, start, nextGroup }: Scanned, limits: () => Limits): void {
+  private updateSlowLaneQueue(path: ScanPath, { visits, start, nextGroup }: ScanResult, limits: () => Limits): void {
     const { cursor, slowLanes } = this.scans[path];
-    slowLanes.update(start, this.shares.counted(visits), limits, (visit) => this.shares.isSlow(limits(), visit));
+    slowLanes.update(start, this.shares.mergeVisits(visits), limits, (visit) => this.shares.isSlow(limits(), visit));
     // The round makes one step each time the queue has been served. Without the restart, a new group with an early name
     // would wait for all those steps.
     const sawLastGroup = !start.group?.isJump && nextGroup === null;
-    if (sawLastGroup && !cursor.isAtStart && slowLanes.coversRestOf(visits)) cursor.restart();
+    if (sawLastGroup && !cursor.isAtStart && slowLanes.coversPassedOverGroups(visits)) cursor.restart();
   }
 
   /** Keeps a scan's result for {@link doChores}, if it found deliveries to make ready, park, wake or probe with. */
-  private planChores(path: ScanPath, scanned: Scanned): void {
+  private planChores(path: ScanPath, scanned: ScanResult): void {
     const scans = this.scans[path];
     const { visits, becameDue, probesDue, holdsOver, anyHeld } = scanned;
     if (probesDue) scans.nextHeldCheckAt = 0;
@@ -506,7 +513,7 @@ export class LaneScheduler {
    * @param parked how many deliveries were just parked
    */
   private async claimInHeldLanes(
-    { probesDue, anyHeld }: Scanned,
+    { probesDue, anyHeld }: ScanResult,
     parked: number,
     slots: () => number,
   ): Promise<Claim[]> {
@@ -517,8 +524,8 @@ export class LaneScheduler {
     if (!hasHeldLanes || performance.now() < scans.nextHeldCheckAt) return [];
     // Deliveries that would expire can't wait for a slow start.
     const limits = this.limits([]);
-    const maxClaims = Math.min(slots(), this.shares.forProbes(limits));
-    const claims = await this.claimer.claimHeld(name, maxClaims, lease, probingOf(this.channel), limits);
+    const maxClaims = Math.min(slots(), this.shares.slotsForProbes(limits));
+    const claims = await this.claimer.claimHeld(name, maxClaims, lease, probeSchedule(this.channel), limits);
     this.countStarts(claims);
     scans.nextHeldCheckAt = performance.now() + heldLaneCheckIntervalMs;
     // Each of these statements has a limit, so there may be more to do.
@@ -540,9 +547,11 @@ export class LaneScheduler {
   }
 
   /** How many deliveries a scan may take per tenant and lane, given shares, rates, holds and slow starts. */
-  private limits(slowStarts = this.slowStart.rooms()): Limits {
-    const heldLanes: Rooms = this.holds.uncommitted(this.channel.name).map((lane) => [lane, 0]);
-    const capacities = [...this.waiters.rooms(), ...heldLanes];
+  private limits(slowStarts = this.slowStart.ceilings()): Limits {
+    const heldLanes: CapacityCeilings = this.holds
+      .lanesWithUncommittedHolds(this.channel.name)
+      .map((lane) => [lane, 0]);
+    const capacities = [...this.waiters.ceilings(), ...heldLanes];
     // A handler is a group, and the lane of any other channel is a member.
     return this.isHandlerChannel
       ? this.shares.limits([], [...capacities, ...slowStarts])

@@ -35,7 +35,7 @@ export class LeaseSlots implements HandlerSlots {
     return this.idlest().freeSlots > 0 ? this.lanes.capacityWithoutScan(handler) : 0;
   }
 
-  claimingFor(): number {
+  claimDurationMs(): number {
     return this.workers.reduce((longest, worker) => Math.max(longest, worker.claimDurationMs), 0);
   }
 

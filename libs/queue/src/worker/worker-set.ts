@@ -54,12 +54,12 @@ export class WorkerSet {
     lanes.onCapacity = (paths) => this.idlest(channel.name)?.scan(paths);
     const claimBackoff = new ClaimBackoff((paths) => this.idlest(channel.name)?.scan(paths));
     const onFull = (paths: readonly ClaimPath[]): void => {
-      const workersWithSlots = this.of(channel.name).filter((worker) => worker.freeSlots > 0);
+      const workersWithSlots = this.forChannel(channel.name).filter((worker) => worker.freeSlots > 0);
       for (const worker of workersWithSlots) worker.scan(paths);
       if (workersWithSlots.length === 0) this.wakeUps?.overflow(channel.name, paths);
     };
     const cannotStore = (): boolean => settler.unstored.holdsWorkers;
-    const waitForSettler = (): Promise<void> => settler.room();
+    const waitForSettler = (): Promise<void> => settler.waitForCapacity();
     const settings = channel.lanes ? mergeIntoOneWorker(channel) : channel;
     const createWorker = (): ChannelWorker =>
       new ChannelWorker(settings, claimer, this.runner, lanes, claimBackoff, gate, waitForSettler, onFull, cannotStore);
@@ -72,7 +72,7 @@ export class WorkerSet {
   }
 
   /** The workers of a channel, or of all channels. */
-  of(channel?: string): readonly ChannelWorker[] {
+  forChannel(channel?: string): readonly ChannelWorker[] {
     return channel === undefined ? [...this.byChannel.values()].flat() : (this.byChannel.get(channel) ?? []);
   }
 
@@ -81,7 +81,7 @@ export class WorkerSet {
    * than it has slots for.
    */
   idlest(channel: string): ChannelWorker | undefined {
-    return this.of(channel).toSorted((a, b) => b.freeSlots - a.freeSlots)[0];
+    return this.forChannel(channel).toSorted((a, b) => b.freeSlots - a.freeSlots)[0];
   }
 
   /**
@@ -89,12 +89,12 @@ export class WorkerSet {
    * no slot.
    */
   inFlight(channel?: string): number {
-    return this.of(channel).reduce((sum, worker) => sum + worker.inFlight, this.runner.countProlonged(channel));
+    return this.forChannel(channel).reduce((sum, worker) => sum + worker.inFlight, this.runner.countProlonged(channel));
   }
 
   /** Stops and removes the workers of a channel. Resolves when none of its deliveries is being sent any more. */
   async close(channel: string): Promise<void> {
-    const workers = this.of(channel);
+    const workers = this.forChannel(channel);
     await Promise.all(workers.map((worker) => worker.stop()));
     await Promise.all(workers.map((worker) => worker.whenSlotsEmpty()));
     if (this.byChannel.get(channel) === workers) this.byChannel.delete(channel);
@@ -103,7 +103,7 @@ export class WorkerSet {
   /** Makes all workers stop claiming, and returns the claims that have not started. Sends in flight continue. */
   async stopClaiming(): Promise<void> {
     this.runner.stopChaining();
-    await Promise.all(this.of().map((worker) => worker.stop()));
+    await Promise.all(this.forChannel().map((worker) => worker.stop()));
   }
 
   /**

@@ -1,5 +1,5 @@
 import { type ContractRule, contractRules } from './contract-rules';
-import { type ChannelSubject, ContractFixture } from './contract-stage';
+import { type ChannelSubject, ContractFixture } from './contract-fixture';
 import * as record from './record-rules';
 import * as send from './send-rules';
 

@@ -1,4 +1,4 @@
-import { thrownClassName, type ContractFixture } from './contract-stage';
+import { thrownClassName, type ContractFixture } from './contract-fixture';
 
 /** Checks that the channel neither throws nor creates deliveries for an unknown event type. */
 export async function checkIgnoresOtherEvents(fixture: ContractFixture): Promise<void> {

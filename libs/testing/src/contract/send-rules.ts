@@ -1,6 +1,6 @@
 import { AttemptAbortedError, type Outcome } from 'nest-deliveries';
 import { kindPattern, unnamedKind } from '../../../queue/src';
-import type { ContractFixture } from './contract-stage';
+import type { ContractFixture } from './contract-fixture';
 
 /** Checks that the channel sends exactly one message, and succeeds when the receiver accepts it. */
 export async function checkSucceeds(fixture: ContractFixture): Promise<void> {

@@ -72,7 +72,7 @@ export class PortalLinks {
    * Whether a page should continue with a new link: in the second half of its lifetime, up to a day after the first
    * one.
    */
-  isDue({ openedAt, endsAt }: LinkedVisit): boolean {
+  needsRenewal({ openedAt, endsAt }: LinkedVisit): boolean {
     return endsAt - Date.now() < linkLifetimeMs / 2 && endsAt < openedAt + maxVisitMs;
   }
 }

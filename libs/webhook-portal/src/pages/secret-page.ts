@@ -1,7 +1,7 @@
 import type { ShownSecrets, WebhookEndpoint } from 'nest-deliveries/webhooks';
 import { card, heading, html, type Html, type HtmlValue, raw } from '../../../pages/src';
 import { hasOwnSignature, revokeButton } from './rotate-page';
-import { verification } from './verification';
+import { verificationExamples } from './verification';
 import { type Page, paragraph, type View } from './view';
 
 /** The data that the page with an endpoint's new secret shows. */
@@ -27,7 +27,7 @@ export function secretPage(view: View, { endpoint, secrets, aboutOld }: SecretVi
   const known = Object.entries(secrets) as [keyof ShownSecrets, string][];
   const fields = known.map(([secretName, value]) => secretField(view, secretName, value, known.length > 1));
   const text = known.length > 0 ? html`<p id="once">${t('secretOnce')} ${aboutOld}</p>` : paragraph(t('secretShown'));
-  const examples = Object.entries(verification).map(([language, code], at) =>
+  const examples = Object.entries(verificationExamples).map(([language, code], at) =>
     verificationExample(language, code, at === 0),
   );
   const body = html`<div class="stack narrow">

@@ -2,7 +2,7 @@
  * Example code that verifies the signature of a request, by programming language. The guide for customers has the same
  * code.
  */
-export const verification = {
+export const verificationExamples = {
   'Node.js': `// npm install express standardwebhooks
 import express from 'express';
 import { Webhook } from 'standardwebhooks';

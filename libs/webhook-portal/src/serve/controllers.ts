@@ -13,14 +13,14 @@ import {
 import { integerAsText } from '../../../options/src';
 import {
   ApiExcludeController,
-  cookieOf,
+  requestCookie,
   decorateRoutes,
   formToken,
   HostGuards,
   type IncomingRequest,
-  pathOf,
-  queryOf,
-  rootOf,
+  requestPath,
+  requestQuery,
+  relativeRoot,
   SiteRoutes,
   whyForeign,
 } from '../../../pages/src';
@@ -88,7 +88,8 @@ function linkController(path: string): Type {
       if (request.method === 'GET') {
         const next = this.nextLink(request, visit);
         const page = pathSegments(request).slice(-depth).join('/') + queryWithoutZone(request);
-        if (next) return this.server.redirect(response, `${rootOf(request, depth)}${pathAboveToken}${next}/${page}`);
+        if (next)
+          return this.server.redirect(response, `${relativeRoot(request, depth)}${pathAboveToken}${next}/${page}`);
       }
       const visitor: Visitor = { ...visit, canManage: visit.rights === 'manage', endsAt: new Date(visit.endsAt) };
       return this.server.serve(
@@ -102,15 +103,15 @@ function linkController(path: string): Type {
 
     /** Issues a new token if the current one expires soon, or lacks the time zone that the browser has reported. */
     private nextLink(request: IncomingRequest, visit: LinkedVisit): string | undefined {
-      const timeZone = visit.timeZone ?? knownZone(queryOf(request).get('zone'));
-      if (timeZone === visit.timeZone && !this.links.isDue(visit)) return undefined;
+      const timeZone = visit.timeZone ?? knownZone(requestQuery(request).get('zone'));
+      if (timeZone === visit.timeZone && !this.links.needsRenewal(visit)) return undefined;
       return this.links.issue({ ...visit, timeZone }, visit.openedAt);
     }
   }
   return PortalLinkController;
 }
 
-const pathSegments = (request: IncomingRequest): string[] => pathOf(request).split('/').filter(Boolean);
+const pathSegments = (request: IncomingRequest): string[] => requestPath(request).split('/').filter(Boolean);
 
 /** Extracts the link's token from the path of a request for a page with `depth` segments. */
 const linkToken = (request: IncomingRequest, depth: number): string =>
@@ -127,7 +128,7 @@ const pathAboveToken = '../'.repeat(linkSegmentCount);
 const linkPageAddress = (depth: number): PageAddress => ({ depth, assets: `${pathAboveToken}../assets/` });
 
 function queryWithoutZone(request: IncomingRequest): string {
-  const query = queryOf(request);
+  const query = requestQuery(request);
   query.delete('zone');
   return query.size > 0 ? `?${query.toString()}` : '';
 }
@@ -157,13 +158,13 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
       if (!tenant) throw new ForbiddenException('This user has no webhooks.');
       const { token, cookie } = formToken(request);
       if (cookie) this.server.setCookie(response, cookie);
-      const reportedZone = knownZone(queryOf(request).get('zone'));
+      const reportedZone = knownZone(requestQuery(request).get('zone'));
       if (reportedZone) this.server.setCookie(response, `${zoneCookie}=${reportedZone}; Path=/; SameSite=Strict`);
       const visitor: Visitor = {
         // `Webhooks.of` checks it.
         tenant: integerAsText(tenant) as string,
         canManage: (await canManage?.(request)) ?? true,
-        timeZone: reportedZone ?? knownZone(cookieOf(request, zoneCookie)),
+        timeZone: reportedZone ?? knownZone(requestCookie(request, zoneCookie)),
         formToken: token,
       };
       const address = { depth, assets: 'assets/', ancestors: this.options.frameAncestors ?? ["'self'"] };

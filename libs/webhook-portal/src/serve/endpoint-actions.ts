@@ -1,6 +1,6 @@
 import { type NewEndpoint, type TenantWebhooks, WebhookNotFoundError } from 'nest-deliveries/webhooks';
 import { v7 as uuidv7 } from 'uuid';
-import { booleanIn, choiceIn } from '../../../options/src';
+import { parseBoolean, matchChoice } from '../../../options/src';
 import { editEndpointPage, newEndpointPage } from '../pages/endpoint-form';
 import { endpointPage, type EndpointView } from '../pages/endpoint-page';
 import { endpointsPage } from '../pages/endpoints-page';
@@ -8,7 +8,7 @@ import { secretPage } from '../pages/secret-page';
 import { periods } from '../pages/statistics';
 import type { Redirect, Page } from '../pages/view';
 import { enteredInput, toEndpointSettings, storedInput, withErrors } from './endpoint-input';
-import { maxPendingMs, waitForManualAttempt } from './outcome';
+import { maxPendingMs, waitForManualAttempt } from './manual-attempts';
 import { read } from './read';
 import { idempotencyOption, type Visit } from './visit';
 
@@ -23,7 +23,7 @@ export function newEndpoint({ view, catalog, query }: Visit): Page {
   const types = query
     .getAll('type')
     .filter(Boolean)
-    .map((type) => choiceIn(type, known) ?? type);
+    .map((type) => matchChoice(type, known) ?? type);
   // Other fields are not taken from the address: a link could fill in a foreign URL and a known secret.
   const input = { ...enteredInput(new URLSearchParams()), eventTypes: types.length > 0 ? types : ['*'] };
   return newEndpointPage(view, uuidv7(), { input, errors: {}, catalog });
@@ -52,7 +52,7 @@ export async function createEndpoint({ view, webhooks, catalog, form }: Visit): 
 }
 
 export async function showEndpoint({ view, webhooks, catalog, query }: Visit, enteredId: string): Promise<Page> {
-  const onlyFailed = query.has('failed') && booleanIn(query.get('failed')) !== false;
+  const onlyFailed = query.has('failed') && parseBoolean(query.get('failed')) !== false;
   const period = read.choice(query.get('period') || '24h', 'period', periods);
   const before = query.get('before');
   const sent = query.get('sent');
@@ -139,7 +139,7 @@ export async function enableEndpoint({ webhooks }: Visit, id: string): Promise<R
 export async function sendTest({ webhooks, catalog, form }: Visit, id: string): Promise<Redirect> {
   const enteredType = form.get('type') || undefined;
   const knownTypes = catalog.map((entry) => entry.type);
-  const type = choiceIn(enteredType, knownTypes) ?? enteredType;
+  const type = matchChoice(enteredType, knownTypes) ?? enteredType;
   const { messageId } = await webhooks.sendTest(id, type, idempotencyOption(form));
   await waitForManualAttempt(webhooks, messageId, read.id(id, 'id'), 0);
   return redirectToEndpoint(id, `?sent=${messageId}`);

@@ -1,5 +1,5 @@
 import { WebhookInputError } from 'nest-deliveries/webhooks';
-import { visible } from '../../../options/src';
+import { stripInvisible } from '../../../options/src';
 
 type Header = [name: string, value: string];
 
@@ -27,7 +27,7 @@ export function parseHeaderLines(text: string): Header[] {
   const headers: Header[] = [];
   for (const [index, written] of text.split(/\r\n?|\n/).entries()) {
     const line = index + 1;
-    const found = parseLine(visible(written));
+    const found = parseLine(stripInvisible(written));
     if (!found) {
       const rule = `a name, a colon and a value on each line, such as X-Api-Key: 123 (line ${line} is not)`;
       throw new WebhookInputError('headers', rule, 'headers', { reason: 'header-line', line });

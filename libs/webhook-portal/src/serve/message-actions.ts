@@ -1,12 +1,12 @@
 import { csvFile, WebhookInputError } from 'nest-deliveries/webhooks';
-import { numberIn, uuidIn } from '../../../options/src';
+import { parseNumber, parseUuid } from '../../../options/src';
 import { lastManualAttemptAt, messagePage } from '../pages/message-page';
 import { messagesPage } from '../pages/messages-page';
 import { endpointNames } from '../pages/names';
 import type { Redirect, Page } from '../pages/view';
 import { fieldErrorText } from './field-errors';
 import { readMessageQuery } from './message-query';
-import { attemptsAtEndpoint, maxPendingMs, waitForManualAttempt } from './outcome';
+import { attemptsAtEndpoint, maxPendingMs, waitForManualAttempt } from './manual-attempts';
 import { allEndpoints, type Download, idempotencyOption, type Visit } from './visit';
 
 export async function showMessages(visit: Visit): Promise<Page> {
@@ -48,7 +48,7 @@ export async function exportMessages(visit: Visit): Promise<Download | Redirect>
 export async function showMessage({ view, webhooks, query }: Visit, id: string): Promise<Page> {
   const endpoints = await allEndpoints(webhooks);
   // A link may name an endpoint that has been removed since.
-  const chosenId = endpoints.find((candidate) => candidate.id === uuidIn(query.get('endpoint')))?.id;
+  const chosenId = endpoints.find((candidate) => candidate.id === parseUuid(query.get('endpoint')))?.id;
   const message = await webhooks.message(id, { endpoint: chosenId });
   const bodyEndpointId = chosenId ?? message.endpoints[0]?.endpointId;
   const [endpoint = '', after, asked] = (query.get('pending') ?? '').split('.');
@@ -63,11 +63,11 @@ export async function showMessage({ view, webhooks, query }: Visit, id: string):
 
 /** Sends a message to one endpoint again, waits briefly for the attempt, and redirects to the message. */
 export async function resendMessage({ webhooks, form }: Visit, enteredId: string): Promise<Redirect> {
-  const endpoint = uuidIn(form.get('endpoint')) ?? '';
+  const endpoint = parseUuid(form.get('endpoint')) ?? '';
   const message = await webhooks.message(enteredId);
   const { id } = message;
   // The form's value is older than the attempt of the first click of a double click.
-  const after = numberIn(form.get('after')) ?? lastManualAttemptAt(attemptsAtEndpoint(message, endpoint));
+  const after = parseNumber(form.get('after')) ?? lastManualAttemptAt(attemptsAtEndpoint(message, endpoint));
   await webhooks.resend(id, endpoint, idempotencyOption(form));
   const isOver = await waitForManualAttempt(webhooks, id, endpoint, after);
   return { goTo: `messages/${id}${isOver ? '' : `?pending=${endpoint}.${after}.${Date.now()}`}` };

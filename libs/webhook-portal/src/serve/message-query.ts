@@ -1,5 +1,5 @@
 import type { MessageFilter, MessageState } from 'nest-deliveries/webhooks';
-import { choiceIn, findSimilarName, uuidIn } from '../../../options/src';
+import { matchChoice, findSimilarName, parseUuid } from '../../../options/src';
 import type { HtmlValue } from '../../../pages/src';
 import { stateBadges } from '../pages/attempts';
 import type { FilterErrors, FilterInput } from '../pages/message-filter';
@@ -53,12 +53,12 @@ export function readMessageQuery({ view, query, catalog }: Visit, endpoints: rea
   const type = errors.read(
     'type',
     entered('type'),
-    (text) => choiceIn(text, types) ?? (/^[\w.:-]{1,128}$/.test(text) ? text : reportUnknown('type', types)),
+    (text) => matchChoice(text, types) ?? (/^[\w.:-]{1,128}$/.test(text) ? text : reportUnknown('type', types)),
   );
   const endpoint = errors.read(
     'endpoint',
     entered('endpoint'),
-    (text) => endpoints.find((id) => id === uuidIn(text)) ?? reportUnknown('endpoint'),
+    (text) => endpoints.find((id) => id === parseUuid(text)) ?? reportUnknown('endpoint'),
   );
   const state = errors.read('state', entered('state'), (text) => read.choice(text, 'state', stateChoices));
   if (errors.all.state) reportUnknown('state', stateChoices);
@@ -92,6 +92,6 @@ export function readMessageQuery({ view, query, catalog }: Visit, endpoints: rea
       .filter((name) => !knownParameters.includes(name))
       .slice(0, 3)
       .map((name) => joined([t('unknownParameter', { name: code(name) }), suggestion(name, knownParameters)], ' ')),
-    similar: choiceIn(misspelled, types) ? undefined : findSimilarName(misspelled, types),
+    similar: matchChoice(misspelled, types) ? undefined : findSimilarName(misspelled, types),
   };
 }

@@ -1,7 +1,14 @@
 import { HttpException, Inject, Injectable, Logger, StreamableFile } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { WebhookError, Webhooks } from 'nest-deliveries/webhooks';
-import { addCookie, headerOf, type IncomingRequest, queryOf, readForm, rootOf } from '../../../pages/src';
+import {
+  addCookie,
+  requestHeader,
+  type IncomingRequest,
+  requestQuery,
+  readForm,
+  relativeRoot,
+} from '../../../pages/src';
 import { dayMs } from '../../../utils/src';
 import { createFormatters } from '../link/locale';
 import { PortalAssets } from '../look/assets';
@@ -106,13 +113,13 @@ export class PortalServer {
   private createView(request: IncomingRequest, visitor: Visitor, depth: number): View & { language: Language } {
     const { name, texts } = this.options;
     const { formats, disableAfterMs } = this.webhooks.parts;
-    const language = chooseLanguage(visitor.locale, headerOf(request, 'accept-language'), texts);
+    const language = chooseLanguage(visitor.locale, requestHeader(request, 'accept-language'), texts);
     return {
       name,
       language,
       t: createPhrases(language),
       times: createFormatters(language.locale, visitor.timeZone ?? 'UTC'),
-      root: rootOf(request, depth),
+      root: relativeRoot(request, depth),
       canManage: visitor.canManage,
       hasOwnSignature: formats.has(formats.defaultName, 'headers'),
       disableAfterDays: Math.floor(disableAfterMs / dayMs),
@@ -130,9 +137,9 @@ export class PortalServer {
         view,
         webhooks: this.webhooks.of(visitor.tenant, { limited: true }),
         catalog: this.webhooks.catalog,
-        findExampleHeaders: (type) => this.webhooks.parts.examples.requestOf(type),
+        findExampleHeaders: (type) => this.webhooks.parts.examples.exampleRequest(type),
         maxEndpoints: this.webhooks.maxPerTenant,
-        query: queryOf(request),
+        query: requestQuery(request),
         form: isForm ? await readForm(request) : new URLSearchParams(),
       });
     } catch (error) {
@@ -167,9 +174,9 @@ export class PortalServer {
       assets: view.root + assets,
       names: this.assets.names,
       // The server may not know the browser's zone. Asking again would reload the page for ever.
-      wantsZone: visitor.timeZone === undefined && request.method === 'GET' && !queryOf(request).has('zone'),
+      wantsZone: visitor.timeZone === undefined && request.method === 'GET' && !requestQuery(request).has('zone'),
       endsAt: visitor.endsAt,
-      isEmbedded: headerOf(request, 'sec-fetch-dest') === 'iframe',
+      isEmbedded: requestHeader(request, 'sec-fetch-dest') === 'iframe',
     });
     this.send(response, page.status ?? 200, document, pageHeaders(ancestors));
   }

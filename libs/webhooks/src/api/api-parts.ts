@@ -3,7 +3,7 @@ import {
   ApiTags,
   BearerEntranceGuard,
   decorateRoutes,
-  type GivenGuards,
+  type ConfiguredGuards,
   HostGuards,
   hostGuardsToken,
   injectsReflector,
@@ -37,7 +37,7 @@ export function tenantApiMetadata(
     decorate(WebhooksController);
   }
   decorateRoutes(WebhooksController, decorators ?? []);
-  const hostGuards: GivenGuards = {
+  const hostGuards: ConfiguredGuards = {
     guards,
     refuse: (advice, cause) => new WebhookConfigurationError(`WebhooksModule: api: ${advice}`, cause),
   };

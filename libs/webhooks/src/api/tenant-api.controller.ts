@@ -35,7 +35,7 @@ import type { TenantWebhooks } from '../tenant/tenant-webhooks';
 import { Webhooks } from '../webhooks';
 import type { ResolvedTenantApi } from './api-options';
 import { csvFile } from './csv-file';
-import { readRequestFields } from './read-given';
+import { readRequestFields } from './read-request-fields';
 
 /** The injection token of the JSON API's resolved options. */
 export const tenantApiToken = Symbol('nest-deliveries webhooks api');

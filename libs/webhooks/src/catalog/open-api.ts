@@ -20,7 +20,7 @@ export interface ExampleRequest {
 const standardHeaders = ['webhook-id', 'webhook-timestamp', 'webhook-signature'];
 
 /** Describes each event type as OpenAPI 3.1 does: as a request that your customers receive. */
-export const openApiOf = (
+export const buildOpenApiWebhooks = (
   catalog: readonly CatalogEntry[],
   exampleRequest: (type: string) => ExampleRequest | undefined,
 ): OpenApiWebhooks => ({

@@ -15,7 +15,7 @@ import { QueueSeam } from '../../../queue/src';
 import { dayMs } from '../../../utils/src';
 import type { Catalog } from '../catalog/event-type';
 import { testType } from '../catalog/read-catalog';
-import { endpointChannel, type EndpointName, type EndpointRow, openContent } from '../endpoint/endpoint-store';
+import { endpointChannel, type EndpointIdentity, type EndpointRow, openContent } from '../endpoint/endpoint-store';
 import type { DisabledReason } from '../endpoint/endpoint-views';
 import type { EndpointScheme, ShownSecrets } from '../endpoint/secrets';
 import { WebhookInputError, WebhookNotFoundError, WebhookStateError } from '../errors';
@@ -307,7 +307,10 @@ function checkKinds(kinds: readonly string[]): readonly string[] {
 }
 
 /** Returns the conditions that select an endpoint's failed deliveries in a time range. */
-const failedDeliveryConditions = ({ id, tenant }: EndpointName, { from, until }: FailedRange): DeliveryConditions => ({
+const failedDeliveryConditions = (
+  { id, tenant }: EndpointIdentity,
+  { from, until }: FailedRange,
+): DeliveryConditions => ({
   channel: endpointChannel,
   lane: id,
   ...{ [ofTenant]: tenant },

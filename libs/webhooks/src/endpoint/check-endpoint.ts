@@ -1,5 +1,5 @@
 import { NIL, validate } from 'uuid';
-import { choiceIn, didYouMean, isObject, uuidIn } from '../../../options/src';
+import { matchChoice, didYouMean, isObject, parseUuid } from '../../../options/src';
 import { WebhookInputError } from '../errors';
 import { read } from '../read';
 import { kindPattern } from '../sign/values';
@@ -28,7 +28,7 @@ const refuseSetting = (subject: string, rule: string, field: string): never => {
  */
 export function checkSchemes(given: unknown): readonly EndpointScheme[] {
   const isShortList = Array.isArray(given) && given.length <= 100;
-  const choices = isShortList ? Array.from(given, (entry) => choiceIn(entry, supportedSchemes)) : [];
+  const choices = isShortList ? Array.from(given, (entry) => matchChoice(entry, supportedSchemes)) : [];
   if (choices.length > 0 && choices.every((choice) => choice !== undefined)) return [...new Set(choices)];
   return refuseSetting('list of schemes', `one or more of ${supportedSchemes.join(', ')}`, 'schemes');
 }
@@ -40,7 +40,7 @@ export function checkSchemes(given: unknown): readonly EndpointScheme[] {
  * @throws WebhookInputError
  */
 export function checkNewId(given: unknown): string {
-  const id = uuidIn(given);
+  const id = parseUuid(given);
   return id !== undefined && id !== NIL && validate(id) ? id : refuseSetting('id', 'a new UUID', 'id');
 }
 
@@ -68,7 +68,7 @@ export function readSettings<T extends EndpointChanges>(given: T, rules: Endpoin
 
 /** Validates an endpoint's subscription against the catalogue's types, and returns it normalized. */
 function readEventTypes(given: unknown, catalogTypes: ReadonlySet<string>): '*' | string[] {
-  if (choiceIn(given, ['*'])) return '*';
+  if (matchChoice(given, ['*'])) return '*';
   if (!Array.isArray(given) || given.length === 0) {
     return refuseSetting(
       'event types',
@@ -81,7 +81,7 @@ function readEventTypes(given: unknown, catalogTypes: ReadonlySet<string>): '*' 
   const maxEntries = Math.max(100, catalogTypes.size + patterns.size);
   if (given.length > maxEntries) refuseSetting('event types', `a list of at most ${maxEntries} entries`, 'eventTypes');
   const choices = ['*', ...catalogTypes, ...patterns];
-  return Array.from(given, (entry) => choiceIn(entry, choices) ?? refuseEventType(entry, choices.slice(1)));
+  return Array.from(given, (entry) => matchChoice(entry, choices) ?? refuseEventType(entry, choices.slice(1)));
 }
 
 /** Throws an error that says why an entry of a subscription matches nothing in the catalogue. */

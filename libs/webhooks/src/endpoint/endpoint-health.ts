@@ -11,12 +11,12 @@ import {
 } from 'nest-deliveries';
 import { BatchLoader, classNameOf, type LaneControl, type QueueSeam } from '../../../queue/src';
 import { KeyedMutex, withTimeout } from '../../../utils/src';
-import { endpointChannel, type EndpointName } from './endpoint-store';
+import { endpointChannel, type EndpointIdentity } from './endpoint-store';
 import { type Health, isRepair, nextHealth, type RequestResult } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
 
 /** Reads the stored health of endpoints, with the database's time. $1 ids */
-export const currentSql = (schema: string): string => `
+export const readHealthSql = (schema: string): string => `
 SELECT e.id, ${healthSql} AS health, date_part('epoch', clock_timestamp()) * 1000 AS now
   FROM unnest($1::uuid[]) AS wanted (id) JOIN ${schema}.webhook_endpoints e ON e.id = wanted.id`;
 
@@ -35,7 +35,7 @@ interface StoredHealth {
 export type AttemptTrigger = 'schedule' | 'resent' | 'person' | 'test';
 
 /** An endpoint with the health that it had when a request began. */
-type EndpointWithHealth = EndpointName & { readonly health: Health };
+type EndpointWithHealth = EndpointIdentity & { readonly health: Health };
 
 /**
  * Counts how this process's overlapping requests to an endpoint have ended. The database can't tell their order,
@@ -160,7 +160,7 @@ export class EndpointHealth {
    * @returns the new health, or undefined if the endpoint was removed
    */
   private updateHealth(
-    endpoint: EndpointName,
+    endpoint: EndpointIdentity,
     currentResult: () => RequestResult | undefined,
   ): Promise<Health | undefined> {
     return this.endpointMutex.run(endpoint.id, async () => {
@@ -184,7 +184,7 @@ export class EndpointHealth {
    *
    * @returns false if another process changed the health first
    */
-  private async writeHealth(endpoint: EndpointName, before: Health, after: Health): Promise<boolean> {
+  private async writeHealth(endpoint: EndpointIdentity, before: Health, after: Health): Promise<boolean> {
     const text = changeHealthSql(this.seam.schema);
     const values = [endpoint.id, JSON.stringify(before), JSON.stringify(after)];
     const event = healthChangeEvent(endpoint, before, after, this.disableAfterMs);
@@ -202,13 +202,13 @@ export class EndpointHealth {
   }
 
   private async readHealthBatch(ids: readonly string[]): Promise<(StoredHealth | undefined)[]> {
-    const text = currentSql(this.seam.schema);
+    const text = readHealthSql(this.seam.schema);
     const rows = await this.seam.queryForSend<StoredHealth>('webhooks_health', text, [[...new Set(ids)]]);
     const byId = new Map(rows.map((row) => [row.id, row]));
     return ids.map((id) => byId.get(id));
   }
 
-  private warnHealthNotStored({ id }: EndpointName, error: unknown): void {
+  private warnHealthNotStored({ id }: EndpointIdentity, error: unknown): void {
     const name = error instanceof Error ? classNameOf(error) : typeof error;
     this.logger.warn(`Endpoint ${id}: its health could not be stored (${name}).`);
   }
@@ -216,7 +216,7 @@ export class EndpointHealth {
 
 /** Returns the event that tells the application that an endpoint was disabled or is due a warning, if any. */
 function healthChangeEvent(
-  { id: endpointId, tenant }: EndpointName,
+  { id: endpointId, tenant }: EndpointIdentity,
   before: Health,
   after: Health,
   disableAfterMs: number,

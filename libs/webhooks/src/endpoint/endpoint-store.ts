@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { uuidIn } from '../../../options/src';
+import { parseUuid } from '../../../options/src';
 import type { LaneControl } from '../../../queue/src';
 import { WebhookNotFoundError } from '../errors';
 import type { TenantTables } from '../message/tenant-tables';
@@ -50,7 +50,7 @@ export interface EndpointContent {
 }
 
 /** Identifies the endpoint that content is sealed for. Take it from the row: callers may pass an id in upper case. */
-export type EndpointName = Pick<EndpointRow, 'id' | 'tenant'>;
+export type EndpointIdentity = Pick<EndpointRow, 'id' | 'tenant'>;
 
 /**
  * The version in the seal of an endpoint with a format. Releases up to 1.3.0 can't open it. So they retry its messages
@@ -62,11 +62,11 @@ const sealVersionWithFormat = 2;
  * Returns the encryption context of an endpoint's content. It differs with a format, so that the content can't be
  * decrypted after the version in the row was changed.
  */
-const sealContext = ({ id, tenant }: EndpointName, hasFormat: boolean): string[] =>
+const sealContext = ({ id, tenant }: EndpointIdentity, hasFormat: boolean): string[] =>
   hasFormat ? ['endpoint', id, tenant, 'format'] : ['endpoint', id, tenant];
 
 /** Encrypts an endpoint's URL, secrets and headers, and returns the JSON for the column `sealed`. */
-export function sealContent(keyring: WebhookKeyring, endpoint: EndpointName, content: EndpointContent): string {
+export function sealContent(keyring: WebhookKeyring, endpoint: EndpointIdentity, content: EndpointContent): string {
   const hasFormat = content.format !== undefined;
   const sealed = keyring.seal(sealContext(endpoint, hasFormat), Buffer.from(JSON.stringify(content)));
   return JSON.stringify(hasFormat ? { ...sealed, v: sealVersionWithFormat } : sealed);
@@ -79,7 +79,7 @@ export function sealContent(keyring: WebhookKeyring, endpoint: EndpointName, con
  */
 export function openContent(
   keyring: WebhookKeyring,
-  endpoint: EndpointName & { readonly sealed: unknown },
+  endpoint: EndpointIdentity & { readonly sealed: unknown },
 ): EndpointContent {
   const sealed = Object(endpoint.sealed) as { readonly v?: unknown };
   const hasFormat = sealed.v === sealVersionWithFormat;
@@ -214,7 +214,7 @@ export class EndpointStore {
    * @returns `full` if the tenant has reached the limit, `taken` if the id exists. Neither writes anything
    */
   insert(
-    { id, tenant }: EndpointName,
+    { id, tenant }: EndpointIdentity,
     schemes: readonly EndpointScheme[],
     { event_types, description, metadata, per_second, ordered, content }: EndpointValues,
     maxPerTenant: number,
@@ -251,7 +251,7 @@ export class EndpointStore {
 
   /** Reads and decrypts an endpoint. Returns undefined if the tenant has no such endpoint. */
   async find(tenant: string, rawId: string): Promise<StoredEndpoint | undefined> {
-    const id = uuidIn(rawId);
+    const id = parseUuid(rawId);
     if (id === undefined) return undefined;
     const [row] = await this.tables.database.rows<CurrentRow>(selectEndpointSql(this.tables.schema), [tenant, id]);
     return row && { row, content: this.tryOpenContent(row) };
@@ -318,7 +318,7 @@ export class EndpointStore {
   }
 
   /** Remembers the operation of `resendFailed`, so that its progress can be shown. */
-  async saveLastResend({ id, tenant }: EndpointName, operation: string): Promise<void> {
+  async saveLastResend({ id, tenant }: EndpointIdentity, operation: string): Promise<void> {
     await this.transaction((run) => run(saveLastResendSql(this.tables.schema), [tenant, id, operation]));
   }
 
@@ -339,7 +339,7 @@ export class EndpointStore {
    * Removes the ordering keys of an endpoint's deliveries. Call it after the commit, so that no further messages get
    * one.
    */
-  private endOrder({ id, tenant }: EndpointName): Promise<void> {
+  private endOrder({ id, tenant }: EndpointIdentity): Promise<void> {
     return this.lanes.endOrder({ channel: endpointChannel, tenant, lane: id });
   }
 
@@ -353,7 +353,7 @@ export class EndpointStore {
     rawId: string,
     work: (row: CurrentRow, run: Statement) => Promise<T>,
   ): Promise<T> {
-    const id = uuidIn(rawId) ?? throwEndpointNotFound(rawId);
+    const id = parseUuid(rawId) ?? throwEndpointNotFound(rawId);
     return this.transaction(async (run) => {
       const [row] = await run<CurrentRow>(`${selectEndpointSql(this.tables.schema)} FOR UPDATE`, [tenant, id]);
       return row ? work(row, run) : throwEndpointNotFound(id);

@@ -31,7 +31,7 @@ import { LargeBodies } from '../message/large-bodies';
 import type { MessageReference } from '../message/publisher';
 import { type BodyInFormat, EndpointDescriber } from '../operators/endpoint-describer';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
-import { toEndpoints } from '../send/endpoint-http';
+import { endpointRequestOptions } from '../send/endpoint-http';
 import { endpointOutcome } from '../send/endpoint-outcome';
 import { EndpointRequests, type LegacyHeaders } from './endpoint-requests';
 import { postWebhook } from '../send/post-webhook';
@@ -75,7 +75,7 @@ export class EndpointSender {
   /** @internal */
   readonly [tuning]: Tuning = {
     reads: { name: 'shipments', sql: shipmentOfDeliverySql },
-    successesWait: successBatchDelayMs,
+    successBatchWaitMs: successBatchDelayMs,
     filteredKind,
   };
   /** Loads the endpoint and the message of deliveries in batches, if the claim hasn't read them already. */
@@ -184,7 +184,7 @@ export class EndpointSender {
           startedAt += performance.now() - waitStartedAt;
         });
       const result = await postWebhook(this.http, request.url, request.headers, request.body, attempt, {
-        ...toEndpoints,
+        ...endpointRequestOptions,
         trustedUntil,
         beforeSend,
         keepOfFailure: this.log.details.responseBytes,

@@ -1,6 +1,6 @@
 import { validate } from 'uuid';
 import type { LaneControl } from '../../../queue/src';
-import { endpointChannel, type EndpointName } from './endpoint-store';
+import { endpointChannel, type EndpointIdentity } from './endpoint-store';
 import { maxBatchedBodyBytes } from '../message/large-bodies';
 import { openStoredMessage } from '../message/old-messages';
 import type { TenantTables } from '../message/tenant-tables';
@@ -116,7 +116,7 @@ export class FilteredBacklog {
 }
 
 /** Returns the queue's lane that holds an endpoint's deliveries. */
-const endpointLane = ({ id, tenant }: EndpointName): Parameters<LaneControl['pending']>[0] => ({
+const endpointLane = ({ id, tenant }: EndpointIdentity): Parameters<LaneControl['pending']>[0] => ({
   channel: endpointChannel,
   tenant,
   lane: id,

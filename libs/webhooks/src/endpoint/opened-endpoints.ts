@@ -1,13 +1,13 @@
 import { BoundedMap } from '../../../utils/src';
 import type { WebhookKeyring } from '../seal/keyring';
-import { type EndpointContent, type EndpointName, openContent } from './endpoint-store';
+import { type EndpointContent, type EndpointIdentity, openContent } from './endpoint-store';
 import { type EndpointKeys, type EndpointScheme, currentSigningKeys } from './secrets';
 
 /** The columns of an endpoint that an attempt reads. `sealed` and `schemes` are JSON, parsed only after a change. */
 export type SealedEndpointColumns = Readonly<Record<'id' | 'tenant' | 'sealed' | 'schemes', string>>;
 
 /** A decrypted endpoint, with the keys that sign its requests now. */
-export interface OpenedEndpoint extends EndpointName, Omit<EndpointContent, 'secrets'> {
+export interface OpenedEndpoint extends EndpointIdentity, Omit<EndpointContent, 'secrets'> {
   readonly schemes: readonly EndpointScheme[];
   readonly keys: EndpointKeys;
 }

@@ -1,5 +1,5 @@
 import { checkHeaders, InvalidRequestError } from 'nest-deliveries/outbound-http';
-import { isObject, visible } from '../../../options/src';
+import { isObject, stripInvisible } from '../../../options/src';
 import { WebhookInputError, type WebhookInputReason } from '../errors';
 
 /**
@@ -27,8 +27,8 @@ export function readHeaders(given: unknown, canKeep: boolean): Record<string, st
   for (const [rawName, value] of Object.entries(given)) {
     const isKept = canKeep && value === true;
     if (!isKept && typeof value !== 'string') refuseHeaders('header-value', headerLimitsRule);
-    const name = visible(rawName);
-    const text = isKept ? '' : visible(value);
+    const name = stripInvisible(rawName);
+    const text = isKept ? '' : stripInvisible(value);
     size += name.length + text.length;
     if (size > 4_096) refuseHeaders('too-long', headerLimitsRule);
     checkHeader(name, text);

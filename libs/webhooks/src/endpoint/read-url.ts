@@ -1,5 +1,5 @@
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
-import { pasted } from '../../../options/src';
+import { cleanPasted } from '../../../options/src';
 import { WebhookInputError, type WebhookInputReason } from '../errors';
 
 /** The module's rules for the URLs that endpoints may have. */
@@ -41,7 +41,7 @@ const refusalsByReason: Readonly<Record<string, UrlRefusal>> = {
 export function readUrl(given: unknown, { http, ports }: UrlRules): string {
   if (typeof given !== 'string') return refuseUrl(malformedRefusal);
   // The HTTP client accepts an international host name only in its composed, lower-case form.
-  const url = pasted(given)
+  const url = cleanPasted(given)
     .replace(/#$/, '')
     .replace(/^https?:\/\/[^/?#]*/i, (start) => (/\P{ASCII}/u.test(start) ? start.normalize().toLowerCase() : start));
   if (url === '') refuseUrl(['empty', 'must be given, such as https://example.com/webhooks']);

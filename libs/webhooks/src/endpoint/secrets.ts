@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { cleaned } from '../../../options/src';
+import { trimAndUnquote } from '../../../options/src';
 import { WebhookInputError, WebhookStateError } from '../errors';
 import type { SigningKeys } from '../send/post-webhook';
 import { WebhookSigningKey } from '../sign/signing-key';
@@ -83,7 +83,7 @@ export function newSecret(
       : '. To keep other secrets, give the endpoint a format with headers (the option endpoints.formats)';
     throw new WebhookInputError('secret', StandardSecret.rule + advice, 'secret');
   }
-  const shared = cleaned(imported).slice('whsec_'.length);
+  const shared = trimAndUnquote(imported).slice('whsec_'.length);
   if (schemes.includes('rullst-v1') && length !== 32) {
     throw new WebhookInputError(
       'secret',

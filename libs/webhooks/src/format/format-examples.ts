@@ -35,7 +35,7 @@ export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
   ) {}
 
   /** Returns the request that the default format, if there is one, makes for an event type's example. */
-  requestOf(type: string): ExampleRequest | undefined {
+  exampleRequest(type: string): ExampleRequest | undefined {
     const name = this.formats.defaultName;
     if (name === undefined) return undefined;
     const body = this.renderExampleBody(name, type);

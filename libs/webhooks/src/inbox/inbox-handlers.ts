@@ -1,6 +1,6 @@
 import { type Delivery, type DeliveryDraft, failed, type Outcome, retry, skipped } from 'nest-deliveries';
 import {
-  askFor,
+  callOption,
   type Handler,
   handlerDraft,
   type InboxSelection,
@@ -11,7 +11,7 @@ import type { QueueSeam } from '../../../queue/src';
 import { displayableKind } from '../receive/sender-log';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 import type { CheckedMessage } from './inbox-message';
-import { bodySql, headersEncryptionContext, bodyEncryptionContext, type SealedRow } from './inbox.sql';
+import { selectMessageSql, headersEncryptionContext, bodyEncryptionContext, type SealedRow } from './inbox.sql';
 import { tryParseBody, type ParsedBody, findSelection, type SelectionMatch, selectsKind } from './select-message';
 
 /** A source of a handler that selects inbox messages: one `received(…)`. */
@@ -98,12 +98,13 @@ function computePlacement(
       return undefined;
     }
   };
-  const key = tryRead('invalid_latest_only', askFor.latestOnly) ?? tryRead('invalid_ordering_key', askFor.orderingKey);
+  const key =
+    tryRead('invalid_latest_only', callOption.latestOnly) ?? tryRead('invalid_ordering_key', callOption.orderingKey);
   return {
     key,
-    tenant: tryRead('invalid_tenant', askFor.tenant),
-    priority: tryRead('invalid_priority', askFor.priority),
-    notBefore: tryRead('invalid_not_before', askFor.notBefore),
+    tenant: tryRead('invalid_tenant', callOption.tenant),
+    priority: tryRead('invalid_priority', callOption.priority),
+    notBefore: tryRead('invalid_not_before', callOption.notBefore),
     error,
   };
 }
@@ -135,7 +136,7 @@ export async function openInboxMessage(
   handler: Handler,
 ): Promise<OpenedMessage | Outcome> {
   const { stored, id, isUnkeyed } = delivery.payload as InboxReference;
-  const [row] = await seam.queryForSend<SealedRow>('webhooks_inbox_message', bodySql(seam.schema), [stored]);
+  const [row] = await seam.queryForSend<SealedRow>('webhooks_inbox_message', selectMessageSql(seam.schema), [stored]);
   if (!row) return failed('message_missing');
   try {
     const open = (encryptionContext: typeof bodyEncryptionContext, sealed: string): Buffer =>
@@ -165,7 +166,7 @@ export async function readInboxBody(
   { payload }: Delivery,
 ): Promise<Buffer | null> {
   const { stored } = payload as InboxReference;
-  const [row] = await seam.database.rows<SealedRow>(bodySql(seam.schema), [stored]);
+  const [row] = await seam.database.rows<SealedRow>(selectMessageSql(seam.schema), [stored]);
   try {
     return row ? keyring.openBytes(bodyEncryptionContext(row.source, stored), Buffer.from(row.body, 'base64')) : null;
   } catch (error) {

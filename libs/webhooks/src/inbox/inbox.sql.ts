@@ -20,7 +20,7 @@ export const storeMessageStatement = (schema: string): GuardedStatement =>
     { rows: 'SELECT message_id FROM accepted' },
   );
 
-/** A stored inbox message as {@link bodySql} returns it, with its encrypted body and headers in base64. */
+/** A stored inbox message as {@link selectMessageSql} returns it, with its encrypted body and headers in base64. */
 export interface SealedRow {
   readonly source: string;
   readonly body: string;
@@ -28,7 +28,7 @@ export interface SealedRow {
 }
 
 /** Selects the sender and the encrypted body and headers of an inbox message. $1 id */
-export const bodySql = (schema: string): string =>
+export const selectMessageSql = (schema: string): string =>
   `SELECT source, encode(body, 'base64') AS body, encode(headers, 'base64') AS headers FROM ${schema}.webhook_inbox WHERE id = $1`;
 
 /** The maximum number of rows that one clean-up statement examines. */

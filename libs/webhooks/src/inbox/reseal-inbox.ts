@@ -1,7 +1,7 @@
 import { NIL } from 'uuid';
 import type { QueueSeam } from '../../../queue/src';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
-import { bodySql, headersEncryptionContext, bodyEncryptionContext, type SealedRow } from './inbox.sql';
+import { selectMessageSql, headersEncryptionContext, bodyEncryptionContext, type SealedRow } from './inbox.sql';
 
 const messagesPerPage = 500;
 
@@ -21,7 +21,7 @@ export async function resealInbox({ database, schema }: QueueSeam, keyring: Webh
     keyring.sealBytes(context, keyring.openBytes(context, Buffer.from(sealed, 'base64')));
   const reseal = (id: string): Promise<void> =>
     database.transaction(async (run) => {
-      const [row] = await run<SealedRow>(`${bodySql(schema)} FOR UPDATE`, [id]);
+      const [row] = await run<SealedRow>(`${selectMessageSql(schema)} FOR UPDATE`, [id]);
       if (!row) return;
       const body = resealBytes(bodyEncryptionContext(row.source, id), row.body);
       const headers = row.headers && resealBytes(headersEncryptionContext(row.source, id), row.headers);

@@ -1,5 +1,5 @@
 import { Logger } from '@nestjs/common';
-import { endsStreak, longestGap } from '../../../monitoring/src';
+import { endsStreak, maxStreakGapSql } from '../../../monitoring/src';
 import { codeOf, Loop, type OwnDatabase } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
 import type { SenderResult } from '../receive/sender-log';
@@ -24,7 +24,7 @@ SELECT n.source, n.outcome, n.reason, n.kind, n.count, t.at, t.at, n.count, t.at
        kind = CASE WHEN excluded.last_at >= s.last_at THEN excluded.kind ELSE s.kind END, problem = excluded.problem,
        (streak, streak_since) = (
          SELECT excluded.streak + CASE WHEN goes_on THEN s.streak ELSE 0 END, CASE WHEN goes_on THEN s.streak_since ELSE excluded.streak_since END
-           FROM (SELECT s.streak IS NOT NULL AND s.last_at > excluded.last_at - ${longestGap} AND NOT EXISTS (
+           FROM (SELECT s.streak IS NOT NULL AND s.last_at > excluded.last_at - ${maxStreakGapSql} AND NOT EXISTS (
                    SELECT FROM ${schema}.webhook_senders a WHERE ${endsStreak} AND a.last_at >= s.streak_since) AS goes_on) run)`;
 
 /**

@@ -18,7 +18,7 @@ import { createHandlerDrafts, openInboxMessage, readInboxBody } from './inbox-ha
 import { type CheckedMessage, checkMessage, type InboxMessage } from './inbox-message';
 import { headersEncryptionContext, inboxCleanUp, bodyEncryptionContext, storeMessageStatement } from './inbox.sql';
 import { SenderStates } from './sender-states';
-import { InboxWriteLimiter } from './store-line';
+import { InboxWriteLimiter } from './inbox-write-limiter';
 
 /** The result of {@link WebhookInbox.store}. */
 export interface StoredMessage {

@@ -16,7 +16,7 @@ export const openBody = (keyring: WebhookKeyring, tenant: string, messageId: str
   keyring.openBytes(bodyEncryptionContext(tenant, messageId), sealed);
 
 /** Reads a `bytea` as PostgreSQL writes it: `\x` and hexadecimal digits. */
-export const bytesOf = (hexText: string): Buffer => Buffer.from(hexText.slice(2), 'hex');
+export const parseBytea = (hexText: string): Buffer => Buffer.from(hexText.slice(2), 'hex');
 
 /** Decrypts a message's body. Returns undefined if the keyring can't open it. */
 export function tryOpenBody(

@@ -1,5 +1,5 @@
 import { closest } from 'fastest-levenshtein';
-import { integerAsText, isObject, shown } from '../../../options/src';
+import { integerAsText, isObject, formatForError } from '../../../options/src';
 import { storableText } from '../../../queue/src';
 import { WebhookInputError } from '../errors';
 import { checkContent, type CheckedContent, type Content } from './content';
@@ -83,7 +83,7 @@ function unknownTypeRule(given: unknown, catalogTypes: ReadonlySet<string>): str
   const type = typeof given === 'string' ? given.slice(0, maxKeyOrSubjectLength) : given;
   const nearest =
     typeof type === 'string' && catalogTypes.size > 0 ? `; the nearest is "${closest(type, [...catalogTypes])}"` : '';
-  return `in the catalogue (${Array.isArray(type) ? 'a list' : shown(type)} is not${nearest})`;
+  return `in the catalogue (${Array.isArray(type) ? 'a list' : formatForError(type)} is not${nearest})`;
 }
 
 /**

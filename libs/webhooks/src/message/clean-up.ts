@@ -95,7 +95,7 @@ function keysetCleanUpStep(text: string, retentionMs: number, start: object): Cl
  *
  * @param retentionMs how long messages and attempts are kept
  */
-export const cleanUpOf = (schema: string, retentionMs: number): CleanUpBatch[] => [
+export const messageCleanUpSteps = (schema: string, retentionMs: number): CleanUpBatch[] => [
   keysetCleanUpStep(deleteOldMessagesSql(schema), retentionMs, { tenant: '', id: NIL }),
   keysetCleanUpStep(deleteOldAttemptsSql(schema), retentionMs, lowestAttemptKey),
   async (run) => {

@@ -1,6 +1,6 @@
 import type { QueueSeam } from '../../../queue/src';
 import { KeyedMutex } from '../../../utils/src';
-import { bytesOf } from './body';
+import { parseBytea } from './body';
 
 /** Sealed bodies up to this size come with the batch that reads their endpoints. It covers a body of 64 KiB. */
 export const maxBatchedBodyBytes = 66_000;
@@ -34,7 +34,7 @@ export class LargeBodies {
         tenant,
         message,
       ]);
-      return row ? bytesOf(row.body) : null;
+      return row ? parseBytea(row.body) : null;
     });
   }
 }

@@ -1,11 +1,11 @@
-import { uuidIn } from '../../../options/src';
+import { parseUuid } from '../../../options/src';
 import { isBlockingSql } from './order.sql';
 import { read } from '../read';
 import { WebhookInputError, WebhookNotFoundError } from '../errors';
 import type { WebhookKeyring } from '../seal/keyring';
 import { kindPattern, messageIdOf, messageIdPattern, timeOfUuid, uuidOf } from '../sign/values';
 import { type AttemptDetails, attemptJsonSql, type AttemptJson } from './attempt-details';
-import { bytesOf, tryOpenBody } from './body';
+import { parseBytea, tryOpenBody } from './body';
 import { checkKeyOrSubject } from './check-message';
 import { findMessages, type SearchTerms } from './message-search';
 import type { TenantTables } from './tenant-tables';
@@ -215,12 +215,12 @@ export class MessageLog {
    * @throws WebhookNotFoundError
    */
   async readMessage(tenant: string, messageId: string): Promise<MessageDetail> {
-    const id = uuidIn(messageId);
+    const id = parseUuid(messageId);
     const values = [tenant, null, id];
     const { database, schema } = this.tables;
     const [row] = id ? await database.rows<MessageDetailRow>(messageDetailSql(schema), values) : [];
     if (!row) throw new WebhookNotFoundError(`message ${messageId}`);
-    const body = tryOpenBody(this.keyring, tenant, row.id, bytesOf(row.body));
+    const body = tryOpenBody(this.keyring, tenant, row.id, parseBytea(row.body));
     const summary = toMessageSummary(row);
     return {
       ...summary,

@@ -1,4 +1,4 @@
-import { choiceIn, pasted, uuidIn } from '../../../options/src';
+import { matchChoice, cleanPasted, parseUuid } from '../../../options/src';
 import type { WorkerStatement } from '../../../queue/src';
 import { read } from '../read';
 
@@ -20,10 +20,10 @@ export function parseSearch(given: unknown, eventTypes: readonly string[]): Sear
   const text = read.text(given, 'search');
   if (text.length > maxSearchLength) read.refuse('search', `must be at most ${maxSearchLength} characters`);
   if (text.trim() === '') return undefined;
-  const id = uuidIn(text);
-  const type = choiceIn(text, eventTypes);
+  const id = parseUuid(text);
+  const type = matchChoice(text, eventTypes);
   return [
-    ...[...new Set([text, pasted(text)])].flatMap((spelling): SearchTerms => [
+    ...[...new Set([text, cleanPasted(text)])].flatMap((spelling): SearchTerms => [
       ['subject', spelling],
       ['key', spelling],
     ]),

@@ -1,7 +1,7 @@
 import { Logger, type OnApplicationBootstrap } from '@nestjs/common';
 import type { QueueSeam } from '../../../queue/src';
 import { type Message, openMessage, SealBrokenError, type WebhookKeyring } from '../seal/keyring';
-import { bytesOf, openBody, sealBody } from './body';
+import { parseBytea, openBody, sealBody } from './body';
 
 /*
  * Release 0.1.0 sealed the type and the body of a message together, for its delivery. Migrations have no keyring, so
@@ -24,7 +24,7 @@ interface StoredMessage {
  * @throws SealBrokenError
  */
 export function openStoredMessage(keyring: WebhookKeyring, { tenant, id, type, body }: StoredMessage): Message {
-  const bytes = typeof body === 'string' ? bytesOf(body) : body;
+  const bytes = typeof body === 'string' ? parseBytea(body) : body;
   if (type !== '') return { kind: type, body: openBody(keyring, tenant, id, bytes) };
   return openMessage(keyring, ['webhooks', id], parseOldSeal(bytes));
 }

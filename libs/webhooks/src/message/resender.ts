@@ -1,6 +1,6 @@
 import { DeliveryNotFoundError, type DeliveryOperations, DeliveryStateError } from 'nest-deliveries';
 import type { DeliveryStatus, LaneControl } from '../../../queue/src';
-import { uuidIn } from '../../../options/src';
+import { parseUuid } from '../../../options/src';
 import type { KeyedMutex } from '../../../utils/src';
 import { WebhookNotFoundError, WebhookStateError } from '../errors';
 import { uuidOf } from '../sign/values';
@@ -58,7 +58,7 @@ export class Resender {
    * @throws WebhookNotFoundError
    */
   async resend(tenant: string, endpoint: string, messageId: string): Promise<void> {
-    const id = uuidIn(messageId);
+    const id = parseUuid(messageId);
     for (let tries = 1; ; tries += 1) {
       const newest = id && (await this.tenantMutex.run(tenant, () => this.readNewestDelivery(tenant, endpoint, id)));
       if (!newest) throw new WebhookNotFoundError(`message ${messageId}`);

@@ -1,5 +1,5 @@
 import { MAX, validate } from 'uuid';
-import { uuidIn } from '../../../options/src';
+import { parseUuid } from '../../../options/src';
 import type {
   ChannelDescriber,
   Delivery,
@@ -96,7 +96,7 @@ export class EndpointDescriber implements ChannelDescriber {
 
   /** Finds the newest messages whose id, subject, key, type or tenant is the search text. */
   async find({ text, customer, before, limit }: MessageQuery): Promise<FoundMessage[]> {
-    const values = [text, uuidIn(text) ?? null, customer ?? null, before ?? MAX, limit];
+    const values = [text, parseUuid(text) ?? null, customer ?? null, before ?? MAX, limit];
     const rows = await this.tables.database.rows<MessageRow>(findMessagesSql(this.tables.schema), values);
     return rows.map(toFoundMessage);
   }

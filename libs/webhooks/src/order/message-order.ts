@@ -1,8 +1,8 @@
 import { DeliveryNotFoundError, type DeliveryOperations, DeliveryStateError } from 'nest-deliveries';
 import { asSkipped } from '../../../operations/src';
-import { uuidIn } from '../../../options/src';
+import { parseUuid } from '../../../options/src';
 import type { CleanUpBatch } from '../../../queue/src';
-import type { EndpointName } from '../endpoint/endpoint-store';
+import type { EndpointIdentity } from '../endpoint/endpoint-store';
 import { WebhookNotFoundError, WebhookStateError } from '../errors';
 import { forceIndexScansSql } from '../message/batches';
 import type { MessageAtEndpoint, MessageSummary } from '../message/message-views';
@@ -60,7 +60,7 @@ export class MessageOrder {
    *
    * @throws WebhookStateError
    */
-  async requireFirst(endpoint: EndpointName, messageId: string): Promise<void> {
+  async requireFirst(endpoint: EndpointIdentity, messageId: string): Promise<void> {
     const first = (await this.findPosition(endpoint, messageId))?.waits_for;
     if (!first) return;
     throw new WebhookStateError(
@@ -73,12 +73,12 @@ export class MessageOrder {
    *
    * @throws WebhookNotFoundError, WebhookStateError
    */
-  async skip(endpoint: EndpointName, messageId: string): Promise<void> {
+  async skip(endpoint: EndpointIdentity, messageId: string): Promise<void> {
     const { database, schema } = this.tables;
     const position = await this.findPosition(endpoint, messageId);
     if (position?.is_skipped) return;
     if (!position) {
-      const found = await database.rows(messageExistsSql(schema), [endpoint.tenant, uuidIn(messageId) ?? null]);
+      const found = await database.rows(messageExistsSql(schema), [endpoint.tenant, parseUuid(messageId) ?? null]);
       throw found.length > 0 ? cannotSkipError() : new WebhookNotFoundError(`message ${messageId}`);
     }
     try {
@@ -91,8 +91,11 @@ export class MessageOrder {
     }
   }
 
-  private async findPosition({ id, tenant }: EndpointName, messageId: string): Promise<MessagePosition | undefined> {
-    const message = uuidIn(messageId);
+  private async findPosition(
+    { id, tenant }: EndpointIdentity,
+    messageId: string,
+  ): Promise<MessagePosition | undefined> {
+    const message = parseUuid(messageId);
     const positions = await this.readPositions(tenant, message ? [message] : []);
     return positions.find(({ endpoint }) => endpoint === id);
   }
@@ -122,7 +125,7 @@ const batchSize = 200;
  *
  * @param retention returns how long the channel keeps failures, in ms
  */
-export const cleanUpOfOrder =
+export const orderCleanUpStep =
   (schema: string, retention: () => number | 'manual'): CleanUpBatch =>
   async (run) => {
     const retentionMs = retention();

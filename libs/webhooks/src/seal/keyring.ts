@@ -1,5 +1,5 @@
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
-import { cleaned } from '../../../options/src';
+import { trimAndUnquote } from '../../../options/src';
 import { WebhookInputError } from '../errors';
 import { keyFingerprint, concatLengthPrefixed } from '../sign/signing-key';
 import { checkKeyId, decodeBase64url, Redacted } from '../sign/values';
@@ -104,7 +104,7 @@ export class WebhookKeyring extends Redacted {
    * @throws WebhookInputError
    */
   static from(text: string | undefined): WebhookKeyring {
-    const pairs = cleaned(text ?? '')
+    const pairs = trimAndUnquote(text ?? '')
       .split(/[\s,]+/)
       .filter((pair) => pair !== '');
     const [primary, ...older] = pairs.map((pair, index) => {

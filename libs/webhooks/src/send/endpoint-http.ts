@@ -9,7 +9,7 @@ import {
  * The request options for the endpoints of tenants, which outboxes don't use. A request counts as idempotent, because
  * receivers recognize a repeated webhook by its id.
  */
-export const toEndpoints: AttemptOptions = { idempotent: true, cacheDns: true, ignoreDns64: true };
+export const endpointRequestOptions: AttemptOptions = { idempotent: true, cacheDns: true, ignoreDns64: true };
 
 /** Creates the HTTP client for the endpoints of tenants, where each customer may have their own host. */
 export const endpointHttp = (http: OutboundHttpOptions = {}): OutboundHttp =>

@@ -1,5 +1,5 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
-import { cleaned } from '../../../options/src';
+import { trimAndUnquote } from '../../../options/src';
 import { WebhookInputError, WebhookSignatureError } from '../errors';
 import {
   checkKeyId,
@@ -165,7 +165,7 @@ export class WebhookSigningKey extends Redacted {
       : decodeBase64url(text);
     if (bytes?.length !== 32) {
       // The scheme's specification forbids trimming the key, so the error points out stray characters.
-      const cause = cleaned(text) === text ? '' : ', but it has quotes, a space or a line break around it';
+      const cause = trimAndUnquote(text) === text ? '' : ', but it has quotes, a space or a line break around it';
       throw WebhookInputError.ofApplication(
         'signing key',
         `the canonical unpadded base64url of 32 random bytes (43 characters)${cause}`,

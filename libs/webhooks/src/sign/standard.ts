@@ -8,7 +8,7 @@ import {
   timingSafeEqual,
   verify,
 } from 'node:crypto';
-import { cleaned } from '../../../options/src';
+import { trimAndUnquote } from '../../../options/src';
 import { WebhookInputError, WebhookSignatureError } from '../errors';
 import { checkSkew, decodeBase64, readTimestamp, Redacted, requireFresh } from './values';
 import { keyFingerprint, type SignedHeaders, singleHeaders, WebhookSigningKey } from './signing-key';
@@ -270,7 +270,7 @@ export class StandardPublicKey implements StandardVerifier {
     }
     // An environment variable that is not set must not turn the key into one for `v1a`.
     if (Object.hasOwn(Object(options), 'endpointId')) {
-      const id = cleaned(options.endpointId);
+      const id = trimAndUnquote(options.endpointId);
       if (typeof id !== 'string' || !idPattern.test(id)) throw new WebhookInputError('endpointId', idRule);
       endpointIds.set(this, id);
     }
@@ -287,6 +287,6 @@ export class StandardPublicKey implements StandardVerifier {
 
 /** Decodes the base64 after a key's prefix, such as `whsec_`. It returns undefined for any other form. */
 function decodePrefixedKey(encoded: unknown, prefix: string): Buffer | undefined {
-  const text = cleaned(encoded);
+  const text = trimAndUnquote(encoded);
   return typeof text === 'string' && text.startsWith(prefix) ? decodeBase64(text.slice(prefix.length)) : undefined;
 }

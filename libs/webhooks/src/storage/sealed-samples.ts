@@ -1,7 +1,7 @@
 import type { WorkerStatement } from '../../../queue/src';
 import { openContent } from '../endpoint/endpoint-store';
 import { bodyEncryptionContext } from '../inbox/inbox.sql';
-import { bytesOf } from '../message/body';
+import { parseBytea } from '../message/body';
 import { openStoredMessage, storageKeySql } from '../message/old-messages';
 import { controlEncryptionContext } from '../outbox/namespace-store';
 import { SealBrokenError, type WebhookKeyring } from '../seal/keyring';
@@ -68,7 +68,7 @@ SELECT m.* FROM (SELECT tenant, id FROM ${schema}.deliveries ORDER BY id ${direc
     sql: (schema, direction) => `
 SELECT * FROM (SELECT id, source, storage_key, body FROM ${schema}.webhook_inbox ORDER BY id ${direction} LIMIT ${maxRowsToSearch}) m
  WHERE storage_key = $1`,
-    open: (keyring, { source, id, body }) => keyring.openBytes(bodyEncryptionContext(source, id), bytesOf(body)),
+    open: (keyring, { source, id, body }) => keyring.openBytes(bodyEncryptionContext(source, id), parseBytea(body)),
   },
   {
     tables: ['webhook_namespaces'],

@@ -7,7 +7,12 @@ import {
   type Operation,
 } from 'nest-deliveries';
 import { ofTenant } from '../../../operations/src';
-import { endpointChannel, type EndpointName, type EndpointRow, type EndpointStore } from '../endpoint/endpoint-store';
+import {
+  endpointChannel,
+  type EndpointIdentity,
+  type EndpointRow,
+  type EndpointStore,
+} from '../endpoint/endpoint-store';
 import { WebhookInputError } from '../errors';
 import type { FailedCount, ResendProgress, TimeSpan } from '../message/message-views';
 
@@ -23,7 +28,7 @@ export class FailedMessages {
    *
    * @throws WebhookInputError
    */
-  async count(endpoint: EndpointName, span: TimeSpan): Promise<FailedCount> {
+  async count(endpoint: EndpointIdentity, span: TimeSpan): Promise<FailedCount> {
     const { count, capped, asOf } = await withInputErrors(() =>
       this.operations.preview('retry', failedDeliveryConditions(endpoint, span)),
     );
@@ -36,7 +41,7 @@ export class FailedMessages {
    * @returns the number of messages
    * @throws WebhookInputError
    */
-  async resend(endpoint: EndpointName, span: TimeSpan, asOf: Date, over: Duration | undefined): Promise<number> {
+  async resend(endpoint: EndpointIdentity, span: TimeSpan, asOf: Date, over: Duration | undefined): Promise<number> {
     // The actor isn't the tenant's name, which would stay in the audit trail after the tenant is erased.
     const options: BeginOptions = { actor: 'tenant', asOf, ...(over !== undefined && { over }) };
     const { id, expected } = await withInputErrors(() =>
@@ -77,7 +82,7 @@ function toResendProgress({ status, expected, done, skipped, gaveUp, startedAt, 
  * have had an endpoint with this id.
  */
 export const failedDeliveryConditions = (
-  { id, tenant }: EndpointName,
+  { id, tenant }: EndpointIdentity,
   { from, until }: TimeSpan,
 ): DeliveryConditions => ({
   channel: endpointChannel,

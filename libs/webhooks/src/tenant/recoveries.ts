@@ -2,7 +2,7 @@ import type { DeliveryConditions, DeliveryOperations, Duration } from 'nest-deli
 import { causeOf, ofTenant } from '../../../operations/src';
 import { isBehind } from '../../../queue/src';
 import { hourMs } from '../../../utils/src';
-import { endpointChannel, type EndpointName } from '../endpoint/endpoint-store';
+import { endpointChannel, type EndpointIdentity } from '../endpoint/endpoint-store';
 import { toAttemptReason, toTlsProblem } from '../message/attempt-reason';
 import type { TimeSpan, WebhookAttempt } from '../message/message-views';
 import type { TenantTables } from '../message/tenant-tables';
@@ -116,7 +116,7 @@ export class Recoveries {
    *
    * @throws WebhookInputError
    */
-  async begin(endpoint: EndpointName, { from, until, spreadOver }: RecoveryOptions): Promise<Recovery> {
+  async begin(endpoint: EndpointIdentity, { from, until, spreadOver }: RecoveryOptions): Promise<Recovery> {
     const earlier = await this.progress(endpoint);
     if (earlier?.state === 'sending') return earlier;
     const waiting: DeliveryConditions = {
@@ -163,7 +163,7 @@ export class Recoveries {
   }
 
   /** Returns the progress of an endpoint's last recovery, or undefined if there was none in the last day. */
-  async progress({ id, tenant }: EndpointName): Promise<Recovery | undefined> {
+  async progress({ id, tenant }: EndpointIdentity): Promise<Recovery | undefined> {
     const [row] = await this.tables.database.rows<RecoveryRow>(recoveryProgressSql(this.tables.schema), [tenant, id]);
     if (!row) return undefined;
     const { accepted, failed, left, skipped, deleted } = row;

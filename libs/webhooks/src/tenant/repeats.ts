@@ -42,7 +42,7 @@ const readClaimTimeSql = (schema: string): string =>
 const releaseClaimSql = (schema: string): string => `DELETE FROM ${schema}.webhook_paces WHERE id = 'call ' || $1`;
 
 /** Recognizes calls that are repeated, by a double click or by a client that missed the answer. */
-export class Repeats {
+export class IdempotentCalls {
   /** The idempotent calls that are in progress in this process, by digest. Repeats share their promise. */
   private readonly callsInProgress = new Map<string, Promise<string>>();
 

@@ -17,7 +17,7 @@ import type { MessageOrder } from '../order/message-order';
 import type { FailedMessages } from './failed-messages';
 import type { MistakeWarnings } from './mistake-warnings';
 import type { Recoveries } from './recoveries';
-import type { Repeats } from './repeats';
+import type { IdempotentCalls } from './repeats';
 
 /** The services and options that the `TenantWebhooks` of all tenants share. */
 export interface TenantParts {
@@ -27,7 +27,7 @@ export interface TenantParts {
   readonly log: MessageLog;
   readonly attempts: AttemptList;
   readonly recoveries: Recoveries;
-  readonly repeats: Repeats;
+  readonly repeats: IdempotentCalls;
   readonly publisher: Publisher;
   readonly resender: Resender;
   readonly failed: FailedMessages;

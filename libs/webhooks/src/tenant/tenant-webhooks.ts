@@ -1,6 +1,6 @@
 import type { Duration } from 'nest-deliveries';
 import { NIL } from 'uuid';
-import { choiceIn, uuidIn } from '../../../options/src';
+import { matchChoice, parseUuid } from '../../../options/src';
 import { testType } from '../catalog/read-catalog';
 import { checkNewId } from '../endpoint/check-endpoint';
 import type { StoredEndpoint } from '../endpoint/endpoint-store';
@@ -247,7 +247,7 @@ export class TenantWebhooks {
     const { endpoint } = filter;
     return this.scope.runExclusive(async () => {
       const found = endpoint === undefined ? undefined : await this.parts.store.require(this.tenant, endpoint);
-      const type = choiceIn(filter.type, [...this.parts.rules.eventTypes, testType]) ?? filter.type;
+      const type = matchChoice(filter.type, [...this.parts.rules.eventTypes, testType]) ?? filter.type;
       const page = await this.parts.log.list(
         this.tenant,
         found?.row.id,
@@ -300,7 +300,7 @@ export class TenantWebhooks {
    */
   async resend(messageId: string, endpointId: string, options?: Repeatable): Promise<void> {
     const { row } = await this.scope.checkAndTakePermit('resends', () => this.scope.requireEnabled(endpointId));
-    const call = idempotentCallDigest(options, this.tenant, 'resend', row.id, uuidIn(messageId));
+    const call = idempotentCallDigest(options, this.tenant, 'resend', row.id, parseUuid(messageId));
     if (row.ordered) await this.scope.runExclusive(() => this.parts.order.requireFirst(row, messageId));
     await this.parts.repeats.runOnce(this.tenant, call, () =>
       this.parts.resender.resend(this.tenant, row.id, messageId),

@@ -2,7 +2,7 @@ import { giveBackSql } from '../../../../libs/queue/src/claim/claim.sql';
 import { Claimer } from '../../../../libs/queue/src/claim/claimer';
 import { ScanCursor } from '../../../../libs/queue/src/claim/scan-cursor';
 import { WorkerDatabase } from '../../../../libs/queue/src/database/worker-database';
-import { probingOf } from '../../../../libs/queue/src/limits/probing';
+import { probeSchedule } from '../../../../libs/queue/src/limits/probing';
 import { type OutcomeToWrite, Settler } from '../../../../libs/queue/src/settle/settler';
 import { settled } from '../../../support/settled';
 import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
@@ -46,7 +46,7 @@ export interface Meter {
 }
 
 const lease = 60_000;
-const probing = probingOf({ maxAge: 86_400_000, sendTimeout: 10_000, retry: { first: 10_000, max: 3_600_000 } });
+const probing = probeSchedule({ maxAge: 86_400_000, sendTimeout: 10_000, retry: { first: 10_000, max: 3_600_000 } });
 const anyToken = '00000000-0000-4000-8000-000000000001';
 
 export async function meter(): Promise<Meter> {

@@ -1,7 +1,7 @@
 // An application that shuts down like the reference application: gracefully at the first signal, at once at the second.
 import 'reflect-metadata';
 import { DeliveryChannel, retry, succeeded, type ChannelHandler, type Delivery, type Outcome } from 'nest-deliveries';
-import { endInOrder } from '../../../../src/end-in-order';
+import { runUntilSignal } from '../../../../src/run-until-signal';
 import { type DeliveriesApp, startDeliveriesApp } from '../../../support/deliveries-app';
 
 const [url, receiver] = process.argv.slice(2) as [string, string];
@@ -18,7 +18,7 @@ class Http implements ChannelHandler {
 }
 
 let app: DeliveriesApp | undefined;
-void endInOrder({
+void runUntilSignal({
   start: async () => {
     app = await startDeliveriesApp(url, [Http], { shutdownGrace: '30s' });
   },

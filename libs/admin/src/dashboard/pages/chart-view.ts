@@ -3,7 +3,7 @@ import type { Chart, ChartBucket, DeliveryConditions, Outage } from '../../../..
 import { hasHandlers } from '../../../../queue/src';
 import { messagesHref, withQuery } from '../view/links';
 import { link, type View } from '../view/view';
-import { durationText, deliveriesText, numberText, percentText } from '../view/words';
+import { durationText, deliveriesText, numberText, percentText } from '../view/text';
 import { hourMs, minuteMs } from '../../../../utils/src';
 
 const countAttempts = ({ succeeded, retried, failed }: ChartBucket): number => succeeded + retried + failed;

@@ -10,7 +10,7 @@ import {
 import { hasHandlers } from '../../../../queue/src';
 import { handlerHref, handlersPath, messageHref, messagesHref, conditionsToQuery, receiverHref } from '../view/links';
 import { emptyState, form, link, livePart, type PageContent, type View } from '../view/view';
-import { bidiIsolated, numberText } from '../view/words';
+import { bidiIsolated, numberText } from '../view/text';
 import { operationsView, refreshIntervalMs } from './operation-view';
 
 /** The details of the error of an attempt or of a failure group. */

@@ -24,8 +24,8 @@ export function conditionLabel({ hasOnlyHandlers }: View, name: ConditionName): 
 /** Converts conditions to the values of the filter form's fields, with times in the user's time zone. */
 export const filterValues = (view: View, conditions: DeliveryConditions): Filter['values'] => ({
   ...conditionsToQuery(conditions),
-  ...(conditions.from && { from: view.clock.input(conditions.from) }),
-  ...(conditions.until && { until: view.clock.input(conditions.until) }),
+  ...(conditions.from && { from: view.clock.inputValue(conditions.from) }),
+  ...(conditions.until && { until: view.clock.inputValue(conditions.until) }),
 });
 
 /** The visible fields of the filter form in an application that has only handlers. */

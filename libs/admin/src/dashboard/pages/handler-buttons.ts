@@ -3,7 +3,7 @@ import { html, type HtmlValue } from '../../../../pages/src';
 import { isHold } from '../../../../queue/src';
 import { conditionsToQuery } from '../view/links';
 import { form, menu, type View } from '../view/view';
-import { channelText } from '../view/words';
+import { channelText } from '../view/text';
 import { handlerConditions } from './handler-table';
 import { bulkExplanation, pauseMenu, spreadChoices } from './situation-view';
 

@@ -10,13 +10,13 @@ import {
   type ProcessView,
   type Replay,
   type Situation,
-  timingWords,
+  timingTexts,
 } from '../../../../operations/src';
 import { card, heading, html, type Html, type HtmlValue, stats } from '../../../../pages/src';
 import type { Sentence } from '../view/clock';
 import { handlersPath, messagesHref } from '../view/links';
 import { emptyState, link, livePart, type PageContent, type View } from '../view/view';
-import { bidiIsolated, numberText } from '../view/words';
+import { bidiIsolated, numberText } from '../view/text';
 import { attemptsChart, latencyChart, type ChartWindow, windowTabs } from './chart-view';
 import { failureGroupList } from './failure-view';
 import { handlerButtons } from './handler-buttons';
@@ -95,7 +95,7 @@ function triggerSentence(view: View, handler: HandlerView): HtmlValue {
   const { application, schedule, events, senders } = handler;
   if (application === null) return 'No process has reported a handler with this name.';
   if (!schedule) {
-    const timing = timingWords(handler).map((words) => `, ${words}`);
+    const timing = timingTexts(handler).map((words) => `, ${words}`);
     return events.length + senders.length > 0 && html`Runs on ${sourcesView(view, handler)}${timing}.`;
   }
   const { lastAt, nextAt, timeZone } = schedule;

@@ -1,6 +1,6 @@
 import { type HandlerSettings, type HandlerView, rateText, settingText } from '../../../../operations/src';
 import { card, type Fact, facts, html, type Html, type HtmlValue } from '../../../../pages/src';
-import { bidiIsolated, numberText } from '../view/words';
+import { bidiIsolated, numberText } from '../view/text';
 
 /** Describes a handler's retry delays: an exponential backoff or a fixed list. */
 function retryText(retry: NonNullable<HandlerSettings['retry']>): string {

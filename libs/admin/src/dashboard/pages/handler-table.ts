@@ -3,14 +3,14 @@ import {
   eventText,
   type HandlerView,
   lastHourText,
-  otherSourcesOf,
-  timingWords,
+  otherTriggerTexts,
+  timingTexts,
 } from '../../../../operations/src';
 import { badge, type Column, html, type Html, type HtmlValue, type Stat, table } from '../../../../pages/src';
 import { emailHandlersChannel, pendingStates } from '../../../../queue/src';
 import { handlerHref, handlersPath, messagesHref, withQuery } from '../view/links';
 import { link, type View } from '../view/view';
-import { durationText, bidiIsolated, numberText, spanText } from '../view/words';
+import { durationText, bidiIsolated, numberText, spanText } from '../view/text';
 
 /** The delivery states for which the table of handlers shows counts. */
 const countedStates = [...pendingStates, 'failed'] as const;
@@ -107,7 +107,7 @@ export function sourcesView(view: View, handler: HandlerView): HtmlValue {
   const events = handler.events.map((event) =>
     link(view, withQuery(handlersPath, { event }), bidiIsolated(eventText(event))),
   );
-  const all = [...events, ...otherSourcesOf(handler)];
+  const all = [...events, ...otherTriggerTexts(handler)];
   return all.length === 0 ? 'unknown' : all.map((source, nth) => html`${nth > 0 && ', '}${source}`);
 }
 
@@ -151,7 +151,7 @@ const cellRemark = (text: string | undefined): HtmlValue => text && html` <small
 /** Says when a handler runs: the state of its schedule, or else its timing options. */
 function timingText(view: View, handler: HandlerView): string {
   const { schedule } = handler;
-  if (!schedule) return timingWords(handler).join(', ');
+  if (!schedule) return timingTexts(handler).join(', ');
   if (schedule.off) return 'off';
   if (schedule.paused) return 'paused';
   if (schedule.nextAt < view.clock.now) return `due since ${view.clock.text(schedule.nextAt)}`;

@@ -3,7 +3,7 @@ import { card, heading, html, type Html, type HtmlValue } from '../../../../page
 import { handlerChannels } from '../../../../queue/src';
 import { handlersPath, receiverHref } from '../view/links';
 import { emptyState, link, livePart, type PageContent, type View } from '../view/view';
-import { channelText, bidiIsolated, numberText } from '../view/words';
+import { channelText, bidiIsolated, numberText } from '../view/text';
 import { handlerTable } from './handler-table';
 
 /** The data of the page "Handlers". */

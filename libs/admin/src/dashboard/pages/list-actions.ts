@@ -7,7 +7,7 @@ import {
 } from '../../../../operations/src';
 import { conditionsToQuery } from '../view/links';
 import { form, menu, type View } from '../view/view';
-import { deliveriesText, numberText } from '../view/words';
+import { deliveriesText, numberText } from '../view/text';
 import { tabStates, tabName } from './list-tabs';
 import { spreadChoices } from './situation-view';
 

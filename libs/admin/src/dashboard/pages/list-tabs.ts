@@ -4,12 +4,12 @@ import {
   type CountedState,
   type DeliveryConditions,
   type StateCounts,
-  statesOf,
+  selectedStates,
 } from '../../../../operations/src';
 import { pendingStates } from '../../../../queue/src';
 import { messagesHref, waitingConditions } from '../view/links';
 import { livePart, type View } from '../view/view';
-import { capitalized, numberText } from '../view/words';
+import { capitalized, numberText } from '../view/text';
 
 /** A tab of the list of deliveries, identified by the status or state that it selects. */
 type Tab = Pick<DeliveryConditions, 'status' | 'state'>;
@@ -26,7 +26,7 @@ const cappedCountThreshold = 1_000;
 
 /** Returns the delivery states that a tab includes. */
 export function tabStates({ status, state }: Tab): readonly CountedState[] {
-  const states = statesOf({ status, state });
+  const states = selectedStates({ status, state });
   if (states) return states;
   if (status === undefined) return [...pendingStates, ...finalStatuses];
   return status === 'pending' ? pendingStates : [status];
@@ -34,7 +34,7 @@ export function tabStates({ status, state }: Tab): readonly CountedState[] {
 
 /** The name of a list's tab, such as `failed`, `waiting` or `running or due`. */
 export function tabName(tab: Tab): string {
-  if (!statesOf(tab)) return tab.status ?? 'all';
+  if (!selectedStates(tab)) return tab.status ?? 'all';
   return tabStates(tab).join() === waitingConditions.state.join() ? 'waiting' : tabStates(tab).join(' or ');
 }
 

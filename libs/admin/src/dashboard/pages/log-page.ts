@@ -11,8 +11,8 @@ import {
 import { messageHref, receiverHref, replayHref, withQuery } from '../view/links';
 import { everyChannel } from '../../../../queue/src';
 import { emptyState, link, type PageContent, type View } from '../view/view';
-import { bidiIsolated, deliveriesText } from '../view/words';
-import { isActive, operationsView, progressOf } from './operation-view';
+import { bidiIsolated, deliveriesText } from '../view/text';
+import { isActive, operationsView, operationProgressSentence } from './operation-view';
 
 /** The text of a log entry, by the type of its audit event. */
 const auditEventTexts: Readonly<Record<string, string>> = {
@@ -105,7 +105,7 @@ function logRow(view: View, event: AuditEvent, { operations, nameOf }: LogFacts)
   return {
     cells: [
       html`${typeof details.operation === 'string' ? describeBulkEntry(view, details, receiver) : describeSingleEntry(view, event, receiver)}
-      ${stopped && html`<small>${view.clock.sentence(progressOf(view, stopped))}</small>`}`,
+      ${stopped && html`<small>${view.clock.sentence(operationProgressSentence(view, stopped))}</small>`}`,
       actor === null ? 'Clean-up' : link(view, withQuery('log', { actor }), actor),
       html`<span class="dim">${view.clock.time(occurredAt)}</span>`,
     ],

@@ -19,13 +19,13 @@ import {
 import { hasHandlers, hasLatestOnlyKey, inboxSenderOf } from '../../../../queue/src';
 import { handlerHref, messageHref, messagesHref, receiverHref, withQuery } from '../view/links';
 import { form, link, livePart, menu, type PageContent, type View } from '../view/view';
-import { durationText, bidiIsolated } from '../view/words';
+import { durationText, bidiIsolated } from '../view/text';
 import { contentView } from './content-view';
 import { errorCard } from './failure-view';
 import { stateView } from './message-table';
 import { explainDelivery, type Hindrances, orderingKeyText, deliveryBadgeState } from './message-words';
 import { outputCard } from './output-view';
-import { progressOf } from './operation-view';
+import { operationProgressSentence } from './operation-view';
 import { isTick, withTickNamed } from './ticks';
 import { timelineView } from './timeline';
 
@@ -56,7 +56,8 @@ export function messagePage(view: View, facts: MessageFacts): PageContent {
   const history = [
     timelineView(view, delivery),
     operations.map(
-      (each) => html`<p class="dim">${view.clock.sentence([`${each.actor}: `, ...progressOf(view, each)])}</p>`,
+      (each) =>
+        html`<p class="dim">${view.clock.sentence([`${each.actor}: `, ...operationProgressSentence(view, each)])}</p>`,
     ),
   ];
   const top = heading({
@@ -88,7 +89,7 @@ export function messagePage(view: View, facts: MessageFacts): PageContent {
       ),
   );
   return {
-    title: view.clock.plain(title),
+    title: view.clock.plainSentence(title),
     nav: 'messages',
     refresh: [delivery, ...all].some(({ status }) => status === 'pending') ? 2_000 : 5_000,
     main: html`${top}

@@ -8,7 +8,7 @@ import {
 } from '../../../../operations/src';
 import { handlerHref, messageHref, receiverHref } from '../view/links';
 import { link, type View } from '../view/view';
-import { durationText, bidiIsolated, spanText } from '../view/words';
+import { durationText, bidiIsolated, spanText } from '../view/text';
 import { type Hindrances, type BadgeState, deliveryBadgeState } from './message-words';
 import { isTick, withTickNamed } from './ticks';
 

@@ -9,7 +9,7 @@ import {
 import type { Tone } from '../../../../pages/src';
 import { hasLatestOnlyKey, skippedError, wasReplaced } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
-import { spanText } from '../view/words';
+import { spanText } from '../view/text';
 import { errorName, lastThrowingAttempt } from './failure-view';
 
 /**

@@ -11,7 +11,7 @@ import {
 import { hasHandlers } from '../../../../queue/src';
 import { messagesHref } from '../view/links';
 import { emptyState, hiddenInputs, type PageContent, type View } from '../view/view';
-import { capitalized, bidiIsolated, numberText } from '../view/words';
+import { capitalized, bidiIsolated, numberText } from '../view/text';
 import { filterForm, filterValues, conditionLabel } from './filter-form';
 import { listsOnlyHandlers, listActions } from './list-actions';
 import { listTabs, tabName } from './list-tabs';

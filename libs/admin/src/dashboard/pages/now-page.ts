@@ -14,7 +14,7 @@ import { hasHandlers } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
 import { messagesHref, receiverHref, waitingConditions } from '../view/links';
 import { link, livePart, type PageContent, type View } from '../view/view';
-import { numberText } from '../view/words';
+import { numberText } from '../view/text';
 import { attemptsChart, windowText, outagesView, chartTotals, type ChartWindow, windowTabs } from './chart-view';
 import { stateStats } from './handler-table';
 import { firstHandlerCard, handlersCard } from './handlers-page';
@@ -43,7 +43,7 @@ export function nowPage(view: View, facts: NowFacts): PageContent {
   const channels = facts.channels.filter(({ channel }) => !hasHandlers(channel));
   const firstSteps = [view.hasOnlyHandlers && handlers?.length === 0 && firstHandlerCard, firstEventCard];
   const page = {
-    title: view.clock.plain(explain(situation).headline),
+    title: view.clock.plainSentence(explain(situation).headline),
     nav: 'now',
     refresh: refreshIntervalMs(operations),
   } as const;

@@ -3,7 +3,7 @@ import { causeOf, hasSucceeded, type Operation, resultsText, selectsHandlers } f
 import type { Sentence } from '../view/clock';
 import { messagesHref } from '../view/links';
 import { form, livePart, type View } from '../view/view';
-import { deliveriesText, numberText } from '../view/words';
+import { deliveriesText, numberText } from '../view/text';
 
 /** The verb forms that describe the progress of each kind of bulk operation. */
 const progressVerbs = {
@@ -38,7 +38,7 @@ const operationView = (view: View, operation: Operation): Html => {
   return html`<div class="notice operation ${tone}" data-live="operation-${id}">
     <div>
       <p role="status">
-        ${view.clock.sentence(progressOf(view, operation))}
+        ${view.clock.sentence(operationProgressSentence(view, operation))}
         ${!isActive(operation) && html`<a href="${view.root}${messagesHref({ ...conditions, status: undefined, state: undefined })}">See them</a>`}
       </p>
       ${
@@ -51,7 +51,7 @@ const operationView = (view: View, operation: Operation): Html => {
 };
 
 /** Describes the progress or the result of a bulk operation in words. */
-export function progressOf(view: View, operation: Operation): Sentence {
+export function operationProgressSentence(view: View, operation: Operation): Sentence {
   const { kind, status, expected, ordered, done, skipped, endsAt, gaveUp, stoppedBy } = operation;
   const { starting, started, works } =
     selectsHandlers(operation.conditions) || view.hasOnlyHandlers

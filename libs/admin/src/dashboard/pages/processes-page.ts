@@ -1,8 +1,8 @@
-import { type ListedHandler, type ProcessView, whyNoReplay, workOf } from '../../../../operations/src';
+import { type ListedHandler, type ProcessView, whyNoReplay, processWorkload } from '../../../../operations/src';
 import { badge, card, heading, html, type Html, type HtmlValue, type Row, table } from '../../../../pages/src';
 import { replayHref } from '../view/links';
 import { emptyState, livePart, type PageContent, type View } from '../view/view';
-import { bidiIsolated, numberText } from '../view/words';
+import { bidiIsolated, numberText } from '../view/text';
 
 /** Maximum number of stopped or silent processes that the page lists. */
 const maxEndedProcesses = 20;
@@ -66,7 +66,7 @@ function processRow({ clock }: View, process: ProcessView): Row {
       html`${bidiIsolated(application)} <small>${about.filter(Boolean).join(', ')}</small>`,
       html`${processStatusBadges[status]} ${status !== 'live' && html`<span class="detail">since ${clock.time(process.seenAt)}</span>`}`,
       html`${host} <span class="detail">pid ${pid}</span>`,
-      collapsibleNames(workOf(process)),
+      collapsibleNames(processWorkload(process)),
       collapsibleNames(process.records),
       clock.time(process.startedAt),
     ],

@@ -17,7 +17,7 @@ import { hasHandlers, isHold } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
 import { handlersPath, messagesHref, conditionsToQuery, waitingConditions, withQuery } from '../view/links';
 import { form, link, livePart, menu, type PageContent, type View } from '../view/view';
-import { capitalized, channelText, bidiIsolated, numberText } from '../view/words';
+import { capitalized, channelText, bidiIsolated, numberText } from '../view/text';
 import {
   attemptsChart,
   windowText,

@@ -3,7 +3,7 @@ import { pendingText, type ReceiverHealth, type Situation } from '../../../../op
 import { isHold } from '../../../../queue/src';
 import { messagesHref, receiverConditions, receiverHref, waitingConditions } from '../view/links';
 import { link, type View } from '../view/view';
-import { bidiIsolated, numberText } from '../view/words';
+import { bidiIsolated, numberText } from '../view/text';
 import { stateView } from './message-table';
 import type { BadgeState } from './message-words';
 

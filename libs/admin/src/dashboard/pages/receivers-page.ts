@@ -3,7 +3,7 @@ import type { ReceiverHealth, Situation } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
 import { handlersPath, withQuery } from '../view/links';
 import { emptyState, link, livePart, type PageContent, type View } from '../view/view';
-import { numberText } from '../view/words';
+import { numberText } from '../view/text';
 import { receiverTable } from './receiver-table';
 
 /** The data of the page "Receivers". */

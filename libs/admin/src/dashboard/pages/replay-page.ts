@@ -9,7 +9,7 @@ import {
 import { card, heading, html, type Html } from '../../../../pages/src';
 import { handlerHref, handlersPath, replayHref } from '../view/links';
 import { form, hiddenInputs, link, livePart, type PageContent, type View } from '../view/view';
-import { bidiIsolated } from '../view/words';
+import { bidiIsolated } from '../view/text';
 import { spreadChoices } from './situation-view';
 
 /** A replay that has been previewed but not begun. */

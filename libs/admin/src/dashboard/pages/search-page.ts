@@ -1,9 +1,9 @@
 import { card, heading, html, type Html, table } from '../../../../pages/src';
-import { deliveriesIn, type SearchHit, searchLimit, type Story } from '../../../../operations/src';
+import { storyDeliveries, type SearchHit, searchLimit, type Story } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
 import { messageHref, messagesHref, receiverHref, withQuery } from '../view/links';
 import { emptyState, link, type PageContent, type View } from '../view/view';
-import { bidiIsolated, deliveriesText } from '../view/words';
+import { bidiIsolated, deliveriesText } from '../view/text';
 import { type MessageRow, messageTable, messageRows } from './message-table';
 import type { Hindrances } from './message-words';
 import { storySummary, storyView } from './story-view';
@@ -72,10 +72,10 @@ export function singleResultHref(hits: readonly SearchHit[], story: Story | unde
  * the page doesn't depend on how far an order has come.
  */
 const isOneDelivery = (story: Story): boolean =>
-  story.entries.length === 1 && story.entries[0]?.subject !== story.text && deliveriesIn(story).length === 1;
+  story.entries.length === 1 && story.entries[0]?.subject !== story.text && storyDeliveries(story).length === 1;
 
 const hasPending = (story: Story): boolean =>
-  deliveriesIn(story).some(({ status }) => status === 'pending') ||
+  storyDeliveries(story).some(({ status }) => status === 'pending') ||
   story.entries.some(({ counts }) => counts !== undefined && counts.pending > 0);
 
 /** Renders search results: a story, messages with their state at each receiver, and all other matches. */

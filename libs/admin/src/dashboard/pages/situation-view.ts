@@ -18,7 +18,7 @@ import {
   waitingConditions,
 } from '../view/links';
 import { form, link, livePart, menu, type View } from '../view/view';
-import { channelText, deliveriesText, numberText } from '../view/words';
+import { channelText, deliveriesText, numberText } from '../view/text';
 
 /** The durations over which an operator can spread a bulk operation or replay. */
 export const spreadChoices = [

@@ -1,19 +1,19 @@
 import { card, html, type Html } from '../../../../pages/src';
 import {
   countsLabel,
-  countWords,
-  cutWords,
-  deliveriesIn,
-  entryWords,
+  statusCountLabels,
+  truncatedStoryNotice,
+  storyDeliveries,
+  entryHeading,
   type MessageDelivery,
-  recipientWords,
+  recipientLabels,
   type Story,
   type StoryEntry,
-  unlistedWords,
+  unlistedDeliveriesText,
 } from '../../../../operations/src';
 import { messageHref, messagesHref, withQuery } from '../view/links';
 import { link, livePart, type View } from '../view/view';
-import { bidiIsolated, numberText } from '../view/words';
+import { bidiIsolated, numberText } from '../view/text';
 import { stateView } from './message-table';
 import { type Hindrances, type BadgeState, deliveryBadgeState } from './message-words';
 
@@ -29,7 +29,7 @@ const latestBadgeStates = (deliveries: readonly MessageDelivery[], hindrances: H
 
 /** Counts a story's deliveries by state, such as `8 deliveries: 1 retrying, 7 succeeded.` */
 export function storySummary(story: Story, hindrances: Hindrances): string | false {
-  const labels = latestBadgeStates(deliveriesIn(story), hindrances).map(({ label }) => label.toLowerCase());
+  const labels = latestBadgeStates(storyDeliveries(story), hindrances).map(({ label }) => label.toLowerCase());
   const counts = [...new Set(labels)].map((label) => `${labels.filter((each) => each === label).length} ${label}`);
   const isPart = story.next !== null || story.isCut || story.entries.some(({ omitted }) => omitted > 0);
   const all = `${numberText(labels.length)} ${labels.length === 1 ? 'delivery' : 'deliveries'}${isPart ? ' on this page' : ''}`;
@@ -45,7 +45,7 @@ export const storyView = (view: View, story: Story, hindrances: Hindrances): Htm
       html`<ol class="story" aria-label="Story">
         ${story.entries.map((entry) => storyEntryView(view, story, entry, hindrances))}
       </ol>`,
-      story.isCut && html`<footer>${cutWords}</footer>`,
+      story.isCut && html`<footer>${truncatedStoryNotice}</footer>`,
       story.next !== null &&
         html`<footer>
           <span>The story began earlier.</span>
@@ -56,8 +56,8 @@ export const storyView = (view: View, story: Story, hindrances: Hindrances): Htm
 
 /** Renders one event or message of a story, with its deliveries. */
 function storyEntryView(view: View, story: Story, entry: StoryEntry, hindrances: Hindrances): Html {
-  const { verb, title, origin, note } = entryWords(entry, story);
-  const unlisted = unlistedWords(entry);
+  const { verb, title, origin, note } = entryHeading(entry, story);
+  const unlisted = unlistedDeliveriesText(entry);
   return html`<li class="step ${latestBadgeStates(entry.deliveries, hindrances)[0]?.tone ?? 'plain'}">
     <div class="what">
       <span>
@@ -76,7 +76,7 @@ function storyEntryView(view: View, story: Story, entry: StoryEntry, hindrances:
 
 /** Renders the counts of an event with too many deliveries to list. They come first, since 100 rows may follow. */
 function countsView(view: View, entry: StoryEntry): Html | false {
-  const links = countWords(entry).map(({ status, words }, index) => {
+  const links = statusCountLabels(entry).map(({ status, words }, index) => {
     const href = messagesHref({ eventId: entry.id, status });
     return html`${index > 0 && ', '}${link(view, href, words)}`;
   });
@@ -84,7 +84,7 @@ function countsView(view: View, entry: StoryEntry): Html | false {
 }
 
 function deliveryView(view: View, delivery: MessageDelivery, hindrances: Hindrances): Html {
-  const { name, channel } = recipientWords(delivery);
+  const { name, channel } = recipientLabels(delivery);
   return html`<li>
     <span>
       ${delivery.isDeleted ? bidiIsolated(name) : link(view, messageHref(delivery.id), bidiIsolated(name))}

@@ -2,7 +2,7 @@ import { html, type Html } from '../../../../pages/src';
 import { type AttemptView, causeOf, type DeliveryDetail, errorInWords } from '../../../../operations/src';
 import { hasHandlers, replacedByPrefix } from '../../../../queue/src';
 import type { View } from '../view/view';
-import { durationText, bidiIsolated } from '../view/words';
+import { durationText, bidiIsolated } from '../view/text';
 import { errorName } from './failure-view';
 import { wasSkipped } from './message-words';
 import { isTick } from './ticks';

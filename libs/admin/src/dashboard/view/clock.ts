@@ -1,5 +1,5 @@
-import { cookieOf, type Html, html, type IncomingRequest } from '../../../../pages/src';
-import { bidiIsolated } from './words';
+import { requestCookie, type Html, html, type IncomingRequest } from '../../../../pages/src';
+import { bidiIsolated } from './text';
 import { minuteMs } from '../../../../utils/src';
 
 /** A text in parts, whose dates are formatted later in the user's time zone. */
@@ -26,7 +26,7 @@ export class Clock {
   static fromRequest(request: IncomingRequest): Clock {
     // `decodeURIComponent` throws for a malformed cookie. Names of zones are ASCII.
     const decoded = (_: string, code: string): string => String.fromCharCode(Number.parseInt(code, 16));
-    return new Clock(cookieOf(request, zoneCookie)?.replaceAll(/%([0-7][0-9a-f])/gi, decoded));
+    return new Clock(requestCookie(request, zoneCookie)?.replaceAll(/%([0-7][0-9a-f])/gi, decoded));
   }
 
   /**
@@ -63,7 +63,7 @@ export class Clock {
   }
 
   /** Formats a sentence and its dates as plain text, for example for the title of a page. */
-  plain(parts: Sentence): string {
+  plainSentence(parts: Sentence): string {
     return this.formatParts(parts, (at, referenceDate) => this.text(at, referenceDate)).join('');
   }
 
@@ -84,7 +84,7 @@ export class Clock {
   }
 
   /** Formats a time as the value of a `datetime-local` field. */
-  input(at: Date): string {
+  inputValue(at: Date): string {
     return new Date(at.getTime() + this.utcOffsetMs(at)).toISOString().slice(0, 16);
   }
 

@@ -1,4 +1,4 @@
-import { cookieOf, type IncomingRequest } from '../../../../pages/src';
+import { requestCookie, type IncomingRequest } from '../../../../pages/src';
 import type { Sentence } from './clock';
 import type { Notice } from './view';
 
@@ -28,7 +28,7 @@ export const expiredNoticeCookie = setCookieValue('', 0);
 
 /** Reads the notice from the request's cookie. Undefined if the cookie is missing or malformed. */
 export function readNotice(request: IncomingRequest): Notice | undefined {
-  const value = cookieOf(request, noticeCookieName);
+  const value = requestCookie(request, noticeCookieName);
   if (!value) return undefined;
   try {
     const [tone, ...parts] = JSON.parse(Buffer.from(value, 'base64url').toString()) as SerializedNotice;

@@ -4,7 +4,7 @@ import {
   type Part,
   type QueueCounter,
   readInBulk,
-  readInParts,
+  readInSteps,
   senderTroubleSql,
   type StuckRow,
   stuckSql,
@@ -26,7 +26,7 @@ import { readPauses } from '../../change/pauses';
 import { overdueTicksSql } from '../../schedule/schedules.sql';
 import { earliest } from '../lists';
 import { manyReceivers } from '../thresholds';
-import { leftoverRetriesSql } from './back.sql';
+import { leftoverRetriesSql } from './leftover-retries.sql';
 import type { ChannelFacts, Facts, FailingFacts, LaggingFacts, MinuteFacts } from './facts';
 import {
   blockedInChannelsSql,
@@ -36,7 +36,7 @@ import {
   lastHourSql,
   newlyFailingSql,
   overviewSql,
-  ownPausesSql,
+  selfPausesSql,
   receiverActivitySql,
   recoveredSql,
   runnersSql,
@@ -44,10 +44,10 @@ import {
   withoutHooksSql,
 } from './facts.sql';
 import { loopsSql } from './loops.sql';
-import { readLostWork, readWaitingWork } from './own-work';
-import { replaysSql } from './own-work.sql';
-import { errorPlacesSql } from './places.sql';
-import { laggingSql } from './working-receivers.sql';
+import { readLostWork, readWaitingWork } from './application-work';
+import { replaysSql } from './application-work.sql';
+import { errorPlacesSql } from './error-places.sql';
+import { laggingSql } from './lagging.sql';
 
 /** How long a delivery may be due before workers count as late. */
 const overdueAfterMs = 30_000;
@@ -120,7 +120,7 @@ export class FactsReading {
   /** Reads the counts, runs all checks, and returns the facts. */
   async read(database: OwnDatabase): Promise<StoredFacts> {
     const parts: Part[] = [{ read: (run) => this.readCounts(run) }, ...this.checks()];
-    await readInParts(database, parts, statementTimeoutMs, reducedTimeoutMs);
+    await readInSteps(database, parts, statementTimeoutMs, reducedTimeoutMs);
     return this.facts;
   }
 
@@ -236,7 +236,7 @@ export class FactsReading {
     }));
     if (!this.overview.hasPauses) return;
     facts.pauses = (await readPauses(run, schema)).map((pause) => ({ ...pause, waiting: 0 }));
-    facts.ownPauses = await run(ownPausesSql(schema));
+    facts.ownPauses = await run(selfPausesSql(schema));
   }
 
   /**
@@ -260,7 +260,7 @@ export class FactsReading {
     const rows = await this.backlogRunner(run)<FailingRow>(failingSql(schema));
     const receivers = rows.map((row) => ({
       ...row,
-      cause: causeOf(row.error ?? '', this.registry.describerOf(row.channel)?.disabledErrors),
+      cause: causeOf(row.error ?? '', this.registry.getDescriber(row.channel)?.disabledErrors),
     }));
     // A receiver that is disabled needs no further attempts as proof.
     const isDownOrDisabled = ({ isDown, cause }: FailingRow & FailingFacts): boolean => isDown || cause === 'disabled';

@@ -4,7 +4,7 @@ import {
   isDown,
   isFaultOf,
   mayReadSenders,
-  mostCounted,
+  maxCountedDeliveries,
   withWaiting,
 } from '../../../../monitoring/src';
 import {
@@ -15,7 +15,7 @@ import {
   isOwnPause,
   isWaiting,
   mayReadProcesses,
-  waits,
+  pendingIndexes,
 } from '../../../../queue/src';
 import { pausesSql } from '../../change/pauses';
 import { allChannelsSql, tenantOfLaneSql } from '../../find/pairs.sql';
@@ -34,12 +34,12 @@ const pendingRowsSql = (schema: string): string =>
   inEachIndex(
     ({ where, dueSince }) => `
       SELECT d.waiting_since,
-             CASE WHEN ${where === waits.inLane.where ? inHeldHandler(schema, 'channel.name') : 'false'} THEN NULL ELSE ${dueSince} END AS due_since,
-             ${where === waits.ordered.where} AS is_ordered
+             CASE WHEN ${where === pendingIndexes.inLane.where ? inHeldHandler(schema, 'channel.name') : 'false'} THEN NULL ELSE ${dueSince} END AS due_since,
+             ${where === pendingIndexes.ordered.where} AS is_ordered
         FROM ${schema}.deliveries d
        WHERE ${where}
          AND d.channel = channel.name
-       LIMIT ${mostCounted}`,
+       LIMIT ${maxCountedDeliveries}`,
   );
 
 /** Selects the earliest time at which workers should check a held lane of `channel` again. */
@@ -107,7 +107,7 @@ WITH backlog AS MATERIALIZED (SELECT ${bulkReadThreshold === undefined ? 'false'
 SELECT c.*,
        backlog.is_large AS "isLarge",
        statement_timestamp() AS at,
-       EXISTS (${pausesSql(schema)}) OR EXISTS (${ownPausesSql(schema)}) AS "hasPauses",
+       EXISTS (${pausesSql(schema)}) OR EXISTS (${selfPausesSql(schema)}) AS "hasPauses",
        EXISTS (SELECT FROM ${schema}.delivery_receivers r WHERE r.failing_since IS NOT NULL) AS "hasFailing",
        ${hasDueTicks(schema)} AS "hasDueTicks",
        ${mayReadProcesses(schema)} AS "mayReadProcesses",
@@ -275,7 +275,7 @@ SELECT DISTINCT c.channel, h.name AS handler
    AND p.has_shutdown_hooks IS FALSE`;
 
 /** Selects the pauses of channels that have paused themselves, with their problem and advice. */
-export const ownPausesSql = (schema: string): string => `
+export const selfPausesSql = (schema: string): string => `
 SELECT p.channel, p.reason, p.since, p.problem, p.advice
   FROM ${schema}.delivery_pauses p
  WHERE ${isOwnPause(schema)}

@@ -115,7 +115,7 @@ export interface StuckFacts {
 }
 
 /** A channel that has paused itself. The sentences are null if it gave none. */
-export interface OwnPauseFacts {
+export interface SelfPauseFacts {
   readonly channel: string;
   readonly reason: string;
   readonly since: Date;
@@ -292,7 +292,7 @@ export interface Facts {
   /** The process that runs each handler, or last ran it. This is only read if work has waited for a while. */
   readonly runners: readonly RunnerFacts[];
   readonly senders: readonly SenderTrouble[];
-  readonly ownPauses: readonly OwnPauseFacts[];
+  readonly ownPauses: readonly SelfPauseFacts[];
   readonly lagging: readonly LaggingFacts[];
   /** Receivers that are back after an outage, while messages still wait for their retry. */
   readonly leftoverRetries: readonly LeftoverRetryFacts[];

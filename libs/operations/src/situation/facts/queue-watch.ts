@@ -31,7 +31,7 @@ const unknownCheckIntervalMs = 30_000;
  * How long a delivery of an unknown channel must be overdue before it is reported, in seconds. This is longer than a
  * deployment.
  */
-export const unknownAfter = 60;
+export const unknownAfterSeconds = 60;
 /** How long shutdown waits for a check in progress. */
 const stopTimeoutMs = 1_000;
 
@@ -82,7 +82,7 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
     const sending = pulses.map(({ channel }) => channel);
     const isUnpaused = this.workers.sawNoPause(sending, this.checkedAt);
     this.checkedAt = now;
-    await this.lookAt(sending, isUnpaused);
+    await this.checkTables(sending, isUnpaused);
   }
 
   /**
@@ -91,11 +91,13 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
    * @param sending the channels that this process sends
    * @param isUnpaused whether the polls have already found none of them paused
    */
-  async lookAt(sending: readonly string[], isUnpaused = false): Promise<void> {
+  async checkTables(sending: readonly string[], isUnpaused = false): Promise<void> {
     try {
       const pauses = isUnpaused
         ? []
-        : await this.database.query<PauseRow>('deliveries_watch_pauses', pausesOfSql(this.queue.schema), [sending]);
+        : await this.database.query<PauseRow>('deliveries_watch_pauses', channelPausesSql(this.queue.schema), [
+            sending,
+          ]);
       this.report('pauses', pauses.map(pausedObstacle));
       if (performance.now() - this.unknownCheckedAt < unknownCheckIntervalMs) return;
       this.unknownCheckedAt = performance.now();
@@ -121,7 +123,7 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
         overdueSql(this.queue.schema),
         values,
       );
-      if ((row!.overdue ?? 0) > unknownAfter) abandoned.push(channel);
+      if ((row!.overdue ?? 0) > unknownAfterSeconds) abandoned.push(channel);
     }
     return abandoned;
   }
@@ -204,7 +206,7 @@ const globalPauseReasons: Readonly<Record<string, string>> = {
 };
 
 /** Selects the current pauses of the given whole channels, and of all channels. $1 channels */
-export const pausesOfSql = (schema: string): string => `
+export const channelPausesSql = (schema: string): string => `
 SELECT p.channel, p.reason, p.actor
   FROM ${schema}.delivery_pauses p
  WHERE (p.channel = ANY ($1::text[]) OR p.channel = '${everyChannel}') AND p.lane = '' AND (p.until IS NULL OR p.until > now())

@@ -45,7 +45,7 @@ export class ReceiverNames {
     const removed = new Set<string>();
     const askChannel = async (channel: string): Promise<void> => {
       const lanes = distinctLanes(receivers, channel);
-      const removedLanes = await this.channels.describerOf(channel)?.removedReceivers?.(lanes);
+      const removedLanes = await this.channels.getDescriber(channel)?.removedReceivers?.(lanes);
       for (const lane of removedLanes ?? []) removed.add(receiverCacheKey({ channel, lane }));
     };
     await withTimeout(lookupTimeoutMs, Promise.allSettled(distinctChannels(receivers).map(askChannel)));
@@ -54,7 +54,7 @@ export class ReceiverNames {
 
   /** Asks one channel for the names of its receivers among `uncached`, and caches them, even if they are late. */
   private async load(channel: string, uncached: readonly ReceiverKey[]): Promise<void> {
-    const hooks = this.channels.hooksOf(channel);
+    const hooks = this.channels.getOperatorHooks(channel);
     if (!hooks?.receiverNames) return;
     const lanes = distinctLanes(uncached, channel);
     const fetchNames = async (): Promise<void> => {

@@ -42,7 +42,7 @@ export class StuckReceivers {
     if (candidates.length === 0) return new Map();
     const text = `SELECT ${summaryColumns} FROM ${this.queue.schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
     const sample = await this.database.rows<DeliverySummary>(text, [candidates.flatMap((row) => row.sample)]);
-    const described = await this.descriptions.of(sample);
+    const described = await this.descriptions.describeAll(sample);
     return new Map(
       candidates.map((row) => [row, commonTitle(row.sample.map((id) => described.get(id)?.title ?? null))]),
     );

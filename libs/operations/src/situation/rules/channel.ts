@@ -3,13 +3,13 @@ import type { ChannelFacts, Facts, RecoveredFacts } from '../facts/facts';
 import { sumBy } from '../lists';
 import type { ReceiverKey } from '../situation';
 import { minBacklog } from '../thresholds';
-import { decryptionErrors, failingFindings, refusingFindings } from './failing';
+import { decryptionErrors, failingFindings, refusingFindings } from './failing-receivers';
 import { ageMs, type Finding, isSameReceiver, justBefore } from './finding';
 import { isDeliberatePause } from './pauses';
-import type { PlannedWait } from './planned';
+import type { PlannedWait } from './planned-waits';
 import { stuckFindings, withoutOutages } from './stuck';
 import { throughputFindings } from './throughput';
-import { leftoverRetryFindings } from './working';
+import { leftoverRetryFindings } from './delayed-receivers';
 
 /**
  * Applies the rules about the receivers of one channel. Each receiver gets one explanation for what waits: a pause,

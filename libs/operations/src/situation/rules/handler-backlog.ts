@@ -3,7 +3,7 @@ import { minuteMs } from '../../../../utils/src';
 import type { ChannelFacts, Facts, LaggingFacts, WaitingWork } from '../facts/facts';
 import { sumBy } from '../lists';
 import type { Backlog } from '../situation';
-import { backlogDecrease, backlogOf } from './backlog';
+import { backlogDecrease, estimateBacklog } from './backlog-trend';
 import { ageMs } from './finding';
 import { groupByHandler } from './handler-work';
 
@@ -48,7 +48,7 @@ export function laneBacklog(lane: LaggingFacts, channel: ChannelDueCounts, { wai
   if (!dominatesChannel(lane, channel)) return null;
   // If the backlog has fallen by more than this lane's attempts, other lanes have caused the trend.
   if (backlogDecrease(minutes, due, now) > lane.attempts * unreportedAttemptsFactor) return null;
-  const trend = backlogOf(minutes, due, now);
+  const trend = estimateBacklog(minutes, due, now);
   return endsWithin(trend, drainMs ?? 0, now) ? null : trend;
 }
 
@@ -58,7 +58,7 @@ export function channelBacklog(channel: ChannelDueCounts, facts: Facts): Backlog
   const unknownTrend = { due, perMinute: null, goneAt: null };
   const mainLane = facts.lagging.find((lane) => lane.channel === channel.channel && dominatesChannel(lane, channel));
   if (mainLane) return { ...(laneBacklog(mainLane, channel, facts) ?? unknownTrend), due };
-  const trend = backlogOf(minutes, due, facts.now);
+  const trend = estimateBacklog(minutes, due, facts.now);
   const handlers = groupByHandler(facts.waiting.filter((work) => preparedOf(work.channel) === channel.channel));
   const isTooOptimistic = handlers.some((works) => endsWithin(trend, drainTimeMs(works) ?? 0, facts.now));
   return isTooOptimistic ? unknownTrend : trend;

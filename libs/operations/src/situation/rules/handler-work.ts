@@ -1,7 +1,7 @@
 import { hasLanePerHandler, preparedOf } from '../../../../queue/src';
 import type { DeliveryConditions } from '../../find/conditions';
 import type { WaitingWork, Work } from '../facts/facts';
-import { handlerGrouping } from '../facts/own-work';
+import { handlerGrouping } from '../facts/application-work';
 import { earliest, groupBy, type NonEmpty, sumBy } from '../lists';
 import { lateAfterMs } from '../thresholds';
 import { ageMs, type Finding, receiverFields } from './finding';

@@ -2,20 +2,20 @@ import { everyChannel, isIncoming } from '../../../../queue/src';
 import type { Facts } from '../facts/facts';
 import { isNonEmpty } from '../lists';
 import type { Situation } from '../situation';
-import { withRefusedAddressesLast } from './addresses';
+import { withRefusedAddressesLast } from './refused-addresses';
 import { allClearFinding } from './all-clear';
 import { channelFindings } from './channel';
-import { crashFindings, loopFindings } from './code';
+import { crashFindings, loopFindings } from './crashes-and-loops';
 import { checksOmitted, type Finding, isSameReceiver } from './finding';
-import { judgeFormats } from './formats';
-import { flagLostAndLateWork } from './harm';
+import { judgeFormats } from './webhook-formats';
+import { flagLostAndLateWork } from './lost-and-late';
 import { allPausedFinding, pauseFindings, selfPauseFindings } from './pauses';
-import { findPlannedWaits } from './planned';
-import { mismatchFindings, unattendedFindings } from './processes';
+import { findPlannedWaits } from './planned-waits';
+import { mismatchFindings, unattendedFindings } from './missing-workers';
 import { worstFirst } from './ranking';
 import { senderFinding } from './senders';
-import { withOverdueTicks } from './ticks';
-import { unansweredFindings } from './unanswered';
+import { withOverdueTicks } from './overdue-ticks';
+import { unansweredFindings } from './unanswered-emails';
 
 /** Applies all rules to the facts, and returns the worst problem with all others in `further`. It is pure. */
 export function judge(facts: Facts): Situation {

@@ -4,8 +4,8 @@ import type { ChannelFacts, Facts, LaggingFacts } from '../facts/facts';
 import { manyReceivers } from '../thresholds';
 import type { Finding } from './finding';
 import { channelBacklog, laneBacklog } from './handler-backlog';
-import { stoppedWorkersAdvice } from './processes';
-import { laggingFinding } from './working';
+import { stoppedWorkersAdvice } from './missing-workers';
+import { laggingFinding } from './delayed-receivers';
 
 /** A channel's workers don't keep up if a due delivery has waited this long for one of them. */
 const behindAfterMs = 30 * secondMs;

@@ -1,6 +1,6 @@
 import { errorInWords } from '../../../../monitoring/src';
 import { handlersChannel } from '../../../../queue/src';
-import { tickOverdue, tickSkipped } from '../rules/ticks';
+import { tickOverdue, tickSkipped } from '../rules/overdue-ticks';
 import type { Situation } from '../situation';
 import {
   atPlace,

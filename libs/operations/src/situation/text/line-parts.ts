@@ -1,4 +1,4 @@
-import { errorInWords, mostCounted } from '../../../../monitoring/src';
+import { errorInWords, maxCountedDeliveries } from '../../../../monitoring/src';
 import { hourMs, minuteMs, secondMs } from '../../../../utils/src';
 import type { Backlog, Situation } from '../situation';
 
@@ -9,7 +9,8 @@ export type Line = readonly (string | Date)[];
 export type Phrasing = (situation: Situation) => readonly [headline: Line, details: Line, separator?: ':' | undefined];
 
 /** Formats a number of pending deliveries, and adds "or more" if there were too many to count them all. */
-export const pendingText = (value: number): string => `${formatNumber(value)}${value >= mostCounted ? ' or more' : ''}`;
+export const pendingText = (value: number): string =>
+  `${formatNumber(value)}${value >= maxCountedDeliveries ? ' or more' : ''}`;
 export const formatNumber = (value: number): string => value.toLocaleString('en-US');
 /** Formats a number with the singular or plural of its noun, such as `2 runs`. */
 export const countText = (value: number, one: string, several: string): string =>

@@ -1,7 +1,7 @@
 import type { DataSource, EntityManager, QueryRunner } from 'typeorm';
 import { queryRunnerOf } from '../typeorm/adapter';
 import { TransactionRequiredError } from '../../errors';
-import { asyncValue, withAsyncValue } from '../../process/async-values';
+import { getAsyncValue, withAsyncValue } from '../../process/async-values';
 import { propertyOf } from '../../process/thrown';
 import { afterCommit, refuseControl } from '../../transaction/late-work';
 import { committingError } from '../../transaction/refusals';
@@ -60,7 +60,7 @@ class Operation {
 
   /** Returns the operation that the calling code is part of, if its transaction takes no more statements. */
   static overtaken(manager: EntityManager): Operation | undefined {
-    const operation = asyncValue(manager) as Operation | undefined;
+    const operation = getAsyncValue(manager) as Operation | undefined;
     return operation?.isRunning && operation.scope.statements.isClosed ? operation : undefined;
   }
 

@@ -2,7 +2,7 @@ import type { PoolClient } from 'pg';
 import type { DataSource, EntityManager, EntitySubscriberInterface, QueryRunner } from 'typeorm';
 import { hostConnection } from '../../database/host-connection';
 import type { ApplicationPool, FollowedCall, FollowedConnection, Isolation } from '../application-pool';
-import { refuse } from '../registry';
+import { refuseWithoutTransaction } from '../registry';
 import { replaceMethod } from '../watch';
 import { dataSourceOf, queryRunnerOf } from './adapter';
 import { type ConnectionState, type Level, TransactionLevels } from './transaction-levels';
@@ -115,7 +115,9 @@ class FollowedRunner implements FollowedConnection {
   /** Ties a call such as `record` to the runner's innermost open transaction or savepoint. */
   beginCall(): FollowedCall {
     const level = this.state.levels.at(-1);
-    return this.runner.isReleased || !level ? refuse('typeorm') : new RunnerCall(this.runner, this.state, level);
+    return this.runner.isReleased || !level
+      ? refuseWithoutTransaction('typeorm')
+      : new RunnerCall(this.runner, this.state, level);
   }
 
   /** Sets or removes the function that runs before each COMMIT of this runner. */

@@ -1,5 +1,5 @@
 import type { EntitySubscriberInterface, QueryRunner } from 'typeorm';
-import { controlsIn, type TransactionControl } from '../../database/transaction-control';
+import { findTransactionControls, type TransactionControl } from '../../database/transaction-control';
 
 /** An open transaction, or a savepoint in it. */
 export interface Level {
@@ -42,7 +42,7 @@ export class TransactionLevels implements EntitySubscriberInterface {
 
   /** TypeORM's hook before each statement. It delays a COMMIT, RELEASE or SAVEPOINT until conflicting calls end. */
   beforeQuery({ queryRunner, query }: { queryRunner: QueryRunner; query: string }): Promise<void> | undefined {
-    const controls = controlsIn(query);
+    const controls = findTransactionControls(query);
     if (controls.length === 0) return undefined;
     const state: ConnectionState = this.connections.get(queryRunner) ?? {
       levels: [],
@@ -59,7 +59,7 @@ export class TransactionLevels implements EntitySubscriberInterface {
 
   /** TypeORM's hook after each statement. It updates the connection's open transaction and savepoints. */
   afterQuery({ queryRunner, query, success }: { queryRunner: QueryRunner; query: string; success: boolean }): void {
-    const controls = controlsIn(query);
+    const controls = findTransactionControls(query);
     const state = this.connections.get(queryRunner);
     if (controls.length === 0 || !state) return;
     state.pendingControls = Math.max(0, state.pendingControls - 1);

@@ -11,7 +11,7 @@ import {
   replyText,
   resultOfAmbiguousRefusal,
   resultOfSmtpError,
-} from '../relay/outcome-of';
+} from '../relay/smtp-errors';
 import { markRefusal } from '../relay/refusal-marks';
 import type { MailerOptions, PreparedEmail, TransportResult } from '../relay/transport';
 import { extractAddresses, checkAddresses } from './mailer-addresses';

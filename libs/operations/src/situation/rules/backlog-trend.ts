@@ -15,7 +15,7 @@ interface BacklogSample {
  * Estimates when a backlog is gone from how much it fell in the last minutes. The sending rate alone would be too
  * optimistic, since new deliveries keep coming: in simulated backlogs it was 60 % off, and this estimate 15 %.
  */
-export function backlogOf(minutes: readonly MinuteFacts[], due: number, now: Date): Backlog {
+export function estimateBacklog(minutes: readonly MinuteFacts[], due: number, now: Date): Backlog {
   const change = measureChange(minutes, due, now);
   if (!change) return { due, perMinute: null, goneAt: null };
   const perMinute = (change.last.due - change.first.due) / ((change.first.ageMs - change.last.ageMs) / minuteMs);
@@ -23,7 +23,7 @@ export function backlogOf(minutes: readonly MinuteFacts[], due: number, now: Dat
   return { due, perMinute: Math.round(perMinute), goneAt };
 }
 
-/** Returns by how many deliveries the backlog has fallen in the period that {@link backlogOf} measures. */
+/** Returns by how many deliveries the backlog has fallen in the period that {@link estimateBacklog} measures. */
 export function backlogDecrease(minutes: readonly MinuteFacts[], due: number, now: Date): number {
   const change = measureChange(minutes, due, now);
   return change ? change.first.due - change.last.due : 0;

@@ -36,7 +36,7 @@ export class LeaseStarter {
   /** Asks for a turn between two claims in which to start the waiting deliveries. */
   private scheduleStart(): void {
     if (this.waiting.length === 0) return;
-    if (this.slots.claimingFor() > 0) this.timer.wake(slotTimeoutMs);
+    if (this.slots.claimDurationMs() > 0) this.timer.wake(slotTimeoutMs);
     if (this.isPlanned) return;
     this.isPlanned = true;
     inOwnContext(() => this.slots.betweenClaims(() => this.startAll()));

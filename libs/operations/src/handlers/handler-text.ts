@@ -1,11 +1,11 @@
-import { reactedTo } from '../../../queue/src';
+import { parseGaveUpType } from '../../../queue/src';
 import { dayMs, hourMs, minuteMs, secondMs } from '../../../utils/src';
 import type { ScheduleView } from '../schedule/schedule';
 import type { HandlerView } from './handler';
 
 /** Formats an event type for operators. The type of a `gaveUp` event becomes `export giving up on export_asked`. */
 export function eventText(type: string): string {
-  const failure = reactedTo(type);
+  const failure = parseGaveUpType(type);
   return failure ? `${failure.handler} giving up on ${failure.type}` : type;
 }
 
@@ -34,7 +34,7 @@ export function scheduleText({ expression, timeZone }: ScheduleView): string {
 }
 
 /** Describes what starts a handler apart from its events: the senders of the inbox, and its schedule. */
-export const otherSourcesOf = ({ senders, schedule }: HandlerView): string[] => [
+export const otherTriggerTexts = ({ senders, schedule }: HandlerView): string[] => [
   ...senders.map((sender) => `messages from ${sender}`),
   ...(schedule ? [scheduleText(schedule)] : []),
 ];
@@ -54,7 +54,7 @@ export function settingText(ms: number): string {
 }
 
 /** Describes each option that decides when a handler runs, such as `in order` or `after 5 min`. */
-export function timingWords({ settings }: HandlerView): string[] {
+export function timingTexts({ settings }: HandlerView): string[] {
   const { delay, notBefore, orderingKey, latestOnly, priority, perSecond, globalConcurrency } = settings;
   return [
     delay && `after ${settingText(delay)}`,

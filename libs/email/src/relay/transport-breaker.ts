@@ -2,8 +2,8 @@ import { type Obstacle, type Obstacles, type Outcome, postponed, retry } from 'n
 import { ProbedPause, type Trouble } from '../../../queue/src';
 import { minuteMs, withTimeout } from '../../../utils/src';
 import type { EarlyFailures } from './early-failures';
-import { RefusalClassifier, type EmailAttempt } from './evidence';
-import { invalidSenderCode } from './outcome-of';
+import { RefusalClassifier, type EmailAttempt } from './refusal-classifier';
+import { invalidSenderCode } from './smtp-errors';
 import { getRefusalMark } from './refusal-marks';
 import { type Relay, type ProbeResult, tlsRequiredCode } from './relay';
 import type { TransportName, TransportResult } from './transport';
@@ -76,15 +76,15 @@ export class TransportBreaker {
     this.pause = new ProbedPause(pauseStore, obstacles, {
       key,
       channels: settings.channels,
-      interval: settings.probeIntervalMs,
-      patience: settings.replyTimeoutMs,
+      checkIntervalMs: settings.probeIntervalMs,
+      checkTimeoutMs: settings.replyTimeoutMs,
       check: () => this.probe(),
     });
     this.suspicion = new ProbedPause<TransportTrouble>(pauseStore, obstacles, {
       key: `${key}:suspected`,
       channels: [],
-      interval: settings.probeIntervalMs,
-      patience: settings.replyTimeoutMs,
+      checkIntervalMs: settings.probeIntervalMs,
+      checkTimeoutMs: settings.replyTimeoutMs,
       check: async () => {
         // Retry again, because some failures may not have been written the last time.
         await this.suspicion.trouble?.retryEarlyFailures?.();
@@ -110,7 +110,7 @@ export class TransportBreaker {
     const remainingMs = await this.pauseStore.remainingPauseMs(channel);
     if (remainingMs === 0) return undefined;
     const { probeIntervalMs } = this.settings;
-    const untilProbeMs = remainingMs - this.pause.length + probeIntervalMs;
+    const untilProbeMs = remainingMs - this.pause.pauseDurationMs + probeIntervalMs;
     return this.postpone(Math.min(Math.abs(untilProbeMs) + postponeSpacingMs, probeIntervalMs, 5_000));
   }
 
@@ -147,7 +147,7 @@ export class TransportBreaker {
    */
   async sendGuarded(email: EmailAttempt, send: () => Promise<TransportResult>): Promise<Outcome> {
     if (this.classifier.mustWait(email.id)) return postponed(this.classifier.holdDelayMs);
-    if (!this.explicitTrouble) return this.judge(await this.sendAndClassify(email, send));
+    if (!this.explicitTrouble) return this.handleResult(await this.sendAndClassify(email, send));
     if (this.trialInFlight) {
       await this.trialInFlight;
       return this.explicitTrouble ? this.postponeForPause() : postponed(0);
@@ -164,7 +164,7 @@ export class TransportBreaker {
   /** Returns the outcome for a result that arrives after {@link sendGuarded} has returned, and updates the pause. */
   async handleLateResult(email: EmailAttempt, lateResult: TransportResult): Promise<Outcome> {
     const result = await this.sendAndClassify(email, () => Promise.resolve(lateResult));
-    return this.explicitTrouble ? this.handleTrialResult(result) : this.judge(result);
+    return this.explicitTrouble ? this.handleTrialResult(result) : this.handleResult(result);
   }
 
   /** Stops probing the transport, at shutdown. */
@@ -177,7 +177,7 @@ export class TransportBreaker {
    * Resumes the transport after a success or pauses it after a refusal, and returns the email's outcome. Only the first
    * refusal counts as an attempt. The other emails are due as soon as the pause ends.
    */
-  async judge({ outcome, refused }: TransportResult): Promise<Outcome> {
+  async handleResult({ outcome, refused }: TransportResult): Promise<Outcome> {
     if (outcome.type === 'succeeded') {
       if (this.inferredTrouble) await this.pause.resume();
       if (this.suspicion.trouble) await this.suspicion.resume();
@@ -261,7 +261,7 @@ export class TransportBreaker {
       return postponed(1.5 * this.settings.probeIntervalMs);
     }
     if (outcome.type === 'succeeded') await this.pause.resume();
-    return this.judge({ outcome, refused });
+    return this.handleResult({ outcome, refused });
   }
 
   /** Postpones an email so briefly that it is due when the transport's pause ends. */

@@ -21,7 +21,7 @@ export function firstSignal(): Promise<void> {
  * Runs a service until SIGINT or SIGTERM, then stops it and exits with code 0. A signal during startup takes effect
  * after it. If the start fails, stops what has already started and throws the error.
  */
-export async function endInOrder(service: { start(): Promise<void>; stop(): Promise<void> }): Promise<void> {
+export async function runUntilSignal(service: { start(): Promise<void>; stop(): Promise<void> }): Promise<void> {
   const signalled = firstSignal();
   try {
     await service.start();

@@ -1,5 +1,5 @@
 import type { BeforeApplicationShutdown } from '@nestjs/common';
-import type { TransportBreaker } from './relay-watch';
+import type { TransportBreaker } from './transport-breaker';
 import type { TransportName } from './transport';
 
 /** Keeps a circuit breaker for each transport that this process has used. */
@@ -20,7 +20,7 @@ export class TransportWatches implements BeforeApplicationShutdown {
   }
 
   /** Returns the circuit breaker of a transport, and creates it on first use. */
-  of(name: TransportName): TransportBreaker {
+  forTransport(name: TransportName): TransportBreaker {
     const breaker = this.breakersByTransport.get(name) ?? this.createBreaker(name);
     this.breakersByTransport.set(name, breaker);
     if (this.isShuttingDown) breaker.stop();

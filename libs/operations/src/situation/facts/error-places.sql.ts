@@ -1,4 +1,4 @@
-import { handlerNameSql, placeOf } from '../../../../queue/src';
+import { handlerNameSql, lastErrorPlaceSql } from '../../../../queue/src';
 
 /** The maximum number of different errors whose places are looked up. */
 const maxErrors = 20;
@@ -24,6 +24,6 @@ SELECT e.channel, d.handler, e.error, s.status, min(p.place) AS place
       UNION ALL
      SELECT k.delivery_id, (SELECT ${handlerNameSql('d.destination')} FROM ${schema}.deliveries d WHERE d.id = k.delivery_id), k.error, k.place
        FROM ${schema}.failure_streaks(e.channel, ${maxRowsPerError}) k WHERE s.status = 'pending' AND k.error = e.error) d) d
- CROSS JOIN LATERAL (SELECT coalesce(${placeOf(schema)}, d.inherited) AS place OFFSET 0) p
+ CROSS JOIN LATERAL (SELECT coalesce(${lastErrorPlaceSql(schema)}, d.inherited) AS place OFFSET 0) p
  WHERE d.nth <= ${sampleSize}
  GROUP BY 1, 2, 3, 4 HAVING min(p.place) = max(p.place)`;

@@ -1,6 +1,6 @@
 /// <reference types="handlebars" preserve="true" />
 import type { Field, Fields } from './email-kind';
-import { HtmlContextScanner, type HtmlContext } from './html-places';
+import { HtmlContextScanner, type HtmlContext } from './html-contexts';
 import type { TemplateFile } from './templates';
 
 /** How a template may use a value. */

@@ -2,7 +2,7 @@ import { handlerNameOf, hasHandlers, hasLanePerHandler, preparedOf, type WorkerS
 import { secondMs } from '../../../../utils/src';
 import { lateAfterMs } from '../thresholds';
 import type { ChannelFacts, LostWork, WaitingWork, Work } from './facts';
-import { type HandlerGrouping, lostWorkSql, waitingCountsSql, waitingWorkSql } from './own-work.sql';
+import { type HandlerGrouping, lostWorkSql, waitingCountsSql, waitingWorkSql } from './application-work.sql';
 
 // Reads the application's work: the deliveries of its handlers, and those that a channel sends without a lane.
 

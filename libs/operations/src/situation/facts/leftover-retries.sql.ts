@@ -1,5 +1,5 @@
-import { hasKeyOf, inOrderSql, mostCounted, pendingOfReceiver } from '../../../../monitoring/src';
-import { isLatestOnly, isOutdated, isWaiting, waits } from '../../../../queue/src';
+import { hasKeyOf, waitingInOrderSql, maxCountedDeliveries, pendingOfReceiver } from '../../../../monitoring/src';
+import { isLatestOnly, isOutdated, isWaiting, pendingIndexes } from '../../../../queue/src';
 
 /**
  * The SQL condition that the delivery `d` has failed, and its retry is not due yet. `|| ''` rules out the index of
@@ -24,11 +24,11 @@ const orderedRetriesSql = (schema: string): string => `
      SELECT d.channel, d.lane, d.ordering_key, d.waiting_since, ${isLatestOnly('d')} AS is_alone
        FROM ${schema}.deliveries d
       WHERE (SELECT true FROM ${schema}.deliveries d
-              WHERE ${waits.ordered.where} AND d.channel = c.channel AND d.lane = ANY (c.lanes) LIMIT 1)
+              WHERE ${pendingIndexes.ordered.where} AND d.channel = c.channel AND d.lane = ANY (c.lanes) LIMIT 1)
         AND d.status = 'pending' AND d.channel = c.channel AND d.last_error IS NOT NULL
         AND (d.lane || '') = ANY (c.lanes) AND (d.ordering_key || '') IS NOT NULL
         AND ${awaitsRetry} AND NOT ${isOutdated(schema)}
-      LIMIT ${mostCounted}) d`;
+      LIMIT ${maxCountedDeliveries}) d`;
 
 /** Selects the ordering keys of the channel `c` in which other deliveries can wait behind a retry. */
 const keysWithRetrySql = 'SELECT ordering_key FROM in_keys WHERE NOT is_alone AND channel = c.channel';
@@ -53,7 +53,7 @@ WITH back AS MATERIALIZED (
   SELECT channel, lane, count(*) AS retries, count(*) FILTER (WHERE NOT is_alone) AS heads, min(waiting_since) AS oldest
     FROM in_keys
    GROUP BY channel, lane
-), in_order AS MATERIALIZED (${inOrderSql(schema, 'SELECT DISTINCT channel FROM keyed WHERE heads > 0', hasKeyOf(keysWithRetrySql))}
+), in_order AS MATERIALIZED (${waitingInOrderSql(schema, 'SELECT DISTINCT channel FROM keyed WHERE heads > 0', hasKeyOf(keysWithRetrySql))}
 )
 SELECT r.channel, nullif(r.lane, '') AS lane, r.since, r.until, r.error, plain.next, blocked.behind,
        (plain.retries + coalesce(k.retries, 0) + blocked.behind)::integer AS waiting

@@ -1,5 +1,19 @@
-import { hasKeyOf, inOrderSql, isDown, mostCounted, postponedInKeysSql, withWaiting } from '../../../../monitoring/src';
-import { awaitsItsTime, inHeldHandler, isPostponed, isWaiting, ofHandlers, waits } from '../../../../queue/src';
+import {
+  hasKeyOf,
+  waitingInOrderSql,
+  isDown,
+  maxCountedDeliveries,
+  postponedInKeysSql,
+  withWaiting,
+} from '../../../../monitoring/src';
+import {
+  awaitsItsTime,
+  inHeldHandler,
+  isPostponed,
+  isWaiting,
+  isHandlerChannelSql,
+  pendingIndexes,
+} from '../../../../queue/src';
 import { tenantOfLaneSql } from '../../find/pairs.sql';
 import { minBacklog } from '../thresholds';
 
@@ -29,11 +43,11 @@ const dueInLanes = (schema: string): string => `
   SELECT d.lane, count(*) AS due, min(d.due_at) AS since
     FROM (SELECT d.lane, d.due_at
             FROM ${schema}.deliveries d
-           WHERE ${waits.inLane.where}
+           WHERE ${pendingIndexes.inLane.where}
              AND d.channel = $1
              AND d.due_at <= now()
              AND NOT ${inHeldHandler(schema, '$1', isFaultHold)}
-           LIMIT ${mostCounted}) d
+           LIMIT ${maxCountedDeliveries}) d
    GROUP BY d.lane`;
 
 /** Counts the deliveries that are parked in each lane that waits for its rate limit. */
@@ -43,7 +57,7 @@ const parkedForRate = (schema: string): string => `
    CROSS JOIN LATERAL (
      SELECT count(*) AS due, min(d.waiting_since) AS since
        FROM ${schema}.deliveries d
-      WHERE ${waits.parked.where}
+      WHERE ${pendingIndexes.parked.where}
         AND d.channel = l.channel
         AND d.lane = l.lane
         AND ${isWaiting}) p
@@ -60,7 +74,7 @@ const retryWindow = `interval '1 hour'`;
 const mayLag = (schema: string): string => `${isWaiting} AND d.lane <> ALL (ARRAY (
   SELECT f.lane
     FROM ${schema}.delivery_receivers f
-   WHERE ${ofHandlers('$1')}
+   WHERE ${isHandlerChannelSql('$1')}
      AND f.channel = $1
      AND f.last_failure_at >= now() - ${retryWindow}))`;
 
@@ -75,8 +89,8 @@ const postponedKeys = (schema: string): string => `
   WITH few AS MATERIALIZED (
     SELECT d.ordering_key, d.ordinal
       FROM ${schema}.deliveries d
-     WHERE ${ofHandlers('$1')}
-       AND ${waits.ordered.where}
+     WHERE ${isHandlerChannelSql('$1')}
+       AND ${pendingIndexes.ordered.where}
        AND d.channel = $1
        AND ${mayLag(schema)}
      LIMIT ${directLookupLimit})
@@ -85,7 +99,7 @@ const postponedKeys = (schema: string): string => `
    WHERE (SELECT count(*) FROM few) < ${directLookupLimit}
      AND (SELECT bool_or(${awaitsItsTime} AND ${isPostponed})
             FROM ${schema}.deliveries d
-           WHERE ${waits.ordered.where}
+           WHERE ${pendingIndexes.ordered.where}
              AND d.channel = $1
              AND d.ordering_key = few.ordering_key
              AND d.ordinal = few.ordinal)
@@ -104,7 +118,7 @@ const isNotPostponed = (schema: string): string =>
 /** Counts the ordered deliveries of each lane that has had no failure that they could be waiting behind. */
 const orderedWithoutFailure = (schema: string): string => `
   SELECT o.lane, o.waiting, o.oldest
-    FROM (${inOrderSql(schema, 'SELECT $1::text AS channel', isNotPostponed(schema))}) o
+    FROM (${waitingInOrderSql(schema, 'SELECT $1::text AS channel', isNotPostponed(schema))}) o
    WHERE o.lane <> ''
      AND NOT EXISTS (
        SELECT FROM ${schema}.delivery_receivers f

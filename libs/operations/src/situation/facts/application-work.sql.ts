@@ -1,4 +1,4 @@
-import { fromFailingKeys, isRefusedAddressSql, mostCounted } from '../../../../monitoring/src';
+import { fromFailingKeys, isRefusedAddressSql, maxCountedDeliveries } from '../../../../monitoring/src';
 import {
   handlerNameSql,
   inEachIndex,
@@ -7,10 +7,10 @@ import {
   isWaiting,
   runningSince,
   shutdownKind,
-  waits,
+  pendingIndexes,
 } from '../../../../queue/src';
 import { defaultLateAfterMs } from '../thresholds';
-import { averageMsSql } from './working-receivers.sql';
+import { averageMsSql } from './lagging.sql';
 
 /**
  * The column that tells the handlers of a channel apart. In a channel without handlers (`none`), only the deliveries
@@ -49,7 +49,7 @@ export function lostWorkSql(schema: string, grouping: HandlerGrouping): string {
      WHERE d.status = 'failed'
        AND d.channel = c.channel
        ${ownOnly}
-     LIMIT ${mostCounted}`;
+     LIMIT ${maxCountedDeliveries}`;
   const newest = `
     SELECT d.last_error
       FROM ${schema}.deliveries d
@@ -76,7 +76,7 @@ SELECT c.channel, w.*, e.*
 
 /** Whether an index of pending deliveries can have the application's work, for a channel with this grouping. */
 const canHoldApplicationWork = (grouping: HandlerGrouping, index: object): boolean =>
-  grouping !== 'none' || index === waits.plain || index === waits.ordered;
+  grouping !== 'none' || index === pendingIndexes.plain || index === pendingIndexes.ordered;
 
 /**
  * Counts the deliveries that wait for each handler, and returns the rows as the JSON text `counts`. A failing
@@ -85,10 +85,10 @@ const canHoldApplicationWork = (grouping: HandlerGrouping, index: object): boole
  * $1 channels
  */
 export function waitingCountsSql(schema: string, grouping: HandlerGrouping): string {
-  const maxCounted = grouping === 'destination' ? maxCountedByDestination : mostCounted;
+  const maxCounted = grouping === 'destination' ? maxCountedByDestination : maxCountedDeliveries;
   const counted = inEachIndex((index) => {
-    const key = index === waits.plain && grouping !== 'destination' ? `''` : handlerKeyColumn(grouping);
-    const orderingKey = index === waits.ordered ? 'd.ordering_key' : 'NULL::text';
+    const key = index === pendingIndexes.plain && grouping !== 'destination' ? `''` : handlerKeyColumn(grouping);
+    const orderingKey = index === pendingIndexes.ordered ? 'd.ordering_key' : 'NULL::text';
     return `
       SELECT ${key} AS key,
              d.waiting_since,
@@ -127,9 +127,9 @@ const handlerName = handlerNameSql('w.key');
 /** Selects the deliveries that workers would claim first from each index, starting where those of the handler begin. */
 function queueFrontSql(schema: string, grouping: HandlerGrouping): string {
   const starts = new Map<object, string>([
-    [waits.inLane, inTenantsOfHandler(handlerName)],
-    [waits.parked, `d.lane = ${handlerName}`],
-    [waits.ordered, 'd.ordering_key >= w.first_key'],
+    [pendingIndexes.inLane, inTenantsOfHandler(handlerName)],
+    [pendingIndexes.parked, `d.lane = ${handlerName}`],
+    [pendingIndexes.ordered, 'd.ordering_key >= w.first_key'],
   ]);
   return inEachIndex(
     (index) => `

@@ -1,7 +1,7 @@
-import { type HandlerPlan, longAttempt } from '../../../../monitoring/src';
+import { type HandlerPlan, longAttemptMs } from '../../../../monitoring/src';
 import { preparedOf, usedRate } from '../../../../queue/src';
 import { minuteMs, secondMs } from '../../../../utils/src';
-import { turnSize } from '../../replay/replay.sql';
+import { maxDeliveriesPerTurn } from '../../replay/replay.sql';
 import type { Facts, ReplayFacts, WaitingWork } from '../facts/facts';
 import { earliest, sumBy } from '../lists';
 import type { Backlog, ReceiverKey } from '../situation';
@@ -70,7 +70,7 @@ function explainLongAttempt({ works, plan, waiting, running }: HandlerLoad, now:
   const since = earliest(works.map((work) => work.runningSince));
   const dueForMs = ageMs(earliest(works.map((work) => work.runningDueSince)), now);
   if (!since || plan.sendTimeout === null || waiting - running >= minBacklog) return undefined;
-  if (Math.min(dueForMs, plan.sendTimeout) <= Math.min(longAttempt, lateAfterMs(plan))) return undefined;
+  if (Math.min(dueForMs, plan.sendTimeout) <= Math.min(longAttemptMs, lateAfterMs(plan))) return undefined;
   const explanation = { since, running, until: addMs(since, plan.sendTimeout) };
   if (!works.some((work) => isLate(work, now))) return explanation;
   return waiting > running ? undefined : { ...explanation, advice: 'Make it faster, or raise its lateAfter.' };
@@ -179,7 +179,7 @@ function explainReplay(load: HandlerLoad, replay: ReplayFacts, rateLimit: number
   const until = intervalMs === 0 || capped ? null : addMs(now, remainingMs);
 
   const newestWaitMs = newestAgeMs(load, now) + waiting * intervalMs;
-  const refillWaitMs = Math.min(waiting + left, 2 * turnSize) * intervalMs;
+  const refillWaitMs = Math.min(waiting + left, 2 * maxDeliveriesPerTurn) * intervalMs;
   const concurrencyOption = reachedGlobalLimit(load) === null ? 'concurrency' : 'globalConcurrency';
   const option = rateLimit === null ? concurrencyOption : 'perSecond';
 

@@ -1,6 +1,6 @@
 import { handlersChannel, scheduleDestination } from '../../../queue/src';
 import type { ListedHandler } from '../processes/handler-list';
-import type { EventRange } from './event-walk';
+import type { EventRange } from './event-range';
 import type { Replay, ReplayPreview, ReplaySkips } from './replay';
 import type { StaleCount, Staleness } from './stale-events';
 
