@@ -1,4 +1,4 @@
-import { documentOf, html, type Html } from 'nest-deliveries/pages';
+import { renderHtmlDocument, html, type Html } from 'nest-deliveries/pages';
 import type { ExportJob } from './order-export';
 
 interface ExportView {
@@ -33,7 +33,7 @@ export const exportUpdate = (view: ExportView): object => ({
 /** Renders the page of an export, or without an argument the page that starts one. */
 export function exportPage(view?: ExportView): string {
   const isPending = view?.job.status === 'pending';
-  return documentOf({
+  return renderHtmlDocument({
     title: 'Export',
     site: 'nest-deliveries',
     styles: ['/shop/page.css'],

@@ -1,9 +1,9 @@
-import { documentOf, html } from 'nest-deliveries/pages';
+import { renderHtmlDocument, html } from 'nest-deliveries/pages';
 import type { Mail } from './mailbox';
 
 /** The mailbox of all customers, newest first. */
 export const mailPage = (mails: readonly Mail[]): string =>
-  documentOf({
+  renderHtmlDocument({
     title: 'Mailbox',
     site: 'nest-deliveries',
     styles: ['/shop/page.css'],

@@ -1,5 +1,5 @@
 import { explain, type Line, type Situation } from 'nest-deliveries';
-import { documentOf, html, type Html } from 'nest-deliveries/pages';
+import { renderHtmlDocument, html, type Html } from 'nest-deliveries/pages';
 import { orderSubject } from '../webhooks/event-types';
 import type { Receiver, ShopState } from './live';
 import { featuredStores, smallStores, tenantOf } from './stores';
@@ -91,7 +91,7 @@ export function shopUpdate(state: ShopState): object {
 
 export function shopPage(state: ShopState, databaseUrl: string): string {
   const parts = renderLiveParts(state);
-  return documentOf({
+  return renderHtmlDocument({
     title: 'A shop',
     site: 'nest-deliveries',
     styles: ['/shop/page.css'],

@@ -77,7 +77,7 @@ export const deprecatedProviders = (setup: Setup): Provider[] => [
  * Returns a provider, or undefined if it is missing, as those of `DeliveriesModule` are in a command line that only
  * migrates.
  */
-export function optionalProvider<T>(
+export function optional<T>(
   modules: ModuleRef | INestApplicationContext,
   token: InjectionToken<T> | undefined,
 ): T | undefined {
@@ -109,9 +109,9 @@ export class StandaloneSchema implements OnApplicationShutdown {
    */
   find(): QueueSchema | undefined {
     const { name, schema, dataSource: token } = this.setup;
-    const ofModule = optionalProvider<QueueSchema>(this.modules, deliveriesToken(QueueSchema, name));
+    const ofModule = optional<QueueSchema>(this.modules, deliveriesToken(QueueSchema, name));
     if (ofModule && token === undefined && (schema ?? ofModule.name) === ofModule.name) return undefined;
-    const dataSource = optionalProvider<DataSource>(this.modules, token ?? dataSourceClass());
+    const dataSource = optional<DataSource>(this.modules, token ?? dataSourceClass());
     if (!dataSource) {
       if (!ofModule && token === undefined) return undefined;
       throw new DeliveriesOptionsError(
@@ -143,7 +143,7 @@ function loadedNestCommander(): typeof NestCommander | undefined {
  * because only that has the program of a `@RootCommand`.
  */
 const nestCommanderProgram = (modules: ModuleRef | INestApplicationContext): Command | undefined =>
-  optionalProvider<{ commander: Command }>(modules, loadedNestCommander()?.CommandRunnerService)?.commander;
+  optional<{ commander: Command }>(modules, loadedNestCommander()?.CommandRunnerService)?.commander;
 
 /** Adds the commands to those of an application that is run by nest-commander. Its own commands keep their names. */
 @Injectable()

@@ -3,7 +3,7 @@ import { NestFactory } from '@nestjs/core';
 import { Command } from 'commander';
 import { ChannelRegistry, markCommandProcess } from '../../queue/src';
 import { commands } from './deliveries-command.module';
-import { optionalProvider, startWithNestCommander } from './deprecated';
+import { optional, startWithNestCommander } from './deprecated';
 import { endAfterOutput, exitAfterUsage, exitCodes, reportFailure } from './output';
 
 /**
@@ -54,7 +54,7 @@ export async function runCommands(module: Type, addOptions?: (program: Command) 
 /** Starts the application without nest-commander, and creates a commander program with the commands that it can run. */
 async function startApplication(module: Type): Promise<{ app: INestApplicationContext; program: Command }> {
   const app = await NestFactory.createApplicationContext(module, { logger: false, abortOnError: false });
-  const hasChannels = (optionalProvider<ChannelRegistry>(app, ChannelRegistry)?.all().length ?? 0) > 0;
+  const hasChannels = (optional<ChannelRegistry>(app, ChannelRegistry)?.all().length ?? 0) > 0;
   const program = new Command('deliveries').description(description).exitOverride(exitAfterUsage);
   for (const type of commands) {
     const command = app.get(type, { strict: false });

@@ -146,8 +146,9 @@ function checkSteps(text: string, refuse: Refuse): void {
 /** Validates the options of `scheduled`, and returns their time zone. The default is UTC. */
 function readZone(options: unknown, refuse: Refuse): TimeZone {
   const advice = "Write, for example, { timeZone: 'Europe/Berlin' }";
-  if (!isObject(options))
+  if (!isObject(options)) {
     refuse(`the options of scheduled(…) must be an object; got ${formatForError(options)}. ${advice}`);
+  }
   const { timeZone = 'UTC', disabled: _disabled, ...others } = options as Record<string, unknown>;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
@@ -156,8 +157,9 @@ function readZone(options: unknown, refuse: Refuse): TimeZone {
   }
   const name = String(timeZone).trim();
   // Node reads BST as Bangladesh, ART (Argentina) as Egypt, and EST as a zone without summer time.
-  if (/^([a-z]ST|ACT|ART|ECT)$/i.test(name))
+  if (/^([a-z]ST|ACT|ART|ECT)$/i.test(name)) {
     refuse(`the time zone ${formatForError(timeZone)} is ambiguous. ${advice}`);
+  }
   try {
     return new TimeZone(name);
   } catch {

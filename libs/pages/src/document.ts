@@ -22,7 +22,7 @@ export interface Page {
 }
 
 /** Renders the complete HTML document of a page. */
-export const documentOf = ({
+export const renderHtmlDocument = ({
   title,
   site,
   language = 'en',

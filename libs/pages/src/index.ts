@@ -1,5 +1,5 @@
 export { asset, isAssetExtension, type Asset, type AssetExtension } from './asset';
-export { documentOf, type Page } from './document';
+export { renderHtmlDocument, type Page } from './document';
 export { acceptEmptyDelete } from './empty-bodies';
 export { BearerEntranceGuard, EntranceGuard } from './entrance.guard';
 export { decorateRoutes, injectsReflector } from './host-decorators';
@@ -9,7 +9,7 @@ export { acceptForms, readForm } from './form';
 export { Html, html, type HtmlValue, raw } from './html';
 export { requestCookie, requestHeader, type IncomingRequest, requestPath, requestQuery, relativeRoot } from './request';
 export { servedPath, SiteRoutes } from './routes';
-export { formToken, whyForeign } from './same-site';
+export { formToken, crossSiteProblem } from './same-site';
 export { bodyScript, bodyView, readableText } from './look/body';
 export { type Point, type Series, timeChart, type TimeChart } from './look/chart';
 export { badge, card, type Fact, facts, heading, type Stat, stats, type Tab, tabs, type Tone } from './look/parts';

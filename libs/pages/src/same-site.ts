@@ -19,7 +19,10 @@ export function formToken(request: IncomingRequest): { token: string; cookie: st
  * - `Sec-Fetch-Site` must be `same-origin`. If it is missing, `Origin` must match the requested host, if sent.
  * - The token in the form must match the cookie, which other sites can't read.
  */
-export function whyForeign(request: IncomingRequest, form: URLSearchParams): 'other-site' | 'no-token' | undefined {
+export function crossSiteProblem(
+  request: IncomingRequest,
+  form: URLSearchParams,
+): 'other-site' | 'no-token' | undefined {
   const site = requestHeader(request, 'sec-fetch-site');
   if (site === undefined ? !isOwnOrigin(request) : site !== 'same-origin') return 'other-site';
   return hasValidToken(request, form) ? undefined : 'no-token';

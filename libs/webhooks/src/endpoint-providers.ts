@@ -1,6 +1,7 @@
 import type { Provider, Type } from '@nestjs/common';
 import { channelIn, deliveriesToken, DeliveryCleaner, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
 import { undiciProblem } from '../../options/src';
+import { KeyedMutex } from '../../utils/src';
 import { LaneControl, QueueSeam, WakeUps } from '../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import type { Catalog } from './catalog/event-type';
@@ -25,7 +26,6 @@ import { OldMessages } from './message/old-messages';
 import { TenantPaces } from './message/paces';
 import { Publisher } from './message/publisher';
 import { Resender } from './message/resender';
-import { Turns } from './message/tenant-tables';
 import { orderCleanUpStep, MessageOrder } from './order/message-order';
 import { FailedMessages } from './tenant/failed-messages';
 import { MistakeWarnings } from './tenant/mistake-warnings';
@@ -213,7 +213,8 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
         cleaner.add(orderCleanUpStep(seam.schema, () => seam.retentionOf(channelClass).failed));
         for (const batch of messageCleanUpSteps(seam.schema, endpoints.keep)) cleaner.add(batch);
         const store = new EndpointStore(tables, keyring, lanes);
-        const turns = new Turns();
+        // Each tenant makes one call at a time, so that many requests of one don't delay the others.
+        const turns = new KeyedMutex();
         const details = createAttemptDetails(options, http);
         return new Webhooks<Catalog>(tables, {
           store,

@@ -159,7 +159,7 @@ describe('a channel that pauses itself', () => {
   });
 
   it('stays critical while it waits for a trial, until a delivery succeeds', async () => {
-    const probe = { key: 'crm', channels: ['handlers'], interval: 10, patience: 60_000 };
+    const probe = { key: 'crm', channels: ['handlers'], checkIntervalMs: 10, checkTimeoutMs: 60_000 };
     // With obstacles of its own, like another process.
     const pause = new ProbedPause(app.module.get(ChannelPauses), new Obstacles(), {
       ...probe,

@@ -105,7 +105,9 @@ const metrics = () =>
   Object.entries(require.cache)
     .filter(([file]) => file.startsWith(resolve('build') + sep))
     .flatMap(([, { exports }]) => {
-      if (exports.addToMetric) return addedBy(exports.addToMetric);
+      // Releases up to 1.3.0 have the second name.
+      const addToGauge = exports.addToBrokerDownGauge ?? exports.addToMetric;
+      if (addToGauge) return addedBy(addToGauge);
       if (exports.SituationGauge) return addedBy((added) => new exports.SituationGauge(added, {}).onModuleInit());
       if (exports.SenderLog) return [new exports.SenderLog([]).metric];
       const Added = exports.HandlerMetric ?? exports.SenderCounts;

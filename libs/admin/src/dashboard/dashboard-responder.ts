@@ -12,7 +12,7 @@ import {
   readForm,
   relativeRoot,
   SiteRoutes,
-  whyForeign,
+  crossSiteProblem,
 } from '../../../pages/src';
 import { codeOf } from '../../../queue/src';
 import { Operators } from '../operators';
@@ -101,7 +101,7 @@ export class DashboardResponder {
   ): Promise<void> {
     await this.sendPage(request, response, 1, async (view) => {
       const form = await readForm(request);
-      const why = whyForeign(request, form);
+      const why = crossSiteProblem(request, form);
       if (why !== undefined) return errorResponse(view, csrfProblem(why));
       const actor = await this.operators.requireActor(request);
       const back = form.get('back') ?? '';

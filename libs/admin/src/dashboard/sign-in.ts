@@ -21,7 +21,7 @@ import {
   requestQuery,
   readForm,
   SiteRoutes,
-  whyForeign,
+  crossSiteProblem,
 } from '../../../pages/src';
 import { adminPathToken } from '../../../queue/src';
 import { pageHeaders } from './headers.guard';
@@ -71,12 +71,13 @@ async function signInMiddleware(
       if (token && request.headers.authorization === undefined) request.headers.authorization = `Bearer ${token}`;
       next();
     } else if (request.method === 'POST') await signIn(request, response);
-    else
+    else {
       sendSignInPage(
         request,
         response,
         requestQuery(request).has('refused') ? 'This token is not accepted.' : undefined,
       );
+    }
   } catch (error) {
     next(error);
   }
@@ -96,7 +97,7 @@ function sendAsset(response: RawResponse, name: string): void {
 async function signIn(request: IncomingMessage & IncomingRequest, response: RawResponse): Promise<void> {
   const form = await readForm(request);
   const access = (form.get('access') ?? '').trim().replace(/^bearer\s+/i, '');
-  if (whyForeign(request, form) !== undefined) {
+  if (crossSiteProblem(request, form) !== undefined) {
     return sendSignInPage(request, response, 'The form was outdated. Try again.');
   }
   if (!tokenPattern.test(access)) return sendSignInPage(request, response, 'This is not an access token.');
@@ -108,7 +109,7 @@ async function signIn(request: IncomingMessage & IncomingRequest, response: RawR
 
 async function signOut(request: IncomingMessage & IncomingRequest, response: RawResponse): Promise<void> {
   const form = await readForm(request);
-  if (whyForeign(request, form) !== undefined) {
+  if (crossSiteProblem(request, form) !== undefined) {
     return sendSignInPage(request, response, 'The form was outdated. Try again.');
   }
   redirectWithCookie(request, response, { cookie: '; Max-Age=0', page: 'sign-in' });

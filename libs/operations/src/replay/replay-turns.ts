@@ -55,8 +55,9 @@ export class ReplayTurns {
         return lockedReplay && this.advance(run, lockedReplay);
       }, turnTimeoutMs);
       // Wake the workers even without new deliveries, because a preparation may have found the handler locked.
-      if (lockedReplay && lockedReplay.waiting <= maxDeliveriesPerTurn)
+      if (lockedReplay && lockedReplay.waiting <= maxDeliveriesPerTurn) {
         this.wakeUps.changed(incomingOf(lockedReplay.channel));
+      }
       return queued;
     } catch (error) {
       const failedReplay = lockedReplay;

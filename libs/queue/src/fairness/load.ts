@@ -20,7 +20,7 @@ export interface GroupLoad {
   /** How many members of the group have deliveries waiting. */
   readonly waitingMembers: number;
   /** How many members of the group have sends in flight and aren't known to be fast. */
-  readonly slowMembers: number;
+  readonly notFastMembers: number;
   /** How many of the group's running sends belong to members that aren't known to be fast. */
   readonly slowInFlight: number;
 }
@@ -39,13 +39,13 @@ export interface ChannelLoad {
 
 /** Adds up the load of a group's active members. */
 export function sumGroupLoad(members: ReadonlyMap<string, MemberLoad>): GroupLoad {
-  const total = { members, inFlight: 0, isFast: true, waitingMembers: 0, slowMembers: 0, slowInFlight: 0 };
+  const total = { members, inFlight: 0, isFast: true, waitingMembers: 0, notFastMembers: 0, slowInFlight: 0 };
   for (const { inFlight, isWaiting, isFast } of members.values()) {
     total.inFlight += inFlight;
     if (isWaiting) total.waitingMembers += 1;
     if (!isFast) total.isFast = false;
     if (!isFast && inFlight > 0) {
-      total.slowMembers += 1;
+      total.notFastMembers += 1;
       total.slowInFlight += inFlight;
     }
   }

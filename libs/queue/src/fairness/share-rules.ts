@@ -54,7 +54,7 @@ export class ShareRules {
       const groupMax = keepsToShare ? this.groupShare : this.usableSlots;
       limits.groups.set(groupName, {
         capacity: Math.min(maxPerScan, groupMax - group.inFlight),
-        keepFree: keepFreePerSlowMember * group.slowMembers,
+        keepFree: keepFreePerSlowMember * group.notFastMembers,
       });
       this.limitMembers(limits.members, groupName, group, groupMax, load);
     }
@@ -98,7 +98,7 @@ export class ShareRules {
     load: ChannelLoad,
   ): void {
     const slowMax = Math.max(1, groupMax - this.reservedSlots);
-    const perSlowMember = Math.ceil((slowMax - group.slowInFlight) / Math.max(1, group.slowMembers));
+    const perSlowMember = Math.ceil((slowMax - group.slowInFlight) / Math.max(1, group.notFastMembers));
 
     for (const [name, member] of group.members) {
       const waitingSiblings = member.isWaiting ? group.waitingMembers - 1 : group.waitingMembers;

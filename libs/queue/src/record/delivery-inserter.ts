@@ -107,8 +107,9 @@ export class DeliveryInserter {
    */
   async lockKeys(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
     const ordered = deliveries.filter(({ draft }) => draft.orderingKey !== null);
-    if (ordered.length > 0)
+    if (ordered.length > 0) {
       await assignOrdinals(ordered, (request) => tx.query(this.takeOrdinals, [tx.token, request]));
+    }
     const withDedupeKey = deliveries.filter(({ draft }) => draft.dedupeKey !== null);
     if (withDedupeKey.length > 0) await this.insertWithDedupeKeys(tx, withDedupeKey);
   }

@@ -1,4 +1,4 @@
-import { documentOf, html, type Html, raw } from '../../../pages/src';
+import { renderHtmlDocument, html, type Html, raw } from '../../../pages/src';
 import type { AssetNames } from '../look/assets';
 import type { Language } from '../texts/phrases';
 import { searchField } from './message-filter';
@@ -29,7 +29,7 @@ export function layout(page: Page, frame: Frame): string {
     ${t('timesIn', { zone: times.zone })}
     ${endsAt && html`<noscript>${t('timesOut', { time: times.moment(endsAt) })}</noscript>`}
   </footer>`;
-  return documentOf({
+  return renderHtmlDocument({
     title,
     site: name,
     language: language.locale,

@@ -22,7 +22,7 @@ import {
   requestQuery,
   relativeRoot,
   SiteRoutes,
-  whyForeign,
+  crossSiteProblem,
 } from '../../../pages/src';
 import { knownZone } from '../link/locale';
 import { type LinkedVisit, linkRoute, linkSegmentCount, PortalLinks } from '../link/portal-links';
@@ -88,8 +88,9 @@ function linkController(path: string): Type {
       if (request.method === 'GET') {
         const next = this.nextLink(request, visit);
         const page = pathSegments(request).slice(-depth).join('/') + queryWithoutZone(request);
-        if (next)
+        if (next) {
           return this.server.redirect(response, `${relativeRoot(request, depth)}${pathAboveToken}${next}/${page}`);
+        }
       }
       const visitor: Visitor = { ...visit, canManage: visit.rights === 'manage', endsAt: new Date(visit.endsAt) };
       return this.server.serve(
@@ -169,7 +170,7 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
       };
       const address = { depth, assets: 'assets/', ancestors: this.options.frameAncestors ?? ["'self'"] };
       return this.server.serve(request, response, visitor, address, (visit) =>
-        request.method === 'POST' && whyForeign(request, visit.form)
+        request.method === 'POST' && crossSiteProblem(request, visit.form)
           ? problemPage(visit.view, 'failed', visit.view.t('foreignForm'), 403)
           : action(visit),
       );

@@ -5,6 +5,3 @@ import type { QueueSeam } from '../../../queue/src';
  * operators, metrics and workers from the database.
  */
 export type TenantTables = Pick<QueueSeam, 'schema' | 'database'>;
-
-/** The mutex that runs one call of each tenant at a time, so that many requests of one don't delay the others. */
-export { KeyedMutex as Turns } from '../../../utils/src';

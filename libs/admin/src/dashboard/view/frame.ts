@@ -1,4 +1,4 @@
-import { type Asset, asset, documentOf, type Html, html, raw, theme } from '../../../../pages/src';
+import { type Asset, asset, renderHtmlDocument, type Html, html, raw, theme } from '../../../../pages/src';
 import { script } from './script';
 import { style } from './style';
 import type { PageContent, View } from './view';
@@ -60,7 +60,7 @@ const signOutForm = ({ root, token }: View): Html =>
 
 /** Renders the whole HTML document around a page's content, with navigation, search box and notice. */
 export const renderDocument = (page: PageContent, view: View): string =>
-  documentOf({
+  renderHtmlDocument({
     title: page.title,
     site: 'Deliveries',
     styles: [`${view.root}assets/${staticAssets.style.name}`],
