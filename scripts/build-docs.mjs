@@ -58,11 +58,28 @@ for (const { file, title, page } of modules) {
     .replace(/^# .*/, `# ${title}`)
     .replaceAll(/\]\(([^)#:]+\.md)/g, (_, to) => {
       const target = modules.find((module) => module.file === posix.join(dirname(file), to));
-      // Comments may also link to the guides.
-      return `](${target?.page ?? `../${to}`}`;
+      // Comments may also link to the guides, as `../folder/page.md`.
+      return `](${target?.page ?? to}`;
     });
   mkdirSync(join(site, 'api'), { recursive: true });
   writeFileSync(join(site, 'api', page), text);
+}
+
+// The address that a page had in an earlier release leads to its new one, and keeps the reader's anchor.
+const redirects = JSON.parse(readFileSync(join(root, 'docs/.vitepress/redirects.json'), 'utf8'));
+for (const [oldPage, target] of Object.entries(redirects)) {
+  const [page, section] = target.split('#');
+  const anchor = section ? `#${section}` : '';
+  const html = `<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<title>Moved</title>
+<script>location.replace('${page}.html' + (location.hash || '${anchor}'));</script>
+<meta http-equiv="refresh" content="0; url=${page}.html${anchor}">
+<a href="${page}.html${anchor}">This page has moved.</a>
+</html>
+`;
+  writeFileSync(join(site, 'public', `${oldPage}.html`), html);
 }
 
 // See https://llmstxt.org.

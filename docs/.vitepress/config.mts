@@ -38,7 +38,7 @@ export default {
     search: { provider: 'local' },
     outline: [2, 3],
     nav: [
-      { text: 'Quick start', link: '/quick-start' },
+      { text: 'Quick start', link: '/start/quick-start' },
       { text: 'API', link: `/api/${packageJson.name}` },
       { text: `v${packageJson.version}`, link: '/changelog' },
     ],

@@ -175,7 +175,7 @@ groups:
         annotations:
           summary: '{{ with $labels.queue }}{{ . }}: {{ end }}{{ or $labels.handler $labels.channel }} has lost work'
           description: 'It stays undone until an operator acts. The dashboard shows the cause.'
-          runbook_url: 'https://example.com/docs/runbooks.md#work-was-given-up'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#work-was-given-up'
 
       - alert: DeliveriesWorkLate
         expr: max by (queue, queue_id, channel, handler) (queue:deliveries_situation:max{harm="late"}) == 1
@@ -187,7 +187,7 @@ groups:
           description:
             'Work has waited for half an hour, or for its lateAfter. It fails, is slow or paused, or does not run. The
             dashboard says which.'
-          runbook_url: 'https://example.com/docs/runbooks.md#work-is-late'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#work-is-late'
 
       - alert: DeliveriesWorkAtRisk
         expr: queue:deliveries_situation:at_risk4m == 1
@@ -201,7 +201,7 @@ groups:
           description:
             'Workers crash, a handler loops, a backlog will expire, or applications do not fit together. The dashboard
             says which.'
-          runbook_url: 'https://example.com/docs/runbooks.md#work-is-at-risk'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#work-is-at-risk'
 
       - alert: DeliveriesSenderAtRisk
         expr: |
@@ -213,7 +213,7 @@ groups:
         annotations:
           summary: '{{ with $labels.queue }}{{ . }}: {{ end }}The last requests from {{ $labels.sender }} were refused'
           description: 'Its secret is probably wrong, though so few requests could also come from strangers.'
-          runbook_url: 'https://example.com/docs/runbooks.md#nothing-is-received-from-a-sender'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#nothing-is-received-from-a-sender'
 
       - alert: DeliveriesNotJudged
         expr: |
@@ -225,7 +225,7 @@ groups:
         annotations:
           summary: '{{ with $labels.queue }}{{ . }}: {{ end }}No process can tell whether work is lost or late'
           description: 'A query takes too long, or the role lacks a right. Run the commands situation and doctor.'
-          runbook_url: 'https://example.com/docs/runbooks.md#the-database-does-not-answer'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#the-database-does-not-answer'
 
       - alert: DeliveriesCannotReachMost
         expr: |
@@ -239,7 +239,7 @@ groups:
             '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: {{ $value }} receivers fail at
             once, more than half of them'
           description: 'Look at your own network first.'
-          runbook_url: 'https://example.com/docs/runbooks.md#many-receivers-are-unreachable'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#many-receivers-are-unreachable'
 
       - alert: DeliveriesReceiverDown
         # Channel "webhooks" sends to your customers' endpoints, who have to repair them. Exclude similar channels, too.
@@ -258,7 +258,7 @@ groups:
           description:
             'The dashboard {{ if $labels.handler }}shows the error{{ else }}says which one{{ end }}, and what waits for
             it.'
-          runbook_url: 'https://example.com/docs/runbooks.md#one-receiver-is-failing'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#one-receiver-is-failing'
 
       - alert: DeliveriesStuck
         # Channel "webhooks" is left out, as above.
@@ -275,7 +275,7 @@ groups:
           description:
             'The dashboard names {{ if not $labels.handler }}the handler or receiver, {{ end }}the error, and what waits
             behind them.'
-          runbook_url: 'https://example.com/docs/runbooks.md#deliveries-are-stuck'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#deliveries-are-stuck'
 
       - alert: DeliveriesChannelCannotSend
         # It takes the maximum of two minutes, because a delivery that succeeds by chance must not restart the five.
@@ -286,7 +286,7 @@ groups:
         annotations:
           summary: '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }} has paused itself'
           description: 'Its mail relay or broker is down, or rejects the login. The dashboard says which.'
-          runbook_url: 'https://example.com/docs/runbooks.md#a-channel-is-paused'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#a-channel-is-paused'
 
       - alert: DeliveriesHandlerMissing
         expr: queue:deliveries_unhandled:max > 0
@@ -297,7 +297,7 @@ groups:
           summary:
             '{{ with $labels.queue }}{{ . }}: {{ end }}{{ $value }} deliveries wait for a handler that no process runs'
           description: 'It was removed or renamed, or its worker is down. The dashboard names it.'
-          runbook_url: 'https://example.com/docs/runbooks.md#a-handler-is-missing'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#a-handler-is-missing'
 
       - alert: DeliveriesSenderRefused
         # A few refusals may come from strangers, so they are left to DeliveriesSenderAtRisk.
@@ -314,7 +314,7 @@ groups:
             '{{ with $labels.queue }}{{ . }}: {{ end }}Nothing from {{ $labels.sender }} is received ({{ $labels.reason
             }})'
           description: 'Its secret is wrong, its messages cannot be stored, or its broker is not consumed.'
-          runbook_url: 'https://example.com/docs/runbooks.md#nothing-is-received-from-a-sender'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#nothing-is-received-from-a-sender'
 
       - alert: DeliveriesSenderIgnored
         expr: max by (queue, queue_id, sender) (queue:deliveries_sender_failing:max{reason="unknown_kind"}) == 1
@@ -324,7 +324,7 @@ groups:
         annotations:
           summary: '{{ with $labels.queue }}{{ . }}: {{ end }}All messages from {{ $labels.sender }} are ignored'
           description: 'They have no kind, or no handler selects it. The sender does not repeat them.'
-          runbook_url: 'https://example.com/docs/runbooks.md#nothing-is-received-from-a-sender'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#nothing-is-received-from-a-sender'
 
       - alert: DeliveriesBacklogGrows
         # The last part leaves out handlers that work as planned, such as at their rate limit.
@@ -342,7 +342,7 @@ groups:
             '{{ with $labels.queue }}{{ . }}: {{ end }}Channel {{ $labels.channel }}: {{ $value | humanize }} deliveries
             are due, and more come than go'
           description: 'Raise concurrency, add a process, or look for a slow receiver.'
-          runbook_url: 'https://example.com/docs/runbooks.md#a-channel-is-falling-behind'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#a-channel-is-falling-behind'
 
       - alert: DeliveriesOverdue
         expr: queue:deliveries_overdue_seconds:max > 900 unless queue:deliveries_paused:max == 1
@@ -355,7 +355,7 @@ groups:
             $value | humanizeDuration }}, but no worker has claimed it'
           description:
             'Workers are too slow, or cannot claim deliveries. The readiness check and the log show the reason.'
-          runbook_url: 'https://example.com/docs/runbooks.md#a-channel-is-falling-behind'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#a-channel-is-falling-behind'
 
       - alert: DeliveriesNothingAttempted
         expr: |
@@ -371,7 +371,7 @@ groups:
             no attempt for 5 minutes'
           description:
             'No process sends this channel. Check the options run and workers, and the liveness of the processes.'
-          runbook_url: 'https://example.com/docs/runbooks.md#no-worker-is-sending'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#no-worker-is-sending'
 
       - alert: DeliveriesFailing
         # Channel "webhooks" sends to your customers' endpoints, who have to fix failures themselves. Exclude similar channels, too.
@@ -388,7 +388,7 @@ groups:
             failed within 15 minutes, more than 1 in 20'
           description:
             'They are not sent until an operator retries them. The list of failed deliveries shows their errors.'
-          runbook_url: 'https://example.com/docs/runbooks.md#a-receiver-rejects-every-message'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#a-receiver-rejects-every-message'
 
       - alert: DeliveriesLeaseLost
         expr: sum without (outcome) (queue:deliveries_attempts_total:increase15m{outcome="lease_lost"}) > 5
@@ -401,7 +401,7 @@ groups:
           description:
             'Those deliveries were sent twice. Processes freeze, PostgreSQL is slow, or a channel ignores its abort
             signal. Cancelled deliveries in flight count, too.'
-          runbook_url: 'https://example.com/docs/runbooks.md#deliveries-are-sent-twice'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#deliveries-are-sent-twice'
 
       - alert: DeliveriesNotListening
         expr: sum without (state) (queue:deliveries_listen_state:sum{state=~"connecting|deaf"}) > 0
@@ -413,7 +413,7 @@ groups:
           description:
             'Deliveries recorded by other processes wait for the next poll. State deaf: LISTEN uses a pooler in
             transaction mode; configure a direct connection.'
-          runbook_url: 'https://example.com/docs/runbooks.md#new-deliveries-start-a-second-late'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#new-deliveries-start-a-second-late'
 
       - alert: DeliveriesCleanUpNotRun
         expr: time() - queue:deliveries_clean_up_timestamp_seconds:max > 3600
@@ -426,7 +426,7 @@ groups:
           description:
             'The tables are growing. The log shows why clean-up failed, unless cleanUpInterval is false in every
             process.'
-          runbook_url: 'https://example.com/docs/runbooks.md#clean-up-does-not-run'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#clean-up-does-not-run'
 
       - alert: DeliveriesCleanUpNeverRun
         expr:
@@ -440,7 +440,7 @@ groups:
           description:
             'The tables are growing. The log shows why clean-up failed, unless cleanUpInterval is false in every
             process.'
-          runbook_url: 'https://example.com/docs/runbooks.md#clean-up-does-not-run'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#clean-up-does-not-run'
 
       - alert: DeliveriesNotCounted
         expr:
@@ -455,7 +455,7 @@ groups:
             counted'
           description:
             'PostgreSQL does not respond within 5 seconds. Alerts for pending deliveries do not work in the meantime.'
-          runbook_url: 'https://example.com/docs/runbooks.md#the-database-does-not-answer'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#the-database-does-not-answer'
 
       - alert: DeliveriesMetricsMissing
         # A queue that was there in the last hour is gone. If its job has a new queue instead, it was renamed, moved or rolled back.
@@ -472,7 +472,7 @@ groups:
         annotations:
           summary: '{{ with $labels.queue }}{{ . }}: {{ end }}No process exports delivery metrics'
           description: 'No process is running or scraped, or metrics are turned off.'
-          runbook_url: 'https://example.com/docs/runbooks.md#there-are-no-metrics'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#there-are-no-metrics'
 
       - alert: DeliveriesPaused
         expr: queue:deliveries_paused:max == 1
@@ -484,7 +484,7 @@ groups:
           description:
             'An operator may have forgotten to resume it, or a login is being rejected. Deliveries wait until their
             maxAge, and then fail.'
-          runbook_url: 'https://example.com/docs/runbooks.md#a-channel-is-paused'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#a-channel-is-paused'
 
       - alert: DeliveriesOldTransaction
         expr: queue:deliveries_oldest_transaction_age_seconds:max > 1800
@@ -496,4 +496,4 @@ groups:
           description:
             'Vacuum cannot remove newer dead rows, so claims become slower. Find the transaction by xact_start in
             pg_stat_activity.'
-          runbook_url: 'https://example.com/docs/runbooks.md#a-transaction-stays-open'
+          runbook_url: 'https://example.com/docs/operations/runbooks.md#a-transaction-stays-open'

@@ -14,7 +14,8 @@ import { emailModules, linkTokensProvider } from './account-emails/modules';
 import { PasswordResets } from './account-emails/password-resets';
 import { UnsubscribeController } from './account-emails/unsubscribe.controller';
 
-// Runs the code of docs/account-emails.md. The test sends what is due, so that it can change accounts and keys before that.
+// Runs the code of docs/channels/account-emails.md. The test sends what is due, so that it can change accounts and keys
+// before that.
 
 const stage = useStage();
 const [oldKey, newKey] = [1, 2].map(() => randomBytes(32).toString('base64url')) as [string, string];

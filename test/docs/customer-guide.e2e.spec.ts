@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { signStandard, StandardPrivateKey, StandardSecret } from 'nest-deliveries/webhooks';
 
 const root = join(__dirname, '../..');
-const guide = readFileSync(join(root, 'docs/customer-guide.md'), 'utf8');
+const guide = readFileSync(join(root, 'docs/webhooks/customer-guide.md'), 'utf8');
 const secret = `whsec_${randomBytes(32).toString('base64')}`;
 const newKey = () => new StandardPrivateKey(`whsk_${randomBytes(32).toString('base64')}`);
 const privateKey = newKey();

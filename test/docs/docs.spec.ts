@@ -44,7 +44,7 @@ function generatedTable(page: string, marker: string, [head, ...rows]: string[][
 }
 
 test('there are pages to check', () => {
-  expect(pages).toEqual(expect.arrayContaining(['README.md', 'CHANGELOG.md', 'docs/options.md']));
+  expect(pages).toEqual(expect.arrayContaining(['README.md', 'CHANGELOG.md', 'docs/reference/options.md']));
 });
 
 test.each(pages)('every file that %s links to or mentions exists', (page) => {
@@ -58,16 +58,15 @@ test.each(pages)('every file that %s links to or mentions exists', (page) => {
   expect(files.filter((file) => !existsSync(file))).toEqual([]);
 });
 
-/** Anchors of a page's headings, as GitHub generates them, and those that it keeps for earlier headings. */
+/** Anchors of a page's headings, as GitHub generates them. */
 function anchorsOf(page: string): string[] {
   const text = read(page).replaceAll(/^```.*?^```$/gms, '');
-  const headings = [...text.matchAll(/^#+ (.+)$/gm)].map(([, heading]) =>
+  return [...text.matchAll(/^#+ (.+)$/gm)].map(([, heading]) =>
     heading!
       .toLowerCase()
       .replaceAll(/[^\p{L}\p{N}_ -]/gu, '')
       .replaceAll(' ', '-'),
   );
-  return [...headings, ...[...text.matchAll(/<a id="([^"]+)"><\/a>/g)].map(([, id]) => id!)];
 }
 
 const leadsNowhere = (link: string): boolean => {
@@ -75,14 +74,22 @@ const leadsNowhere = (link: string): boolean => {
   return !existsSync(join(root, page)) || (anchor !== undefined && !anchorsOf(page).includes(anchor));
 };
 
-test('the pages of earlier releases exist, and the sections that their README, messages and alerts link to', () => {
+test('the sections that the alert rules of earlier releases link to exist', () => {
   const lines = read('test/docs/released-links.txt').trim().split('\n');
   const links = lines.flatMap((line) => {
     const [file, ...anchors] = line.split(' ');
     return [file!, ...anchors.map((anchor) => `${file}#${anchor}`)];
   });
   expect(links).toContain('docs/operate.md#one-receiver-is-failing');
-  // If this fails, put `<a id="old-anchor"></a>` as a paragraph above the text that replaces the section.
+  expect(links.filter(leadsNowhere)).toEqual([]);
+});
+
+test('the site redirects old addresses to pages and sections that exist', () => {
+  const redirects = JSON.parse(read('docs/.vitepress/redirects.json')) as Record<string, string>;
+  const links = Object.values(redirects).map((target) => {
+    return target === 'index' ? 'docs/README.md' : `docs/${target.replace(/#|$/, '.md$&')}`;
+  });
+  expect(links).toContain('docs/start/quick-start.md');
   expect(links.filter(leadsNowhere)).toEqual([]);
 });
 
@@ -92,8 +99,8 @@ test('the pages and sections that messages, comments and alerts name exist', () 
       .filter((name) => /\.(ts|yml|json)$/.test(name))
       .map((name) => read(join(folder, name))),
   );
-  const links = sources.flatMap((text) => text.match(/docs\/[a-z-]+\.md(#[a-z0-9-]+)?/g) ?? []);
-  expect(links).toContain('docs/rights.md');
+  const links = sources.flatMap((text) => text.match(/docs\/[a-z/-]+\.md(#[a-z0-9-]+)?/g) ?? []);
+  expect(links).toContain('docs/operations/rights.md');
   expect(links.filter(leadsNowhere)).toEqual([]);
 });
 
@@ -117,11 +124,11 @@ test.each(documentedOptions)('the options table of $page ($name) is generated fr
 
 test('the table of handler options is generated from the code', () => {
   const cells = handlerOptionCells();
-  expect(generatedTable('docs/handler-reference.md', 'handler-options', cells)).toEqual(cells);
+  expect(generatedTable('docs/reference/handler-options.md', 'handler-options', cells)).toEqual(cells);
 });
 
 test('the table of figures in the README is generated from the benchmark', () => {
-  const cells = headlineFigures(read('docs/performance.md'));
+  const cells = headlineFigures(read('docs/reference/benchmarks.md'));
   expect(generatedTable('README.md', 'figures', cells)).toEqual(cells);
 });
 
@@ -130,7 +137,7 @@ test.each([
   ['wal', walCells],
 ])('the table of %s in the sizing guide is generated from the benchmark', (marker, cellsFrom) => {
   const cells = cellsFrom(JSON.parse(read('docs/performance/result.json')) as Result);
-  expect(generatedTable('docs/sizing.md', marker, cells)).toEqual(cells);
+  expect(generatedTable('docs/operations/sizing.md', marker, cells)).toEqual(cells);
 });
 
 test.each(documentedOptions)('editors show a comment for each option of $name', (options) => {
@@ -138,19 +145,20 @@ test.each(documentedOptions)('editors show a comment for each option of $name', 
 });
 
 test('the table of contract rules matches the code', () => {
-  const documented = table('docs/testing-reference.md', 'contract')
+  const documented = table('docs/handlers/testing.md', 'contract')
     .slice(1)
     .map(([name, rule]) => [name!.replaceAll('`', ''), rule]);
   expect(documented).toEqual(Object.entries(contractRules));
 });
 
 test('the first page of the docs links to all others', () => {
-  const linked = [...read('docs/README.md').matchAll(/\]\(([a-z-]+\.md)/g)].map((match) => match[1]!);
-  const own = readdirSync(join(root, 'docs')).filter(
-    (name) => name.endsWith('.md') && !name.endsWith('.api.md') && name !== 'README.md',
-  );
-  const hasMoved = (name: string): boolean => read(join('docs', name)).startsWith('# Moved\n');
-  expect(own.filter((name) => !linked.includes(name) && !hasMoved(name))).toEqual([]);
+  const linked = [...read('docs/README.md').matchAll(/\]\(([a-z/-]+\.md)/g)].map((match) => match[1]!);
+  const unlisted = /^(README|operate|runbooks)\.md$|^(generated|observability)\//;
+  const own = markdownIn('docs')
+    .map((page) => page.slice('docs/'.length))
+    .filter((name) => !unlisted.test(name));
+  expect(own).toContain('start/quick-start.md');
+  expect(own.filter((name) => !linked.includes(name))).toEqual([]);
 });
 
 /** Code blocks whose first line is a comment with a file name. */
@@ -184,8 +192,8 @@ test.each(pages)('the lines that a diff in %s leaves are part of compiled files'
 });
 
 test('the quick start shows the complete application', () => {
-  const shown = namedCode('docs/quick-start.md').map(([name]) => name!);
-  // docs/testing.md shows the tests, docs/commands.md the command line.
+  const shown = namedCode('docs/start/quick-start.md').map(([name]) => name!);
+  // docs/handlers/testing.md shows the tests, docs/operations/commands.md the command line.
   const elsewhere = ['crm.test.ts', 'accounts.service.test.ts', 'cli.ts'];
   const files = readdirSync(join(root, 'test/docs/quick-start')).filter((name) => !elsewhere.includes(name));
   expect(shown.toSorted()).toEqual(files.toSorted());
@@ -193,7 +201,9 @@ test('the quick start shows the complete application', () => {
 
 test('the templates in the email guide match their message kinds', () => {
   const folder = 'test/docs/email';
-  const templates = [...read('docs/email.md').matchAll(/^```hbs (\S+)\n(.*?)^```$/gms)].map((match) => match.slice(1));
+  const templates = [...read('docs/channels/email.md').matchAll(/^```hbs (\S+)\n(.*?)^```$/gms)].map((match) =>
+    match.slice(1),
+  );
   expect(templates).toHaveLength(2);
   for (const [name, source] of templates) expect(read(join(folder, 'templates', name!))).toBe(source);
   expect(checkTemplateFolder(join(root, folder, 'templates'), messageKinds)).toEqual([]);

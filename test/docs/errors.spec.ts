@@ -120,7 +120,7 @@ interface Row {
 
 /** Rows of the page's tables, by the entry point in the heading above. */
 function documented(): Record<string, Row[]> {
-  const page = readFileSync(join(root, 'docs/errors.md'), 'utf8');
+  const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8');
   const parts = page.split('<!-- errors:begin -->')[1]!.split('<!-- errors:end -->')[0]!.split('\n## ').slice(1);
   return Object.fromEntries(
     parts.map((part) => {
@@ -158,7 +158,7 @@ test.each(Object.keys(doors))('errors of %s are named after their class, and hav
 });
 
 test('the page lists every error code', () => {
-  const page = readFileSync(join(root, 'docs/errors.md'), 'utf8');
+  const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8');
   const codes = ['libs', 'migrations'].flatMap((folder) =>
     (readdirSync(join(root, folder), { recursive: true }) as string[])
       .filter((path) => path.endsWith('.ts'))

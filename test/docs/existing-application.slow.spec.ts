@@ -28,7 +28,7 @@ import { WelcomeEmail } from './existing-application/welcome-email';
 import { CronController } from './fragments/serverless';
 import { Account } from './quick-start/account.entity';
 
-// Runs the code that docs/existing-application.md shows.
+// Runs the code that docs/start/existing-application.md shows.
 
 let database: TestDatabase;
 let relay: TestRelay;
@@ -205,7 +205,7 @@ test('MikroORM’s injected entity manager works in a request context, and joins
   }
 });
 
-test('the cron route of docs/processes.md drains for GET and POST, and only with its secret', async () => {
+test('the cron route of docs/operations/deployment.md drains for GET and POST, and only with its secret', async () => {
   const module = await compileApp({
     imports: [DeliveriesModule.forRoot({ connection: database.url, workers: 0 })],
     controllers: [CronController],

@@ -1,4 +1,4 @@
-/** The README's label for a figure, and the table and row of docs/performance.md that has it. */
+/** The README's label for a figure, and the table and row of docs/reference/benchmarks.md that has it. */
 const figures = [
   ['Median delay of a handler at 200 per second, ms', '200 per second', 'Handler: median delay, ms'],
   ['CPU time per order at 200 per second, µs', '200 per second', 'Handler: CPU time, µs'],
@@ -26,7 +26,7 @@ export function headlineFigures(page: string): string[][] {
   const valuesOf = (head: string, name: string): string[] => {
     const [columns = [], ...rows] = tables.find((each) => each[0]?.[0] === head) ?? [];
     const row = rows.find(([first]) => first === name);
-    if (!row) throw new Error(`The table "${head}" of docs/performance.md has no row "${name}"`);
+    if (!row) throw new Error(`The table "${head}" of docs/reference/benchmarks.md has no row "${name}"`);
     return queues.map((queue) => row[columns.indexOf(queue)] ?? '–');
   };
   return [['One process', ...queues], ...figures.map(([label, head, name]) => [label, ...valuesOf(head, name)])];

@@ -90,7 +90,7 @@ test('the application of the quick start delivers, and shuts down cleanly', asyn
   }
 }, 150_000);
 
-test('the tests in docs/testing.md pass with Node’s test runner', async () => {
+test('the tests in docs/handlers/testing.md pass with Node’s test runner', async () => {
   const unit = await runTs('test/docs/quick-start/accounts.service.test.ts', {});
   expect(unit).toMatchObject({ code: 0, stdout: expect.stringMatching(/^(#|ℹ) pass 1$/m) as string });
   const database = await createTestDatabase({ empty: true });

@@ -11,7 +11,7 @@ import { Carts, Database } from './schedules/carts';
 import { Calendar } from './schedules/dates';
 import { Reports, Usage } from './schedules/reports';
 
-// Runs the examples of docs/schedules.md.
+// Runs the examples of docs/handlers/schedules.md.
 
 const stage = useStage();
 const year = new Date().getUTCFullYear() + 1;

@@ -77,10 +77,10 @@ describeInBrowser('the docs site in a browser', () => {
     const page = await browser.page(context);
     for (const path of [
       '',
-      'quick-start.html',
-      'webhooks.html',
-      'options.html',
-      'performance.html',
+      'start/quick-start.html',
+      'webhooks/sending.html',
+      'reference/options.html',
+      'reference/benchmarks.html',
       'api/email.html',
     ]) {
       await page.goto(`http://localhost:${port}/${path}`);
@@ -101,6 +101,6 @@ describeInBrowser('the docs site in a browser', () => {
     await page.getByRole('button', { name: 'Search' }).click();
     await page.getByRole('searchbox').fill('orderingKey');
     await page.locator('.results a').first().click();
-    await expect(page.waitForURL(/\/(handler|schedules|guarantees|channels|options|api)/)).resolves.toBeUndefined();
+    await expect(page.waitForURL(/\/(handlers|channels|reference|api)\//)).resolves.toBeUndefined();
   });
 });

@@ -10,7 +10,7 @@ import { safeForScripts, SignUps, WelcomeCredits } from './existing-application/
 import { announce, Sales } from './fragments/readme';
 import { Partners } from './fragments/readme-channel';
 
-// Runs the first and the last stage of the README and docs/existing-application.md, and the README's channel.
+// Runs the first and the last stage of the README and docs/start/existing-application.md, and the README's channel.
 
 let database: TestDatabase;
 const apps: INestApplicationContext[] = [];

@@ -39,7 +39,7 @@ test('the application of the portal guide embeds the portal, and its webhooks ar
 }, 120_000);
 
 test('the page for customers verifies like the portal shows', () => {
-  const page = readFileSync(join(__dirname, '../../docs/customer-guide.md'), 'utf8');
+  const page = readFileSync(join(__dirname, '../../docs/webhooks/customer-guide.md'), 'utf8');
   for (const [language, code] of Object.entries(verificationExamples)) {
     expect(page).toContain(`### ${language}\n`);
     expect(page).toContain(`\n${code}\n`);

@@ -7,9 +7,9 @@ import { until } from '../support/until';
 import { readers, useMail } from './support/harness';
 
 /**
- * The bound of docs/guarantees.md for 20 slots. A lower number would limit time, because later emails leave while a
- * returned one is claimed again. An email that loses its place is passed by all that leave, so the tests wait for 30
- * more than this.
+ * The bound of docs/reference/guarantees.md for 20 slots. A lower number would limit time, because later emails leave
+ * while a returned one is claimed again. An email that loses its place is passed by all that leave, so the tests wait
+ * for 30 more than this.
  */
 const bound = 2 * 20;
 

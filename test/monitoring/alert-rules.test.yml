@@ -21,7 +21,7 @@ tests:
             exp_annotations:
               summary: 'Channel partners: a receiver has accepted nothing for 20m 0s'
               description: 'The dashboard says which one, and what waits for it.'
-              runbook_url: 'https://example.com/docs/runbooks.md#one-receiver-is-failing'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#one-receiver-is-failing'
 
   # 4 of 5 fail: too few to suspect the own network. Then 31 of 40.
   - interval: 1m
@@ -37,7 +37,7 @@ tests:
             exp_annotations:
               summary: 'Channel partners: 31 receivers fail at once, more than half of them'
               description: 'Look at your own network first.'
-              runbook_url: 'https://example.com/docs/runbooks.md#many-receivers-are-unreachable'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#many-receivers-are-unreachable'
 
   # One backlog grows, another one shrinks.
   - interval: 1m
@@ -53,7 +53,7 @@ tests:
             exp_annotations:
               summary: 'Channel push: 2.4k deliveries are due, and more come than go'
               description: 'Raise concurrency, add a process, or look for a slow receiver.'
-              runbook_url: 'https://example.com/docs/runbooks.md#a-channel-is-falling-behind'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#a-channel-is-falling-behind'
 
   # The backlog of handlers grows as planned, and after half an hour a warning appears too.
   - interval: 1m
@@ -82,7 +82,7 @@ tests:
               summary: 'Channel push: deliveries are due, but there was no attempt for 5 minutes'
               description:
                 'No process sends this channel. Check the options run and workers, and the liveness of the processes.'
-              runbook_url: 'https://example.com/docs/runbooks.md#no-worker-is-sending'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#no-worker-is-sending'
 
   # A paused channel is not overdue.
   - interval: 1m
@@ -219,7 +219,7 @@ tests:
             exp_annotations:
               summary: 'Channel handlers: 40 deliveries keep failing'
               description: 'The dashboard names the handler or receiver, the error, and what waits behind them.'
-              runbook_url: 'https://example.com/docs/runbooks.md#deliveries-are-stuck'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#deliveries-are-stuck'
 
   # One pause keeps coming back. The other has ended, because the broker is back.
   - interval: 1m
@@ -235,7 +235,7 @@ tests:
             exp_annotations:
               summary: 'Channel email has paused itself'
               description: 'Its mail relay or broker is down, or rejects the login. The dashboard says which.'
-              runbook_url: 'https://example.com/docs/runbooks.md#a-channel-is-paused'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#a-channel-is-paused'
 
   # A deployment takes less than five minutes.
   - interval: 1m
@@ -250,7 +250,7 @@ tests:
             exp_annotations:
               summary: '12 deliveries wait for a handler that no process runs'
               description: 'It was removed or renamed, or its worker is down. The dashboard names it.'
-              runbook_url: 'https://example.com/docs/runbooks.md#a-handler-is-missing'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#a-handler-is-missing'
 
   - interval: 1m
     input_series:
@@ -265,7 +265,7 @@ tests:
             exp_annotations:
               summary: 'Nothing from stripe is received (signature)'
               description: 'Its secret is wrong, its messages cannot be stored, or its broker is not consumed.'
-              runbook_url: 'https://example.com/docs/runbooks.md#nothing-is-received-from-a-sender'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#nothing-is-received-from-a-sender'
 
   - interval: 1m
     input_series:
@@ -280,7 +280,7 @@ tests:
             exp_annotations:
               summary: 'All messages from shopify are ignored'
               description: 'They have no kind, or no handler selects it. The sender does not repeat them.'
-              runbook_url: 'https://example.com/docs/runbooks.md#nothing-is-received-from-a-sender'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#nothing-is-received-from-a-sender'
 
   - interval: 1m
     input_series:
@@ -294,7 +294,7 @@ tests:
             exp_annotations:
               summary: 'invoice has lost work'
               description: 'It stays undone until an operator acts. The dashboard shows the cause.'
-              runbook_url: 'https://example.com/docs/runbooks.md#work-was-given-up'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#work-was-given-up'
 
   - interval: 1m
     input_series:
@@ -310,7 +310,7 @@ tests:
               description:
                 'Work has waited for half an hour, or for its lateAfter. It fails, is slow or paused, or does not run.
                 The dashboard says which.'
-              runbook_url: 'https://example.com/docs/runbooks.md#work-is-late'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#work-is-late'
 
   - interval: 1m
     input_series:
@@ -326,7 +326,7 @@ tests:
               description:
                 'Workers crash, a handler loops, a backlog will expire, or applications do not fit together. The
                 dashboard says which.'
-              runbook_url: 'https://example.com/docs/runbooks.md#work-is-at-risk'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#work-is-at-risk'
 
   - interval: 1m
     input_series:
@@ -340,7 +340,7 @@ tests:
             exp_annotations:
               summary: 'The last requests from stripe were refused'
               description: 'Its secret is probably wrong, though so few requests could also come from strangers.'
-              runbook_url: 'https://example.com/docs/runbooks.md#nothing-is-received-from-a-sender'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#nothing-is-received-from-a-sender'
 
   - interval: 1m
     input_series:
@@ -354,7 +354,7 @@ tests:
             exp_annotations:
               summary: 'No process can tell whether work is lost or late'
               description: 'A query takes too long, or the role lacks a right. Run the commands situation and doctor.'
-              runbook_url: 'https://example.com/docs/runbooks.md#the-database-does-not-answer'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#the-database-does-not-answer'
 
   - interval: 1m
     input_series:
@@ -370,7 +370,7 @@ tests:
             exp_annotations:
               summary: 'No process can tell whether work is lost or late'
               description: 'A query takes too long, or the role lacks a right. Run the commands situation and doctor.'
-              runbook_url: 'https://example.com/docs/runbooks.md#the-database-does-not-answer'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#the-database-does-not-answer'
 
   # Of two stuck handlers, one recovers. The emails are counted by a process that has no metrics by handler.
   - interval: 1m
@@ -387,12 +387,12 @@ tests:
             exp_annotations:
               summary: 'Handler crm: 40 deliveries keep failing'
               description: 'The dashboard names the error, and what waits behind them.'
-              runbook_url: 'https://example.com/docs/runbooks.md#deliveries-are-stuck'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#deliveries-are-stuck'
           - exp_labels: { severity: warning, channel: email.handlers }
             exp_annotations:
               summary: 'Channel email.handlers: 2 deliveries keep failing'
               description: 'The dashboard names the handler or receiver, the error, and what waits behind them.'
-              runbook_url: 'https://example.com/docs/runbooks.md#deliveries-are-stuck'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#deliveries-are-stuck'
 
   # Two handlers only fail, but nothing waits for the second.
   - interval: 1m
@@ -412,4 +412,4 @@ tests:
             exp_annotations:
               summary: 'Handler crm has failed every run for 20m 0s'
               description: 'The dashboard shows the error, and what waits for it.'
-              runbook_url: 'https://example.com/docs/runbooks.md#one-receiver-is-failing'
+              runbook_url: 'https://example.com/docs/operations/runbooks.md#one-receiver-is-failing'

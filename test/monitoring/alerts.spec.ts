@@ -7,7 +7,7 @@ import { findProgram, isMissing } from '../support/find-program';
 
 const docs = join(__dirname, '../../docs');
 const rules = readFileSync(join(docs, 'observability/alert-rules.yml'), 'utf8');
-const guide = readFileSync(join(docs, 'runbooks.md'), 'utf8');
+const guide = readFileSync(join(docs, 'operations/runbooks.md'), 'utf8');
 const headings = [...guide.matchAll(/^#+ (.+)$/gm)].map(([, heading]) => heading!);
 
 /** The anchor that GitHub makes from a heading. */
@@ -19,7 +19,9 @@ const anchorOf = (heading: string): string =>
 
 it('every alert links to a heading that exists', () => {
   const alerts = [...rules.matchAll(/- alert: (\w+)/g)];
-  const runbooks = [...rules.matchAll(/runbook_url: '[^#']+runbooks\.md#([\w-]+)'/g)].map(([, anchor]) => anchor!);
+  const runbooks = [...rules.matchAll(/runbook_url: '[^#']+\/operations\/runbooks\.md#([\w-]+)'/g)].map(
+    ([, anchor]) => anchor!,
+  );
   expect(runbooks).toHaveLength(alerts.length);
   expect(runbooks.filter((anchor) => !headings.some((heading) => anchorOf(heading) === anchor))).toEqual([]);
 });

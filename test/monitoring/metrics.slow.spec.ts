@@ -326,7 +326,7 @@ it('exports exactly the metrics that the dashboard, the alert rules and the guid
   const added = ['deliveries_broker_down', 'deliveries_handler_attempts_total', 'deliveries_inbox_messages_total'];
   added.push(...handlerMetrics.map(({ name }) => name));
   expect(named('observability/grafana-dashboard.json')).toEqual([...exported, ...added].toSorted());
-  expect(named('observe.md')).toEqual([...exported, ...added].toSorted());
+  expect(named('operations/monitoring.md')).toEqual([...exported, ...added].toSorted());
   const alerted = named('observability/alert-rules.yml');
   expect(alerted.filter((name) => ![...exported, ...added].includes(name))).toEqual([]);
 
@@ -344,7 +344,7 @@ it('exports exactly the metrics that the dashboard, the alert rules and the guid
 
   // The guide must list every alert.
   const alerts = [...text('observability/alert-rules.yml').matchAll(/- alert: (\w+)/g)].map(([, name]) => name);
-  const described = [...text('observe.md').matchAll(/^\| `(Deliveries\w+)`/gm)].map(([, name]) => name);
+  const described = [...text('operations/monitoring.md').matchAll(/^\| `(Deliveries\w+)`/gm)].map(([, name]) => name);
   expect(described).toEqual(alerts);
 
   const { panels } = JSON.parse(text('observability/grafana-dashboard.json')) as {

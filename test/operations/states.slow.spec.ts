@@ -15,7 +15,7 @@ import { gate, type Gate, until } from '../support/until';
 import { publish } from '../webhooks/order/shop';
 import { type Customer, Stage } from '../webhooks/support/stage';
 
-const manual = readFileSync(join(__dirname, '../../docs/states.md'), 'utf8');
+const manual = readFileSync(join(__dirname, '../../docs/reference/states.md'), 'utf8');
 
 const tableOf = (marker: string): string[][] =>
   manual

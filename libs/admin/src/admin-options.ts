@@ -75,7 +75,7 @@ export const adminOptions = {
   dashboard: byDefault(true, flag),
   /**
    * Whether the dashboard has a sign-in page, for guards that accept only `Authorization: Bearer`, which browsers don't
-   * send. See [signing in](operate.md#signing-in).
+   * send. See [signing in](../operations/dashboard.md#signing-in).
    */
   signInPage: byDefault(false, flag),
 };

@@ -57,8 +57,8 @@ const delayAndCpu = (rate: number): Row[] =>
   ]);
 
 /**
- * Renders docs/performance.md from the result alone. Only its tables hold measured figures, so the text fits every
- * result.
+ * Renders docs/reference/benchmarks.md from the result alone. Only its tables hold measured figures, so the text fits
+ * every result.
  */
 export function page(result: Result): string {
   const median = mediansIn(result.measured);
@@ -180,7 +180,7 @@ ${compared('Behind PgBouncer', [
   { label: '200 per second: CPU time, µs', what: pooledAtRate, figure: total },
 ])}
 
-Each queue that listens has one direct connection for it, with the same delay. Here, that is the option [\`listen\`](running.md#pgbouncer). The
+Each queue that listens has one direct connection for it, with the same delay. Here, that is the option [\`listen\`](../operations/deployment.md#pgbouncer). The
 other two have no such option and would only poll, so the bench hands them the connection. graphile-worker has
 \`preparedStatements: false\`, as its documentation advises. The CPU time of PgBouncer and the proxy is left out. Both columns below have the network delay.
 
@@ -202,7 +202,7 @@ ${compared('Bytes on disk', [
   { label: 'A sent webhook', what: onDisk('webhooks'), figure: 'total' },
 ])}
 
-An event outlives its delivery, together with a note of the removal. A webhook's message and its attempts have their own retention. [Sizing](sizing.md) calculates with these parts:
+An event outlives its delivery, together with a note of the removal. A webhook's message and its attempts have their own retention. [Sizing](../operations/sizing.md) calculates with these parts:
 
 ${table(
   ['Bytes', 'Deleted with the delivery', 'Kept with the message', 'Kept with the event'],
@@ -240,7 +240,7 @@ ${pairs(
   ['Bytes of WAL', 'By default', 'With the setting'],
   [
     [
-      'Handler, [without a history](sizing.md#many-small-jobs)',
+      'Handler, [without a history](../operations/sizing.md#many-small-jobs)',
       median(wholeLife('handlers'), 'ours', 'WAL'),
       median(wholeLife('handlers'), withoutHistory, 'WAL'),
     ],
@@ -274,7 +274,7 @@ ${paired(
   [['Transactions per second', rounds(recorded, 'ours', 'rate'), rounds(recorded, 'ours', 'with a plain INSERT')]],
 )}
 
-Each \`enqueue\` of a [webhook outbox](webhook-outbox.md) takes a subtransaction, which keeps your transaction usable after a
+Each \`enqueue\` of a [webhook outbox](../webhooks/one-receiver.md) takes a subtransaction, which keeps your transaction usable after a
 \`WebhookBusyError\`. While a transaction with more than 64 of them is open, other sessions read more slowly, so commit large imports in parts.
 Above \`READ COMMITTED\`, each call also takes a multixact. \`record\` and \`publish\` take neither.
 
@@ -336,8 +336,6 @@ ${paired(
   ],
 )}
 
-<a id="limits-and-aims"></a><a id="during-an-outage"></a>
-
 ## How it was measured
 
 - Node, PostgreSQL and the receiver share one machine, so only the PgBouncer tables have a network delay. Payloads have 300 bytes.
@@ -347,7 +345,7 @@ ${paired(
   its \`add_job\` is prepared on direct connections of \`pg\`. While orders arrive, it gathers completions for 250 ms, and has 100 slots, as BullMQ does. This package has its default options.
 - At everyday rates and at saturation, each process first warms up with ${rounded(warmUpOrders)} orders. Several processes share that number, and the machine's cores.
 - Absolute figures vary between runs, and more between machines. Compare within a row, and measure your own machine with \`npm run bench\` in a
-  clone of the repository. \`--help\` lists further parts, such as imports, RabbitMQ, and the dashboard during an outage. [The bench's README](../test/bench/README.md) has its limits and aims.
+  clone of the repository. \`--help\` lists further parts, such as imports, RabbitMQ, and the dashboard during an outage. [The bench's README](../../test/bench/README.md) has its limits and aims.
 
 ${environment(result)}
 `;

@@ -37,7 +37,7 @@ const retentions = [
 const gigabytes = (bytesPerJob: number, digits: number): string =>
   `${((bytesPerJob * jobsPerDay) / 1e9).toFixed(digits)} GB`;
 
-/** The table of disk space in docs/sizing.md, with its head. */
+/** The table of disk space in docs/operations/sizing.md, with its head. */
 export function diskCells(result: Result): string[][] {
   const sizes = [bytesOnDisk(result, 'handlers'), bytesOnDisk(result, 'webhooks')];
   const rows = retentions.map(({ label, succeeded, events, keep }) => [
@@ -49,7 +49,7 @@ export function diskCells(result: Result): string[][] {
   return [['Retention', 'A million jobs a day', 'A million webhooks a day'], ...rows];
 }
 
-/** The table of WAL in docs/sizing.md, with its head. */
+/** The table of WAL in docs/operations/sizing.md, with its head. */
 export function walCells({ measured }: Result): string[][] {
   const walOf = (work: Work['kind'], contender: string): string =>
     gigabytes(mediansIn(measured)(wholeLife(work), contender, 'WAL'), 1);

@@ -12,7 +12,7 @@ const docs = join(__dirname, '../../../../../docs');
  * @returns The written files
  */
 export function writeDocs(result: Result): string[] {
-  const files = [join(docs, 'performance.md'), join(docs, 'performance/result.json')] as const;
+  const files = [join(docs, 'reference/benchmarks.md'), join(docs, 'performance/result.json')] as const;
   writeFileSync(files[0], page(result));
   writeFileSync(files[1], JSON.stringify(result));
   const root = join(docs, '..');

@@ -16,7 +16,7 @@ import { ExportsController } from './exports.controller';
 import { importAsked, Imports } from './imports';
 import { OrderFiles } from './order-files';
 
-const page = readFileSync(join(__dirname, '../../../docs/long-jobs.md'), 'utf8');
+const page = readFileSync(join(__dirname, '../../../docs/handlers/long-jobs.md'), 'utf8');
 const stage = useStage();
 
 async function start(options: TestOptions = { imports: [DeliveriesTestingModule] }) {

@@ -13,9 +13,9 @@ import { until } from '../../support/until';
 import { askForImport, callOff, failedRowsOf, followImport } from './calls';
 import { ContactImports, importAsked } from './contact-imports';
 
-// Runs the examples of docs/progress.md.
+// Runs the examples of docs/handlers/progress.md.
 
-const page = readFileSync(join(__dirname, '../../../docs/progress.md'), 'utf8');
+const page = readFileSync(join(__dirname, '../../../docs/handlers/progress.md'), 'utf8');
 const stage = useApplications();
 const by = { actor: 'ada' };
 const rowHandler = { channel: 'handlers', lane: 'import-row' };

@@ -6,9 +6,9 @@ import { useApplications } from '../../handlers/subscriptions/support';
 import { handlerOf } from '../../handlers/support';
 import { CustomerReports, reportDue } from './customer-reports';
 
-// Runs the example "Schedules that customers choose" of docs/schedules.md.
+// Runs the example "Schedules that customers choose" of docs/handlers/schedules.md.
 
-const page = readFileSync(join(__dirname, '../../../docs/schedules.md'), 'utf8');
+const page = readFileSync(join(__dirname, '../../../docs/handlers/schedules.md'), 'utf8');
 const stage = useApplications();
 const year = new Date().getUTCFullYear() + 1;
 const hourMs = 3_600_000;

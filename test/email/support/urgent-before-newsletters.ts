@@ -12,7 +12,7 @@ import { reply, startRelay } from './relay';
 const issued = deliveryEvent<string>('newsletter_issued');
 const forgot = deliveryEvent<string>('password_forgotten');
 
-/** Twice the default number of slots, as in docs/guarantees.md. */
+/** Twice the default number of slots, as in docs/reference/guarantees.md. */
 const maxPassing = 2 * 20;
 const resetAddress = 'forgetful@example.com';
 const timeoutMs = 300_000;

@@ -21,7 +21,7 @@ const prepared = () =>
   until('the backlog is prepared', async () => (await stage.rows(`channel = 'handlers.incoming'`)).length === 0);
 
 async function follow(heading: string): Promise<void> {
-  for (const args of commandsIn('several-applications.md', heading)) {
+  for (const args of commandsIn('handlers/several-applications.md', heading)) {
     expect(await command(stage.database.url, args)).toMatchObject({ code: 0 });
   }
 }
@@ -96,7 +96,7 @@ describe('replacing a handler', () => {
 
     await renamed.close();
     await record(api, paid('6'));
-    const [, wasHandled] = /```sql(.*?)```/s.exec(sectionOf('several-applications.md', 'Undo a rename'))!;
+    const [, wasHandled] = /```sql(.*?)```/s.exec(sectionOf('handlers/several-applications.md', 'Undo a rename'))!;
     const guarded = handlerOf(orderPaid, { name: 'points', ...options }, async ({ orderId }, { delivery }) => {
       const rows = await stage.database.query(wasHandled!, [delivery.eventId]);
       return rows.length > 0 ? skipped('already_handled') : void ran.push(orderId);

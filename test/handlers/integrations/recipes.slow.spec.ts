@@ -11,7 +11,7 @@ import { hostDatabase, startApp } from '../../support/deliveries-app';
 import { until } from '../../support/until';
 import { once } from './support';
 
-// Runs the code that docs/integrations.md shows.
+// Runs the code that docs/handlers/integrations.md shows.
 
 const stage = useStage();
 const start = async (metadata: ModuleMetadata) => ({

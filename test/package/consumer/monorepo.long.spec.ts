@@ -13,7 +13,7 @@ import { packPackage, root } from './support/tarball';
 
 // Builds the code blocks of the guide as a Nest monorepo, against the packed library.
 
-const guide = readFileSync(join(root, 'docs/several-applications.md'), 'utf8');
+const guide = readFileSync(join(root, 'docs/handlers/several-applications.md'), 'utf8');
 const blockWith = (text: string) =>
   [...guide.matchAll(/^```ts\n(.*?)^```$/gms)].find(([, code]) => code!.includes(text))![1];
 

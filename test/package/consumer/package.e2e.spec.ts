@@ -41,7 +41,7 @@ describe('the tarball', () => {
     const groups: [string, RegExp][] = [
       [
         'documentation',
-        /^(README|CHANGELOG|CONTRIBUTING|SECURITY)\.md$|^LICENSE$|^docs\/(generated\/|observability\/)?[a-z-]+\.md$/i,
+        /^(README|CHANGELOG|CONTRIBUTING|SECURITY)\.md$|^LICENSE$|^docs\/((start|handlers|channels|webhooks|operations|reference|generated|observability)\/)?[a-z-]+\.md$/i,
       ],
       ['manifest', /^package\.json$/],
       ['command', /^libs\/commands\/bin\.js$/],
@@ -158,8 +158,8 @@ test('the peer ranges are those that were tested', () => {
   expect(packageJson.peerDependencies).toEqual(testedPeers);
 });
 
-describe('docs/dependencies.md', () => {
-  const page = readFileSync(join(root, 'docs/dependencies.md'), 'utf8');
+describe('docs/reference/dependencies.md', () => {
+  const page = readFileSync(join(root, 'docs/reference/dependencies.md'), 'utf8');
   const { dependencies, peerDependencies, peerDependenciesMeta } = packageJson;
   const rows = (marker: string): string[][] =>
     page

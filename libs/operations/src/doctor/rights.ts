@@ -2,7 +2,7 @@ import type { OwnDatabase } from '../../../queue/src';
 
 const fullAccess = 'SELECT, INSERT, UPDATE, DELETE';
 
-/** The privileges that a sending process needs on each table. A test compares them with docs/rights.md. */
+/** The privileges that a sending process needs on each table. A test compares them with docs/operations/rights.md. */
 export const neededRights: Readonly<Record<string, string>> = {
   schema_migrations: 'SELECT',
   deliveries: fullAccess,

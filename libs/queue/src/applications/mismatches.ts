@@ -318,7 +318,7 @@ function describeRename({
       `waiting deliveries stay with ${quotedOldName}${isSubscribed ? ', and both get every event, even while one is stopped' : ''}.`,
     action: isUndone
       ? `Keep ${quotedNewNames}, which is the earlier name. To retire ${quotedOldName}, ${retireAdvice}`
-      : `${repeatWarning}To go back to ${quotedOldName} safely, follow docs/several-applications.md#undo-a-rename. If ${quotedOldName} is meant to end, ${retireAdvice}`,
+      : `${repeatWarning}To go back to ${quotedOldName} safely, follow docs/handlers/several-applications.md#undo-a-rename. If ${quotedOldName} is meant to end, ${retireAdvice}`,
     since: epochSecondsToDate(since),
     channel,
     handler: oldName,

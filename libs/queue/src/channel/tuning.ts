@@ -17,8 +17,8 @@ export interface Tuning {
   /** Whether the channel's `deliveries` never returns a draft, so that `record` needn't call it. */
   readonly ignoresEvents?: boolean;
   /**
-   * How long the success of a first attempt may wait for others before it is written, in ms. `docs/guarantees.md`
-   * promises the limits.
+   * How long the success of a first attempt may wait for others before it is written, in ms.
+   * `docs/reference/guarantees.md` promises the limits.
    */
   readonly successBatchWaitMs?: number;
   /**

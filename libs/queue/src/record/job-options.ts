@@ -4,7 +4,7 @@ const retryAdvice =
   "Write retry: { first: '5s', max: '1h' }, or a list such as retry: ['5s', '1m'], in @DeliveryHandler";
 const delayAdvice = 'Write delay or notBefore in @DeliveryHandler';
 const latestOnlyAdvice = 'To keep one waiting job per key, write latestOnly: (event) => event.id in @DeliveryHandler';
-const oncePerIdAdvice = `${latestOnlyAdvice}. To run once per id, see docs/moving.md#add-a-job-once-per-id`;
+const oncePerIdAdvice = `${latestOnlyAdvice}. To run once per id, see docs/start/from-another-queue.md#add-a-job-once-per-id`;
 const retentionAdvice = 'Set retention in the options of DeliveriesModule';
 const scheduleAdvice = "Pass scheduled('0 6 * * *') to @DeliveryHandler instead of an event";
 const scheduleOptionAdvice =

@@ -18,7 +18,7 @@ type Counts = EventProgress<(typeof steps)[number]>['counts'];
 const stage = useApplications();
 const roundTimeoutMs = 150_000;
 
-/** Creates a role with the grants of a block in docs/rights.md, and returns its URL. */
+/** Creates a role with the grants of a block in docs/operations/rights.md, and returns its URL. */
 async function roleUrl(marker: string, documentedName: string): Promise<string> {
   const { database } = stage;
   const role = `${documentedName}_${randomBytes(4).toString('hex')}`;
@@ -107,7 +107,7 @@ async function expectOneLastStep(importId: number, fault: Fault): Promise<void> 
   expect(notesOf('picture') + notesOf('address')).toBeGreaterThanOrEqual(recordingRows);
 }
 
-/** Each round runs one import for each fault. All processes have the roles of docs/rights.md. */
+/** Each round runs one import for each fault. All processes have the roles of docs/operations/rights.md. */
 export async function runImports({ rounds, isPooled }: { rounds: number; isPooled: boolean }): Promise<void> {
   const { database } = stage;
   await database.query('CREATE TABLE notes (import_id integer, step text, counts jsonb, at timestamptz)');

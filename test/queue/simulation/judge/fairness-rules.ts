@@ -1,4 +1,4 @@
-// Rules about who goes first. See "Turns" in docs/guarantees.md.
+// Rules about who goes first. See "Turns" in docs/reference/guarantees.md.
 import type { Rule } from './judge';
 import { type Job, type Lane, type Ledger, queueOf } from './ledger';
 

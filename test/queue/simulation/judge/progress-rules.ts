@@ -38,7 +38,10 @@ function usageOf(ledger: Ledger, lane: Lane, process: Process) {
   };
 }
 
-/** Whether some worker could start one more job, by limits that are far below the shares of docs/lanes.md. */
+/**
+ * Whether some worker could start one more job, by limits that are far below the shares of
+ * docs/reference/guarantees.md.
+ */
 function hasAmpleRoom(ledger: Ledger, lane: Lane): boolean {
   return ledger.workersOf(lane).some((process) => {
     const { ofLane, ofChannel, ofCustomer, freeTransactions } = usageOf(ledger, lane, process);

@@ -42,8 +42,8 @@ interface Entry {
 }
 
 /**
- * Counts how often each waiting delivery is overtaken, and compares that with the bound in `docs/guarantees.md`. It
- * checks at every start, so it also finds what never starts.
+ * Counts how often each waiting delivery is overtaken, and compares that with the bound in
+ * `docs/reference/guarantees.md`. It checks at every start, so it also finds what never starts.
  */
 export class Ledger {
   readonly violations: Violation[] = [];

@@ -34,7 +34,7 @@ export interface Explanation {
   readonly details: Line;
 }
 
-/** Says what is wrong in a short headline, with details. Each headline is quoted in `docs/runbooks.md`. */
+/** Says what is wrong in a short headline, with details. Each headline is quoted in `docs/operations/runbooks.md`. */
 export function explain(situation: Situation): Explanation {
   const [headline, details] = phraseWithAdvice(situation);
   return { headline: mergeTexts(headline), details: mergeTexts(details) };
