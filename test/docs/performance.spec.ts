@@ -5,6 +5,7 @@ import { besideCareful } from '../bench/parts/careful';
 import { flatOut } from '../bench/parts/whole-way';
 import { page } from '../bench/report/page';
 import type { Result } from '../bench/report/result';
+import { resultsPage } from '../bench/report/results-page';
 import { textReport } from '../bench/report/text-report';
 
 const read = (name: string): string => readFileSync(resolve(__dirname, '../../docs', name), 'utf8');
@@ -15,6 +16,10 @@ const words = (text: string): string => text.replaceAll(/-{3,}/g, '---').replace
 
 test('the performance page matches the benchmark results', () => {
   expect(words(read('reference/benchmarks.md'))).toBe(words(page(result)));
+});
+
+test('the page of further results matches the benchmark results', () => {
+  expect(words(read('../test/bench/results.md'))).toBe(words(resultsPage(result)));
 });
 
 /** @param rounds by contender */
@@ -58,7 +63,7 @@ test.each([
     ...['CPU of both', 'p50'].flatMap((figure) => measuredAs(besideCareful(20), figure, rounds, 'careful')),
     ...measuredAs(besideCareful(20), 'cores of others', { ours: [load] }, 'careful'),
   ];
-  const text = page({ ...result, measured });
+  const text = resultsPage({ ...result, measured });
   expect(text).toContain('| 20 per second: CPU time | 0.75× (0.70–0.80) | 1.00× (0.90–1.10) |');
   expect(text.includes('| 20 per second: median delay |')).toBe(hasDelays);
 });

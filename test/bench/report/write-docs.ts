@@ -1,21 +1,27 @@
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
-import { join, relative } from 'node:path';
+import { join } from 'node:path';
 import { page } from './page';
 import type { Result } from './result';
+import { resultsPage } from './results-page';
 
-const docs = join(__dirname, '../../../../../docs');
+const root = join(__dirname, '../../../../..');
 
 /**
- * Writes the page and the result that it is made from; a test renders it again.
+ * Writes both pages and the result that they are made from; a test renders them again.
  *
  * @returns The written files
  */
 export function writeDocs(result: Result): string[] {
-  const files = [join(docs, 'reference/benchmarks.md'), join(docs, 'performance/result.json')] as const;
-  writeFileSync(files[0], page(result));
-  writeFileSync(files[1], JSON.stringify(result));
-  const root = join(docs, '..');
+  const contents = {
+    'docs/reference/benchmarks.md': page(result),
+    'test/bench/results.md': resultsPage(result),
+    'docs/performance/result.json': JSON.stringify(result),
+  };
+  for (const [file, text] of Object.entries(contents)) {
+    writeFileSync(join(root, file), text);
+  }
+  const files = Object.keys(contents);
   execFileSync('npm', ['run', '--silent', 'format', ...files], { cwd: root });
-  return files.map((file) => relative(root, file));
+  return files;
 }
