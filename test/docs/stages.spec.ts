@@ -1,16 +1,22 @@
+import { randomBytes } from 'node:crypto';
+import { MailerModule } from '@nestjs-modules/mailer';
 import { type INestApplicationContext, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { DeliveriesModule, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
+import { EmailModule } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
+import { Webhooks } from 'nest-deliveries/webhooks';
+import { DataSource } from 'typeorm';
 import { hostDatabase, startApp } from '../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
 import { Newsletter, Service } from './existing-application/listeners';
 import { safeForScripts, SignUps, WelcomeCredits } from './existing-application/stages';
 import { announce, Sales } from './fragments/readme';
-import { Partners } from './fragments/readme-channel';
+import { Customers, type eventTypes, publishPayment, Receipts, webhookImports } from './fragments/readme-senders';
 
-// Runs the first and the last stage of the README and docs/start/existing-application.md, and the README's channel.
+// Runs the first and the last stage of the README and docs/start/existing-application.md, and the README's email
+// and webhook.
 
 let database: TestDatabase;
 const apps: INestApplicationContext[] = [];
@@ -21,7 +27,7 @@ beforeEach(async () => {
 
 afterEach(async () => {
   delete process.env.RECORD_ONLY;
-  jest.restoreAllMocks();
+  delete process.env.WEBHOOK_KEYS;
   for (const app of apps.splice(0)) await app.close();
   await database.drop();
 });
@@ -78,21 +84,40 @@ test('the transactional handlers write once, although their first commit fails',
   expect(await database.query('TABLE sales')).toEqual([{ order_id: 'ord_1', attempt: 2 }]);
 });
 
-test('the channel retries only the partner that has failed', async () => {
-  const request = jest.spyOn(globalThis, 'fetch').mockImplementation(async () => new Response());
-  request.mockResolvedValueOnce(new Response(null, { status: 503 }));
+test('the email handler sends its receipt through the mailer', async () => {
+  const send = jest.fn((mail: { data: object }, done: (error: null, info: object) => void) => done(null, mail.data));
   const app = await startApp({
-    imports: [hostDatabase(database.url), DeliveriesModule.forRoot(), DeliveriesTestingModule],
-    providers: [Partners],
+    imports: [
+      hostDatabase(database.url),
+      DeliveriesModule.forRoot(),
+      DeliveriesTestingModule,
+      EmailModule.forRoot(),
+      MailerModule.forRoot({ transport: { name: 'test', version: '1', send }, defaults: { from: 'hi@shop.example' } }),
+    ],
+    providers: [Receipts, { provide: Customers, useValue: { addressFor: async () => 'ada@example.com' } }],
   });
   apps.push(app);
 
   await announce(app.get(DeliveryRecorder), 'ord_1');
   await app.get(DeliveriesTester).settled();
 
-  const [first, second, ...retries] = request.mock.calls.map(([url]) => url);
-  expect(new Set([first, second])).toEqual(
-    new Set(['https://acme.example/orders/ord_1', 'https://globex.example/orders/ord_1']),
-  );
-  expect(retries).toEqual([first]);
+  expect(send.mock.calls.map(([mail]) => mail.data)).toMatchObject([
+    { to: 'ada@example.com', template: 'receipt', context: { orderId: 'ord_1' } },
+  ]);
+});
+
+test("the webhook is recorded for its customer's endpoint", async () => {
+  process.env.WEBHOOK_KEYS = `2026-09:${randomBytes(32).toString('base64')}`;
+  // Without workers, nothing is sent to the endpoint.
+  const app = await startApp({
+    imports: [hostDatabase(database.url), DeliveriesModule.forRoot(), DeliveriesTestingModule, ...webhookImports()],
+  });
+  apps.push(app);
+  const webhooks = app.get<Webhooks<typeof eventTypes>>(Webhooks);
+  await webhooks.of('ada').create({ url: 'https://customer.example/hooks', eventTypes: ['order.paid'] });
+
+  await app.get(DataSource).transaction((tx) => publishPayment(webhooks, tx, 'ada', 'ord_1'));
+
+  const { items } = await webhooks.of('ada').messages();
+  expect(items).toMatchObject([{ type: 'order.paid' }]);
 });
