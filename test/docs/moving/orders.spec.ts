@@ -6,7 +6,7 @@ import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { InvoiceFiles, InvoiceProcessor, orderPlaced } from './invoice.processor';
 import { Orders } from './orders';
 
-// Runs the first example of docs/start/from-another-queue.md, which also shows the first of these tests.
+// Runs the first example of docs/start/from-another-queue.md.
 
 const stage = useStage();
 
