@@ -44,14 +44,6 @@ export class OrderList {
 DeliveriesModule.forRoot({ handlers: { sendTimeout: '30s', maxAge: '7d', concurrency: 50 } });
 
 export class Shipping {
-  @DeliveryHandler(orderPaid, { name: 'export', sendTimeout: '1h' })
-  async exportPages({ orderId }: PayloadOf<typeof orderPaid>, { signal }: Handling) {
-    for (let page = 1; page <= 300; page += 1) {
-      signal.throwIfAborted();
-      await fetch(`https://archive.example/orders/${orderId}/pages/${page}`, { method: 'PUT', signal });
-    }
-  }
-
   @DeliveryHandler(orderPaid, { name: 'shipping' })
   async ship({ orderId }: PayloadOf<typeof orderPaid>) {
     const { ok, status } = await fetch(`https://warehouse.example/shipments/${orderId}`, { method: 'PUT' });
