@@ -13,7 +13,11 @@ rmSync(site, { recursive: true, force: true });
 mkdirSync(join(site, 'public'), { recursive: true });
 
 /** Pages outside `docs/` that are part of the site. */
-const others = { 'CHANGELOG.md': 'changelog.md', 'SECURITY.md': 'security.md' };
+const others = {
+  'CHANGELOG.md': 'changelog.md',
+  'UPGRADING-OLDER.md': 'upgrading-older.md',
+  'SECURITY.md': 'security.md',
+};
 
 /** Links to other files of the repository lead there, or become plain text as long as package.json has no repository. */
 const withLinks = (text, file) =>
