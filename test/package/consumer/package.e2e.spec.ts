@@ -43,6 +43,7 @@ describe('the tarball', () => {
         'documentation',
         /^(README|CHANGELOG|CONTRIBUTING|SECURITY)\.md$|^LICENSE$|^docs\/((start|handlers|channels|webhooks|operations|reference|generated|observability)\/)?[a-z-]+\.md$/i,
       ],
+      ['rare cases that the manual links to', /^(libs\/[a-z/-]+|migrations)\/README\.md$/],
       ['manifest', /^package\.json$/],
       ['command', /^libs\/commands\/bin\.js$/],
       [
