@@ -16,6 +16,7 @@ const isGuard = (guard: unknown): boolean =>
 
 /** Valid values of the option `path`: plain URL segments separated by slashes. */
 const pathPattern = /^\/?[A-Za-z0-9._~-]+(\/[A-Za-z0-9._~-]+)*\/?$/;
+/** An example of the option `decorators`, for error messages. */
 const decoratorsExample = 'decorators: [Roles(Role.Admin)]';
 
 /** The schema of the option `admin`, which validates it and supplies defaults. */

@@ -19,6 +19,7 @@ const replacedBy = (route: string): MethodDecorator => ApiOperation({ deprecated
 /** The routes of the JSON API that only programs written for 0.1.0 need. */
 export abstract class DeprecatedApiRoutes {
   protected abstract readonly operations: DeliveryOperations;
+  /** Identifies the operator behind a request, and says whether they may see payloads. */
   protected abstract readonly operators: Operators;
 
   /** @deprecated Use `GET channels`. */
@@ -63,6 +64,7 @@ export abstract class DeprecatedApiRoutes {
 
 /** Redirects from the dashboard's addresses in 0.1.0, which bookmarks and alerts may still have. */
 export abstract class DeprecatedPages {
+  /** Sends the HTTP response for a dashboard page. */
   protected abstract readonly responder: DashboardResponder;
 
   @Get('overview')

@@ -94,6 +94,7 @@ export function optional<T>(
  */
 @Injectable()
 export class StandaloneSchema implements OnApplicationShutdown {
+  /** The connection for the migration, which is opened on first use. */
   private database: OwnDatabase | undefined;
 
   constructor(

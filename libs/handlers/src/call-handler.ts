@@ -93,6 +93,7 @@ function lastValueOf(results: Observable<unknown>, attempt: Attempt): Promise<un
  * expensive.
  */
 class HandlerCall implements Handling<unknown> {
+  /** The number of the current attempt. */
   readonly attempt: number;
   /** The attempt in progress, which provides the abort signal. */
   readonly #running: Attempt;

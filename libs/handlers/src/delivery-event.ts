@@ -55,7 +55,7 @@ export interface TypedEvent<Payload> extends Handled<Stored<Payload>> {
  *
  * @param type stored with each event: 1 to 200 characters
  * @param options a number is ignored: it is the index in `names.map(deliveryEvent)`
- * @param options.subject returns what an event is about. Operators search for it, and see its story
+ * @param options.subject returns what an event is about. Operators search for it, and see its story (timeline)
  * @throws HandlerDefinitionError
  */
 export function deliveryEvent<Payload = void>(

@@ -125,7 +125,7 @@ export class HandlerRunner {
 
   /**
    * Logs what a handler or `handlers.around` threw. The log has the details, since by default the tables keep only the
-   * error's class and place.
+   * error's class and place in the code.
    */
   private logError({ handler, delivery, attempt, timeout }: HandlerRun, error: unknown, isFromAround = false): void {
     const { name, transactional } = handler;

@@ -31,6 +31,7 @@ interface Waiter {
 export class TransactionLimit implements StartLimit {
   /** When each open transaction began, oldest first. */
   private readonly open = new Map<Delivery, number>();
+  /** The attempts that wait until they may open a transaction. */
   private readonly waiting = new Set<Waiter>();
   /** The handlers whose last transaction was slow. */
   private readonly slowHandlers = new Set<string>();

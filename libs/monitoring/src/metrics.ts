@@ -40,6 +40,7 @@ class SharedMetric {
   readonly sources = new Map<MetricsSource, MetricDefinition>();
   readonly help: string;
   readonly type: MetricDefinition['type'];
+  /** How the values of several sources are merged: by their sum or their maximum. */
   readonly aggregator: MetricDefinition['aggregator'];
   private readonly combine: MetricDefinition['combine'];
 
@@ -134,6 +135,7 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
   /** The prom-client registry that holds the metrics, or `undefined` if metrics are off. */
   readonly registry: PromClient.Registry | undefined;
   private readonly prefix: string;
+  /** This module's services, from which the metrics read their values. */
   private readonly source: MetricsSource;
 
   constructor(

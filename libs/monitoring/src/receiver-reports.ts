@@ -63,6 +63,7 @@ interface Batch {
 @Injectable()
 export class ReceiverReports implements SendSubscriber {
   private readonly logger = new DeliveriesLogger();
+  /** The outcomes of this process's attempts that have not been written yet. */
   private readonly tally = new ReceiverTally();
   private readonly statements: Record<'merge' | 'count' | 'failing' | 'due', string>;
   private readonly loop = new Loop(() => this.writeDue());

@@ -154,6 +154,7 @@ function handlerCount({ handlers }: ChannelCount, name: string): AttemptCount {
   return count;
 }
 
+/** Creates the report of a receiver for which no attempt has been counted yet. */
 const emptyReport = (channel: string, lane: string, deliveryId: string): ReceiverReport => ({
   channel,
   lane,

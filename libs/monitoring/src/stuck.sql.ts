@@ -203,7 +203,7 @@ const receiversSql = (schema: string): string => `
 
 /**
  * A query that numbers the stuck deliveries with the same receiver, handler and error, from the newest, to cut them
- * into slices.
+ * into slices (runs of such deliveries).
  */
 const numberedSql = `
   SELECT d.*,
@@ -244,7 +244,11 @@ const attemptStartSql = (schema: string, order: 'ASC' | 'DESC'): string => `(
    ORDER BY a.number ${order}
    LIMIT 1)`;
 
-/** A query that adds the time of the first attempt to the slices that are older than their receiver's last success. */
+/**
+ * A query that adds the time of the first attempt to each slice (a run of similar stuck deliveries) that is older than
+ * its receiver's last success. That time shows whether later deliveries have overtaken the slice, and whether it failed
+ * only during an outage.
+ */
 const examinedSql = (schema: string): string => `
   SELECT d.*,
          CASE WHEN d.is_older
@@ -262,15 +266,17 @@ const failedOnlyInOutage = (schema: string): string => `(
      AND o.until >= ${attemptStartSql(schema, 'DESC')}
    LIMIT 1) IS TRUE`;
 
-/** SQL aggregate: the number of stuck deliveries in the slices that match a condition. */
+/** SQL aggregate: the number of stuck deliveries in the slices (runs of similar ones) that match a condition. */
 const countWhereSql = (condition: string): string => `coalesce(sum(d.count) FILTER (WHERE ${condition}), 0)::integer`;
 
 /**
  * A query for the stuck deliveries, as rows of {@link StuckRow}. A delivery is stuck if it has waited for a minute, its
  * last attempt failed, and it has failed three times, was rejected for its content, or blocks others. Other successes
  * at its receiver don't matter. With `latestOnly`, it inherits the failures of the deliveries that it replaced.
- * `isLeftover` and `overtaken` need attempts, so among many deliveries they are estimated from one of each slice. $1
- * channels
+ * `isLeftover` and `overtaken` need attempts, so among many deliveries they are estimated from one of each slice (a run
+ * of similar ones).
+ *
+ * $1 channels
  */
 export const stuckSql = (schema: string): string => `
 SELECT s.*, ${isPaused(schema, 's')} AS "isPaused"

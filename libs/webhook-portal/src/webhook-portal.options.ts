@@ -163,6 +163,7 @@ export const webhookPortalOptions: typeof late & typeof early = { ...late, ...ea
 /** Options of `WebhookPortalModule.forRoot`. */
 export interface WebhookPortalOptions extends LatePortalOptions, EarlyPortalOptions {}
 
+/** The validated portal options that must be known when the module is defined, before a factory has run. */
 export type ResolvedEarlyOptions = Resolved<typeof early>;
 export type ResolvedPortalOptions = Resolved<typeof late>;
 

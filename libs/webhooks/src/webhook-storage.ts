@@ -33,8 +33,10 @@ type ResealableRow = EndpointRow & { readonly namespace: string; readonly name: 
  */
 type Reseal = (keyring: WebhookKeyring, row: ResealableRow) => string;
 
+/** Decrypts an endpoint's stored settings, and encrypts them again with the keyring's current key. */
 const resealEndpoint: Reseal = (keyring, row) => sealContent(keyring, row, openContent(keyring, row));
 
+/** Decrypts the control record of an outbox's namespace, and encrypts it again with the keyring's current key. */
 const resealNamespace: Reseal = (keyring, { namespace, seal }) =>
   JSON.stringify(
     keyring.seal(controlEncryptionContext(namespace), keyring.open(controlEncryptionContext(namespace), seal)),

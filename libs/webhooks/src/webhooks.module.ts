@@ -58,6 +58,7 @@ type LateOptions = Omit<WebhooksOptions, keyof EarlyOptions>;
  */
 @Module({})
 export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnApplicationShutdown {
+  /** Serves the HTTP routes on which the inbox receives webhooks. */
   @Inject(InboxRoutes) private readonly routes!: InboxRoutes;
 
   constructor(

@@ -75,6 +75,7 @@ export class DeliverySummaryModel implements DeliverySummary {
   @ApiProperty(nullableStringSchema) orderingKey: string | null;
   @ApiProperty({ enum: deliveryStatuses }) status: DeliveryStatus;
   @ApiProperty({ enum: pendingStates, nullable: true }) state?: PendingState | null;
+  /** Whether the delivery is being sent. It stays true after its worker has crashed, until another one claims it. */
   @ApiProperty({ type: Boolean }) inFlight: boolean;
   @ApiProperty({ type: Number }) attempts: number;
   @ApiProperty({ ...nullableStringSchema, description: 'A status code or error code, never text from a receiver' })
@@ -82,15 +83,22 @@ export class DeliverySummaryModel implements DeliverySummary {
   @ApiProperty(dateTimeSchema) createdAt: Date;
   @ApiProperty({ ...dateTimeSchema, description: 'When a worker may claim it. The claim does not change this time' })
   dueAt: Date;
+  /** When an operator last retried the delivery or restarted its age. Automatic retries don't set it. */
   @ApiProperty(nullableDateTimeSchema) retriedAt: Date | null;
+  /** When the delivery succeeded, failed or was cancelled; null while it is pending. */
   @ApiProperty(nullableDateTimeSchema) settledAt: Date | null;
   @ApiProperty(nullableDateTimeSchema) deadline: Date | null;
   @ApiProperty({ ...nullableDateTimeSchema, description: 'Of the running attempt, or the last run of a handler' })
   startedAt?: Date | null;
+  /** How long the delivery had been due at `startedAt`. */
   @ApiProperty({ type: Number, nullable: true }) waitedMs?: number | null;
+  /** How long the run that began at `startedAt` took; null while it lasts. */
   @ApiProperty({ type: Number, nullable: true }) durationMs?: number | null;
+  /** The host and process id of the worker of that run. */
   @ApiProperty({ ...nullableStringSchema, example: 'worker-1:42' }) process?: string | null;
+  /** The kind of message, as its channel describes it, or else the type of its event. */
   @ApiProperty({ ...nullableStringSchema, example: 'order.paid' }) title?: string | null;
+  /** What the delivery is about, such as the id of an order. */
   @ApiProperty({ ...nullableStringSchema, example: 'ord_123' }) subject?: string | null;
   @ApiProperty(nullableStringSchema) customer?: string | null;
   @ApiProperty({ type: String }) receiverName?: string;
@@ -188,15 +196,19 @@ export class DeliveryDetailModel extends DeliverySummaryModel implements Deliver
   @ApiProperty({ type: Boolean, description: 'Whether you may see payloads and recipients' }) payloadShown: boolean;
   @ApiProperty(hideableJsonSchema) payload: unknown;
   @ApiProperty(hideableJsonSchema) recipient: unknown;
+  /** The last value that the delivery's handler passed to `setOutput`. */
   @ApiProperty(hideableJsonSchema) output?: unknown;
   @ApiProperty({ type: Number, required: false, description: 'From 1 (first) to 10, if its handler has that option' })
   priority?: number;
   @ApiProperty({ type: Number }) crashes: number;
   @ApiProperty(nullableDateTimeSchema) leaseExpiresAt: Date | null;
+  /** All attempts except successful sends, oldest first. */
   @ApiProperty({ type: [AttemptModel] }) attemptRows: readonly AttemptModel[];
   @ApiProperty({ type: EventModel, nullable: true }) event: EventModel | null;
+  /** The audit events of what operators did to the delivery, oldest first. */
   @ApiProperty({ type: [EventModel] }) operations: readonly EventModel[];
   @ApiProperty({ type: BlockerModel, nullable: true }) blockedBy: BlockerModel | null;
+  /** What is sent, if the channel shows that instead of the payload, such as the body of a webhook. */
   @ApiProperty(hideableJsonSchema) content?: unknown;
   @ApiProperty({
     type: Object,
@@ -230,6 +242,7 @@ export class RetriedModel implements RetriedDelivery {
 
 /** The response to cancelling a delivery, with the state that it had before. */
 export class CancelledModel implements CancelledDelivery {
+  /** The delivery's status before it was cancelled. */
   @ApiProperty({ enum: deliveryStatuses }) was: DeliveryStatus;
   @ApiProperty({ type: Boolean }) wasInFlight: boolean;
 }
@@ -244,6 +257,7 @@ export class PauseModel implements PauseView {
   @ApiProperty(nullableDateTimeSchema) until: Date | null;
 }
 
+/** The response to pausing a channel or a receiver. */
 export class PauseResultModel extends PauseModel implements PauseResult {
   @ApiProperty({ type: String, required: false }) receiverName?: string;
   @ApiProperty({ type: String, required: false, description: 'No such receiver is known' }) warning?: string;
@@ -261,10 +275,12 @@ export class BacklogModel implements Backlog {
 /** The state of a channel: its pauses, counts of deliveries and backlog. */
 export class ChannelModel implements ChannelState {
   @ApiProperty({ type: String }) channel: string;
+  /** Whether this process has the channel. Deliveries of other channels wait for a process that has them. */
   @ApiProperty({ type: Boolean }) known: boolean;
   @ApiProperty({ type: [PauseModel] }) pauses: readonly PauseModel[];
   @ApiProperty({ type: Number }) pausedLanes: number;
   @ApiProperty({ type: Number, description: 'In the last hour' }) delivered: number;
+  /** The number of waiting messages, without those scheduled for later. */
   @ApiProperty({ type: Number }) waiting: number;
   @ApiProperty({ type: Number }) scheduled: number;
   @ApiProperty(nullableDateTimeSchema) oldestWaitingSince: Date | null;
@@ -283,6 +299,7 @@ export class ReceiverModel extends ReceiverNameModel implements ReceiverHealth {
   refuses: boolean;
   @ApiProperty(nullableDateTimeSchema) lastSuccessAt: Date | null;
   @ApiProperty(nullableDateTimeSchema) lastFailureAt: Date | null;
+  /** The number of waiting messages, without those scheduled for later. */
   @ApiProperty({ type: Number }) waiting: number;
   @ApiProperty({ type: Number }) failed: number;
   @ApiProperty(nullableDateTimeSchema) oldestWaitingSince: Date | null;
@@ -293,6 +310,7 @@ export class ReceiverModel extends ReceiverNameModel implements ReceiverHealth {
 /** A part of a total, such as 3 failing receivers of 20. */
 class CountOfModel {
   @ApiProperty({ type: Number }) count: number;
+  /** The total of which `count` is a part. */
   @ApiProperty({ type: Number }) of: number;
 }
 
@@ -313,8 +331,10 @@ export class ProblemModel implements Omit<Situation, 'further'> {
   @ApiProperty(nullableStringSchema) channel: string | null;
   @ApiProperty({ type: ReceiverNameModel, nullable: true }) receiver: ReceiverNameModel | null;
   @ApiProperty(nullableDateTimeSchema) since: Date | null;
+  /** When the outage, pause or backlog ends. For `receiver_rejects`, it is the time of the last success. */
   @ApiProperty(nullableDateTimeSchema) until: Date | null;
   @ApiProperty(nullableStringSchema) error: string | null;
+  /** Whether all errors since the problem began were the same. */
   @ApiProperty({ type: Boolean }) sameError: boolean;
   @ApiProperty({ type: Number }) waiting: number;
   @ApiProperty({ type: Number }) failed: number;
@@ -340,12 +360,14 @@ export class ProblemModel implements Omit<Situation, 'further'> {
   @ApiProperty({ type: Number, description: 'Failed attempts of a receiver that is down' }) failures?: number;
   @ApiProperty({ ...nullableStringSchema, description: 'Where a handler throws the error' }) place?: string | null;
   @ApiProperty(nullableStringSchema) pausedBy: string | null;
+  /** What is wrong, as a sentence, where the other fields don't tell. */
   @ApiProperty(nullableStringSchema) problem: string | null;
   @ApiProperty(nullableStringSchema) advice: string | null;
   @ApiProperty({ type: Object, nullable: true, description: 'Conditions that select its messages' })
   messages: DeliveryConditions | null;
   @ApiProperty({ type: [String] }) actions: readonly SituationAction[];
   @ApiProperty({ type: Boolean, description: 'Whether there is no other problem' }) isOnly: boolean;
+  /** When the state of the queue was read, by the database's clock. */
   @ApiProperty(dateTimeSchema) at: Date;
 }
 
@@ -363,7 +385,9 @@ export class BucketModel implements ChartBucket {
   @ApiProperty(dateTimeSchema) from: Date;
   @ApiProperty(dateTimeSchema) until: Date;
   @ApiProperty({ type: Number }) succeeded: number;
+  /** The number of attempts that failed and are repeated. */
   @ApiProperty({ type: Number }) retried: number;
+  /** The number of deliveries that failed and are not retried. */
   @ApiProperty({ type: Number }) failed: number;
   @ApiProperty({ type: Number, required: false, description: 'Average duration of an attempt, with `channel`' })
   averageMs?: number;
@@ -374,6 +398,7 @@ export class OutageModel extends ReceiverNameModel implements Outage {
   @ApiProperty(dateTimeSchema) from: Date;
   @ApiProperty(nullableDateTimeSchema) until: Date | null;
   @ApiProperty(nullableStringSchema) error: string | null;
+  /** The number of messages that failed during the outage, and were not retried or cancelled since. */
   @ApiProperty({ type: Number }) failed: number;
 }
 
@@ -396,6 +421,7 @@ export class HitModel {
   @ApiProperty({ type: Object, required: false, description: 'Selects the deliveries' })
   conditions?: DeliveryConditions;
   @ApiProperty({ type: MessageViewModel, required: false }) message?: MessageViewModel;
+  /** The field of the message in which the searched text was found. */
   @ApiProperty({ enum: ['id', 'subject', 'key', 'title', 'customer'], required: false }) matched?: MessageField;
   @ApiProperty({ type: Boolean, required: false, description: 'Of a receiver' }) isExact?: boolean;
   @ApiProperty({ type: Boolean, required: false, description: 'The list of this kind was cut here' }) more?: true;
@@ -429,6 +455,7 @@ export class StoryEntryModel implements StoryEntry {
 
 /** The timeline of a subject, such as an order, across all channels. */
 export class StoryModel implements Story {
+  /** The text that was searched for, such as the id of an order. */
   @ApiProperty({ type: String }) text: string;
   @ApiProperty({ type: [StoryEntryModel], description: 'Oldest first' }) entries: readonly StoryEntryModel[];
   @ApiProperty({ ...nullableStringSchema, description: 'Pass it as `after` for older entries' }) next: string | null;
@@ -456,6 +483,7 @@ export class FailureGroupModel implements FailureGroup {
   @ApiProperty(nullableStringSchema) handler?: string | null;
   @ApiProperty({ type: ReceiverNameModel }) receiver: ReceiverNameModel;
   @ApiProperty({ type: String }) error: string;
+  /** Where in the code the error was thrown. */
   @ApiProperty(nullableStringSchema) place: string | null;
   @ApiProperty(nullableStringSchema) errorClass: string | null;
   @ApiProperty({ type: Number }) retrying: number;
@@ -485,12 +513,15 @@ export class OperationModel implements Operation {
   @ApiProperty({ type: Object }) conditions: DeliveryConditions;
   @ApiProperty({ type: String }) actor: string;
   @ApiProperty({ enum: ['starting', 'trying', 'running', 'done', 'stopped'] }) status: OperationStatus;
+  /** The number of deliveries that matched when the operation began. */
   @ApiProperty({ type: Number }) expected: number;
   @ApiProperty({ type: Number, description: 'Of a cancel: those with an ordering key, which can’t be restored' })
   ordered: number;
+  /** The number of deliveries that the operation has changed so far. */
   @ApiProperty({ type: Number }) done: number;
   @ApiProperty({ type: Number, description: 'Changed in the meantime, and left as they are' }) skipped: number;
   @ApiProperty(dateTimeSchema) startedAt: Date;
+  /** When the operation is planned to end; while it is `starting`, when it begins. */
   @ApiProperty(dateTimeSchema) endsAt: Date;
   @ApiProperty(nullableDateTimeSchema) endedAt: Date | null;
   @ApiProperty(nullableStringSchema) stoppedBy: string | null;
@@ -559,6 +590,7 @@ export class BeginBody {
   @ApiProperty({ type: Boolean, required: false }) restartAgeBehind?: boolean;
 }
 
+/** The request to send one delivery now, which is chosen by its id or by its receiver. */
 export class SendNowBody {
   @ApiProperty({ ...optionalStringSchema, format: 'uuid', description: 'A delivery; or give a receiver' }) id?: string;
   @ApiProperty(optionalStringSchema) channel?: string;

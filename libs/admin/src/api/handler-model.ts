@@ -19,6 +19,7 @@ const optionalStringSchema = { type: String, required: false } as const;
 class ProcessHandlerModel {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String }) name: string;
+  /** The event types that the handler runs on. */
   @ApiProperty({ type: [String] }) types: readonly string[];
   @ApiProperty({ type: Boolean }) subscribed: boolean;
   @ApiProperty({ type: Boolean, description: 'False if the process only records its deliveries' }) runs: boolean;
@@ -30,11 +31,13 @@ export class ProcessModel implements ProcessView {
   @ApiProperty({ type: String }) application: string;
   @ApiProperty({ type: String }) host: string;
   @ApiProperty({ type: Number }) pid: number;
+  /** The version of the application's package. */
   @ApiProperty(nullableStringSchema) version: string | null;
   @ApiProperty(nullableStringSchema) libraryVersion: string | null;
   @ApiProperty(nullableStringSchema) applicationSchema: string | null;
   @ApiProperty({ enum: ['live', 'stopped', 'silent'] }) status: ProcessView['status'];
   @ApiProperty(dateTimeSchema) startedAt: Date;
+  /** When the process last reported its state. */
   @ApiProperty(dateTimeSchema) seenAt: Date;
   @ApiProperty({ type: [String], description: 'The channels that it sends' }) channels: readonly string[];
   @ApiProperty({ type: [ProcessHandlerModel] }) handlers: readonly ProcessHandlerModel[];
@@ -77,11 +80,14 @@ export class ReplayModel implements Replay {
   @ApiProperty(nullableDateTimeSchema) from: Date | null;
   @ApiProperty(dateTimeSchema) until: Date;
   @ApiProperty(nullableStringSchema) subject: string | null;
+  /** Whether the replay includes the events that the handler already got. */
   @ApiProperty({ type: Boolean }) again: boolean;
   @ApiProperty({ type: String }) actor: string;
   @ApiProperty({ enum: ['running', 'done', 'stopped'] }) status: Replay['status'];
+  /** The number of events that the preview counted when the replay began. */
   @ApiProperty({ type: Number }) expected: number;
   @ApiProperty({ type: Boolean, description: 'Whether there may be more than `expected`' }) capped: boolean;
+  /** The number of events that have got a delivery so far. */
   @ApiProperty({ type: Number }) queued: number;
   @ApiProperty({ type: ReplaySkipsModel }) skipped: ReplaySkipsModel;
   @ApiProperty({ type: Boolean, description: 'Whether it waits for a handler that stands still' }) stalled: boolean;
@@ -90,6 +96,7 @@ export class ReplayModel implements Replay {
   @ApiProperty(nullableStringSchema) stoppedBy: string | null;
 }
 
+/** The response to starting a replay. */
 export class BegunReplayModel extends ReplayModel {
   @ApiProperty({ type: [String] }) warnings: readonly string[];
 }

@@ -7,6 +7,7 @@ export class ScheduleModel implements ScheduleView {
   @ApiProperty({ type: String }) handler: string;
   @ApiProperty({ type: String, example: '0 6 * * *' }) expression: string;
   @ApiProperty({ type: String, example: 'Europe/Berlin' }) timeZone: string;
+  /** The planned time of the schedule's last recorded run; null before the first. `runNow` doesn't change it. */
   @ApiProperty({ type: String, format: 'date-time', nullable: true }) lastAt: Date | null;
   @ApiProperty({ type: String, format: 'date-time', description: 'In the past if it is overdue' }) nextAt: Date;
   @ApiProperty({ type: Boolean }) paused: boolean;
@@ -21,6 +22,7 @@ export class ScheduleModel implements ScheduleView {
   skippedAt?: Date;
 }
 
+/** The request to run a scheduled handler outside its schedule. */
 export class RunNowBody {
   @ApiProperty({ type: String }) handler: string;
   @ApiProperty({ type: String, required: false, description: 'Only if two channels have it' }) channel?: string;

@@ -34,6 +34,7 @@ import type { View } from './view/view';
 @Injectable()
 export class DashboardResponder {
   private readonly logger = new Logger('Deliveries');
+  /** The recently submitted forms, so that a double click acts only once. */
   private readonly sentForms = new SentForms();
 
   constructor(

@@ -38,6 +38,7 @@ interface SendCallbacks {
 export class Dispatcher {
   /** Each channel has separate slots for each transport, so that slow announcements can't delay a recovery link. */
   private readonly slotsByChannelAndTransport = new Map<string, SendSlots>();
+  /** The emails that wait for a turn under the rate limit. */
   private readonly rateLimitWaiters = new RoundRobinWaiters();
 
   constructor(

@@ -35,6 +35,7 @@ export const emailHandlersOptions = { ...emailChannel, name: emailHandlersChanne
 
 /** The channel of all `@EmailHandler` methods. */
 export class EmailHandlersChannel implements ChannelHandler {
+  /** Tells the queue the rate limits of the email handlers, and that their lanes are never put on hold. */
   readonly [tuning]: Tuning;
   private readonly logger = new Logger('Email');
   /** Each handler, paired with each event that it listens to. */

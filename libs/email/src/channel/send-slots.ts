@@ -8,7 +8,7 @@ import { RoundRobinWaiters } from './round-robin-waiters';
  */
 const maxBytesInFlight = 8 * 1_024 * 1_024;
 
-/** An email with at least this many bytes of attachments is postponed if it gets no slot, and loses its place. */
+/** An email with at least this many bytes of attachments is postponed without a slot, and loses its place in line. */
 const largeEmailBytes = 1_024 * 1_024;
 
 /** How far into the future the returns of large postponed emails are spread. */
@@ -35,6 +35,7 @@ export class SendSlots {
   private bytesInFlight = 0;
   /** When the last postponed large email is due again, by `performance.now()`. */
   private lastPostponedDueAt = 0;
+  /** The emails that wait for a free slot. */
   private readonly waiters = new RoundRobinWaiters<SlotWaiter>();
 
   constructor(private readonly capacity: number) {}

@@ -33,6 +33,7 @@ const placeholderPattern = /[\uE000-\uF8FF]/g;
 
 /** Collects a template's HTML with a placeholder for each value, to find the HTML context of each value. */
 export class HtmlContextScanner {
+  /** The template's HTML so far, with a placeholder character for each value. */
   private html = '';
   /** How many values have been appended. */
   private valueCount = 0;

@@ -93,6 +93,7 @@ export class TemplateChecker {
   private readonly fileStack: TemplateFile[] = [];
   /** The line of the outermost template that calls the current partial. */
   private partialCallLine = 1;
+  /** Collects the template's HTML, to find the HTML context in which each value stands. */
   private html = new HtmlContextScanner();
   /** The values and partials that the current file outputs, by the index of their placeholder. */
   private outputs: { readonly value: TemplateValue | undefined; readonly line: number }[] = [];
@@ -334,6 +335,7 @@ type AttributeContext = Extract<HtmlContext, { is: 'attribute' }>;
 const isUrlAttribute = ({ tag, name }: AttributeContext): boolean =>
   name === 'href' || name === 'background' || (name === 'src' && /^(?:img|v:\w+)$/.test(tag));
 
+/** Whether a Handlebars statement is an expression such as `{{name}}`. */
 const isMustache = (statement: hbs.AST.Statement): statement is hbs.AST.MustacheStatement =>
   statement.type === 'MustacheStatement';
 

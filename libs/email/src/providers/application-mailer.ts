@@ -41,7 +41,9 @@ export function mailerServiceClass(): Function | undefined {
 /** Sends through the application's `MailerService`, with its templates, defaults, plugins and transports. */
 export class ApplicationMailer {
   private readonly logger = new Logger('Email');
+  /** The options of the application's `MailerService`, such as its default addresses. */
   private readonly settings: MailerSettings;
+  /** Watches each send to tell rendering errors from sending errors, and stops an email that got no body. */
   private readonly rendering: MailerRendering;
 
   constructor(

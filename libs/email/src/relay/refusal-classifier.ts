@@ -71,6 +71,7 @@ export class RefusalClassifier {
   private readonly releasedIds = new BoundedSet<string>(maxRememberedEntries);
   /** Emits `end` after each send, to wake the refused emails that wait for other results. */
   private readonly sendEvents = new EventEmitter().setMaxListeners(0);
+  /** How many emails have succeeded. A refused email compares it to see whether another has succeeded since. */
   private successCount = 0;
   /** How many emails have succeeded that were refused before. Each shows that the account was repaired. */
   private repairCount = 0;

@@ -54,6 +54,7 @@ export class TransportBreaker {
   private readonly pause: ProbedPause<TransportTrouble>;
   /** Reports a repeated refusal until further emails decide. It has no channels, so it stops no email. */
   private readonly suspicion: ProbedPause<TransportTrouble>;
+  /** Decides whether a refusal concerns the sending account or only one recipient. */
   private readonly classifier: RefusalClassifier;
   /** The send of the one email that is testing whether the transport works again. */
   private trialInFlight: Promise<unknown> | undefined;

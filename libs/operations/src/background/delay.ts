@@ -2,6 +2,7 @@ import { dayMs } from '../../../utils/src';
 import { optionalDuration } from '../find/conditions';
 import { read } from '../find/read';
 
+/** The upper limit of an operation's options `over` and `startIn`. */
 const maxDelayMs = dayMs;
 
 /**

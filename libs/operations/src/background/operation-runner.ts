@@ -208,6 +208,7 @@ interface FinishedTurn {
   readonly result: BatchResult;
 }
 
+/** Returns how long a bulk operation waits before it changes its next batch of deliveries. */
 function nextTurnDelayMs(turn: FinishedTurn): number {
   return Math.max(pacingDelayMs(turn), lockRetryDelayMs(turn));
 }
@@ -236,7 +237,10 @@ function lockRetryDelayMs({ batchSize, result: { busy } }: FinishedTurn): number
 /** The result of a turn that had no deliveries to change. */
 const emptyBatchResult: BatchResult = { changed: [], channels: [], busy: [], arrived: 0 };
 
-/** Returns the parameters $2 to $8 of the statement that stores a turn's progress, each with one entry per slice. */
+/**
+ * Returns the parameters $2 to $8 of the statement that stores a turn's progress. Each has one entry per slice (one
+ * receiver's deliveries in the turn).
+ */
 function progressParameters(
   slices: readonly SliceRow[],
   changed: readonly string[],

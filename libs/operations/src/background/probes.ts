@@ -58,4 +58,5 @@ export async function evaluateProbes(
   if (chosen.length > 0) await run(moveProbesToFrontSql(schema), [...receiverParameters(chosen), ids, parts]);
 }
 
+/** Whether so many trial deliveries to a receiver have failed that a bulk operation gives up on it. */
 const hasExhaustedProbes = ({ failures, error }: FailedProbeRow): boolean => failures >= maxProbeFailures(error);

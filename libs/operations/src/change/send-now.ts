@@ -90,6 +90,7 @@ interface SendRequestRow {
   readonly refusal: keyof typeof refusalMessages | null;
 }
 
+/** The state of a delivery, from which the outcome of "send now" is read. */
 interface OutcomeRow {
   readonly status: DeliveryStatus;
   readonly attempts: number;

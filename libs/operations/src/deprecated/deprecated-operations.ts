@@ -17,7 +17,9 @@ export const deprecatedProviders = [BulkChanges, Statistics];
 
 /** The methods of `DeliveryOperations` that only programs written for 0.1.0 need. */
 export abstract class DeprecatedOperations {
+  /** Retries and cancels many deliveries while the caller waits. */
   @Inject(BulkChanges) private readonly bulk: BulkChanges;
+  /** Counts deliveries for `stats` and `throughput`. */
   @Inject(Statistics) private readonly statistics: Statistics;
 
   /**

@@ -74,6 +74,7 @@ SELECT ${shownChannelSql('pair.channel')} AS channel, pair.status, part.nth / ${
  GROUP BY 1, 2, 3`;
 }
 
+/** One channel's counts of deliveries, for `stats`. */
 interface StatsRow {
   readonly channel: string;
   readonly pending: number;
@@ -84,6 +85,7 @@ interface StatsRow {
   readonly at: Date;
 }
 
+/** The number of a channel's deliveries that ended with one status in one time interval, for `throughput`. */
 interface BucketRow {
   readonly channel: string;
   readonly status: 'succeeded' | 'failed' | 'cancelled';

@@ -119,7 +119,10 @@ export interface ChannelMessage extends FoundMessage {
   readonly channel: string;
 }
 
-/** Returns the id of a found message's first delivery, by which searches and stories order and page messages. */
+/**
+ * Returns the id of a found message's first delivery, by which searches and stories (timelines) order and page
+ * messages.
+ */
 export const firstDeliveryId = ({ deliveryIds }: ChannelMessage): string => deliveryIds[0]!;
 
 /** Adds to deliveries what only their channels know, such as titles, subjects, customers and the names of receivers. */

@@ -1,5 +1,6 @@
 import type { OwnDatabase } from '../../../queue/src';
 
+/** The PostgreSQL privileges for reading and changing all rows of a table. */
 const fullAccess = 'SELECT, INSERT, UPDATE, DELETE';
 
 /** The privileges that a sending process needs on each table. A test compares them with docs/operations/rights.md. */

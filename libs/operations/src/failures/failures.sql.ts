@@ -109,8 +109,9 @@ function laneFailuresCtes(schema: string, isHandler: boolean): string {
 }
 
 /**
- * Groups the failed deliveries and those being retried by channel, error and place, the largest group first. Details
- * are read only for the newest attempt of each. A delivery that a shutdown has only interrupted hasn't failed.
+ * Groups the failed deliveries and those being retried by channel, error and place in the code, the largest group
+ * first. Details are read only for the newest attempt of each. A delivery that a shutdown has only interrupted hasn't
+ * failed.
  *
  * - $1 channel, null for all
  * - $2 lane, or null

@@ -24,7 +24,7 @@ export interface FailureFilter {
   readonly details?: boolean;
 }
 
-/** The deliveries of a channel that have failed or are being retried with one error, thrown at one place. */
+/** The deliveries of a channel that have failed or are being retried with one error from one place in the code. */
 export interface FailureGroup {
   /** The channel, or the receiver if the group has only one. */
   readonly receiver: Receiver;
@@ -57,7 +57,7 @@ interface FailureRow extends Omit<FailureGroup, 'receiver' | 'conditions'> {
   readonly details: Pick<FailureGroup, 'statusCode' | 'message' | 'stack'> | null;
 }
 
-/** Groups failures by error and place. */
+/** Groups failures by their error and the place in the code that threw it. */
 @Injectable()
 export class Failures {
   constructor(

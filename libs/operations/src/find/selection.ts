@@ -50,6 +50,7 @@ function selectedChannels({ channel, handler }: DeliveryConditions): readonly st
 
 /** Collects the values of a statement's parameters. */
 export class Parameters {
+  /** The values of the statement's parameters, in the order of their placeholders. */
   readonly values: unknown[] = [];
 
   /** Adds a parameter, and returns its placeholder with a cast to `type`. */
@@ -79,12 +80,15 @@ type IndexedCondition =
  * used by claims.
  */
 export class Selection extends Parameters {
+  /** The statuses that the selected deliveries may have. */
   readonly statuses: readonly DeliveryStatus[];
+  /** The states of pending deliveries, such as `scheduled`, to which the selection is limited, if any. */
   readonly states: readonly PendingState[] | undefined;
   /** The SQL placeholder of the handler's name, if the conditions select a single handler. */
   private handler: string | undefined;
   /** The SQL placeholder of the lane, if the conditions select a single lane. */
   private lane: string | undefined;
+  /** The condition whose index the query uses. */
   private readonly indexedCondition: IndexedCondition;
   /** The SQL condition that the chosen index covers. */
   private readonly coveredSql: string;

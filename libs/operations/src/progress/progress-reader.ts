@@ -14,6 +14,7 @@ import { onlyRow } from '../only-row';
 import type { EventProgress } from './event-progress';
 import { type Catalog, type CountedOutcome, type OutcomeGroup, type ProgressRow, progressSql } from './progress.sql';
 
+/** The timeout of the query that counts the outcomes of an event's deliveries. */
 const statementTimeoutMs = 30_000;
 const maxNamesInError = 30;
 
@@ -23,6 +24,7 @@ const maxNamesInError = 30;
  */
 @Injectable()
 export class ProgressReader {
+  /** The query that counts the outcomes of an event's deliveries. */
   private readonly statement: string;
 
   constructor(

@@ -20,6 +20,7 @@ export interface Staleness {
   readonly overtaken?: StaleCount;
 }
 
+/** A stored event that is a candidate for a replay. */
 interface EventRow {
   readonly id: string;
   readonly type: string;

@@ -24,6 +24,7 @@ const cacheMaxAgeMs = 10_000;
 /** Reads the state of the whole queue, for any number of viewers at most every two seconds. */
 @Injectable()
 export class QueueState {
+  /** The cached facts about the queue that the health checks judge. */
   private readonly facts = new Cached<Facts>(cacheFreshMs, cacheMaxAgeMs);
   /** The cached lists of receivers, which cost as much as the facts and are dropped with them. */
   readonly receivers = new Cached<ReceiverHealth[]>(cacheFreshMs, cacheMaxAgeMs);

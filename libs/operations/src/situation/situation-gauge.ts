@@ -7,10 +7,10 @@ import { QueueState } from './queue-state';
 import { judge } from './rules/judge';
 import type { Situation } from './situation';
 
-/** How long shutdown waits for a refresh in progress. */
+/** How long shutdown waits for a running refresh of the gauges that export the queue's health findings. */
 const stopTimeoutMs = 1_000;
 
-/** Exports the findings of the first line, so that alerts and pages can't disagree. */
+/** Exports the findings of the dashboard's first line, so that alerts and pages can't disagree. */
 @Injectable()
 export class SituationGauge implements MetricDefinition, OnModuleInit, BeforeApplicationShutdown {
   readonly name = 'deliveries_situation';

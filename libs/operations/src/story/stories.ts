@@ -19,15 +19,15 @@ import { type StoryNodes, StoryPlaces } from './story-places';
 import { type EventRow, eventsSql, type StatusCountsRow, statusCountsSql } from './story.sql';
 import { numberAsText } from '../find/read';
 
-/** The maximum number of deliveries that a story lists for one event. */
+/** The maximum number of deliveries that a story (timeline) lists for one event. */
 const maxDeliveriesPerEvent = 100;
-/** The number of deliveries that the events on a page of a story share. Each event still gets at least ten. */
+/** How many deliveries the events on a page of a story (timeline) share. Each event still gets at least ten. */
 const maxDeliveriesPerPage = 1_000;
 
-/** The timeout for counting the deliveries of a story's large events by status. */
+/** The timeout for counting by status the deliveries of the large events in a story (timeline). */
 const countTimeoutMs = 1_000;
 
-/** An entry of a story, before the states of its deliveries are read. */
+/** An entry of a story (timeline), before the states of its deliveries are read. */
 interface EntryDraft extends Omit<StoryEntry, 'deliveries' | 'deleted' | 'at'> {
   readonly at?: Date;
   readonly message: ChannelMessage;
@@ -65,7 +65,7 @@ export class Stories {
     return { text: storedName(cleanPasted(readSearchText(text)) || text), entries: [], next: null, isCut: false };
   }
 
-  /** Reads the events and deliveries of a page of a story, and returns them as entries, oldest first. */
+  /** Reads the events and deliveries of a page of a story (timeline), and returns them as entries, oldest first. */
   private async readEntries(places: StoryNodes): Promise<StoryEntry[]> {
     const ids = [...new Set([...places.found, ...places.causes].map(({ event_id }) => event_id))];
     const evenShare = Math.floor(maxDeliveriesPerPage / ids.length);
@@ -150,9 +150,9 @@ export class Stories {
 }
 
 /**
- * Selects the deliveries of an event that belong to the story, and counts those that are omitted. For a cause, that
- * includes the other deliveries of the same event or received message, but not those that were only enqueued in the
- * same call.
+ * Selects the deliveries of an event that belong to the story (timeline), and counts those that are omitted. For a
+ * cause, that includes the other deliveries of the same event or received message, but not those that were only
+ * enqueued in the same call.
  */
 function selectStoryDeliveries(event: EventRow, { found, causes }: StoryNodes): { ids: string[]; omitted: number } {
   const deliveryIdsAmong = (places: StoryNodes['found']): string[] =>
@@ -166,7 +166,7 @@ function selectStoryDeliveries(event: EventRow, { found, causes }: StoryNodes): 
   return { ids, omitted: isWhole ? Math.max(0, event.count - ids.length) : 0 };
 }
 
-/** Drafts the story entry of an event, a received message, or directly enqueued deliveries. */
+/** Drafts the timeline entry of an event, a received message, or directly enqueued deliveries. */
 function eventDraft(
   { id, type, at, subject, causedBy, received }: EventRow,
   deliveryIds: string[],
@@ -187,11 +187,11 @@ function eventDraft(
   };
 }
 
-/** Drafts the story entry of a published message, such as a webhook. */
+/** Drafts the timeline entry of a published message, such as a webhook. */
 function publishedDraft(message: ChannelMessage, causedBy: string | null): EntryDraft {
   const { id = firstDeliveryId(message), title = null, subject = null, key = null } = message;
   return { kind: 'published', id, title, subject, key, sender: null, causedBy, omitted: 0, message };
 }
 
-/** Orders the story entries of the same ms, so that a handler's event comes before its webhook. */
+/** Orders the timeline entries of the same ms, so that a handler's event comes before its webhook. */
 const tieBreakRank = ({ kind }: StoryEntry): number => (kind === 'published' ? 1 : 0);

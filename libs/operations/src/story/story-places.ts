@@ -6,20 +6,23 @@ import { type ChannelMessage, firstDeliveryId } from '../describe/descriptions';
 import { matchedField, MessageSearch } from '../find/message-search';
 import { nodeByIdSql, causesSql, consequencesSql, nodesByNameSql, deliveryNodesSql } from './story.sql';
 
-/** The number of events and messages with the searched name on a page of a story. */
+/** The number of events and messages with the searched name on a page of a story (timeline). */
 const pageSize = 25;
-/** The maximum number of follow-up events, recorded by handlers, on a page of a story. */
+/** The maximum number of follow-up events, recorded by handlers, on a page of a story (timeline). */
 const maxConsequences = 100;
-/** The maximum number of matches of a name that a story reads. An event can have one for each of its deliveries. */
+/**
+ * The maximum number of matches of a name that a story (timeline) reads. An event can have one for each of its
+ * deliveries.
+ */
 const maxNameMatches = 500;
 
-/** A node of a story: an event with one of its deliveries, or with `wholeEvent` for all of them. */
+/** A node of a story (timeline): an event with one of its deliveries, or with `wholeEvent` for all of them. */
 export interface StoryNode {
   readonly event_id: string;
   readonly delivery_id: string;
 }
 
-/** The events, deliveries and messages that make up one page of a story. */
+/** The events, deliveries and messages that make up one page of a story (timeline). */
 export interface StoryNodes {
   /** The nodes with the searched name, and the events that their handlers have recorded. */
   readonly found: readonly StoryNode[];
@@ -30,7 +33,10 @@ export interface StoryNodes {
   readonly isCut: boolean;
 }
 
-/** Finds the events, deliveries and messages that belong to a story, with their causes and consequences. */
+/**
+ * Finds what belongs to a story, the timeline of a subject such as an order: the ids of its events and deliveries (its
+ * "places"), with their causes and consequences, and its messages.
+ */
 @Injectable()
 export class StoryPlaces {
   constructor(
@@ -40,7 +46,7 @@ export class StoryPlaces {
   ) {}
 
   /**
-   * Finds the nodes of one page of a story. Returns undefined if nothing has this name or id.
+   * Finds the nodes of one page of a story (timeline). Returns undefined if nothing has this name or id.
    *
    * @param before a UUIDv7; only older events and messages are returned
    */

@@ -10,7 +10,7 @@ import type { MessageDelivery } from '../describe/messages';
 import type { SearchHit } from '../find/search';
 import type { Story, StoryEntry } from './story';
 
-/** The labels that a story shows for the channels of this package, by their default names. */
+/** The labels that a story (timeline) shows for the channels of this package, by their default names. */
 const channelLabels = new Map([
   [handlersChannel, 'Handler'],
   ['webhooks', 'Webhook'],
@@ -18,13 +18,13 @@ const channelLabels = new Map([
   [emailHandlersChannel, 'Email'],
 ]);
 
-/** The channels whose destination may be the UUID of an account, which a story doesn't show. */
+/** The channels whose destination may be the UUID of an account, which a story (timeline) doesn't show. */
 const emailChannels = new Set(['email', 'announcement']);
 const uuidPattern = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i;
 
 /**
- * Returns the labels of a delivery in a story: who gets it, and through which channel. A handler is shown by its name,
- * without the event that it listens to.
+ * Returns the labels of a delivery in a story (timeline): who gets it, and through which channel. A handler is shown by
+ * its name, without the event that it listens to.
  */
 export function recipientLabels({ receiver, destination }: MessageDelivery): { name: string; channel: string } {
   const { channel, lane, name } = receiver;
@@ -35,7 +35,7 @@ export function recipientLabels({ receiver, destination }: MessageDelivery): { n
   return { name: handler ?? receiverLabel, channel: channelLabels.get(channel) ?? channel };
 }
 
-/** The verb that begins each kind of story entry. */
+/** The verb that begins each kind of timeline entry. */
 const entryVerbs: Readonly<Record<StoryEntry['kind'], string>> = {
   received: 'Received',
   recorded: 'Recorded',
@@ -44,7 +44,7 @@ const entryVerbs: Readonly<Record<StoryEntry['kind'], string>> = {
 };
 
 /**
- * Returns the parts of a story entry's heading, such as `Recorded`, `order_paid` and `by payments`. `note` is the
+ * Returns the parts of a timeline entry's heading, such as `Recorded`, `order_paid` and `by payments`. `note` is the
  * entry's key or subject, unless the story is named after it.
  */
 export function entryHeading(
@@ -75,12 +75,12 @@ export function statusCountLabels({ counts }: StoryEntry): { status: DeliverySta
     .map((status) => ({ status, words: `${counts[status].toLocaleString('en-GB')} ${status}` }));
 }
 
-/** The label of a story entry's counts by status. */
+/** The label of a timeline entry's counts by status. */
 export const countsLabel = 'All deliveries that followed from this event';
 
 /**
- * Says how many deliveries a story entry neither lists nor counts, such as `3 deliveries no longer kept`. The text is
- * empty if there are none.
+ * Says how many deliveries a timeline entry neither lists nor counts, such as `3 deliveries no longer kept`. The text
+ * is empty if there are none.
  */
 export function unlistedDeliveriesText(entry: StoryEntry): string {
   const { deliveries, omitted, deleted } = entry;
@@ -92,21 +92,21 @@ export function unlistedDeliveriesText(entry: StoryEntry): string {
     .join(', ');
 }
 
-/** The notice on a page of a story that leaves out entries or deliveries. */
+/** The notice on a page of a story (timeline) that leaves out entries or deliveries. */
 export const truncatedStoryNotice = 'This story is too large to show all of it.';
 
-/** Returns all deliveries that a page of a story lists. */
+/** Returns all deliveries that a page of a story (timeline) lists. */
 export const storyDeliveries = ({ entries }: Story): MessageDelivery[] =>
   entries.flatMap(({ deliveries }) => deliveries);
 
 /**
- * Whether a story adds anything to the results of a search. It doesn't if it has only webhooks that no handler has
- * published, because the search shows those just as well.
+ * Whether a story (timeline) adds anything to the results of a search. It doesn't if it has only webhooks that no
+ * handler has published, because the search shows those just as well.
  */
 export const addsToSearchResults = ({ entries }: Story): boolean =>
   entries.some(({ kind, causedBy }) => kind !== 'published' || causedBy !== null);
 
-/** The hits of a search that a story neither shows nor has on its later pages. */
+/** The hits of a search that a story (timeline) neither shows nor has on its later pages. */
 export function hitsOutsideStory(story: Story, hits: readonly SearchHit[]): SearchHit[] {
   const shownIds = new Set(storyDeliveries(story).map(({ id }) => id));
   return hits.filter((hit) => {

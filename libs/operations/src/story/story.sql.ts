@@ -21,7 +21,11 @@ export const nodesByNameSql = (schema: string, limit: number): string => {
   return `${newest('s.name = $1')} UNION ALL ${newest(`s.name = $2 AND s.kind = 'ordering_key'`)} ORDER BY event_id DESC LIMIT ${limit}`;
 };
 
-/** Selects the story node of the delivery or event with an id. $1 id · $2 before this event id */
+/**
+ * Selects the story node (the ids of an event and a delivery in a timeline) of the delivery or event with an id.
+ *
+ * $1 id · $2 before this event id
+ */
 export const nodeByIdSql = (schema: string): string => `
 SELECT d.event_id, d.id AS delivery_id FROM ${schema}.deliveries d WHERE d.id = $1 AND d.event_id < $2::uuid
  UNION ALL
@@ -61,7 +65,7 @@ WITH RECURSIVE up (event_id, delivery_id, depth) AS (
 )
 SELECT DISTINCT event_id, delivery_id FROM up WHERE depth > 0`;
 
-/** An event of a story, as {@link eventsSql} returns it. */
+/** An event of a story (timeline), as {@link eventsSql} returns it. */
 export interface EventRow {
   readonly id: string;
   /** Null if deliveries were enqueued or published without an event of the application. */

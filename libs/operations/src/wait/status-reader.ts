@@ -25,7 +25,9 @@ type StatusRow = JobStatus & { readonly n: number };
  * and its errors say what to do.
  */
 export class StatusReader {
+  /** The query that reads the status of the awaited deliveries. */
   private readonly statement: string;
+  /** Combines concurrent requests for a status into one query. */
   private readonly loader = new BatchLoader((questions: readonly StatusRequest[]) => this.readAll(questions));
   /**
    * Whether a status read occupies a connection of the workers. Only one may, because a statement that hangs keeps its

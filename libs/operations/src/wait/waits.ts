@@ -56,6 +56,7 @@ export class Waits implements OnModuleDestroy {
   private readonly statuses: StatusReader;
   /** Checks in batches whether an id is that of a delivery, to explain a wrong `eventId`. */
   private readonly isDelivery: BatchLoader<string, boolean>;
+  /** Wakes waits with the same pause together, so that their polls share a statement. */
   private readonly ticks = new PollTicks();
   /** The waits in progress, which a shutdown lets finish. */
   private readonly runningWaits = new Set<Promise<JobStatus>>();

@@ -68,6 +68,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
    * that can't poll.
    */
   private readonly loop = new Loop(() => this.reportIfOverdue());
+  /** Identifies the running application by its package and entry script. */
   readonly application = thisApplication();
   /** The id of this process in `delivery_processes`. */
   readonly id = randomUUID();
@@ -134,7 +135,10 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     }
   }
 
-  /** Lets the process report between its start and its shutdown. Called by the poll that uses {@link readWithDueReport}. */
+  /**
+   * Lets the process report between its start and its shutdown. It is called by the poll that uses
+   * {@link readWithDueReport}.
+   */
   continueInBackground(): void {
     this.isInBackground = true;
   }

@@ -168,6 +168,7 @@ export type CountedOutcome = (typeof countedOutcomes)[number];
  * @internal
  */
 export class AttemptTally {
+  /** The number of this process's attempts, by channel and outcome. */
   private readonly counts = new Map<string, Record<CountedOutcome, number>>();
 
   /** Counts one attempt of a channel. */
@@ -197,6 +198,7 @@ export class AttemptObserver {
   private readonly diagnostics = diagnosticsChannel(attemptChannel);
   /** The histograms of waiting and sending times, by channel. */
   private readonly durations = new Map<string, ChannelDurations>();
+  /** The subscribers that are told about each send that has ended. */
   private readonly subscribers: SendSubscriber[] = [];
   /** The functions that store gathered logs and statistics when {@link flush} is called. */
   private readonly writers: (() => Promise<void>)[] = [];

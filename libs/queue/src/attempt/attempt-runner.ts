@@ -68,7 +68,10 @@ interface SlotEvents {
   sent(durationMs: number): void;
   /** Called when a claim is returned with its due time, and its lane is held for a moment. */
   keptPlace(claim: Claim): void;
-  /** Called when a claim's wait for a seat or a limit of this process has timed out, and it is back in its place. */
+  /**
+   * Called when a claim's wait for a seat or a limit of this process has timed out, and it is back in its place in the
+   * queue.
+   */
   returned(claim: Claim): void;
   /** Called when the slot goes on with the next delivery of its ordering key. */
   chained(next: Claim): void;

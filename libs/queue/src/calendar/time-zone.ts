@@ -5,6 +5,7 @@ const offsetSearchStepMs = 5 * dayMs;
 
 /** Looks up the UTC offsets of a time zone in Node's own data. All times are in ms, and are whole seconds. */
 export class TimeZone {
+  /** Formats an instant with the zone's offset from UTC, which is then parsed from the text. */
   private readonly format: Intl.DateTimeFormat;
 
   /** @throws RangeError for an unknown name */

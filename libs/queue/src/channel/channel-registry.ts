@@ -83,6 +83,7 @@ export class ChannelRegistry {
   private discoveredProviderCount: number | undefined;
   /** The names of the channel classes that Nest had not created at the last discovery. */
   private uncreatedClassNames: string[] = [];
+  /** Guards against losing the deliveries of events that are recorded before all channels exist. */
   private readonly earlyEvents = new EarlyEvents();
   /** The cached result of {@link lateClasses}, with the number of providers for which it was computed. */
   private lateClassCache: { readonly providerCount: number; readonly names: readonly string[] } = {

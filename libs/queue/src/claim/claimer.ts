@@ -68,7 +68,7 @@ type ScanRow = {
   };
 };
 
-/** Reads the report from a scan's first row, and gives each visit its `group` and `member`. */
+/** Reads the report in a scan's first row, and gives each visit its `group` and `member` (usually tenant and lane). */
 const readScanReport = ({ report }: ScanRow): Omit<ScanResult, 'claims' | 'start'> => ({
   ...report,
   visits: report.visits.map((visit) => Object.assign(visit, { group: visit.tenant, member: visit.lane })),

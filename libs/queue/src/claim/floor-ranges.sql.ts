@@ -37,12 +37,12 @@ const tenantEnd = rangeEnd('tenant');
 /** SQL for the lane before which the index range `r` ends. */
 const laneEnd = rangeEnd('lane');
 
-/** Builds a query for the first member whose deliveries `d` fulfil a condition. */
+/** Builds a query for the first member (usually a lane) whose deliveries `d` fulfil a condition. */
 type FirstMemberQuery = (where: string) => string;
 
 /**
- * Builds the lookups of a scan as queries that try one range `r` after the other, until one has a member. They leave
- * out the ranges that can't match, because each costs a descent of the index.
+ * Builds the lookups of a scan as queries that try one range `r` after the other, until one has a member (usually a
+ * lane). They leave out the ranges that can't match, because each costs a descent of the index.
  */
 export function lookupsInRanges(layout: ScanLayout, column: FloorColumn, first: FirstMemberQuery): Lookups {
   const fromFloor = `d.lane >= r.lane AND d.${column} >= r.floor`;

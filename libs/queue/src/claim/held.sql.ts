@@ -16,7 +16,10 @@ const maxLateRows = 1_000;
  */
 const maxTenantLookups = 100;
 
-/** Returns queries for the id and group of the parked deliveries that would expire during their lane's hold. */
+/**
+ * Returns queries for the id and group (usually a tenant) of the parked deliveries that would expire during their
+ * lane's hold.
+ */
 function lateParkedQueries(schema: string, { group }: ScanLayout): string[] {
   const { since, deadline } = lateTimes();
   const first = (where: string, order: string): string => `

@@ -1,4 +1,4 @@
-/** What one scan may take from a group. */
+/** What one scan may take from a group (usually a tenant). */
 export interface GroupLimit {
   /** How many more deliveries the group may get. Zero or less means none. */
   readonly capacity: number;
@@ -9,7 +9,7 @@ export interface GroupLimit {
   readonly keepFree: number;
 }
 
-/** What one scan may take from a member. */
+/** What one scan may take from a member (usually a lane). */
 export interface MemberLimit {
   /** How many more deliveries the member may get. Zero or less means none. */
   readonly capacity: number;
@@ -17,7 +17,7 @@ export interface MemberLimit {
   readonly guaranteed: number;
 }
 
-/** The limits of a scan that belong to no particular group or member. */
+/** The limits of a scan that belong to no particular group or member (usually tenant or lane). */
 export interface GeneralLimits {
   /** How many of the channel's slots in this process no member uses. */
   readonly free: number;
@@ -62,7 +62,7 @@ export const noLimits: Limits = {
   sameNameMember: unlimited,
 };
 
-/** Converts the limit of each group and member to the pair that the SQL of a scan reads. */
+/** Converts the limit of each group and member (usually tenant and lane) to the pair that the SQL of a scan reads. */
 export function toSqlLimits(draft: DraftLimits): Limits {
   const groups = new Map<string, readonly [number, number]>();
   const members = new Map<string, readonly [number, number]>();
@@ -71,19 +71,22 @@ export function toSqlLimits(draft: DraftLimits): Limits {
   return { ...draft, groups, members };
 }
 
-/** Returns the limit of a group, or the default if the group isn't listed. */
+/** Returns the limit of a group (usually a tenant), or the default if the group isn't listed. */
 export function groupLimit(limits: Limits, group: string): GroupLimit {
   const [capacity, keepFree] = limits.groups.get(group) ?? [limits.anyGroup, 0];
   return { capacity, keepFree };
 }
 
-/** Returns the limit of a member. One that isn't listed has `defaultCapacity`, and is guaranteed one slot. */
+/**
+ * Returns the limit of a member (usually a lane). One that isn't listed has `defaultCapacity`, and is guaranteed one
+ * slot.
+ */
 export function memberLimit(limits: Limits, member: string, defaultCapacity: number): MemberLimit {
   const [capacity, guaranteed] = limits.members.get(member) ?? [defaultCapacity, 1];
   return { capacity, guaranteed };
 }
 
-/** Returns a copy of the limits in which the given members get nothing. */
+/** Returns a copy of the limits in which the given members (usually lanes) get nothing. */
 export function withClosedMembers(limits: Limits, closed: readonly string[]): Limits {
   const members = new Map(limits.members);
   for (const member of closed) members.set(member, [0, 0]);

@@ -12,7 +12,7 @@ const maxRewinds = 3;
 /** Compares names as PostgreSQL's collation "C" does. JavaScript compares UTF-16, in which emoji sort differently. */
 export const byBytes = (a: string, b: string): number => Buffer.compare(Buffer.from(a), Buffer.from(b));
 
-/** Where a round continues in a sorted list of groups, members or ordering keys. */
+/** Where a round continues in a sorted list of groups (usually tenants), members (usually lanes) or ordering keys. */
 export interface Position {
   /** The name at which the next scan starts. */
   readonly next: string;
@@ -25,7 +25,7 @@ export interface Position {
   readonly isJump?: true;
 }
 
-/** The part of a list of groups, members or ordering keys that one scan has read. */
+/** The part of a list of groups (usually tenants), members (usually lanes) or ordering keys that one scan has read. */
 export interface ScannedPart {
   /** The position that the scan was given. */
   readonly requestedStart: Position | undefined;

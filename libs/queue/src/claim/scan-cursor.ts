@@ -1,6 +1,6 @@
 import { type Position, RoundRobinPositions, type ScannedPart } from './round-robin-positions';
 
-/** What a scan did in one member of a group; see `ScanLayout`. */
+/** What a scan did in one member of a group, usually a lane of a tenant; see `ScanLayout`. */
 export interface Visit {
   readonly group: string;
   readonly member: string;
@@ -33,7 +33,7 @@ export interface Visit {
   readonly blocking?: readonly string[] | null;
 }
 
-/** Which members a scan visited, and where it stopped. */
+/** Which members (usually lanes) a scan visited, and where it stopped. */
 export interface ScanReport {
   /** The scan's visits to members, in the order in which it made them. */
   readonly visits: readonly Visit[];
@@ -43,7 +43,10 @@ export interface ScanReport {
   readonly now: number;
 }
 
-/** Where a scan starts. Groups and members that are not listed start with their first member or key. */
+/**
+ * Where a scan starts. Groups and members (usually tenants and their lanes) that are not listed start with their first
+ * member or key.
+ */
 export interface ScanStart {
   /** The position among the groups, or undefined for the first group. */
   readonly group: Position | undefined;
@@ -57,7 +60,7 @@ export interface ScanStart {
   readonly scan: number;
 }
 
-/** Where an extra scan starts, which serves a slow member outside the order of the round. */
+/** Where an extra scan starts, which serves a slow member (usually a lane) outside the order of the round. */
 export interface Detour {
   readonly group: string;
   /** The member to start at. Default: the cursor's position in the group */
@@ -69,42 +72,45 @@ export interface Turn extends Pick<ScanReport, 'now'> {
   readonly start: ScanStart;
 }
 
-/** All visits of one scan to the members of one group. */
+/** All visits of one scan to the members of one group (usually the lanes of a tenant). */
 interface GroupVisits {
   readonly visits: Visit[];
   lastVisit: Visit;
 }
 
-/** What a scan did in one group as a whole. */
+/** What a scan did in one group (usually a tenant) as a whole. */
 interface GroupResult extends Pick<Visit, 'group' | 'taken' | 'hasMore'> {
   /** Whether the group needs no further scan. */
   readonly isFinished: boolean;
 }
 
-/** The name under which the cursor keeps its position in the list of groups, of which there is only one. */
+/**
+ * The name under which the cursor keeps its position in the list of groups (usually tenants), of which there is only
+ * one.
+ */
 const groupList = '';
 
 /**
- * The round-robin position of the scans of one claim path: among the groups, among each group's members, and among each
- * member's keys. A scan continues where the last one stopped, so that all get their turn. Scans end when they have seen
- * everything since the last change.
+ * The round-robin position of the scans of one claim path: among the groups (usually tenants), among each group's
+ * members (usually lanes), and among each member's keys. A scan continues where the last one stopped, so that all get
+ * their turn. Scans end when they have seen everything since the last change.
  *
  * One pass through one of these lists is a round. It only steps to names that had a due delivery when it began.
  * Otherwise, names that keep rising, such as order numbers, would keep it from ever returning to the first ones. For
  * the same reason, a position is a name that such a step has found.
  */
 export class ScanCursor {
-  /** The position among the groups. */
+  /** The position among the groups (usually tenants). */
   private readonly groups = new RoundRobinPositions();
-  /** The position among the members of each group. */
+  /** The position among the members of each group (usually the lanes of a tenant). */
   private readonly members = new RoundRobinPositions();
-  /** The position among the ordering keys of each member. */
+  /** The position among the ordering keys of each member (usually a lane). */
   private readonly keys = new RoundRobinPositions();
   /** How often {@link changed} has been called to announce that deliveries may be due. */
   private changeCount = 0;
   /** How many scans have started from this cursor. */
   private scanCount = 0;
-  /** The value of `changeCount` after which scans have seen all groups, if they have. */
+  /** The value of `changeCount` after which scans have seen all groups (usually tenants), if they have. */
   private completeForChange: number | undefined;
   /** Where the next scan starts instead of the round's position, if it is an extra scan. */
   private pendingDetour: Detour | undefined;
@@ -119,37 +125,37 @@ export class ScanCursor {
     return this.completeForChange === this.changeCount;
   }
 
-  /** Whether the round continues at the first group. */
+  /** Whether the round continues at the first group (usually a tenant). */
   get isAtStart(): boolean {
     return this.groups.positions().size === 0;
   }
 
-  /** The group at which the round continues, or `''` at its start. */
+  /** The group (usually a tenant) at which the round continues, or `''` at its start. */
   get nextGroup(): string {
     return this.groups.positions().get(groupList)?.next ?? '';
   }
 
-  /** Makes the next scan start at the detour. That scan leaves the position among the groups as it is. */
+  /** Makes the next scan start at the detour. That scan keeps the position among the groups (usually tenants). */
   detourTo(detour: Detour): void {
     this.pendingDetour = detour;
   }
 
-  /** Makes the next scan begin at the first group. */
+  /** Makes the next scan begin at the first group (usually a tenant). */
   restart(): void {
     this.groups.restart(groupList);
   }
 
-  /** Makes the next scan begin this group at its first member. */
+  /** Makes the next scan begin this group (usually a tenant) at its first member. */
   restartGroup(group: string): void {
     this.members.restart(group);
   }
 
-  /** Makes the next scan begin this member at its first ordering key. */
+  /** Makes the next scan begin this member (usually a lane) at its first ordering key. */
   restartMember(member: string): void {
     this.keys.restart(member);
   }
 
-  /** Whether the next scan begins this member after its first ordering key. */
+  /** Whether the next scan begins this member (usually a lane) after its first ordering key. */
   isAmongKeys(member: string): boolean {
     return this.keys.isMidway(member);
   }
@@ -171,7 +177,7 @@ export class ScanCursor {
     return { group, members, keys, change: this.changeCount, scan: this.scanCount };
   }
 
-  /** Gives a member its turn again, because its delivery was returned without an attempt. */
+  /** Gives a member (usually a lane) its turn again, because its delivery was returned without an attempt. */
   returnToMember({ start, now }: Turn, group: string, member: string): void {
     const round = start.members.get(group)?.round ?? now;
     this.members.rewindTo(group, { next: member, round }, start.scan);
@@ -184,7 +190,7 @@ export class ScanCursor {
   }
 
   /**
-   * Moves the positions among keys, members and groups to where a scan stopped.
+   * Moves the positions among keys, members (usually lanes) and groups (usually tenants) to where a scan stopped.
    *
    * @param claimedCount how many deliveries the scan could lock
    */
@@ -209,7 +215,10 @@ export class ScanCursor {
     }
   }
 
-  /** Moves the position among the groups after a scan, and records whether all groups have now been seen. */
+  /**
+   * Moves the position among the groups (usually tenants) after a scan, and records whether all groups have now been
+   * seen.
+   */
   private advanceGroups(results: readonly GroupResult[], nextGroup: string | null, { start, now }: Turn): void {
     const part: ScannedPart = {
       requestedStart: start.group,
@@ -222,7 +231,7 @@ export class ScanCursor {
   }
 
   /**
-   * Moves the position among the members of one group after a scan.
+   * Moves the position among the members of one group (usually the lanes of a tenant) after a scan.
    *
    * @returns whether the group needs no further scan. A group without capacity gets one when a send ends
    */
@@ -247,7 +256,7 @@ export class ScanCursor {
   }
 
   /**
-   * Moves the position among the ordering keys of one member after a scan.
+   * Moves the position among the ordering keys of one member (usually a lane) after a scan.
    *
    * @returns whether the member needs no further scan. A member without capacity gets one when a send ends
    */
@@ -267,7 +276,7 @@ export class ScanCursor {
   }
 }
 
-/** Collects a scan's visits by group, in the order in which the scan entered the groups. */
+/** Collects a scan's visits by group (usually a tenant), in the order in which the scan entered the groups. */
 function groupVisits(visits: readonly Visit[]): GroupVisits[] {
   const byGroup = new Map<string, GroupVisits>();
   for (const visit of visits) {
@@ -282,15 +291,15 @@ function groupVisits(visits: readonly Visit[]): GroupVisits[] {
   return [...byGroup.values()];
 }
 
-/** Whether a single scan has visited all members of all groups, from the first to the last. */
+/** Whether a single scan has visited all members of all groups (usually lanes and tenants), from first to last. */
 function hasVisitedEverything(start: ScanStart, { visits, nextGroup }: ScanReport): boolean {
   const visitedAllGroups = !start.group && nextGroup === null;
   return visitedAllGroups && visits.every(({ resumed, nextMember }) => !resumed && nextMember === null);
 }
 
 /**
- * Returns the first group or member that was left waiting after the last one that got slots. It must be next, or those
- * before it would take each slot that frees up.
+ * Returns the first group or member (usually tenant or lane) that was left waiting after the last one that got slots.
+ * It must be next, or those before it would take each slot that frees up.
  */
 function firstPassedOver<Result extends Pick<Visit, 'taken' | 'hasMore'>>(
   results: readonly Result[],

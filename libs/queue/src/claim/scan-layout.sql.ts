@@ -1,6 +1,6 @@
 import { afterTenantsOf } from '../delivery/handler-rows';
 
-/** SQL for the three ways in which a scan looks for its next member. */
+/** SQL for the three ways in which a scan looks for its next member (usually a lane). */
 export interface Lookups {
   /** Returns SQL for the members of this group and of all later groups. */
   fromGroup(group: string): string;
@@ -48,6 +48,6 @@ export const handlersFirst: ScanLayout = {
   membersFrom: (handler, side, tenant) => `d.tenant ${side} ${tenant} AND d.tenant < ${afterTenantsOf(handler)}`,
 };
 
-/** Returns an SQL condition: the delivery `d` belongs to the member that the scan visits. */
+/** Returns an SQL condition: the delivery `d` belongs to the member (usually a lane) that the scan visits. */
 export const inVisitedMember = ({ group, member }: ScanLayout): string =>
   `d.tenant = place.${group} AND d.lane = place.${member}`;

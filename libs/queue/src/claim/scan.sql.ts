@@ -75,7 +75,10 @@ SELECT count(*) FILTER (WHERE ordering_key IS NULL) > 0 AS lane, count(ordering_
 export const inRound = (round: string, applies = 'true'): string =>
   `d.due_at <= coalesce(CASE WHEN ${applies} THEN ${toTimestamp(`($rounds::jsonb->${round})`)} END, 'infinity')`;
 
-/** How a scan reads its index. Each lookup is a query for the first member with a ready delivery, and its group. */
+/**
+ * How a scan reads its index. Each lookup is a query for the first member (usually a lane) with a ready delivery, and
+ * its group.
+ */
 export interface ScanIndex {
   /** The common table expressions that the lookups need, each followed by a comma. */
   readonly tables: string;
@@ -95,7 +98,7 @@ export interface ScanIndex {
 }
 
 /**
- * Builds the index lookups with which a scan steps from member to member.
+ * Builds the index lookups with which a scan steps from member to member (usually lanes).
  *
  * @param ready {@link readyInLane} or {@link readyInKey}
  * @param floors set for a scan from `Floors`, which has the parameters $ranges and $scheduledFrom
@@ -128,15 +131,18 @@ export function scanIndex(schema: string, layout: ScanLayout, ready: string, flo
 
 /** Returns SQL for one entry of the parameter $limits, counted from 1. `Claimer` fills that array from `Limits`. */
 const limitAt = (position: number): string => `($limits::integer[])[${position}]`;
-/** SQL for `Limits.free`: the slots that no member uses. */
+/** SQL for `Limits.free`: the slots that no member (usually a lane) uses. */
 const free = limitAt(1);
-/** SQL for `Limits.spare`: the slots that slow and unknown members may still get. */
+/** SQL for `Limits.spare`: the slots that slow and unknown members (usually lanes) may still get. */
 const spare = limitAt(2);
-/** SQL for `Limits.anyGroup`: the capacity of a group that has no limit listed. */
+/** SQL for `Limits.anyGroup`: the capacity of a group (usually a tenant) that has no limit listed. */
 const anyGroup = limitAt(3);
-/** SQL for `Limits.anyMember`: the capacity of a member that has no limit listed. */
+/** SQL for `Limits.anyMember`: the capacity of a member (usually a lane) that has no limit listed. */
 const anyMember = limitAt(4);
-/** SQL for `Limits.sameNameMember`: the capacity of an unlisted member that has the name of its group. */
+/**
+ * SQL for `Limits.sameNameMember`: the capacity of an unlisted member that has the name of its group, as a handler
+ * without tenants does.
+ */
 const sameNameMember = limitAt(5);
 
 /**
@@ -211,9 +217,15 @@ export function closedSql(layout: ScanLayout, known: string | undefined, waits: 
   return `(place.lane <> place.tenant AND (${waits} OR ${isUnknown})) IS TRUE`;
 }
 
-/** An SQL condition: the scan leaves the group after this visit, because it has used its capacity or is skipped. */
+/**
+ * An SQL condition: the scan leaves the group (usually a tenant) after this visit, because it has used its capacity or
+ * is skipped.
+ */
 const isGroupFull = '(scan.has_more AND scan.taken = scan.room OR scan.is_closed)';
-/** An SQL condition: the scan has lookups and slots left after this visit, and so goes on to another member. */
+/**
+ * An SQL condition: the scan has lookups and slots left after this visit, and so goes on to another member (usually a
+ * lane).
+ */
 const scanContinues = '(scan.looked_up < $maxLookups::integer AND scan.total < $slots::integer)';
 
 /** A query for the ids or row positions of the deliveries that {@link scanSql} has taken. */

@@ -64,8 +64,11 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   private readonly shutdownAbort = new AbortController();
   /** The statement that tries to take the advisory lock, which lets only one process clean up at a time. */
   private readonly tryLockSql: string;
+  /** Abandons the ordering keys whose first delivery failed too long ago. */
   private readonly abandoner: KeyAbandoner;
+  /** Finds out how long events are kept, across all applications on the schema. */
   private readonly eventRetention: EventRetention;
+  /** Deletes the rows of ordering keys that are no longer used. */
   private readonly idleKeys: IdleKeys;
   /** The clean-up work that other libraries have added for their own tables. */
   private readonly addedBatches: CleanUpBatch[] = [];

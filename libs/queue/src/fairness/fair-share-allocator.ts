@@ -16,24 +16,33 @@ import { RecentMembers } from './recent-members';
 import { ShareRules } from './share-rules';
 
 /**
- * How long a member counts as active after a scan took or left deliveries in it. After the workers start, a member of
- * unknown speed keeps to its share for as long.
+ * How long a member (usually a lane) counts as active after a scan took or left deliveries in it. After the workers
+ * start, a member of unknown speed keeps to its share for as long.
  */
 const activeForMs = 2_000;
-/** How long a member is remembered as slow after its last send. */
+/** How long a member (usually a lane) is remembered as slow after its last send. */
 const slowForMs = minuteMs;
 
-/** Identifies a member by its name and the name of its group. */
+/** Identifies a member by its name and the name of its group, usually a lane and its tenant. */
 export type MemberKey = Pick<Visit, 'group' | 'member'>;
 
-/** The part of a scan's visit that affects the shares: what it took from a member, and whether it left anything. */
+/**
+ * The part of a scan's visit that affects the shares: what it took from a member (usually a lane), and whether it left
+ * anything.
+ */
 export type VisitResult = MemberKey & Pick<Visit, 'taken' | 'hasMore'>;
 
-/** Returns the group and the member in which scans find a claim's delivery. A missing tenant or lane is `''`. */
+/**
+ * Returns the group and the member (usually tenant and lane) in which scans find a claim's delivery. A missing tenant
+ * or lane is `''`.
+ */
 export const memberKeyForClaim = ({ sharesAs, delivery }: Claim): MemberKey =>
   sharesAs ?? { group: delivery.tenant ?? '', member: delivery.lane ?? '' };
 
-/** Upper limits on how many more deliveries some groups or members may get, however large their shares are. */
+/**
+ * Upper limits on how many more deliveries some groups or members (usually tenants or lanes) may get, however large
+ * their shares are.
+ */
 export type CapacityCeilings = readonly (readonly [name: string, capacity: number])[];
 
 /**
@@ -46,13 +55,13 @@ export type CapacityCeilings = readonly (readonly [name: string, capacity: numbe
 export class FairShareAllocator {
   /** The claims whose sends are running, and when each send began, by `performance.now()`. */
   private readonly sendStartTimes = new Map<Claim, number>();
-  /** The members whose last send was fast. */
+  /** The members (usually lanes) whose last send was fast. */
   private readonly fastMembers = new RecentMembers(10_000, Infinity);
-  /** The members that are known to be slow, with the duration of their last send. */
+  /** The members (usually lanes) that are known to be slow, with the duration of their last send. */
   private readonly slowMembers = new RecentMembers(1_000, slowForMs);
-  /** The members in which a recent scan has left due deliveries. */
+  /** The members (usually lanes) in which a recent scan has left due deliveries. */
   private readonly waitingMembers = new RecentMembers(100, activeForMs);
-  /** The members that have recently got a slot. */
+  /** The members (usually lanes) that have recently got a slot. */
   private readonly servedMembers = new RecentMembers(20, activeForMs);
   /** When the workers that use this allocator were created, by `performance.now()`. */
   private readonly createdAt = performance.now();
@@ -70,17 +79,23 @@ export class FairShareAllocator {
     this.rules = new ShareRules(slots, share);
   }
 
-  /** Returns a scan's visits with one visit for each member that has a share. A subclass may merge several into one. */
+  /**
+   * Returns a scan's visits with one visit for each member (usually a lane) that has a share. A subclass may merge
+   * several into one.
+   */
   mergeVisits<Result extends VisitResult>(visits: readonly Result[]): readonly Result[] {
     return visits;
   }
 
-  /** Returns the group and the member to whose shares a claim counts. */
+  /** Returns the group and the member (usually tenant and lane) to whose shares a claim counts. */
   protected shareHolder(claim: Claim): MemberKey {
     return memberKeyForClaim(claim);
   }
 
-  /** Counts new claims as sends in flight, and remembers in which members their scan took or left deliveries. */
+  /**
+   * Counts new claims as sends in flight, and remembers in which members (usually lanes) their scan took or left
+   * deliveries.
+   */
   recordStarts(claims: readonly Claim[], visits: readonly VisitResult[] = []): void {
     const now = performance.now();
     for (const claim of claims) {
@@ -94,7 +109,10 @@ export class FairShareAllocator {
     }
   }
 
-  /** Counts a claim that no scan has found as a send in flight. It doesn't show what else waits in its member. */
+  /**
+   * Counts a claim that no scan has found as a send in flight. It doesn't show what else waits in its member (usually a
+   * lane).
+   */
   recordStartWithoutScan(claim: Claim): void {
     const { member, group } = this.shareHolder(claim);
     const now = performance.now();
@@ -102,7 +120,10 @@ export class FairShareAllocator {
     this.servedMembers.add(member, group, now);
   }
 
-  /** Updates a member's speed after a send. The slot stays in use, since the next delivery of the key may get it. */
+  /**
+   * Updates the speed of a member (usually a lane) after a send. The slot stays in use, since the next delivery of the
+   * key may get it.
+   */
   recordAnswer(claim: Claim, tookMs: number): void {
     const { member, group } = this.shareHolder(claim);
     if (member === '') return;
@@ -125,7 +146,7 @@ export class FairShareAllocator {
   }
 
   /**
-   * Calculates how many deliveries the next scan may take from each group and member.
+   * Calculates how many deliveries the next scan may take from each group and member (usually tenant and lane).
    *
    * @param memberCeilings further limits of some members, such as those from rates and holds
    * @param groupCeilings further limits of some groups
@@ -152,9 +173,9 @@ export class FairShareAllocator {
   }
 
   /**
-   * Chooses the idle slow members that each borrow one of the slots for fast members, because they would otherwise wait
-   * for far longer sends. The last tenth of the slots isn't lent. Members that are known to wait come first, and among
-   * them those whose last send is longest ago.
+   * Chooses the idle slow members (usually lanes) that each borrow one of the slots for fast members, because they
+   * would otherwise wait for far longer sends. The last tenth of the slots isn't lent. Members that are known to wait
+   * come first, and among them those whose last send is longest ago.
    */
   private chooseBorrowers(limits: DraftLimits, load: ChannelLoad): string[] {
     const lendableSlots = limits.free - this.rules.reservedSlots - Math.max(0, limits.spare);
@@ -214,17 +235,20 @@ export class FairShareAllocator {
     return capacity > 0 ? capacity : capacityInScan();
   }
 
-  /** Whether a recent scan has left due deliveries in this member. */
+  /** Whether a recent scan has left due deliveries in this member (usually a lane). */
   isWaiting(member: string): boolean {
     return this.waitingMembers.has(member);
   }
 
-  /** Whether a recent scan has left due deliveries in any member. */
+  /** Whether a recent scan has left due deliveries in any member (usually a lane). */
   get hasWaiting(): boolean {
     return this.waitingMembers.current(performance.now()).size > 0;
   }
 
-  /** Whether a member depends on the spare slots: it is known to be slow, or it is unknown and none of them is left. */
+  /**
+   * Whether a member (usually a lane) depends on the spare slots: it is known to be slow, or it is unknown and none of
+   * them is left.
+   */
   isSlow(limits: Limits, { member }: MemberKey): boolean {
     if (member === '' || this.fastMembers.has(member)) return false;
     return limits.spare <= 0 || this.slowMembers.has(member);
@@ -241,7 +265,10 @@ export class FairShareAllocator {
     return Math.ceil(this.slots / 2) - this.sendStartTimes.size;
   }
 
-  /** Takes a snapshot of the active groups and members, from which the limits are calculated. */
+  /**
+   * Takes a snapshot of the active groups and members (usually tenants and lanes), from which the limits are
+   * calculated.
+   */
   private currentLoad(): ChannelLoad {
     const now = performance.now();
     const groups = new Map<string, GroupLoad>();
@@ -254,7 +281,10 @@ export class FairShareAllocator {
     };
   }
 
-  /** Returns the load of each member that was recently served, waits, or has sends in flight, by group and name. */
+  /**
+   * Returns the load of each member (usually a lane) that was recently served, waits, or has sends in flight, by group
+   * and name.
+   */
   private activeMembersByGroup(now: number): Map<string, Map<string, MemberLoad>> {
     const groups = new Map<string, Map<string, MemberLoad>>();
     const findOrAdd = (group: string, name: string): MemberLoad => {
@@ -285,13 +315,13 @@ export class FairShareAllocator {
   }
 }
 
-/** Lowers the capacity of a group to at most `ceiling` deliveries. */
+/** Lowers the capacity of a group (usually a tenant) to at most `ceiling` deliveries. */
 function capGroup(limits: DraftLimits, group: string, ceiling: number): void {
   const { capacity, keepFree } = limits.groups.get(group) ?? { capacity: limits.anyGroup, keepFree: 0 };
   limits.groups.set(group, { capacity: Math.min(capacity, ceiling), keepFree });
 }
 
-/** Lowers the capacity of a member, and what it is guaranteed, to at most `ceiling` deliveries. */
+/** Lowers the capacity of a member (usually a lane), and what it is guaranteed, to at most `ceiling` deliveries. */
 function capMember(limits: DraftLimits, member: string, ceiling: number): void {
   const { capacity, guaranteed } = limits.members.get(member) ?? { capacity: limits.anyMember, guaranteed: 1 };
   limits.members.set(member, { capacity: Math.min(capacity, ceiling), guaranteed: Math.min(guaranteed, ceiling) });

@@ -1,4 +1,7 @@
-/** The state of an active member: one that has sends in flight, or in which a recent scan took or left deliveries. */
+/**
+ * The state of an active member (usually a lane): one that has sends in flight, or in which a recent scan took or left
+ * deliveries.
+ */
 export interface MemberLoad {
   /** How many of the member's sends are running. */
   inFlight: number;
@@ -10,7 +13,7 @@ export interface MemberLoad {
   isFast: boolean;
 }
 
-/** The active members of a group, and their totals. */
+/** The active members of a group (usually the lanes of a tenant), and their totals. */
 export interface GroupLoad {
   readonly members: ReadonlyMap<string, MemberLoad>;
   /** How many of the group's sends are running. */
@@ -37,7 +40,7 @@ export interface ChannelLoad {
   readonly isStarting: boolean;
 }
 
-/** Adds up the load of a group's active members. */
+/** Adds up the load of the active members of a group (usually the lanes of a tenant). */
 export function sumGroupLoad(members: ReadonlyMap<string, MemberLoad>): GroupLoad {
   const total = { members, inFlight: 0, isFast: true, waitingMembers: 0, notFastMembers: 0, slowInFlight: 0 };
   for (const { inFlight, isWaiting, isFast } of members.values()) {

@@ -24,7 +24,10 @@ export function hasPriority({ instance }: Channel, { delivery: { lane } }: Claim
   return lane !== null && (instance[tuning]?.handlers?.prioritized?.has(lane) ?? false);
 }
 
-/** An allocator that counts all priority levels of a handler as one member, which has the handler's name. */
+/**
+ * An allocator that counts all priority levels of a handler as one member (one holder of a share of slots), which has
+ * the handler's name.
+ */
 export class PriorityShareAllocator extends FairShareAllocator {
   constructor(
     private readonly prioritizedHandlers: ReadonlySet<string>,

@@ -3,14 +3,17 @@ import type { ChannelLoad, GroupLoad, MemberLoad } from './load';
 
 /** A channel with fewer slots than this reserves none of them for fast receivers. */
 const minSlotsForReserve = 20;
-/** The fraction of a channel's slots that slow and unknown members may use together. */
+/** The fraction of a channel's slots that slow and unknown members (usually lanes) may use together. */
 const slowFraction = 0.75;
-/** How many free slots a group must leave for each of its slow members, once the spare slots are used up. */
+/**
+ * How many free slots a group (usually a tenant) must leave for each of its slow members, once the spare slots are used
+ * up.
+ */
 const keepFreePerSlowMember = 2;
 
 /**
- * The arithmetic that divides a channel's slots among groups, and a group's slots among its members. `README.md` has
- * the same formulas, with an example.
+ * The arithmetic that divides a channel's slots among groups (usually tenants), and a group's slots among its members
+ * (usually lanes). `README.md` has the same formulas, with an example.
  *
  * - A group is limited to its share while another has deliveries waiting, and so is a member within its group. A slow
  *   group or member is limited as soon as another one sends.
@@ -19,11 +22,11 @@ const keepFreePerSlowMember = 2;
  *   that, a member that isn't known to be slow gets one slot to prove itself.
  */
 export class ShareRules {
-  /** The last tenth of the slots, which no single group gets. */
+  /** The last tenth of the slots, which no single group (usually a tenant) gets. */
   readonly reservedSlots: number;
-  /** How many slots a group may use while it has no rival. */
+  /** How many slots a group (usually a tenant) may use while it has no rival. */
   private readonly usableSlots: number;
-  /** How many slots a group may use while it has a rival. */
+  /** How many slots a group (usually a tenant) may use while it has a rival. */
   readonly groupShare: number;
 
   /** @param share the fraction for a group among groups, and for a member within its group: above 0, at most 1 */
@@ -68,12 +71,18 @@ export class ShareRules {
     return limits;
   }
 
-  /** Whether a group makes the others keep to their shares: it has deliveries waiting, or uses its whole share. */
+  /**
+   * Whether a group (usually a tenant) makes the others keep to their shares: it has deliveries waiting, or uses its
+   * whole share.
+   */
   private isRival({ waitingMembers, inFlight }: GroupLoad): boolean {
     return waitingMembers > 0 || inFlight >= this.groupShare;
   }
 
-  /** Returns limits with the free and spare slots, and with the capacities of groups and members that aren't active. */
+  /**
+   * Returns limits with the free and spare slots, and with the capacities of groups and members (usually tenants and
+   * lanes) that aren't active.
+   */
   private defaultLimits(load: ChannelLoad, maxPerScan: number): DraftLimits {
     const hasReserve = this.reservedSlots > 0;
     const slowInFlight = [...load.groups.values()].reduce((sum, group) => sum + group.slowInFlight, 0);
@@ -89,7 +98,10 @@ export class ShareRules {
     };
   }
 
-  /** Divides the `groupMax` slots that a group may use among its active members, and adds their limits to `limits`. */
+  /**
+   * Divides the `groupMax` slots that a group (usually a tenant) may use among its active members, and adds their
+   * limits to `limits`.
+   */
   private limitMembers(
     limits: Map<string, MemberLimit>,
     groupName: string,
@@ -119,8 +131,8 @@ export class ShareRules {
 }
 
 /**
- * Whether a group or member keeps to its share although no other one waits. A slow receiver holds its slots for long,
- * so it keeps to its share beside any other that sends.
+ * Whether a group or member (usually tenant or lane) keeps to its share although no other one waits. A slow receiver
+ * holds its slots for long, so it keeps to its share beside any other that sends.
  *
  * @param activePeers the number of active groups, or of active members in the group, including this one
  */

@@ -3,10 +3,10 @@ import type { Limits } from '../claim/limits';
 import type { Detour, ScanStart, Visit } from '../claim/scan-cursor';
 import { hasCapacity } from './fair-share-allocator';
 
-/** How many slow members the queue holds. Further ones wait for their turn in the round. */
+/** How many slow members (usually lanes) the queue holds. Further ones wait for their turn in the round. */
 const maxQueuedLanes = 1_000;
 
-/** A queue entry with this name stands for the member that is next in its group's own round. */
+/** A queue entry with this name stands for the member (usually a lane) that is next in its group's own round. */
 const nextMemberInRound = '';
 
 /** An extra scan for a member of the slow lane queue: where it starts, and how many slots it may fill. */
@@ -30,11 +30,17 @@ export interface QueuedScan extends Detour {
  * each, that took 22 % more scans and four times as many visits to members as the queue's detours.
  */
 export class SlowLaneQueue {
-  /** The visits that left each queued member waiting, by group and member. A group that is served moves to the end. */
+  /**
+   * The visits that left each queued member (usually a lane) waiting, by group and member. A group that is served moves
+   * to the end.
+   */
   private readonly queued = new Map<string, Map<string, Visit>>();
-  /** The last turn of each group that still has slow deliveries waiting but isn't queued, oldest first. */
+  /**
+   * The last turn of each group (usually a tenant) that still has slow deliveries waiting but isn't queued, oldest
+   * first.
+   */
   private readonly lastTurns = new BoundedMap<string, Visit>(maxQueuedLanes);
-  /** How many members are queued, over all groups. */
+  /** How many members (usually lanes) are queued, over all groups. */
   private size = 0;
   /**
    * Whether the queue starts extra scans. A member that waits alone needs none, unless the round would serve others
@@ -45,7 +51,8 @@ export class SlowLaneQueue {
   private isRefilled = false;
 
   /**
-   * Takes the first member that has capacity out of the queue, and returns the extra scan that serves it.
+   * Takes the first member (usually a lane) that has capacity out of the queue, and returns the extra scan that serves
+   * it.
    *
    * @param nextGroupInRound the group at which a scan would start otherwise
    */
@@ -63,8 +70,9 @@ export class SlowLaneQueue {
   }
 
   /**
-   * Queues the slow members for which a scan had no capacity, and removes those that it served or found empty. A member
-   * that was served joins again only when a later scan has no capacity for it. Call it after each scan.
+   * Queues the slow members (usually lanes) for which a scan had no capacity, and removes those that it served or found
+   * empty. A member that was served joins again only when a later scan has no capacity for it. Call it after each
+   * scan.
    *
    * @param limits returns the limits after the scan
    */
@@ -85,14 +93,17 @@ export class SlowLaneQueue {
     }
   }
 
-  /** Whether the queue will give a turn to every group that a scan passed over after the last delivery that it took. */
+  /**
+   * Whether the queue will give a turn to every group (usually a tenant) that a scan passed over after the last
+   * delivery that it took.
+   */
   coversPassedOverGroups(visits: readonly Visit[]): boolean {
     const lastServedIndex = visits.findLastIndex(({ taken }) => taken > 0);
     const laterVisits = visits.slice(lastServedIndex + 1);
     return this.isActive && laterVisits.every(({ group, hasMore }) => !hasMore || this.queued.has(group));
   }
 
-  /** Removes the first queued member that has capacity, and returns where a scan for it starts. */
+  /** Removes the first queued member (usually a lane) that has capacity, and returns where a scan for it starts. */
   private dequeue(limits: Limits): Detour | undefined {
     if (!this.isActive) return undefined;
     for (const [group, members] of this.queued) {
@@ -105,7 +116,10 @@ export class SlowLaneQueue {
     return undefined;
   }
 
-  /** Removes a member that a scan has served from the queue, and puts its group behind the other groups. */
+  /**
+   * Removes a member (usually a lane) that a scan has served from the queue, and puts its group behind the other
+   * groups.
+   */
   private recordTurn(visit: Visit, hasSlowBacklog: boolean): void {
     const { group } = visit;
     this.remove(group, visit.member);
@@ -121,8 +135,8 @@ export class SlowLaneQueue {
   }
 
   /**
-   * Returns the group of {@link lastTurns} that the round reaches first from `position`, or `''` if there is no such
-   * group. The rare names that PostgreSQL sorts differently cost a turn at most.
+   * Returns the group (usually a tenant) of {@link lastTurns} that the round reaches first from `position`, or `''` if
+   * there is no such group. The rare names that PostgreSQL sorts differently cost a turn at most.
    */
   private firstServedGroupFrom(position: string): string {
     let first = '';
@@ -132,7 +146,7 @@ export class SlowLaneQueue {
     return first;
   }
 
-  /** Queues each group whose last turn was earlier than the last turn of `group`. */
+  /** Queues each group (usually a tenant) whose last turn was earlier than the last turn of `group`. */
   private enqueueGroupsServedBefore(group: string): void {
     if (!this.lastTurns.has(group)) return;
     for (const [earlierGroup, visit] of this.lastTurns) {
@@ -142,7 +156,7 @@ export class SlowLaneQueue {
     }
   }
 
-  /** Adds a member of the visit's group to the queue, unless the queue is full. */
+  /** Adds a member of the visit's group (usually a lane of a tenant) to the queue, unless the queue is full. */
   private enqueue(member: string, visit: Visit): void {
     if (this.size >= maxQueuedLanes) return;
     const members = this.queued.get(visit.group) ?? new Map<string, Visit>();
@@ -155,7 +169,7 @@ export class SlowLaneQueue {
     if (this.size > 1) this.isActive = true;
   }
 
-  /** Removes a member from the queue, if it is queued. */
+  /** Removes a member (usually a lane) from the queue, if it is queued. */
   private remove(group: string, member: string): void {
     const members = this.queued.get(group);
     if (!members?.delete(member)) return;

@@ -4,7 +4,9 @@ import { SlowLaneQueue } from './slow-lane-queue';
 
 /** Whose turn it is on one claim path that is scanned: the round-robin cursor, and the queue of slow lanes. */
 export class ScanTurns {
+  /** Where the next scan continues in the round. */
   readonly cursor = new ScanCursor();
+  /** The slow lanes that wait for an extra scan, because a scan had no capacity for them. */
   readonly slowLanes = new SlowLaneQueue();
 }
 

@@ -15,6 +15,7 @@ export class Confirmations {
   /** The leased events whose commit is not certain yet. */
   private readonly events = new Set<LeasedEvent>();
   private readonly loop = new Loop(() => this.confirmDue());
+  /** The query that finds out whether the transactions of leased events have committed. */
   private readonly confirmText: string;
 
   /** @param onEnded called when an event's transaction has ended, with a row for each of its deliveries */

@@ -14,6 +14,7 @@ const slotTimeoutMs = 10;
 export class LeaseStarter {
   /** The committed events whose deliveries wait for a slot. */
   private readonly waiting: LeasedEvent[] = [];
+  /** Drops the committed deliveries that have waited too long for a slot. */
   private readonly timer = new Loop(() => this.dropExpired());
   /** Whether a call of {@link startAll} is waiting for its turn between two claims. */
   private isPlanned = false;

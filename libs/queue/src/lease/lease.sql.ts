@@ -15,7 +15,7 @@ export type LeasingStatements = Record<'entering' | 'entered', GuardedStatement>
 /**
  * Builds the statements that record an event with leased deliveries.
  *
- * @param of the function that also stores the event's subject or story, if it has one
+ * @param of the function that also stores the event's subject or story (searchable names and cause), if it has one
  */
 export function leasingStatements(schema: string, of?: StoryCall['of']): LeasingStatements {
   const values = Array.from({ length: recordLeasedArity }, (_, index) => `$${index + 3}`);

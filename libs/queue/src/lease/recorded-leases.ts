@@ -49,10 +49,16 @@ export class RecordedLeases {
   warmUp = 5_000;
   /** When the workers of handlers started, by `performance.now()`. Infinity while they don't run. */
   private openedAt = Infinity;
+  /** The slots of this process's handler workers, in which the leased deliveries run. */
   private slots!: HandlerSlots;
+  /** Starts the leased deliveries after their commit. */
   private starts!: LeaseStarter;
+  /** Asks PostgreSQL whether leased events have committed, when their connection doesn't prove it. */
   private readonly confirmations: Confirmations;
-  /** The statements that record with a lease: for a plain event, for one with a subject, and for one with a story. */
+  /**
+   * The statements that record with a lease: for a plain event, for one with a subject, and for one with a story
+   * (searchable names and cause).
+   */
   private readonly statements: Record<StoryCall['of'] | 'plain', LeasingStatements>;
   /** The leased events, from their offer until each of their deliveries has started or was returned. */
   private readonly events = new Set<LeasedEvent>();

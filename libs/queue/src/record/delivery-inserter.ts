@@ -60,8 +60,12 @@ const maxDedupeTries = 20;
 /** Writes events and deliveries on the caller's connection. */
 @Injectable()
 export class DeliveryInserter {
+  /** The statement that reserves the next sequence numbers (ordinals) of ordering keys. */
   private readonly takeOrdinals: GuardedStatement;
-  /** The statements that insert events and deliveries, by the function that stores their story (`plain`: none). */
+  /**
+   * The statements that insert events and deliveries, by the function that stores their story (searchable names and
+   * cause). `plain` stores none.
+   */
   private readonly inserts: Record<StoryCall['of'] | 'plain', Inserts>;
   /** The variants of {@link inserts} that also enter the caller's transaction, which saves a round trip. */
   private readonly shortcuts: typeof this.inserts;
@@ -114,7 +118,7 @@ export class DeliveryInserter {
     if (withDedupeKey.length > 0) await this.insertWithDedupeKeys(tx, withDedupeKey);
   }
 
-  /** Inserts events with their story, and the deliveries that have no dedupe key. */
+  /** Inserts events with their story (searchable names and cause), and the deliveries that have no dedupe key. */
   async insertPlain(
     tx: CallerTransaction,
     events: NewEvent[],

@@ -92,6 +92,7 @@ export interface RecordedEvent {
 export class DeliveryRecorder {
   /** The deliveries that each connection's open batch or `recorder.transaction` will insert at its end. */
   private readonly deferred = new WeakMap<object, NewDelivery[]>();
+  /** Calls the channels for `emit` before a transaction is opened, since most of them need none. */
   private readonly withoutTransaction = new TransactionlessFanOut();
 
   constructor(

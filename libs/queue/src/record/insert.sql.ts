@@ -116,7 +116,10 @@ export interface Inserts {
   readonly many: GuardedStatement;
 }
 
-/** Builds the inserts that also enter the caller's transaction. They store the events' story too, if there is one. */
+/**
+ * Builds the inserts that also enter the caller's transaction. They store the events' story (searchable names and
+ * cause) too, if there is one.
+ */
 export function enteringInserts(schema: string, storyFunction?: StoryCall['of']): Inserts {
   const statement = (name: string, count: number): GuardedStatement => {
     const values = Array.from({ length: count }, (_, index) => `$${index + 3}`);
@@ -126,7 +129,7 @@ export function enteringInserts(schema: string, storyFunction?: StoryCall['of'])
   return { one: statement('record_one', 16), many: statement('record_many', 2) };
 }
 
-/** Builds the inserts that write events and store their story, through a {@link StoryCall}. */
+/** Builds the inserts that write events and their story (searchable names and cause), through a {@link StoryCall}. */
 export function insertsWithStory(schema: string, storyFunction: StoryCall['of']): Inserts {
   const one = callWithStory(schema, 'record_one', 17, storyFunction);
   const many = callWithStory(schema, 'record_many', 3, storyFunction);

@@ -1,5 +1,6 @@
 import { DeliveriesLogger } from '../process/deliveries-logger';
 
+// These texts tell users what to write instead of an option of another job queue.
 const retryAdvice =
   "Write retry: { first: '5s', max: '1h' }, or a list such as retry: ['5s', '1m'], in @DeliveryHandler";
 const delayAdvice = 'Write delay or notBefore in @DeliveryHandler';

@@ -5,7 +5,7 @@ import { causesOf, classNameOf, isError, propertyOf } from '../process/thrown';
 import { type Frame, framesOf, frameText } from './stack-frames';
 import { withoutSecrets } from './without-secrets';
 
-/** How many characters of a thrown error's place, message and stack are stored with an attempt. */
+/** How many characters of a thrown error's place in the code, message and stack are stored with an attempt. */
 const maxStoredLengths = { place: 200, message: 1_000, stack: 6_000 };
 /** How many stack frames are stored for each error in a chain of causes. */
 const maxStoredFrames = 10;

@@ -48,10 +48,10 @@ export const hasWaitTimedOut = (claim: Claim, delay: number): boolean =>
  */
 export const slotOf = (attempt: Attempt): SlotWaits | undefined => findClaim(attempt)?.slot;
 
-/** How long an attempt keeps a place in a start limit that it doesn't use yet. A query or two take less. */
+/** How long an attempt keeps a place (slot) in a start limit that it doesn't use yet. A query or two take less. */
 const keepUnusedPlaceMs = 250;
 
-/** The place of an attempt in a start limit, while the application's code runs before the work that needs it. */
+/** The place (slot) of an attempt in a start limit, while the application's code runs before the work that needs it. */
 export interface LentPlace {
   /**
    * Takes the place back if it was lent to other attempts. Call it just before the work that needs the place.
@@ -64,8 +64,8 @@ export interface LentPlace {
 }
 
 /**
- * Gives the attempt's place to others if the application's code waits, for example for a mutex. Otherwise, attempts
- * that all wait for one thing could fill the limit.
+ * Gives the attempt's place (slot) in the start limit to others if the application's code waits, for example for a
+ * mutex. Otherwise, attempts that all wait for one thing could fill the limit.
  *
  * @param withdraw frees the place in the limit
  */

@@ -213,6 +213,7 @@ class AttemptInFlight implements Attempt {
   readonly #lease: SendLease;
   /** When the attempt times out, by `performance.now()`. */
   private endsAt: number;
+  /** Backs the attempt's `signal`. It is only created when the signal is first read. */
   private controller: AbortController | undefined;
   private timer: NodeJS.Timeout | undefined;
   /** Why the attempt was aborted. Undefined if it was not. */

@@ -25,7 +25,7 @@ const usualRules: SettleRules = {
   lastError: 'l.error',
 };
 
-/** SQL that reads the class, place and details of an outcome's thrown error from the JSON list in $11. */
+/** SQL that reads the class, place in the code and details of an outcome's thrown error from the JSON list in $11. */
 const thrownValuesSql = [`>>'class'`, `>>'place'`, `>'details'`]
   .map((field) => `, $11::jsonb->(n::integer - 1)-${field}`)
   .join('');

@@ -30,6 +30,7 @@ export class UnstoredOutcomes<Entry extends UnstoredEntry> {
   holdsWorkers = false;
   /** Called when workers may claim again. */
   onRelease: (() => void) | undefined;
+  /** The outcomes that could not be stored, and wait for the next try. */
   private readonly entries = new Set<Entry>();
   /** How many outcomes were stored since the first of the current refusals. */
   private storedCount = 0;

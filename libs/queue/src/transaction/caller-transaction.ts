@@ -68,6 +68,7 @@ export abstract class CallerTransaction {
 
 /** A transaction of the application's pool. Its client reports what is open, which saves a statement. */
 class FollowedTransaction extends CallerTransaction {
+  /** This transaction needs no fencing token, because its client reports whether it is open. */
   readonly token = null;
   readonly xid = undefined;
   readonly connection: object;
@@ -227,7 +228,14 @@ function readShortcut(rows: readonly object[]): EnterResult {
   return { xid, answer, home };
 }
 
-/** Parses the result of the ordinary statement that enters a transaction, which may also have called a function. */
+/**
+ * Parses the result of a call's first statement in the caller's transaction, unless that was a {@link Shortcut}: the
+ * transaction's id, and which database it belongs to.
+ *
+ * @param token the fencing token that the statement has registered, by which later statements check that the
+ *   transaction is still open
+ * @param hasCall whether the statement also ran the call's database function, whose result is then the `answer`
+ */
 function readOpening(rows: readonly object[], token: string, hasCall: boolean): EnterResult {
   const [answer, entered] = hasCall
     ? textColumns(rows, ['answer', 'entered'])

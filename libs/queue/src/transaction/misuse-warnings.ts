@@ -37,7 +37,10 @@ function isPropagation({ stack = '' }: CallSite): boolean {
   return inner.some(({ name = '' }) => opensTransactions(name));
 }
 
-/** Warns of code that works in a test, but hangs or loses writes under load. Each warning is logged once per place. */
+/**
+ * Warns of code that works in a test, but hangs or loses writes under load. Each warning is logged once per place in
+ * the code.
+ */
 export class MisuseWarnings {
   private readonly logger = new DeliveriesLogger();
   /** The warnings that have been logged, so that none is repeated. */

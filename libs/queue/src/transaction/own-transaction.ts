@@ -12,6 +12,7 @@ import { refuseWithoutTransaction } from '../clients/registry';
  */
 export class OwnTransaction extends CallerTransaction {
   readonly connection = this;
+  /** No fencing token is needed, because the module itself ends this transaction. */
   readonly token = null;
   readonly xid = undefined;
   /** The callbacks to call once this transaction has committed. */

@@ -9,6 +9,7 @@ import { refuseWithoutTransaction } from '../clients/registry';
 /** Stands in for the transaction of a call that writes with one statement, which saves BEGIN and COMMIT. */
 export class SingleStatement extends CallerTransaction {
   readonly connection = this;
+  /** No fencing token is needed, because the statement is its own transaction. */
   readonly token = null;
   readonly xid = undefined;
   /** Whether the one statement that this stand-in allows has been sent. */

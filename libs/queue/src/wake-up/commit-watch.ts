@@ -20,7 +20,9 @@ import { SingleStatement } from '../transaction/single-statement';
 export class CommitWatch implements EntitySubscriberInterface {
   /** The deliveries that the open transaction of each TypeORM query runner has recorded. */
   private readonly recorded = new WeakMap<QueryRunner, DueWorkSum>();
+  /** Sees commits in the server's replies on `pg` connections, which saves asking PostgreSQL. */
   private readonly pgCommits = new PgCommits((work) => this.commits.addCommitted(work));
+  /** Passes the work of committed transactions on to the wake-ups. */
   private readonly commits: CommitReporter;
 
   constructor(
@@ -131,6 +133,7 @@ class CommitReporter {
   private committed: DueWork[][] = [];
   /** The earliest time of the next report of commits, by `performance.now()`. */
   private nextReportAt = 0;
+  /** The timer of the next check for commits. */
   private timer: NodeJS.Timeout | undefined;
   /** When the planned check runs, by `performance.now()`. Infinity if none is planned. */
   private timerAt = Infinity;

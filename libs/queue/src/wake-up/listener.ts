@@ -61,6 +61,7 @@ export const listenerPace: ListenerPace = {
 export class Listener {
   private readonly logger = new DeliveriesLogger();
   private currentState: ListenState = 'connecting';
+  /** The current connection for `LISTEN`. Events of any other connection are outdated, and ignored. */
   private client: Client | undefined;
   /** The timer of the next ping or the next attempt to connect. */
   private timer: NodeJS.Timeout | undefined;

@@ -47,6 +47,7 @@ class Notifier {
   private pendingCommits = 0;
   /** When the pauses for all notifications so far are over, by `performance.now()`. */
   private pausedUntil = -Infinity;
+  /** The timer of the pause before the next notification may be sent. */
   private timer: NodeJS.Timeout | undefined;
   /** The NOTIFY statement that is running. */
   private sending: Promise<void> | undefined;
@@ -138,8 +139,11 @@ export class WakeUps {
   private readonly channel: string;
   /** The settings of the connection for LISTEN. If undefined, the process neither listens nor sends notifications. */
   private readonly listen: ListenConfig | undefined;
+  /** Notifies other processes of due deliveries. */
   private readonly notifier: Notifier;
+  /** The intervals and timeouts of the listener. */
   private readonly pace: ListenerPace;
+  /** Receives the notifications of other processes; undefined unless listening was started. */
   private listener: Listener | undefined;
   /**
    * Wakes the workers of this process, and returns whether they have room for all of the work. Undefined without

@@ -39,6 +39,7 @@ export class ChannelWorker {
    * other is started.
    */
   private readonly maxClaimSize: number;
+  /** What this worker claims next: deliveries that were just recorded, and the paths that need a scan. */
   private readonly schedule = new ClaimSchedule(maxBackoffMs, () => this.refill());
   /** The due time from which the next claim of deliveries without a lane or key reads the index. */
   private readonly dueBound = new DueBound();

@@ -27,6 +27,7 @@ export class ClaimBackoff {
   private recentEventIds = new Set<string>();
   /** The event ids that {@link recentEventIds} had when it was last full. */
   private olderEventIds = new Set<string>();
+  /** The timer that starts the scan for the work of skipped notifications; undefined if none is planned. */
   private catchUpTimer: NodeJS.Timeout | undefined;
 
   /**

@@ -46,10 +46,13 @@ export interface WorkerPulse {
 /** Starts, wakes and stops the workers of this process. */
 @Injectable()
 export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicationShutdown {
+  /** The services that all workers of this process share. */
   private readonly parts: WorkerParts;
   /** The permanent workers of this process, as opposed to those of drains. */
   private readonly workers: WorkerSet;
+  /** Claims one delivery at a time, for callers that send without workers. */
   private readonly claimByHand: ClaimByHand;
+  /** Makes all channels poll at the same moment, so that they share a statement. */
   private readonly polls: PollScheduler;
   /** The drains that are running. */
   private readonly drains = new Set<Drain>();

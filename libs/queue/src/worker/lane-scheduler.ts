@@ -58,11 +58,13 @@ const noChoresDone: ChoresDone = { claims: [], readied: [] };
 
 /** The state that the scans of one path, lanes or ordering keys, keep from one claim to the next. */
 class ScanState {
+  /** Where the next scan of this claim path continues in the round. */
   readonly cursor: ScanCursor;
   /** The slow lanes that wait for a slot, in the order in which they asked. */
   readonly slowLanes: SlowLaneQueue;
   /** Decides which priority level of handlers a scan serves. */
   readonly levels: LevelOrder;
+  /** The handlers whose deliveries wait for capacity in this process. */
   readonly overflows = new OverflowingHandlers();
   /** Whether a scan has left due deliveries, which wait for a send to end. */
   hasMore = false;
@@ -90,12 +92,15 @@ class ScanState {
 export class LaneScheduler {
   /** The index positions at which scans enter busy lanes. */
   readonly floors = new Floors((busy) => this.claimer.measureFloors(this.channel.name, busy));
+  /** Divides the channel's slots fairly among tenants, lanes and handlers. */
   private readonly shares: FairShareAllocator;
   /** The claims that wait for a turn under a rate limit, or for a seat. */
   private readonly waiters: TurnWaiters;
+  /** Starts a handler's backlog gradually after a long hold. */
   private readonly slowStart = new SlowStart(() => this.announceCapacity());
   /** Whether the channel runs handlers. Each handler is then a group of the scans, and its tenants are the members. */
   private readonly isHandlerChannel: boolean;
+  /** The state of the scans for deliveries with only a lane, and of those for deliveries with an ordering key. */
   private readonly scans: Record<ScanPath, ScanState>;
   /** The position in the round at which each claim was taken, so that the cursor can go back if it is returned. */
   private readonly turnsByClaim = new WeakMap<Claim, Turn>();

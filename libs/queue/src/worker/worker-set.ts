@@ -35,6 +35,7 @@ const mergeIntoOneWorker = (channel: Channel): Channel => ({
  */
 export class WorkerSet {
   readonly runner: AttemptRunner;
+  /** Aborts the sends in flight when the shutdown grace period ends. */
   private readonly shutdown = new Shutdown();
   private readonly byChannel = new Map<string, readonly ChannelWorker[]>();
 

@@ -17,6 +17,7 @@ export interface AssetNames {
 
 /** The static files that the portal's pages load: style sheet, script, and logo or icon. */
 export class PortalAssets {
+  /** The file names of the portal's style sheet, script, logo and icon. */
   readonly names: AssetNames;
   private readonly assetsByName: ReadonlyMap<string, Asset>;
 

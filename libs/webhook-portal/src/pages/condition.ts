@@ -16,6 +16,7 @@ const conditionBadges: Record<EndpointCondition['label'], readonly [Tone, PlainP
   nothing_sent: ['plain', 'nothingSent'],
 };
 
+/** Renders the badge with an endpoint's health, such as failing or disabled. */
 export function conditionBadge({ t }: View, { condition }: EndpointSummary): Html {
   const [tone, name] = conditionBadges[condition.label];
   return badge(tone, t(name));

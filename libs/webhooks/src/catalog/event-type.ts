@@ -1,7 +1,7 @@
 /** A JSON Schema (draft 2020-12). */
 export type JsonSchema = Readonly<Record<string, unknown>>;
 
-/** The part of [Standard Schema](https://standardschema.dev) that is used here. Zod, Valibot and ArkType implement it. */
+/** The part of [Standard Schema](https://standardschema.dev) used here. Zod, Valibot and ArkType implement it. */
 export interface StandardSchema<Input = any> {
   readonly '~standard': {
     readonly validate: (value: unknown) => unknown;

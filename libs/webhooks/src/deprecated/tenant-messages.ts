@@ -126,6 +126,7 @@ const endpointOwnerStatement = (schema: string): GuardedStatement =>
  * recipient `{ tenant, endpointId }`.
  */
 export class TenantMessages {
+  /** The statement that finds the endpoints that are subscribed to a message. */
   private readonly subscribedEndpoints: GuardedStatement;
 
   constructor(

@@ -97,6 +97,7 @@ function explainDelay({ recentMs, hasRateLimit }: ConditionFacts): EndpointCondi
   return hasRateLimit ? 'rate_limit' : 'sender';
 }
 
+/** Chooses the label for an endpoint's health, such as `disabled` or `failing`, and since when it applies. */
 function chooseLabel(facts: ConditionFacts, rejected: readonly RejectedType[]): { label: EndpointLabel; since?: Date } {
   const { disabledAt, failingSince, blockedSince, behindSince, requests } = facts;
   if (disabledAt) return { label: 'disabled', since: disabledAt };

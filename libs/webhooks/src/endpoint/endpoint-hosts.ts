@@ -10,6 +10,7 @@ const pageSize = 500;
 const endpointPageSql = (schema: string): string =>
   `SELECT e.id, e.tenant, e.sealed FROM ${schema}.webhook_endpoints e WHERE e.id > $1 ORDER BY e.id LIMIT ${pageSize}`;
 
+/** The columns from which the search by host decrypts an endpoint's URL. */
 type SealedEndpointRow = Pick<EndpointRow, 'id' | 'tenant' | 'sealed'>;
 
 /** Parses an operator's search text as a URL. Returns undefined unless it is a URL, or a host with a dot. */

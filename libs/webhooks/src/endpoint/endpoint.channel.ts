@@ -82,11 +82,16 @@ export class EndpointSender {
   private readonly shipmentLoader = new BatchLoader((deliveries: readonly Delivery<MessageReference>[]) =>
     this.readShipmentBatch(deliveries),
   );
+  /** Reads large message bodies one at a time, to limit memory. */
   private readonly largeBodies: LargeBodies;
   private readonly endpointCache: EndpointCache;
+  /** Enforces each endpoint's rate limit across all processes. */
   private readonly pacer: Pacer;
+  /** Describes and finds customers' webhooks for operators. */
   private readonly describer: EndpointDescriber;
+  /** Logs the errors of the application's format functions, each at most once a minute. */
   private readonly formatErrors = new FormatErrorLog();
+  /** Builds the body and the headers of requests to endpoints. */
   private readonly requests: EndpointRequests;
 
   constructor(

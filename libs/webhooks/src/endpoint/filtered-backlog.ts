@@ -34,6 +34,7 @@ SELECT m.*
  CROSS JOIN LATERAL (SELECT m.id, m.type, m.body FROM ${schema}.webhook_messages m
                       WHERE m.tenant = $1 AND m.id = wanted.id AND octet_length(m.body) <= ${maxBatchedBodyBytes} LIMIT 1) m`;
 
+/** A stored message that is checked against an endpoint's filter. */
 interface MessageRow {
   readonly id: string;
   readonly type: string;

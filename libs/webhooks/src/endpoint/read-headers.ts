@@ -40,6 +40,7 @@ export function readHeaders(given: unknown, canKeep: boolean): Record<string, st
   return headers;
 }
 
+/** Refuses a custom header of an endpoint if its name is invalid or reserved, or its value is invalid. */
 function checkHeader(name: string, value: string): void {
   const nameError = headerErrorCode({ [name]: '' });
   if (nameError === 'INVALID_HEADER') {

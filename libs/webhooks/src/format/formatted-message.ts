@@ -17,7 +17,9 @@ export interface AddressedMessage {
 
 /** Calls the functions of a format for one message, and checks their results. All methods throw `FormatError`. */
 export class FormattedMessage {
+  /** The message's body as it was stored, before any format is applied. */
   private readonly storedText: string;
+  /** The parts of the stored body, such as its data and whether it is a test. */
   private readonly content: StoredContent;
 
   constructor(

@@ -31,6 +31,7 @@ export function mergeHeaders(option: string, ...sets: readonly (object | undefin
   return Object.fromEntries(byLowerCaseName.values());
 }
 
+/** Throws a `FormatError` if a header that the format's function `option` returned can't be sent. */
 function checkHeader(option: string, name: string, value: string): void {
   try {
     checkHeaders({ [name]: value });

@@ -27,6 +27,7 @@ const shutdownTimeoutMs = 5_000;
 /** Consumes the brokers of the senders that have the option `from`, and stores their messages in the inbox. */
 export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
   private readonly logger = new Logger('Webhooks');
+  /** Tells the running consumers that the application is shutting down. */
   private readonly stopping = new AbortController();
   private readonly loops: Loop[] = [];
 

@@ -59,6 +59,7 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
   private readonly writeLimiter = new InboxWriteLimiter(poolSize);
   /** Writes the results of each sender to `webhook_senders`. */
   private readonly states: SenderStates;
+  /** The statement that stores a received message in the inbox. */
   private readonly storeStatement: GuardedStatement;
 
   /** @internal */

@@ -100,6 +100,7 @@ export class AttemptList {
   }
 }
 
+/** Returns the pagination cursor of an attempt: its message's id and its start time. */
 const attemptPosition = ({ message_id, started_at }: ListedAttemptRow): AttemptPosition => [
   message_id,
   started_at.toISOString(),

@@ -54,9 +54,11 @@ const addDeliveryStatement = (schema: string): GuardedStatement =>
 
 /** Stores messages, and records their deliveries in the same transaction. */
 export class Publisher {
+  /** Estimates the database's time, which a message needs for its id and body before it is stored. */
   private readonly clock = new DatabaseClock();
   private readonly messages: MessageStore;
   private readonly storeMessage: GuardedStatement;
+  /** The statement that links a further delivery to a stored message. */
   private readonly addDelivery: GuardedStatement;
 
   constructor(

@@ -125,6 +125,7 @@ type EnqueueResult =
   | { readonly outcome: 'inserted' | 'duplicate' | 'conflict'; readonly id: string }
   | { readonly outcome: 'full' | 'busy' | 'unknown' };
 
+/** The timeout of the statements on an outbox's namespace that run outside the caller's transaction. */
 const statementTimeoutMs = 10_000;
 
 /** The database access of one namespace. */

@@ -9,6 +9,7 @@ import { isSigner, type StandardSigner } from '../sign/standard';
 /** The destination of a namespace. It can't be changed later. */
 export class WebhookDestination extends Redacted {
   readonly #url: string;
+  /** A PEM certificate that a test destination trusts in addition to the public roots. */
   readonly #ca: string | undefined;
 
   private constructor(

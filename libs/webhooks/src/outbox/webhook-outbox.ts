@@ -160,6 +160,7 @@ const maxEventsPerCall = 100;
  */
 export class WebhookOutbox extends Redacted {
   readonly #parts: OutboxParts;
+  /** The result of the first call of `close`. Once it is set, the outbox refuses further calls. */
   #closing: Promise<void> | undefined;
 
   constructor(parts: OutboxParts) {

@@ -95,6 +95,7 @@ export function readBody(request: BodyStream, limit: number): Promise<Body | Ref
 
 /** Collects the chunks of a body, and counts their bytes. */
 class ChunkBuffer {
+  /** The number of bytes received so far. */
   length = 0;
   private chunks: Buffer[] = [];
 

@@ -170,6 +170,7 @@ export class WebhookVerifier extends Redacted {
    * @internal
    */
   readonly hasKeys: boolean;
+  /** The keys that verify Standard Webhooks signatures. */
   readonly #standard: readonly StandardVerifier[];
   /** The signing secrets of Stripe. */
   readonly #stripe: readonly string[];

@@ -7,6 +7,7 @@ import { checkKeyId, decodeBase64url, Redacted } from '../sign/values';
 /** A key that encrypts stored webhooks: 32 random bytes that are not used for anything else. */
 export class WebhookStorageKey extends Redacted {
   readonly id: string;
+  /** The secret key material. */
   readonly #bytes: Buffer;
 
   /**
@@ -77,6 +78,7 @@ const keyringRule = 'id:base64 pairs, the primary key first, each with 32 random
  * that.
  */
 export class WebhookKeyring extends Redacted {
+  /** The storage keys, by their id. */
   readonly #keys: ReadonlyMap<string, WebhookStorageKey>;
 
   /**

@@ -72,6 +72,7 @@ const rullstHeaders = [
 
 /** The five `rullst-v1` headers of a request, checked for duplicates and format. The signature is not verified yet. */
 export class WebhookSignature extends Redacted {
+  /** The HMAC that the signature carries. */
   readonly #tag: Buffer;
 
   private constructor(
@@ -151,6 +152,7 @@ export class WebhookSigningKey extends Redacted {
   readonly id: string;
   /** Whether this is an offline key, whose deliveries succeed without being sent. */
   readonly offline: boolean;
+  /** The secret key material. */
   readonly #bytes: Buffer;
 
   /** @throws WebhookInputError */

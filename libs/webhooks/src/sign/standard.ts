@@ -163,7 +163,9 @@ export const isVerifier = (key: unknown): key is StandardVerifier =>
 export class StandardSecret extends Redacted implements StandardSigner, StandardVerifier {
   /** The format of a valid secret, as error messages describe it. */
   static readonly rule = 'whsec_ and the padded base64 of 24 to 75 bytes';
+  /** The prefix of HMAC signatures in the header `webhook-signature`. */
   readonly version = 'v1';
+  /** The secret key material. */
   readonly #bytes: Buffer;
 
   /** @throws WebhookInputError for any non-canonical encoding, since libraries decode those differently */
@@ -212,7 +214,9 @@ const publicKeyDerPrefix = Buffer.from('302a300506032b6570032100', 'hex');
 export class StandardPrivateKey extends Redacted implements StandardSigner {
   /** The key for receivers: `whpk_` and base64. */
   readonly publicKey: string;
+  /** The Ed25519 private key. */
   readonly #key: KeyObject;
+  /** The 32 secret bytes from which the Ed25519 key is derived. */
   readonly #seed: Buffer;
 
   /** @throws WebhookInputError */
@@ -252,7 +256,9 @@ export class StandardPrivateKey extends Redacted implements StandardSigner {
 
 /** A public Ed25519 key: `whpk_` and base64. It verifies `v1a` signatures, or with an `endpointId` those of `v2a`. */
 export class StandardPublicKey implements StandardVerifier {
+  /** The prefix of Ed25519 signatures in the header `webhook-signature`. */
   readonly version = 'v1a';
+  /** The Ed25519 public key. */
   readonly #key: KeyObject;
 
   /**

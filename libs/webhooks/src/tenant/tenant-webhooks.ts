@@ -44,6 +44,7 @@ const messagesPerChunk = 500;
  * like ids that never existed.
  */
 export class TenantWebhooks {
+  /** Runs this tenant's calls, under its rate limits where those apply. */
   private readonly scope: TenantScope;
 
   constructor(

@@ -18,6 +18,7 @@ export interface Totals {
   readonly latency: string | undefined;
 }
 
+/** Sums up a chart's whole period: its attempts, their success rate and their average duration. */
 export function chartTotals({ buckets }: Chart): Totals {
   const sum = (getValue: (bucket: ChartBucket) => number): number =>
     buckets.reduce((total, bucket) => total + getValue(bucket), 0);
@@ -69,6 +70,7 @@ export function attemptsChart(view: View, chart: Chart, conditions: DeliveryCond
   });
 }
 
+/** Renders the chart of the percentage of attempts that succeeded. */
 export const rateChart = (view: View, chart: Chart): Html =>
   timeChart({
     title: 'Success rate',
@@ -82,6 +84,7 @@ export const rateChart = (view: View, chart: Chart): Html =>
     top: 100,
   });
 
+/** Renders the chart of the average duration of an attempt. The time that a delivery waits is not included. */
 export const latencyChart = (view: View, chart: Chart, title = 'Latency'): Html =>
   timeChart({
     title,

@@ -158,6 +158,7 @@ function timingText(view: View, handler: HandlerView): string {
   return `next ${timeLeftText(view, schedule.nextAt)}`;
 }
 
+/** Renders how many of a handler's deliveries are in one state, as a link to their list. */
 function countCell(view: View, handler: HandlerView, state: CountedState): HtmlValue {
   if (handler[state] === 0) return false;
   const text = countText([handler], state);
@@ -165,6 +166,7 @@ function countCell(view: View, handler: HandlerView, state: CountedState): HtmlV
   return html`<a href="${view.root}${href}" aria-label="${text} ${state} of ${handler.name}">${text}</a>${cellRemark(stateRemark(view, [handler], state))}`;
 }
 
+/** Renders a handler's runs in the last hour, or when it last ran if there were none. */
 function lastHourCell({ clock }: View, handler: HandlerView): Html {
   const text = lastHourText(handler);
   if (text !== undefined) return html`${sparkline(handler)} ${text}`;

@@ -96,6 +96,7 @@ const bulkOperationTexts: Readonly<Record<string, string>> = {
   restore: 'Began to bring back',
 };
 
+/** Builds the table row for one entry of the audit log. */
 function logRow(view: View, event: AuditEvent, { operations, nameOf }: LogFacts): Row {
   const { id, actor, occurredAt, payload } = event;
   const stopped = operations.find((each) => each.id === id && each.status === 'stopped');

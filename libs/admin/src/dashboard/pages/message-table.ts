@@ -165,6 +165,7 @@ export const subjectHint = (rows: readonly MessageRow[]): HtmlValue =>
 const rowHandlerName = ({ receiver: { channel }, destination }: MessageRow): string | undefined =>
   handlerOf({ channel, destination });
 
+/** Renders the host and process id of the worker that ran a delivery. */
 const processCell = ({ progress }: MessageRow): HtmlValue =>
   progress?.process && html`<span class="own-line">${progress.process}</span>`;
 

@@ -100,6 +100,7 @@ function failedRemark(channels: readonly ChannelState[]): string {
   return `${atDisabled === failed ? 'all' : numberText(atDisabled)} at disabled receivers, which need no action`;
 }
 
+/** Renders the card "Activity": the chart of attempts, with tabs for its period. */
 const chartCard = (view: View, { chart, window }: NowFacts): HtmlValue =>
   chart && card({ title: 'Activity', beside: windowTabs(view, nowWindows, window) }, attemptsChart(view, chart));
 

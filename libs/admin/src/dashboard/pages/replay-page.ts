@@ -67,6 +67,7 @@ function requestForm(view: View, { handler, values, error }: ReplayFacts): Html 
   </form>`;
 }
 
+/** Renders what a replay would do, with the buttons that start it. */
 function previewCard(view: View, { request, preview }: PreviewedReplay): Html {
   const fields = { ...request, until: preview.until, again: String(request.again ?? false) };
   const buttons = spreadChoices
@@ -89,6 +90,7 @@ export const replaysView = (view: View, replays: readonly Replay[]): Html =>
     replays.map((replay) => replayView(view, replay)),
   );
 
+/** Renders the notice with a replay's progress. */
 function replayView(view: View, replay: Replay): Html {
   const { id, queued, expected, stalled, actor, startedAt } = replay;
   const statusTone = isRunning(replay) ? 'info' : 'plain';

@@ -57,8 +57,8 @@ function hitHref(hit: SearchHit): string | undefined {
 }
 
 /**
- * The URL to which a search with a single result redirects: always for an id, and otherwise unless a story says more.
- * Undefined if the results must be listed.
+ * The URL to which a search with a single result redirects: always for an id, and otherwise unless a story (timeline)
+ * says more. Undefined if the results must be listed.
  */
 export function singleResultHref(hits: readonly SearchHit[], story: Story | undefined): string | undefined {
   const [hit] = hits;
@@ -68,17 +68,18 @@ export function singleResultHref(hits: readonly SearchHit[], story: Story | unde
 }
 
 /**
- * Whether a story is only one delivery, so that the search can redirect to it. A subject always gets its story, so that
- * the page doesn't depend on how far an order has come.
+ * Whether a story (timeline) is only one delivery, so that the search can redirect to it. A subject always gets its
+ * story, so that the page doesn't depend on how far an order has come.
  */
 const isOneDelivery = (story: Story): boolean =>
   story.entries.length === 1 && story.entries[0]?.subject !== story.text && storyDeliveries(story).length === 1;
 
+/** Whether a story (timeline) has a pending delivery, listed or only counted. */
 const hasPending = (story: Story): boolean =>
   storyDeliveries(story).some(({ status }) => status === 'pending') ||
   story.entries.some(({ counts }) => counts !== undefined && counts.pending > 0);
 
-/** Renders search results: a story, messages with their state at each receiver, and all other matches. */
+/** Renders search results: a story (timeline), messages with their state at each receiver, and all other matches. */
 export function searchPage(view: View, facts: SearchFacts): PageContent {
   const { text, customer, story, hits, hindrances } = facts;
   const messages = hits.filter((hit) => hit.kind === 'message');

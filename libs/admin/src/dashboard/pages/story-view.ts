@@ -27,7 +27,7 @@ const latestBadgeStates = (deliveries: readonly MessageDelivery[], hindrances: H
     .map((each) => deliveryBadgeState(each, hindrances))
     .toSorted((a, b) => tonesWorstFirst.indexOf(a.tone) - tonesWorstFirst.indexOf(b.tone));
 
-/** Counts a story's deliveries by state, such as `8 deliveries: 1 retrying, 7 succeeded.` */
+/** Counts the deliveries of a story (timeline) by state, such as `8 deliveries: 1 retrying, 7 succeeded.` */
 export function storySummary(story: Story, hindrances: Hindrances): string | false {
   const labels = latestBadgeStates(storyDeliveries(story), hindrances).map(({ label }) => label.toLowerCase());
   const counts = [...new Set(labels)].map((label) => `${labels.filter((each) => each === label).length} ${label}`);
@@ -54,7 +54,7 @@ export const storyView = (view: View, story: Story, hindrances: Hindrances): Htm
     ),
   );
 
-/** Renders one event or message of a story, with its deliveries. */
+/** Renders one event or message of a story (timeline), with its deliveries. */
 function storyEntryView(view: View, story: Story, entry: StoryEntry, hindrances: Hindrances): Html {
   const { verb, title, origin, note } = entryHeading(entry, story);
   const unlisted = unlistedDeliveriesText(entry);
@@ -83,6 +83,7 @@ function countsView(view: View, entry: StoryEntry): Html | false {
   return links.length > 0 && html`<li><span class="dim">${countsLabel}</span> <span>${links}</span></li>`;
 }
 
+/** Renders one delivery of a story (timeline): who gets it, and its state. */
 function deliveryView(view: View, delivery: MessageDelivery, hindrances: Hindrances): Html {
   const { name, channel } = recipientLabels(delivery);
   return html`<li>

@@ -1,6 +1,6 @@
 import { handlerNameSql, lastErrorPlaceSql } from '../../../../queue/src';
 
-/** The maximum number of different errors whose places are looked up. */
+/** The maximum number of different errors whose places in the code are looked up. */
 const maxErrors = 20;
 /** The maximum number of deliveries that are read for each error and status. */
 const maxRowsPerError = 200;

@@ -110,7 +110,7 @@ export class FactsReading {
     omitted: [],
   };
 
-  /** @param counterResults is only passed by the gauge, which needs neither the last hour nor places of errors */
+  /** @param counterResults is only passed by the gauge, which needs neither the last hour nor errors' source lines */
   constructor(
     private readonly schema: string,
     private readonly registry: ChannelRegistry,

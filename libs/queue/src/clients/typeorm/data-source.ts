@@ -27,6 +27,7 @@ const connectRunner = (runner: QueryRunner): Promise<PoolClient> => runner.conne
 
 /** Opens and tracks transactions on the TypeORM `DataSource` that the module is configured with. */
 export class TypeOrmPool implements ApplicationPool {
+  /** The name of the application's database client. */
   readonly client = 'typeorm';
   /** The TypeORM subscriber that runs the check of {@link checkStatements} before each statement. */
   private checker: EntitySubscriberInterface | undefined;

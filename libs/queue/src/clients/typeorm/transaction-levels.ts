@@ -33,6 +33,7 @@ export interface ConnectionState {
  * wait.
  */
 export class TransactionLevels implements EntitySubscriberInterface {
+  /** The transaction state of each TypeORM query runner. */
   private readonly connections = new WeakMap<QueryRunner, ConnectionState>();
 
   /** Returns a runner's transaction state, or undefined if none has begun on it since the subscriber was added. */
