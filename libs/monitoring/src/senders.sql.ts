@@ -12,7 +12,7 @@ export interface SenderTrouble {
   readonly evidence: 'certain' | 'likely' | 'none';
 }
 
-/** SQL condition: anyone can send a request that is refused for this reason. */
+/** SQL condition: the request was refused without a verified signature, so anyone may have sent it. */
 const isUnverified = `s.reason IN ('unsigned', 'signature', 'timestamp', 'size', 'unreadable')`;
 
 /**

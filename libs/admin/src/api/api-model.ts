@@ -285,6 +285,7 @@ export class ChannelModel implements ChannelState {
   @ApiProperty({ type: Number }) scheduled: number;
   @ApiProperty(nullableDateTimeSchema) oldestWaitingSince: Date | null;
   @ApiProperty({ type: Number }) failed: number;
+  /** The trend of the due deliveries, and when they will be done. Null if none is due. */
   @ApiProperty({ type: BacklogModel, nullable: true }) backlog: BacklogModel | null;
 }
 
@@ -586,6 +587,7 @@ export class BeginBody {
     description: 'Time in which it can be undone. Default: 10s for a cancel',
   })
   startIn?: Duration;
+  /** The time at which the deliveries were counted, as the count returned it. */
   @ApiProperty({ ...optionalDateTimeSchema, description: 'The `asOf` of the count' }) asOf?: Date;
   @ApiProperty({ type: Boolean, required: false }) restartAgeBehind?: boolean;
 }

@@ -26,7 +26,7 @@ interface OverdueEmail {
   readonly answer: Promise<Outcome>;
 }
 
-/** The promises that {@link LateAnswers} returns for an overdue email. */
+/** The eventual results of an email that its transport still has after `sendTimeout`; see {@link LateAnswers}. */
 interface TrackedAnswer {
   /** The outcome of the email's attempt. */
   readonly outcome: Promise<Outcome>;

@@ -9,7 +9,7 @@ const maxQueuedLanes = 1_000;
 /** A queue entry with this name stands for the member (usually a lane) that is next in its group's own round. */
 const nextMemberInRound = '';
 
-/** An extra scan for a member of the slow lane queue: where it starts, and how many slots it may fill. */
+/** An extra scan that gives a waiting slow lane its turn: where it starts, and how many slots it may fill. */
 export interface QueuedScan extends Detour {
   readonly slots: number;
 }

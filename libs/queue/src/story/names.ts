@@ -27,7 +27,7 @@ export function storedName(name: string): string {
   return `${start}…${digestOf(name).slice(0, 32)}`;
 }
 
-/** Which searchable names a channel of this package gives its deliveries, besides their subjects. */
+/** The further names by which operators can search for a channel's deliveries, such as their ordering key or account. */
 export interface Naming {
   /** Set if the destination names an account, and so is stored as a name too. */
   readonly hasAccounts?: true;

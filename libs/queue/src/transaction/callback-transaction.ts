@@ -2,9 +2,9 @@ import type { EntityManager } from 'typeorm';
 import type { TransactionHandle } from '../clients/adapter';
 
 /**
- * The lookup type behind {@link CallbackTransaction}. TypeScript types a parameter without an annotation by the getter,
- * and checks an annotation or a cast against the setter. Callers leave the key at `any`, which selects the index
- * signature.
+ * Lets a callback's `tx` default to TypeORM's `EntityManager`, and still accept any client's type; see
+ * {@link CallbackTransaction}. TypeScript types a parameter without an annotation by the getter, and checks an
+ * annotation or a cast against the setter. Callers leave the key at `any`, which selects the index signature.
  */
 interface Handles {
   [client: string]: TransactionHandle;

@@ -4,7 +4,7 @@ import { isAccepted, toTlsProblem } from './attempt-reason';
 import type { AttemptReason, RequestHeader, ResponseText, WebhookAttempt } from './message-views';
 import { maskSecrets, maxReadResponseBytes, responseText } from './response-text';
 
-/** A request as it was sent. */
+/** The headers of a webhook request as they were sent, from which the details of a failed attempt are made. */
 export interface SentRequest {
   readonly headers: Readonly<Record<string, string>>;
   /** The subset of `headers` that the signature schemes made. The values of all other headers may be secrets. */

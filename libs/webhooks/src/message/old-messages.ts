@@ -76,7 +76,10 @@ UPDATE ${schema}.webhook_messages m SET type = converted.type, body = decode(con
 /** Serializes the conversion batches of processes that start together. $1 schema */
 const lockConversionSql = `SELECT pg_advisory_xact_lock(hashtextextended('webhook reseals of ' || $1, 0))`;
 
-/** Removes messages from the list of those that wait for conversion. $1 tenants · $2 ids · $3 ids that stay */
+/**
+ * Removes messages from the list of those that are still in the format of 0.1.0. $1 tenants · $2 ids · $3 ids that stay
+ * listed, because they couldn't be decrypted
+ */
 const markConvertedSql = (schema: string): string => `
 DELETE FROM ${schema}.webhook_reseals r USING unnest($1::text[], $2::uuid[]) AS listed (tenant, id)
  WHERE r.tenant = listed.tenant AND r.id = listed.id AND r.id <> ALL ($3::uuid[])`;

@@ -3,6 +3,7 @@ import { minuteMs } from '../../../utils/src';
 
 /** The values of the label `outcome` in the inbox's metric. */
 const metricOutcomes = ['stored', 'duplicate', 'ignored', 'rejected', 'not_stored'] as const;
+/** What the inbox did with a received message, as its metric reports it. */
 type MetricOutcome = (typeof metricOutcomes)[number];
 
 /** How one result of a received message is stored, counted and logged. */
