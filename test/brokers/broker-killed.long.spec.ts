@@ -1,8 +1,8 @@
 import { isMissing } from '../support/find-program';
 import { buses } from './support/buses';
-import { Scene } from './support/scene';
+import { BrokerFixture } from './support/fixture';
 
-const scene = new Scene();
+const fixture = new BrokerFixture();
 
 for (const bus of buses) {
   (isMissing(bus.programName, bus.program, 'the test that kills it') ? describe.skip : describe)(
@@ -10,8 +10,8 @@ for (const bus of buses) {
     () => {
       test('loses nothing if the broker is killed during 10,000 messages', async () => {
         const server = await bus.start();
-        scene.afterTest(() => server.remove());
-        const result = await scene.killDuring(bus, server, 10_000);
+        fixture.onCleanup(() => server.remove());
+        const result = await fixture.killDuring(bus, server, 10_000);
         expect(result).toEqual({ isInterrupted: true, atFirstAttempt: 10_000, missing: [] });
       });
     },

@@ -7,11 +7,11 @@ import { natsBus, withNats } from './support/buses';
 import { startConsumer } from './support/consumer';
 import { testEveryBroker } from './support/every-broker';
 import { numbered } from './support/publisher';
-import { Scene } from './support/scene';
+import { BrokerFixture } from './support/fixture';
 import { natsProgram, type Server, startNats } from './support/servers';
 
 (isMissing('nats-server', natsProgram, 'the tests with JetStream') ? describe.skip : describe)('JetStream', () => {
-  const scene = new Scene();
+  const fixture = new BrokerFixture();
   let server: Server;
 
   beforeAll(async () => {
@@ -19,24 +19,24 @@ import { natsProgram, type Server, startNats } from './support/servers';
   });
   afterAll(() => server.remove());
 
-  testEveryBroker(natsBus, scene, () => server);
+  testEveryBroker(natsBus, fixture, () => server);
 
   test("drops the repeat after a crash, by the delivery's id", async () => {
     await natsBus.declare(server, 'crashed');
-    await scene.start(natsBus.broker(server.url), { workers: 0 });
-    const [id] = await scene.publish(numbered('crashed.x', 1));
-    expect(await scene.spawn(natsBus, server, 'crash').ended).toMatchObject({ signal: 'SIGKILL' });
-    await scene.database.query('UPDATE deliveries.deliveries SET due_at = now(), lease_expires_at = now()');
-    await scene.start(natsBus.broker(server.url), { channels: {} });
-    expect(await scene.ended()).toMatchObject([{ status: 'succeeded', attempts: 2 }]);
+    await fixture.start(natsBus.broker(server.url), { workers: 0 });
+    const [id] = await fixture.publish(numbered('crashed.x', 1));
+    expect(await fixture.spawn(natsBus, server, 'crash').ended).toMatchObject({ signal: 'SIGKILL' });
+    await fixture.database.query('UPDATE deliveries.deliveries SET due_at = now(), lease_expires_at = now()');
+    await fixture.start(natsBus.broker(server.url), { channels: {} });
+    expect(await fixture.ended()).toMatchObject([{ status: 'succeeded', attempts: 2 }]);
     expect(await natsBus.take(server, 'crashed')).toMatchObject([{ consumed: { id } }]);
   });
 
   test('with the inbox, a message that is delivered again has its effect once', async () => {
     await natsBus.declare(server, 'orders');
-    const consuming = await startConsumer(scene, { broker: true });
-    await scene.start(natsBus.broker(server.url));
-    await scene.publish(
+    const consuming = await startConsumer(fixture, { broker: true });
+    await fixture.start(natsBus.broker(server.url));
+    await fixture.publish(
       ['placed', 'paid'].map((payload) => ({ destination: 'orders.changed', payload, orderingKey: '7' })),
     );
     const states: string[] = [];
@@ -56,42 +56,42 @@ import { natsProgram, type Server, startNats } from './support/servers';
   });
 
   test('does not take a subscriber for a stream, whether it answers or not', async () => {
-    await scene.start(natsBus.broker(server.url), { sendTimeout: '4s' });
+    await fixture.start(natsBus.broker(server.url), { sendTimeout: '4s' });
     await withNats(server, async (connection) => {
       connection.subscribe('core.answers', { callback: (_error, message) => void message.respond('{}') });
       connection.subscribe('core.silent', { callback: () => undefined });
       await connection.flush();
-      await scene.publish([...numbered('core.answers', 1), ...numbered('core.silent', 1)]);
-      expect(await scene.results()).toEqual(['no_stream', 'timeout']);
+      await fixture.publish([...numbered('core.answers', 1), ...numbered('core.silent', 1)]);
+      expect(await fixture.results()).toEqual(['no_stream', 'timeout']);
     });
   });
 
   test('refuses wildcards and the subjects of the API', async () => {
-    await scene.start(natsBus.broker(server.url));
+    await fixture.start(natsBus.broker(server.url));
     const destinations = ['orders.*', 'orders.>', 'orders..x', '$JS.API.INFO'];
-    await scene.publish(destinations.map((destination) => ({ destination, payload: {} })));
-    expect(await scene.results()).toEqual(destinations.map(() => 'invalid_destination'));
+    await fixture.publish(destinations.map((destination) => ({ destination, payload: {} })));
+    expect(await fixture.results()).toEqual(destinations.map(() => 'invalid_destination'));
   });
 
   test('pauses on a server without JetStream', async () => {
     const core = await startNats({ jetStream: false });
-    scene.afterTest(() => core.remove());
-    await scene.start(jetStream({ url: core.url }));
-    await scene.publish(numbered('core.x', 1));
-    await scene.pausedFor('nats_no_jetstream');
-    expect(await scene.database.query('SELECT FROM deliveries.delivery_attempts')).toEqual([]);
+    fixture.onCleanup(() => core.remove());
+    await fixture.start(jetStream({ url: core.url }));
+    await fixture.publish(numbered('core.x', 1));
+    await fixture.pausedFor('nats_no_jetstream');
+    expect(await fixture.database.query('SELECT FROM deliveries.delivery_attempts')).toEqual([]);
   });
 
   test('pauses while the storage of the server is full', async () => {
     const small = await startNats({ storage: 100_000 });
-    scene.afterTest(() => small.remove());
+    fixture.onCleanup(() => small.remove());
     await natsBus.declare(small, 'filled');
-    await scene.start(jetStream({ url: small.url }));
+    await fixture.start(jetStream({ url: small.url }));
     const draft = { destination: 'filled.x', payload: 'x'.repeat(30_000), orderingKey: 'k' };
-    const ids = await scene.publish(Array.from({ length: 6 }, () => draft));
-    await scene.pausedFor('nats_blocked');
+    const ids = await fixture.publish(Array.from({ length: 6 }, () => draft));
+    await fixture.pausedFor('nats_blocked');
     const taken = await natsBus.take(small, 'filled');
-    expect(await scene.ended()).toEqual(ids.map(() => ({ status: 'succeeded', attempts: 1, last_error: null })));
+    expect(await fixture.ended()).toEqual(ids.map(() => ({ status: 'succeeded', attempts: 1, last_error: null })));
     expect([...taken, ...(await natsBus.take(small, 'filled'))].map(({ consumed }) => consumed.id)).toEqual(ids);
   });
 
@@ -100,7 +100,7 @@ import { natsProgram, type Server, startNats } from './support/servers';
     await withNats(server, async (connection) => {
       const { consumers } = await jetstreamManager(connection);
       await consumers.add('given', { durable_name: 'inbox', ack_policy: 'none' });
-      const consumer = await startConsumer(scene, { from: natsBus.source(server.url, 'given') });
+      const consumer = await startConsumer(fixture, { from: natsBus.source(server.url, 'given') });
       await consumer.reports('explicit acknowledgements');
       await consumers.delete('given', 'inbox');
       await consumers.add('given', { durable_name: 'inbox', ack_policy: 'explicit', filter_subject: 'given.b' });
@@ -122,7 +122,7 @@ import { natsProgram, type Server, startNats } from './support/servers';
       server,
       [large, 1].map((payload, n) => ({ destination: 'work.x', id: `work${n}`, payload })),
     );
-    const consumer = await startConsumer(scene, { from: natsBus.source(server.url, 'work'), limit: 100 });
+    const consumer = await startConsumer(fixture, { from: natsBus.source(server.url, 'work'), limit: 100 });
     expect(await consumer.payloads(1)).toEqual([1]);
     await until('both are acknowledged', async () => (await natsBus.left(server, 'work')) === 0);
     expect(await natsBus.take(server, 'work-inbox-invalid')).toMatchObject([{ payload: large }]);

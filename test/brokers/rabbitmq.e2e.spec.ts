@@ -13,13 +13,13 @@ import { rabbitBus, takeFromQueue, withAmqp } from './support/buses';
 import { startConsumer, watchLog } from './support/consumer';
 import { testEveryBroker } from './support/every-broker';
 import { numbered } from './support/publisher';
-import { Scene } from './support/scene';
+import { BrokerFixture } from './support/fixture';
 import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from './support/servers';
 
 (isMissing('rabbitmq-server', rabbitMqProgram, 'the tests with RabbitMQ') ? describe.skip : describe)(
   'RabbitMQ',
   () => {
-    const scene = new Scene();
+    const fixture = new BrokerFixture();
     let server: RabbitMqServer;
 
     beforeAll(async () => {
@@ -27,20 +27,20 @@ import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from 
     }, startLimit);
     afterAll(() => server.remove());
 
-    testEveryBroker(rabbitBus, scene, () => server);
+    testEveryBroker(rabbitBus, fixture, () => server);
 
     test('with the code of the guide, a message whose confirmation was lost has its effect once', async () => {
-      await scene.database.query('CREATE TABLE order_history (n serial, order_id text, status text)');
+      await fixture.database.query('CREATE TABLE order_history (n serial, order_id text, status text)');
       await withAmqp(server, async (channel) => {
         await channel.assertQueue('order-history');
         await channel.bindQueue('order-history', 'amq.topic', 'orders.*');
       });
-      await startConsumer(scene, { from: rabbitMq({ url: server.url, queue: 'order-history' }) }, [OrderHistory]);
+      await startConsumer(fixture, { from: rabbitMq({ url: server.url, queue: 'order-history' }) }, [OrderHistory]);
       await rabbitBus.declare(server, 'orders');
-      const proxy = await scene.proxy(server);
+      const proxy = await fixture.proxy(server);
       process.env.AMQP_URL = proxy.url;
-      const app = await startDeliveriesApp(scene.database.url, [OrdersBus], { sendTimeout: '20s', lease: '30s' });
-      scene.afterTest(() => app.close());
+      const app = await startDeliveriesApp(fixture.database.url, [OrdersBus], { sendTimeout: '20s', lease: '30s' });
+      fixture.onCleanup(() => app.close());
 
       let isPublished = false;
       const confirming = proxy.freezeAfter((chunk, direction) => {
@@ -54,7 +54,7 @@ import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from 
       proxy.cut();
       proxy.thaw();
       const history = await until('the last is handled', async () => {
-        const rows = await scene.database.query<{ status: string }>('SELECT status FROM order_history ORDER BY n');
+        const rows = await fixture.database.query<{ status: string }>('SELECT status FROM order_history ORDER BY n');
         return rows.at(-1)?.status === 'shipped' && rows.map(({ status }) => status);
       });
       expect(history).toEqual(['placed', 'paid', 'shipped']);
@@ -67,12 +67,12 @@ import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from 
         transport: Transport.RMQ,
         options: { urls: [server.url], queue: 'cats' },
       });
-      scene.afterTest(() => client.close());
+      fixture.onCleanup(() => client.close());
       const record = new RmqRecordBuilder({ n: 2 }).setOptions({ messageId: 'm2', headers: { tenant: 'a' } }).build();
       await lastValueFrom(client.emit('cat.created', { n: 1 }));
       await lastValueFrom(client.emit('cat.created', { n: 1 }));
       await lastValueFrom(client.emit({ role: 'cats', cmd: 'feed' }, record));
-      const consumer = await startConsumer(scene, { from: rabbitMq({ url: server.url, queue: 'cats' }) });
+      const consumer = await startConsumer(fixture, { from: rabbitMq({ url: server.url, queue: 'cats' }) });
       await consumer.payloads(3);
       expect(consumer.handled).toEqual([
         { id: expect.any(String), kind: 'cat.created', payload: { n: 1 } },
@@ -91,7 +91,7 @@ import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from 
       const rates = handlerOf(received('orders', 'rate.#', { parse: String }), { name: 'rates' }, (body) =>
         bodies.push(body.trim()),
       );
-      await startConsumer(scene, { from: rabbitMq({ url: server.url, queue: 'rates' }) }, [rates]);
+      await startConsumer(fixture, { from: rabbitMq({ url: server.url, queue: 'rates' }) }, [rates]);
       expect(await until('it is handled', () => bodies[0], 60_000)).toBe('{"rate": NaN}');
     });
 
@@ -108,19 +108,19 @@ import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from 
         transport: Transport.RMQ,
         options: { urls: [server.url], queue: 'dogs' },
       });
-      scene.afterTest(() => service.close());
+      fixture.onCleanup(() => service.close());
       await service.listen();
-      await scene.start(rabbitMq({ url: server.url, queue: 'dogs', envelope: 'nest' }));
-      await scene.publish([{ destination: 'dog.created', payload: { name: 'Rex' } }]);
-      expect(await scene.results()).toEqual(['succeeded']);
+      await fixture.start(rabbitMq({ url: server.url, queue: 'dogs', envelope: 'nest' }));
+      await fixture.publish([{ destination: 'dog.created', payload: { name: 'Rex' } }]);
+      expect(await fixture.results()).toEqual(['succeeded']);
       expect(await until('it is heard', () => heard[0])).toEqual({ name: 'Rex' });
     });
 
     test('unwraps no payload of a channel that only looks like an envelope', async () => {
       await rabbitBus.declare(server, 'alike');
-      await scene.start(rabbitBus.broker(server.url), { run: ['bus'] });
-      await scene.publish([{ destination: 'alike.x', payload: { pattern: 'dots', data: 1 } }]);
-      const consumer = await startConsumer(scene, { from: rabbitBus.source(server.url, 'alike') });
+      await fixture.start(rabbitBus.broker(server.url), { run: ['bus'] });
+      await fixture.publish([{ destination: 'alike.x', payload: { pattern: 'dots', data: 1 } }]);
+      const consumer = await startConsumer(fixture, { from: rabbitBus.source(server.url, 'alike') });
       expect(await consumer.payloads(1)).toEqual([{ pattern: 'dots', data: 1 }]);
     });
 
@@ -129,17 +129,17 @@ import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from 
       ['quorum', { 'x-queue-type': 'quorum' }],
       ['quorum-single', { 'x-queue-type': 'quorum', 'x-single-active-consumer': true }],
     ])('consumes the queue %s in one process at a time', async (queue, settings) => {
-      const lines = watchLog(scene);
+      const lines = watchLog(fixture);
       await withAmqp(server, async (channel) => {
         await channel.assertQueue(queue, { arguments: settings });
         await channel.bindQueue(queue, 'amq.topic', `${queue}.*`);
       });
       const send = (n: number) =>
         rabbitBus.send(server, [{ destination: `${queue}.x`, id: `${queue}${n}`, payload: n }]);
-      const first = await startConsumer(scene, { from: rabbitBus.source(server.url, queue) });
+      const first = await startConsumer(fixture, { from: rabbitBus.source(server.url, queue) });
       await send(1);
       await first.payloads(1);
-      const second = await startConsumer(scene, { from: rabbitBus.source(server.url, queue) });
+      const second = await startConsumer(fixture, { from: rabbitBus.source(server.url, queue) });
       await until('the second stands by', () => lines.some((line) => line.includes('has another consumer')));
       await first.app.close();
       await send(2);
@@ -150,7 +150,7 @@ import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from 
       await rabbitBus.declare(server, 'kept');
       await rabbitBus.send(server, [{ destination: 'kept.x', id: 'kept', payload: 'x'.repeat(200) }]);
       const url = server.url.replace('app:', 'reader:');
-      const consumer = await startConsumer(scene, { from: rabbitBus.source(url, 'kept'), limit: 100 });
+      const consumer = await startConsumer(fixture, { from: rabbitBus.source(url, 'kept'), limit: 100 });
       await consumer.reports('"kept.invalid"');
       await consumer.app.close();
       expect(await until('it is back in the queue', () => rabbitBus.left(server, 'kept'))).toBe(1);
@@ -158,9 +158,9 @@ import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from 
 
     test('publishes persistent messages to a queue, in the envelope of @EventPattern', async () => {
       await rabbitBus.declare(server, 'nest');
-      await scene.start(rabbitMq({ url: server.url, envelope: 'nest' }));
-      const [id] = await scene.publish([{ destination: 'nest', payload: { data: 1 } }]);
-      await scene.ended();
+      await fixture.start(rabbitMq({ url: server.url, envelope: 'nest' }));
+      const [id] = await fixture.publish([{ destination: 'nest', payload: { data: 1 } }]);
+      await fixture.ended();
       const [message] = await takeFromQueue(server, 'nest');
       expect(message!.properties).toMatchObject({ messageId: id, deliveryMode: 2, contentType: 'application/json' });
       expect(JSON.parse(message!.content.toString())).toEqual({ pattern: 'nest', data: { data: 1 } });
@@ -179,34 +179,34 @@ import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from 
 
     test('pauses until the exchange exists', async () => {
       await rabbitBus.declare(server, 'exchanged');
-      await scene.start(rabbitMq({ url: server.url, exchange: 'later' }));
-      await scene.publish(numbered('x', 2));
-      await scene.pausedFor('rabbitmq_no_exchange');
-      await scene.app.operations.pause({ channel: 'bus' }, { actor: 'ada' });
+      await fixture.start(rabbitMq({ url: server.url, exchange: 'later' }));
+      await fixture.publish(numbered('x', 2));
+      await fixture.pausedFor('rabbitmq_no_exchange');
+      await fixture.app.operations.pause({ channel: 'bus' }, { actor: 'ada' });
       await withAmqp(server, async (channel) => {
         await channel.assertExchange('later', 'fanout');
         await channel.bindQueue('exchanged', 'later', '');
       });
-      await scene.pausedFor('operator');
-      await scene.app.operations.resume({ channel: 'bus' }, { actor: 'ada' });
-      expect(await scene.results()).toEqual(['succeeded', 'succeeded']);
+      await fixture.pausedFor('operator');
+      await fixture.app.operations.resume({ channel: 'bus' }, { actor: 'ada' });
+      expect(await fixture.results()).toEqual(['succeeded', 'succeeded']);
     });
 
     test('takes a virtual host that does not exist for a rejected login', async () => {
-      await scene.start(rabbitMq({ url: `${server.url}/other` }));
-      await scene.publish(numbered('x', 1));
-      await scene.pausedFor('rabbitmq_login_rejected');
-      expect(await scene.database.query('SELECT FROM deliveries.delivery_attempts')).toEqual([]);
+      await fixture.start(rabbitMq({ url: `${server.url}/other` }));
+      await fixture.publish(numbered('x', 1));
+      await fixture.pausedFor('rabbitmq_login_rejected');
+      expect(await fixture.database.query('SELECT FROM deliveries.delivery_attempts')).toEqual([]);
     });
 
     test('pauses during a memory alarm', async () => {
       await rabbitBus.declare(server, 'alarm');
       await server.control('set_vm_memory_high_watermark', '0');
-      await scene.start(rabbitBus.broker(server.url), { sendTimeout: '4s' });
-      await scene.publish(numbered('alarm.x', 2));
-      await scene.pausedFor('rabbitmq_blocked');
+      await fixture.start(rabbitBus.broker(server.url), { sendTimeout: '4s' });
+      await fixture.publish(numbered('alarm.x', 2));
+      await fixture.pausedFor('rabbitmq_blocked');
       await server.control('set_vm_memory_high_watermark', '0.4');
-      expect(await scene.results()).toEqual(['succeeded', 'succeeded']);
+      expect(await fixture.results()).toEqual(['succeeded', 'succeeded']);
     });
   },
 );

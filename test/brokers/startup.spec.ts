@@ -7,9 +7,9 @@ import { type Broker, BrokerOptionsError, jetStream, rabbitMq } from 'nest-deliv
 import { startApp } from '../support/deliveries-app';
 import { startConsumer } from './support/consumer';
 import { busChannel, numbered } from './support/publisher';
-import { Scene } from './support/scene';
+import { BrokerFixture } from './support/fixture';
 
-const scene = new Scene();
+const fixture = new BrokerFixture();
 
 const own: Broker = {
   name: 'own',
@@ -37,7 +37,7 @@ describe.each([ClientRedis, NatsConnectionImpl, ChannelModel])('a transport with
   );
 
   test('stops the start with an explanation', async () => {
-    await expect(scene.start(new Client() as never)).rejects.toThrow(explanation);
+    await expect(fixture.start(new Client() as never)).rejects.toThrow(explanation);
   });
 
   test('is refused in place of options', () => {
@@ -50,7 +50,7 @@ test.each([
   [{ url: 'amqp://127.0.0.1' }, 'Write super(rabbitMq({ url }))'],
   [{ ...own, name: 'My Kafka' }, 'the name of its broker must be 1 to 32 of a-z 0-9 _'],
 ])('stops the start if a channel is given %j', async (broker, message) => {
-  await expect(scene.start(broker as never)).rejects.toThrow(message);
+  await expect(fixture.start(broker as never)).rejects.toThrow(message);
 });
 
 test('stops the start if a factory creates the channel', async () => {
@@ -58,7 +58,7 @@ test('stops the start if a factory creates the channel', async () => {
   const starting = startApp({
     imports: [
       ScheduleModule.forRoot(),
-      DeliveriesModule.forRoot({ connection: { connectionString: scene.database.url }, metrics: false }),
+      DeliveriesModule.forRoot({ connection: { connectionString: fixture.database.url }, metrics: false }),
     ],
     providers: [{ provide: Channel, useFactory: () => new Channel() }],
   });
@@ -100,7 +100,7 @@ test.each([
 test.each([rabbitMq({ url: 'amqp://127.0.0.1' }), own, 'amqp://app:s3cret@127.0.0.1'])(
   'stops the start if from has nothing to consume (%#)',
   async (from) => {
-    const starting = startConsumer(scene, { from: from as Broker });
+    const starting = startConsumer(fixture, { from: from as Broker });
     await expect(starting).rejects.toThrow(/from must be rabbitMq\(\{ url, queue \}\).*got (an object|text)\./);
   },
 );
@@ -112,10 +112,10 @@ test('asks for large frames, regardless of the default of amqplib', async () => 
     urls.push(url as string);
     return Promise.reject(new Error('read ECONNRESET'));
   });
-  scene.afterTest(async () => connect.mockRestore());
-  await scene.start(rabbitMq({ url: 'amqp://127.0.0.1/shop?heartbeat=5' }));
-  await scene.publish(numbered('x', 1));
-  await scene.pausedFor('rabbitmq_unreachable');
+  fixture.onCleanup(async () => connect.mockRestore());
+  await fixture.start(rabbitMq({ url: 'amqp://127.0.0.1/shop?heartbeat=5' }));
+  await fixture.publish(numbered('x', 1));
+  await fixture.pausedFor('rabbitmq_unreachable');
   expect(urls[0]).toBe('amqp://127.0.0.1/shop?heartbeat=5&frameMax=131072');
 });
 

@@ -1,17 +1,17 @@
 import { deliveryEvent, failed } from 'nest-deliveries';
 import { noWorkers } from '../handlers/jobs/support';
 import { commandsOn } from '../handlers/schedules/command';
-import { handlerOf, useStage } from '../handlers/support';
+import { handlerOf, useHandlers } from '../handlers/support';
 
-const stage = useStage();
-const command = commandsOn(stage);
+const fixture = useHandlers();
+const command = commandsOn(fixture);
 const anonymous = deliveryEvent<{ id: string }>('sync_asked');
 const named = deliveryEvent<{ id: string }>('export_asked', { subject: ({ id }) => id });
 
 async function fail(event: typeof named) {
-  const app = await stage.start([handlerOf(event, { name: 'job' }, () => failed('broken'))]);
+  const app = await fixture.start([handlerOf(event, { name: 'job' }, () => failed('broken'))]);
   await app.recorder.emit(event({ id: '7' }));
-  await stage.ended();
+  await fixture.ended();
   await app.close();
 }
 
@@ -23,7 +23,7 @@ it('retry names the command that shows the result of those that still wait', asy
 });
 
 it('show and waitFor each name the right id if they get the other one', async () => {
-  const { recorder, operations } = await stage.start([handlerOf(named, { name: 'job' })], noWorkers);
+  const { recorder, operations } = await fixture.start([handlerOf(named, { name: 'job' })], noWorkers);
   const { eventId } = await recorder.emit(named({ id: '7' }));
   const { id } = await operations.waitFor(eventId, 'job', { timeout: 0 });
   expect((await command('show', eventId)).stderr).toContain(
@@ -36,7 +36,7 @@ it('show and waitFor each name the right id if they get the other one', async ()
 
 it('show points to search for an event with several deliveries', async () => {
   const handlers = ['job', 'other'].map((name) => handlerOf(named, { name }));
-  const app = await stage.start(handlers, noWorkers);
+  const app = await fixture.start(handlers, noWorkers);
   const { eventId } = await app.recorder.emit(named({ id: '7' }));
   expect((await command('show', eventId)).stderr).toContain(
     `This is the id of an event. To find its deliveries, run "npx nest-deliveries search ${eventId}"`,

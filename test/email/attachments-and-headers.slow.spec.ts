@@ -24,7 +24,7 @@ const pdf = createHash('shake256', { outputLength: 200_001 }).update('invoice').
 it('attachments arrive byte for byte, with Reply-To, copies, sender and headers; a second attempt differs only in Date [MAIL-8]', async () => {
   let answers = 0;
   const copies: string[][] = [];
-  const relay = await mail.own(startRelay({ onMessage: (to) => void copies.push(to) }));
+  const relay = mail.keep(await startRelay({ onMessage: (to) => void copies.push(to) }));
   const extras: EmailExtras = {
     from: { name: 'Müller, "Söhne" <eve@example.com>', address: 'hello@mueller.example' },
     replyTo: emailAddress('billing@shop.example'),
@@ -41,7 +41,7 @@ it('attachments arrive byte for byte, with Reply-To, copies, sender and headers;
   const { app, send } = await mail.start(relay.port, { message: (to) => ((answers += 1), receiptTo(to, extras)) });
   await send(ada);
   await mail.ended();
-  await mail.database().query(`UPDATE deliveries.deliveries SET status = 'pending', settled_at = NULL, due_at = now()`);
+  await mail.database.query(`UPDATE deliveries.deliveries SET status = 'pending', settled_at = NULL, due_at = now()`);
   app.workers.wake();
   await until('it arrived again', () => relay.received(ada).length === 2);
   const [first, second] = relay.received(ada).map((raw) => raw.replace(/^Date: .*\r\n/m, ''));
@@ -78,8 +78,8 @@ it.each([
   ['the recipient of a copy is unknown', bob, 550, 'succeeded', [1, 0]],
 ])('nobody gets a message twice if %s [BL-070]', async (_what, refused, code, status, copies) => {
   let times = 0;
-  const relay = await mail.own(
-    startRelay({ onRecipient: (to) => (to === refused && ++times <= 2 ? code : undefined) }),
+  const relay = mail.keep(
+    await startRelay({ onRecipient: (to) => (to === refused && ++times <= 2 ? code : undefined) }),
   );
   await (await mail.start(relay.port, { message: (to) => receiptTo(to, { cc: bob }) })).send(ada);
   expect(await mail.ended()).toMatchObject([{ status }]);
@@ -103,7 +103,7 @@ it('refuses text that would add a header or a recipient, and invalid attachments
     [{ attachments: [{ ...file, content: { path: 'a.pdf' } }] }, 'attachments[0].content must be a Buffer'],
     [{ attachments: [file, { ...file, content: 'a'.repeat(100) }] }, 'attachments must have at most 100 bytes'],
   ];
-  const relay = await mail.own(startRelay());
+  const relay = mail.keep(await startRelay());
   const message = (index: string) =>
     index === 'thrown' ? receiptTo(ada, { replyTo: emailAddress(evil) }) : receiptTo(ada, wrong[Number(index)]![0]);
   await (
@@ -122,7 +122,7 @@ it('text with line breaks in names, headers and attachments adds no header [MAIL
   const person = { name: evil, address: bob };
   const attachments = [{ name: evil, type: `a/b${evil}`, content: 'a' }];
   const extras = { from: person, replyTo: person, cc: person, headers: { 'X-Note': evil }, attachments };
-  const relay = await mail.own(startRelay());
+  const relay = mail.keep(await startRelay());
   await (await mail.start(relay.port, { message: (to) => receiptTo(to, extras) })).send(ada);
   expect(await mail.ended()).toMatchObject([{ status: 'succeeded' }]);
   expect([...relay.mailboxes.keys()]).toEqual([ada, bob]);
@@ -137,7 +137,7 @@ it('a kind that renders itself needs no templates, and gets the checked content 
       render: async ({ name }, { language }) => ({ subject: `Hello ${name}`, html: `<p lang="${language}">Hello</p>` }),
     },
   );
-  const relay = await mail.own(startRelay());
+  const relay = mail.keep(await startRelay());
   const message = (name: string) => email(own, ada, { name }, { language: 'pt_br' });
   const { app, send } = await mail.start(relay.port, { message, email: { kinds: [own], templates: 'no/such/folder' } });
   await send('Ada\nL.');

@@ -14,9 +14,9 @@ const mail = useMail();
 const secret = `whsec_${Buffer.alloc(24, 7).toString('base64')}`;
 
 it('with the guide’s recipe, a signed bounce reaches a handler with the id of its delivery', async () => {
-  const database = mail.database();
+  const database = mail.database;
   await database.query('CREATE TABLE sent_emails (provider_id text PRIMARY KEY, delivery_id uuid, bounced boolean)');
-  const provider = await mail.own(startProvider());
+  const provider = mail.keep(await startProvider());
   const transport = await throughNestMail(new ResendTransport({ apiKey: 'key', baseUrl: provider.url }));
   const keyring = WebhookKeyring.from(`a:${Buffer.alloc(32, 'a').toString('base64')}`);
   const module = await compileDeliveriesApp(database.url, [Greetings, Bounces], {
@@ -30,7 +30,7 @@ it('with the guide’s recipe, a signed bounce reaches a handler with the id of 
       }),
     ],
   });
-  const app = await mail.own(Promise.resolve(module.createNestApplication({ logger: false })));
+  const app = mail.keep(await Promise.resolve(module.createNestApplication({ logger: false })));
   await app.listen(0, '127.0.0.1');
 
   const body = JSON.stringify({ type: 'email.bounced', data: { email_id: 'provider-1', to: ['ada@example.com'] } });

@@ -11,7 +11,7 @@ const mail = useMail();
 const ada = emailAddress('ada@example.com');
 
 async function sent(message: Email, options?: Partial<EmailOptions>): Promise<any> {
-  const relay = await mail.own(startRelay());
+  const relay = mail.keep(await startRelay());
   await (await mail.start(relay.port, { message: () => message, email: options })).send(ada);
   const row = await until('it was attempted', async () =>
     (await mail.rows()).find(({ status, error }) => status !== 'pending' || error),
@@ -53,7 +53,7 @@ it('gives the block of a partial the fields of the place where it is written', a
     '{{#> repeat items}}{{currency}}{{/repeat}}',
   ].join(' ');
   const templates = mkdtempSync(join(tmpdir(), 'templates-'));
-  await mail.own(Promise.resolve({ close: () => rmSync(templates, { recursive: true }) }));
+  mail.keep(await Promise.resolve({ close: () => rmSync(templates, { recursive: true }) }));
   mkdirSync(join(templates, 'parts'));
   for (const [half, head] of Object.entries({ text: 'Subject: Order\n\n', html: '' })) {
     writeFileSync(join(templates, `order.${half}.hbs`), head + body);

@@ -22,12 +22,12 @@ class Welcome {
 }
 
 it('the guide’s example erases a customer from handlers, emails and channels, and leaves others and shared events', async () => {
-  const { url } = mail.database();
+  const { url } = mail.database;
   const source = await new DataSource({ type: 'postgres', url, entities: [Customer], synchronize: true }).initialize();
-  await mail.own(Promise.resolve({ close: () => source.destroy() }));
+  mail.keep(await Promise.resolve({ close: () => source.destroy() }));
   const imports = [MailerModule.forRoot({ transport: { jsonTransport: true } }), EmailModule.forRoot()];
-  const { recorder, operations } = await mail.own(
-    startDeliveriesApp(url, [Welcome, NewsletterChannel], { imports, workers: 0 }),
+  const { recorder, operations } = mail.keep(
+    await startDeliveriesApp(url, [Welcome, NewsletterChannel], { imports, workers: 0 }),
   );
   const [gone, kept] = await source.getRepository(Customer).save([{ subscribed: true }, { subscribed: true }]);
   const payload = { issueId: '8' };

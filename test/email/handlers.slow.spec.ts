@@ -44,7 +44,7 @@ const mailerAt = (port: number) =>
 
 async function start(imports: TestOptions['imports'], providers: Type[] = [Letters]) {
   const options = { imports, sendTimeout: '20s', lease: '25s' } as const;
-  const app: DeliveriesApp = await mail.own(startDeliveriesApp(mail.database().url, providers, options));
+  const app: DeliveriesApp = mail.keep(await startDeliveriesApp(mail.database.url, providers, options));
   log = captureLog();
   const send = (...keys: string[]) =>
     app.recorder.transaction((tx) =>
@@ -57,11 +57,9 @@ async function start(imports: TestOptions['imports'], providers: Type[] = [Lette
 }
 
 const rows = () =>
-  mail
-    .database()
-    .query<{ id: string; status: string; error: string | null }>(
-      `SELECT id, status, last_error AS error FROM deliveries.deliveries WHERE channel = 'email.handlers' ORDER BY payload #>> '{}'`,
-    );
+  mail.database.query<{ id: string; status: string; error: string | null }>(
+    `SELECT id, status, last_error AS error FROM deliveries.deliveries WHERE channel = 'email.handlers' ORDER BY payload #>> '{}'`,
+  );
 
 const ended = () =>
   until('all have ended', async () => {
@@ -71,7 +69,7 @@ const ended = () =>
 
 it('sends the guide’s email with the mailer’s helpers, partials and inlined CSS, and the same Message-ID at each attempt', async () => {
   const ids: string[] = [];
-  const relay = await mail.own(startRelay({ onMessage: () => (ids.length === 1 ? 451 : undefined) }));
+  const relay = mail.keep(await startRelay({ onMessage: () => (ids.length === 1 ? 451 : undefined) }));
   const { app } = await start([mailerAt(relay.port), EmailModule.forRoot()], [WelcomeEmail, Accounts, I18nService]);
   const mailer = app.module.get(MailerService);
   const sendMail = mailer.sendMail.bind(mailer);
@@ -91,7 +89,7 @@ it('sends the guide’s email with the mailer’s helpers, partials and inlined 
 
 it('delivers generated emails as plain nodemailer does, and no input adds a header [MAIL-27]', async () => {
   const all = fc.sample(letters, { seed: 54, numRuns: 40 }).map((each) => ({ replyTo: '', ...asSendMail(each) }));
-  const [ours, plain] = [await mail.own(startRelay()), await mail.own(startRelay())];
+  const [ours, plain] = [mail.keep(await startRelay()), mail.keep(await startRelay())];
   const mailer = MailerModule.forRoot({ transport: { host: '127.0.0.1', port: ours.port } });
   resultFor = (index) => all[Number(index)];
   await (await start([mailer, EmailModule.forRoot()])).send(...Object.keys(all));
@@ -119,8 +117,8 @@ it('gives each result of a method its outcome, and names the cause', async () =>
     'i: an exception': () => Promise.reject(new RangeError('No such account')),
   };
   resultFor = (key) => results[key]!();
-  const relay = await mail.own(
-    startRelay({ onRecipient: (to) => (to.startsWith('gone') ? '550 5.1.1 CANARY' : undefined) }),
+  const relay = mail.keep(
+    await startRelay({ onRecipient: (to) => (to.startsWith('gone') ? '550 5.1.1 CANARY' : undefined) }),
   );
   const email = EmailModule.forRoot({ url: `smtp://127.0.0.1:${relay.port}`, from, kinds: [receipt], templates });
   await (await start([mailerAt(relay.port), email])).send(...Object.keys(results));
@@ -151,7 +149,7 @@ it('gives each result of a method its outcome, and names the cause', async () =>
 
 it('retries an email whose template is missing, and keeps the process alive', async () => {
   const { code, stdout, stderr } = await runTs('test/email/support/missing-template.ts', {
-    args: [mail.database().url],
+    args: [mail.database.url],
   });
   expect(code === 0 ? '' : stderr).toBe('');
   expect(stdout).toContain('Stored: template_error');
@@ -168,7 +166,7 @@ it('pauses only the emails while the mailer’s relay refuses them, and loses no
     }
   }
   let answer: string | undefined = '554 5.2.2 mailbox full';
-  const relay = await mail.own(startRelay({ onMessage: () => answer }));
+  const relay = mail.keep(await startRelay({ onMessage: () => answer }));
   resultFor = (key, { event }) => ({ to: `ada@${key}.example`, subject: event!.type, html: 'Hello.' });
   const { app, send } = await start(
     [mailerAt(relay.port), EmailModule.forRoot({ probeInterval: 300 })],
@@ -176,7 +174,7 @@ it('pauses only the emails while the mailer’s relay refuses them, and loses no
   );
   await send(...'0123456789'.split(''));
   const paused = await until('it is paused', async () => {
-    const found = await mail.database().query('SELECT channel, reason FROM deliveries.delivery_pauses');
+    const found = await mail.database.query('SELECT channel, reason FROM deliveries.delivery_pauses');
     return found.length > 0 && found;
   });
   expect(paused).toEqual([{ channel: 'email.handlers', reason: 'relay_refuses' }]);
@@ -188,7 +186,7 @@ it('pauses only the emails while the mailer’s relay refuses them, and loses no
 });
 
 it('leaves the email of an unknown handler to other processes, without holding back others', async () => {
-  const relay = await mail.own(startRelay());
+  const relay = mail.keep(await startRelay());
   resultFor = (key) => ({ to: `${key}@example.com`, html: 'Hello.' });
   const { app, send } = await start([mailerAt(relay.port), EmailModule.forRoot()]);
   await app.recorder.transaction(async (tx) => {

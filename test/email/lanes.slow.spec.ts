@@ -14,9 +14,10 @@ import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { Registry } from 'prom-client';
 import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { clockOf } from '../handlers/jobs/support';
-import { record, useStage } from '../handlers/support';
+import { useHandlers } from '../handlers/support';
 import { changeAll } from '../support/change-all';
 import type { DeliveriesApp, TestOptions } from '../support/deliveries-app';
+import { record } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { readers } from './support/harness';
 import { smtp } from './support/mailer-app';
@@ -28,7 +29,7 @@ const billed = deliveryEvent<string>('billed');
 const channel = 'email.handlers';
 const by = { actor: 'ada' };
 
-const stage = useStage();
+const fixture = useHandlers();
 /** Runs in each handler. What it returns replaces the email. */
 let before: (to: string, handling: Handling) => any;
 
@@ -63,14 +64,14 @@ beforeEach(() => {
 });
 
 async function start(options: TestOptions = {}, rules: RelayRules = {}) {
-  const relay = stage.keep(await startRelay(rules));
+  const relay = fixture.keep(await startRelay(rules));
   const mailer = MailerModule.forRoot({ transport: smtp(relay), defaults: { from: 'hello@shop.example' } });
-  const app = await stage.start([Letters], { retry: ['1h'], ...options, imports: [mailer, EmailModule.forRoot()] });
+  const app = await fixture.start([Letters], { retry: ['1h'], ...options, imports: [mailer, EmailModule.forRoot()] });
   return { app, relay };
 }
 
 const untilAllHaveErrors = () =>
-  until('all were attempted', async () => (await stage.deliveries()).every(({ error }) => error !== null));
+  until('all were attempted', async () => (await fixture.deliveries()).every(({ error }) => error !== null));
 
 async function metricsOf({ module }: DeliveriesApp, registry: Registry): Promise<string> {
   await module.get(ReceiverReports).flush();
@@ -92,7 +93,7 @@ it('shows a lane and a tenant only to handlers with tenant or perSecond, and sto
   });
   before = (_, { delivery }) => app.operations.setOutput(delivery, [delivery.lane, delivery.tenant]);
   await record(app, forgot('ada@example.com'), billed('ada@example.com'));
-  await stage.ended();
+  await fixture.ended();
 
   const expected = { reset: [null, null], invoice: ['invoice', 'acme'], reminder: ['reminder', 'reminder'] };
   for (const [name, output] of Object.entries(expected)) {
@@ -113,7 +114,7 @@ it.each([
   const { app, relay } = await start({}, { onRecipient: (to) => (to.startsWith('reader') ? code : undefined) });
   await record(app, ...readers(5).map((to) => forgot(to)));
   const running = 'SELECT FROM deliveries.deliveries WHERE claim_token IS NOT NULL';
-  await until('all have run', async () => calls >= 5 && (await stage.database.query(running)).length === 0);
+  await until('all have run', async () => calls >= 5 && (await fixture.database.query(running)).length === 0);
 
   await record(app, forgot('ada@example.com'));
   await until('the next email has arrived', () => relay.mailboxes.has('ada@example.com'));
@@ -127,8 +128,8 @@ it('pauses and resumes one email handler by its name', async () => {
   expect(paused).not.toHaveProperty('warning');
   await record(app, issued('reader@example.com'));
   await record(app, forgot('ada@example.com'));
-  await until('the reset has succeeded', async () => (await stage.deliveries())[1]?.status === 'succeeded');
-  expect((await stage.deliveries())[0]).toMatchObject({ lane: 'newsletter', status: 'pending', attempts: 0 });
+  await until('the reset has succeeded', async () => (await fixture.deliveries())[1]?.status === 'succeeded');
+  expect((await fixture.deliveries())[0]).toMatchObject({ lane: 'newsletter', status: 'pending', attempts: 0 });
   const labels = (await app.operations.handlers()).filter(({ label }) => label === 'Paused');
   expect(labels).toMatchObject([{ name: 'newsletter', due: 1 }]);
 
@@ -143,7 +144,7 @@ it('measures how long one email handler has failed while another succeeds', asyn
   await record(app, ...readers(3).map((to) => issued(to)));
   await untilAllHaveErrors();
   await record(app, forgot('ada@example.com'));
-  await until('the reset has succeeded', async () => (await stage.deliveries())[3]?.status === 'succeeded');
+  await until('the reset has succeeded', async () => (await fixture.deliveries())[3]?.status === 'succeeded');
   await app.module.get(ReceiverReports).flush();
   await clockOf(app).advance('5m');
 
@@ -182,7 +183,7 @@ describe('as for emails without a lane', () => {
     const { app } = await start();
     before = () => cancelled('no_relay');
     await record(app, forgot('ada@example.com'), billed('ada@example.com'));
-    await stage.ended();
+    await fixture.ended();
     await app.close();
     expect(app.tally.of(channel).failed).toBe(1);
   });
@@ -192,7 +193,7 @@ describe('as for emails without a lane', () => {
     before = (_, { attempt }) => (attempt === 1 ? retry('not_yet') : undefined);
     await record(app, forgot('ada@example.com'));
     await untilAllHaveErrors();
-    const [delivery] = await stage.deliveries();
+    const [delivery] = await fixture.deliveries();
     expect(await app.operations.sendNow({ channel }, by)).toMatchObject({ id: delivery!.id });
     await until('it has arrived', () => relay.mailboxes.has('ada@example.com'));
   });
@@ -201,8 +202,8 @@ describe('as for emails without a lane', () => {
     const { app } = await start();
     before = () => failed('key_gone');
     await record(app, ...readers(12).map((to) => forgot(to)));
-    await stage.ended();
+    await fixture.ended();
     await changeAll(app.operations, 'retry', { handler: 'reset', status: 'failed' });
-    expect(await stage.ended()).toMatchObject(Array(12).fill({ status: 'failed', attempts: 2 }));
+    expect(await fixture.ended()).toMatchObject(Array(12).fill({ status: 'failed', attempts: 2 }));
   });
 });

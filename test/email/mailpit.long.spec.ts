@@ -47,14 +47,12 @@ async function startMailpit() {
   const mail = useMail();
 
   it('a PDF with a non-ASCII name arrives byte for byte, with Reply-To; two attempts differ only in Date', async () => {
-    const mailpit = await mail.own(startMailpit());
+    const mailpit = mail.keep(await startMailpit());
     const [name, content] = ['Rechnung März – 請求書.pdf', randomBytes(300_000)];
     const extras = { replyTo: emailAddress('billing@shop.example'), attachments: [{ name, content }] };
     await (await mail.start(mailpit.port, { message: (to) => receiptTo(to, extras) })).send('ada@example.com');
     await mail.ended();
-    await mail
-      .database()
-      .query(`UPDATE deliveries.deliveries SET status = 'pending', settled_at = NULL, due_at = now()`);
+    await mail.database.query(`UPDATE deliveries.deliveries SET status = 'pending', settled_at = NULL, due_at = now()`);
     await mail.ended();
     const ids: string[] = (await mailpit.get('messages')).messages.map(({ ID }: { ID: string }) => ID);
     const { ReplyTo, Attachments } = await mailpit.get(`message/${ids[0]}`);
@@ -69,7 +67,7 @@ async function startMailpit() {
   });
 
   it('a refused sender pauses the channel; afterwards only an unknown recipient fails', async () => {
-    const mailpit = await mail.own(startMailpit());
+    const mailpit = mail.keep(await startMailpit());
     const refuse = (Probability: number) =>
       mailpit.call('chaos', { method: 'PUT', body: JSON.stringify({ Sender: { ErrorCode: 550, Probability } }) });
     await refuse(100);

@@ -7,8 +7,8 @@ const mail = useMail();
 it('60 waiting emails with 10 MB each are sent with default settings in under 1 GB', async () => {
   const sizes: number[] = [];
   // Only counts bytes. Mailpit would need more time to parse the messages than the application to send them.
-  const relay = await mail.own(
-    startRelay(
+  const relay = mail.keep(
+    await startRelay(
       {},
       {
         onData: (stream, _, done) => {
@@ -19,7 +19,7 @@ it('60 waiting emails with 10 MB each are sent with default settings in under 1 
       },
     ),
   );
-  const args = [mail.database().url, `smtp://127.0.0.1:${relay.port}`];
+  const args = [mail.database.url, `smtp://127.0.0.1:${relay.port}`];
   const { code, stdout, stderr } = await runTs('test/email/support/send-large.ts', { args });
   expect(code === 0 ? '' : stdout + stderr).toBe('');
   const { succeeded, peak } = JSON.parse(/^\{.*\}$/m.exec(stdout)![0]);

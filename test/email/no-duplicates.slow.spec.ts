@@ -10,8 +10,8 @@ const mail = useMail();
 
 it('messages that wait for a connection longer than an attempt may take arrive once', async () => {
   let [sending, most] = [0, 0];
-  const relay = await mail.own(
-    startRelay({
+  const relay = mail.keep(
+    await startRelay({
       onMessage: async () => {
         most = Math.max(most, ++sending);
         await sleep(300);
@@ -27,7 +27,7 @@ it('messages that wait for a connection longer than an attempt may take arrive o
 });
 
 it('a message that the relay accepts after the attempt has timed out is not sent again', async () => {
-  const relay = await mail.own(startRawRelay({ dot: 'silence' }));
+  const relay = mail.keep(await startRawRelay({ dot: 'silence' }));
   await (await mail.start(relay.port, { sendTimeout: '1s' })).send('ada@example.com');
   await until(
     'the attempt has timed out',

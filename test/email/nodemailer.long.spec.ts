@@ -38,15 +38,15 @@ describe.each([peerDependencies.nodemailer.replace('>=', ''), '8', 'latest'])('w
   afterAll(() => rmSync(mockNodemailer, { recursive: true }));
 
   it('60 emails over three connections, at two seconds each, arrive once', async () => {
-    const relay = await mail.own(startRelay({ onMessage: () => sleep(2_000, undefined) }));
+    const relay = mail.keep(await startRelay({ onMessage: () => sleep(2_000, undefined) }));
     await (await mail.start(relay.port, { email: { connections: 3 } })).send(...readers(60));
     expect(statuses(await mail.ended(120_000))).toEqual({ succeeded: 60 });
     expect([...relay.mailboxes.values()].flat()).toHaveLength(60);
   });
 
   it('an attempt that times out closes its connection, and a refusal of the account pauses', async () => {
-    const relay = await mail.own(
-      startRawRelay({ RCPT: 'silence', DATA: '550 5.4.5 Daily user sending limit exceeded' }),
+    const relay = mail.keep(
+      await startRawRelay({ RCPT: 'silence', DATA: '550 5.4.5 Daily user sending limit exceeded' }),
     );
     await (await mail.start(relay.port, { sendTimeout: '2s' })).send('ada@example.com');
     await until('it was retried', () => relay.opened >= 2 && relay.sessions <= 1);
@@ -58,7 +58,7 @@ describe.each([peerDependencies.nodemailer.replace('>=', ''), '8', 'latest'])('w
   });
 
   it('signs both headers of one-click unsubscribing with DKIM', async () => {
-    const relay = await mail.own(startRelay());
+    const relay = mail.keep(await startRelay());
     const key = generateKeyPairSync('rsa', { modulusLength: 2_048 }).privateKey;
     const privateKey = key.export({ type: 'pkcs8', format: 'pem' }).toString();
     const email = { dkim: { domainName: 'shop.example', keySelector: 'mail', privateKey } };
@@ -73,8 +73,8 @@ describe.each([peerDependencies.nodemailer.replace('>=', ''), '8', 'latest'])('w
 
   it('logs in with OAuth2, and sends no copy while the recipient is deferred', async () => {
     let times = 0;
-    const relay = await mail.own(
-      startRelay(
+    const relay = mail.keep(
+      await startRelay(
         { onLogin: () => undefined, onRecipient: (to) => (to.startsWith('ada') && ++times <= 2 ? 450 : undefined) },
         { authMethods: ['XOAUTH2'], onAuth: ({ accessToken }, _, done) => done(null, { user: accessToken }) },
       ),

@@ -64,7 +64,7 @@ describe('with a relay', () => {
   const mail = useMail();
 
   it('sends text with tabs and line breaks, a link with spaces and a sender without a name [MAIL-27]', async () => {
-    const relay = await mail.own(startRelay());
+    const relay = mail.keep(await startRelay());
     const content = {
       customer: 'Ada\tL.\r\nBcc: eve@example.com',
       message: 'One\0\n\nTwo',
@@ -97,7 +97,7 @@ describe('with a relay', () => {
       const address = typeof to === 'string' ? emailAddress(to) : to;
       return email(own, address, { subject, index: Number(index) }, extras as never);
     };
-    const [ours, plain] = [await mail.own(startRelay()), await mail.own(startRelay())];
+    const [ours, plain] = [mail.keep(await startRelay()), mail.keep(await startRelay())];
     await (
       await mail.start(ours.port, { message, email: { kinds: [own], templates: 'none' } })
     ).send(...Object.keys(all));
@@ -121,8 +121,8 @@ describe('with a relay', () => {
   it('sends from the return path, signs with DKIM, and names the recipients', async () => {
     const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2_048 });
     const senders: string[] = [];
-    const relay = await mail.own(
-      startRelay(
+    const relay = mail.keep(
+      await startRelay(
         {},
         {
           onMailFrom: ({ address }, _, done) =>

@@ -7,14 +7,14 @@ import { hasPostfix, startPostfix } from './support/postfix';
   const mail = useMail();
 
   it('sends with the defaults although postscreen greets after six seconds', async () => {
-    const postfix = await mail.own(startPostfix({ postscreen: true }));
+    const postfix = mail.keep(await startPostfix({ postscreen: true }));
     await (await mail.start(postfix.port)).send('ada@example.com');
     expect(await mail.ended()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
     expect(await postfix.queued()).toMatchObject([{ recipients: ['ada@example.com'] }]);
   });
 
   it('sends to the recipient if relaying is denied for a copy, and fails only an outside recipient', async () => {
-    const postfix = await mail.own(startPostfix());
+    const postfix = mail.keep(await startPostfix());
     const message = (to: string) => receiptTo(to, { cc: emailAddress('bob@outside.example') });
     const { send } = await mail.start(postfix.port, { message, email: { probeInterval: '20s' } });
     await send('ada@example.com');
@@ -27,7 +27,7 @@ import { hasPostfix, startPostfix } from './support/postfix';
   });
 
   it('attaches an email without base64, and text with its charset', async () => {
-    const postfix = await mail.own(startPostfix());
+    const postfix = mail.keep(await startPostfix());
     const attachments = [
       { name: 'original.eml', content: Buffer.from('Subject: The original\r\n\r\nHello.\r\n') },
       { name: 'note.txt', content: 'Grüße' },

@@ -77,7 +77,7 @@ describe('in an application', () => {
     });
 
   it('a lost answer leads to the same request with the same idempotency key', async () => {
-    const provider = await mail.own(startProvider());
+    const provider = mail.keep(await startProvider());
     provider.script.answer = () => (provider.requests.length === 1 ? 'lost' : undefined);
     const transport = await throughNestMail(providers.resend(provider.url));
     const onProviderId = jest.fn(() => Promise.reject(new RangeError('CANARY')));
@@ -99,7 +99,7 @@ describe('in an application', () => {
   });
 
   it('a 401 pauses the channel; with the key repaired, all 1,000 waiting emails go out', async () => {
-    const provider = await mail.own(startProvider());
+    const provider = mail.keep(await startProvider());
     provider.script.answer = () => resend(401, 'CANARY');
     const transport = await throughNestMail(providers.resend(provider.url));
     const { app, send } = await mail.start(undefined, { logAttempts: 'all', email: { transport } });

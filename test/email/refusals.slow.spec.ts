@@ -40,13 +40,13 @@ describe('with a relay', () => {
   const pausesLogged = () => mail.log().filter((line) => line.includes('Paused channels'));
 
   it('waits for a greeting as long as for any other reply', async () => {
-    const relay = await mail.own(startRelay({}, { onConnect: (_, done) => void setTimeout(done, 5_200) }));
+    const relay = mail.keep(await startRelay({}, { onConnect: (_, done) => void setTimeout(done, 5_200) }));
     await (await mail.start(relay.port)).send('ada@example.com');
     expect(await mail.ended()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
   });
 
   it('sends to the recipient if relaying is denied for a copy, and fails only an outside recipient', async () => {
-    const relay = await mail.own(startRelay({ onRecipient: (to) => (to.endsWith('.com') ? undefined : denied) }));
+    const relay = mail.keep(await startRelay({ onRecipient: (to) => (to.endsWith('.com') ? undefined : denied) }));
     const message = (to: string) => receiptTo(to, { cc: emailAddress('bob@outside.example') });
     const { send } = await mail.start(relay.port, { message });
     await send('ada@example.com');
@@ -60,7 +60,7 @@ describe('with a relay', () => {
   it('retries the half of a burst that the relay throttles, without a pause', async () => {
     let count = 0;
     const onMessage = () => (++count <= 60 && count % 2 === 0 ? '550 Too many requests' : undefined);
-    const relay = await mail.own(startRelay({ onMessage }));
+    const relay = mail.keep(await startRelay({ onMessage }));
     await (await mail.start(relay.port)).send(...people(60));
     expect(statuses(await mail.ended())).toEqual({ succeeded: 60 });
     expect(pausesLogged()).toEqual([]);
@@ -69,7 +69,7 @@ describe('with a relay', () => {
   it('pauses at the same refusal for several domains, and loses no email', async () => {
     let answer: string | undefined = full;
     const refused = new Set<string>();
-    const relay = await mail.own(startRelay({ onMessage: ([to]) => (answer && refused.add(to!), answer) }));
+    const relay = mail.keep(await startRelay({ onMessage: ([to]) => (answer && refused.add(to!), answer) }));
     const { app, send } = await mail.start(relay.port);
     await send(...people(60));
     expect(await mail.paused()).toBe('relay_refuses');
@@ -85,7 +85,7 @@ describe('with a relay', () => {
   it('retries the emails that failed before the refusal had repeated, also in another process', async () => {
     let answer: string | undefined = full;
     const onRecipient = (to: string) => (to.startsWith('gone') ? '554 5.1.1 No such user' : answer);
-    const relay = await mail.own(startRelay({ onRecipient }));
+    const relay = mail.keep(await startRelay({ onRecipient }));
     const other = await mail.start(relay.port);
     await other.send('early@other.example');
     await mail.ended();
@@ -104,7 +104,7 @@ describe('with a relay', () => {
 
   it('loses no email if the refusal returns after a few successes', async () => {
     let [left, refusals] = [0, 0];
-    const relay = await mail.own(startRelay({ onMessage: () => (left-- > 0 ? undefined : (refusals++, full)) }));
+    const relay = mail.keep(await startRelay({ onMessage: () => (left-- > 0 ? undefined : (refusals++, full)) }));
     await (await mail.start(relay.port)).send(...people(15));
     await until('it has paused', () => pausesLogged().length === 1 && refusals >= 15);
     left = 5;
@@ -115,7 +115,7 @@ describe('with a relay', () => {
   });
 
   it('fails bad addresses once another email succeeds, and holds that one for one probe at most', async () => {
-    const relay = await mail.own(startRelay({ onRecipient: (to) => (to.startsWith('bad') ? unroutable : undefined) }));
+    const relay = mail.keep(await startRelay({ onRecipient: (to) => (to.startsWith('bad') ? unroutable : undefined) }));
     const { app, send } = await mail.start(relay.port, { email: { probeInterval: '1s' } });
     const pause = jest.spyOn(app.module.get(ChannelPauses), 'pause');
     await send(...people(10, 'bad'));
@@ -137,8 +137,8 @@ describe('with a relay', () => {
 
   describe('and a wording that is unknown', () => {
     async function start() {
-      const relay = await mail.own(
-        startRelay({ onRecipient: (to) => (to.startsWith('bad') ? unroutable : undefined) }),
+      const relay = mail.keep(
+        await startRelay({ onRecipient: (to) => (to.startsWith('bad') ? unroutable : undefined) }),
       );
       const { app, send } = await mail.start(relay.port, { email: { probeInterval: '10m' } });
       const deliver = async (to: string): Promise<void> => {
@@ -159,9 +159,9 @@ describe('with a relay', () => {
       expect((await app.operations.situation()).severity).not.toBe('critical');
       await deliver('ada@example.com');
       await until('the bad ones have failed', async () => {
-        await mail
-          .database()
-          .query(`UPDATE deliveries.deliveries SET due_at = now() WHERE status = 'pending' AND claim_token IS NULL`);
+        await mail.database.query(
+          `UPDATE deliveries.deliveries SET due_at = now() WHERE status = 'pending' AND claim_token IS NULL`,
+        );
         return statuses(await mail.rows())['failed'] === 5;
       });
       expect([pausesLogged(), notes()]).toEqual([[], []]);
@@ -185,7 +185,7 @@ describe('with a relay', () => {
     ['recipients of one domain', readers(6), () => unroutable],
     ['different refusals', people(6), (to) => `550 5.7.${/\d/.exec(to)![0]} CANARY`],
   ])('fails %s without a pause', async (_what, recipients, onRecipient) => {
-    const relay = await mail.own(startRelay({ onRecipient }));
+    const relay = mail.keep(await startRelay({ onRecipient }));
     await (await mail.start(relay.port)).send(...recipients);
     expect([statuses(await mail.ended()), pausesLogged()]).toEqual([{ failed: 6 }, []]);
   });
@@ -193,9 +193,9 @@ describe('with a relay', () => {
   it('says that a relay on loopback wants TLS, instead of blaming the password', async () => {
     const { certificate: cert, key } = await (await createTestCa()).issue({ hosts: ['127.0.0.1'] });
     const relays = [
-      await mail.own(startRawRelay({ MAIL: '530 5.7.0 Must issue a STARTTLS command first' })),
-      await mail.own(startRawRelay({ EHLO: '250-relay\r\n250 STARTTLS', MAIL: '530 5.7.0 Authentication required' })),
-      await mail.own(startRelay({ onLogin: () => undefined }, { cert, key, allowInsecureAuth: false })),
+      mail.keep(await startRawRelay({ MAIL: '530 5.7.0 Must issue a STARTTLS command first' })),
+      mail.keep(await startRawRelay({ EHLO: '250-relay\r\n250 STARTTLS', MAIL: '530 5.7.0 Authentication required' })),
+      mail.keep(await startRelay({ onLogin: () => undefined }, { cert, key, allowInsecureAuth: false })),
     ];
     for (const { port } of relays) {
       const { app, send } = await mail.start(port);
@@ -205,7 +205,7 @@ describe('with a relay', () => {
       );
       await mail.paused();
       await app.close();
-      await mail.database().query('DELETE FROM deliveries.delivery_pauses');
+      await mail.database.query('DELETE FROM deliveries.delivery_pauses');
     }
   });
 });

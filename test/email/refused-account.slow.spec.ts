@@ -77,7 +77,7 @@ describe('with a relay', () => {
   ])(
     'a refusal of the account at %s with %j pauses; all wait, and arrive afterwards [MAIL-23]',
     async (step, refusal, reason) => {
-      const relay = await mail.own(startRawRelay({ [step]: refusal }));
+      const relay = mail.keep(await startRawRelay({ [step]: refusal }));
       const { app, send } = await mail.start(relay.port, { logAttempts: 'all' });
       await send(...readers(30));
       expect(await mail.paused()).toBe(reason);
@@ -100,10 +100,10 @@ describe('with a relay', () => {
   );
 
   it('stays paused while the relay refuses DATA, and tests it without a message', async () => {
-    const relay = await mail.own(startRawRelay({ DATA: quota }));
+    const relay = mail.keep(await startRawRelay({ DATA: quota }));
     await (await mail.start(relay.port)).send('ada@example.com');
     await mail.paused();
-    const since = () => mail.database().query('SELECT since FROM deliveries.delivery_pauses');
+    const since = () => mail.database.query('SELECT since FROM deliveries.delivery_pauses');
     const before = await since();
     await until('it was tested several times', () => relay.recipients.length >= 5);
     expect(await since()).toEqual(before);
@@ -111,14 +111,14 @@ describe('with a relay', () => {
   });
 
   it('unknown recipients among good ones fail alone [MAIL-19]', async () => {
-    const relay = await mail.own(startRelay({ onRecipient: (to) => (to.startsWith('gone') ? 550 : undefined) }));
+    const relay = mail.keep(await startRelay({ onRecipient: (to) => (to.startsWith('gone') ? 550 : undefined) }));
     await (await mail.start(relay.port)).send(...readers(10).map((to) => `gone-${to}`), ...readers(10));
     expect(statuses(await mail.ended())).toEqual({ failed: 10, succeeded: 10 });
     expect(mail.log().join()).not.toContain('Paused');
   });
 
   it('one message that always looks like a refusal of the account does not hold back the others', async () => {
-    const relay = await mail.own(startRelay({ onMessage: ([to]) => (to === 'odd@example.com' ? 550 : undefined) }));
+    const relay = mail.keep(await startRelay({ onMessage: ([to]) => (to === 'odd@example.com' ? 550 : undefined) }));
     const { send } = await mail.start(relay.port, { email: { accountReplies: /canary/i } });
     await send('odd@example.com');
     await mail.paused();
@@ -129,8 +129,8 @@ describe('with a relay', () => {
 
   it('a refused sender of one message fails that message, unless every sender is refused', async () => {
     let isAll = false;
-    const relay = await mail.own(
-      startRelay(
+    const relay = mail.keep(
+      await startRelay(
         {},
         { onMailFrom: ({ address }, _, done) => done(isAll || address.endsWith('.test') ? reply(550) : null) },
       ),
@@ -153,10 +153,10 @@ describe('with a relay', () => {
       const body = isRevoked ? { error: 'invalid_grant' } : { access_token: `CANARY-${++tokens}`, expires_in: 3_600 };
       response.setHeader('connection', 'close').end(JSON.stringify(body));
     });
-    await mail.own(once(endpoint.listen(0, '127.0.0.1'), 'listening').then(() => endpoint));
+    mail.keep(await once(endpoint.listen(0, '127.0.0.1'), 'listening').then(() => endpoint));
     const logins = new Set<string>();
-    const relay = await mail.own(
-      startRelay(
+    const relay = mail.keep(
+      await startRelay(
         { onLogin: () => undefined },
         {
           authMethods: ['XOAUTH2'],

@@ -12,8 +12,8 @@ import { startRelay } from './support/relay';
 import { forms, smtpForms } from './support/send-mail-forms';
 
 const mail = useMail();
-const start = (transport: object, options: MailerAppOptions) =>
-  mail.own(startMailerApp(mail.database().url, { transport }, options));
+const start = async (transport: object, options: MailerAppOptions) =>
+  mail.keep(await startMailerApp(mail.database.url, { transport }, options));
 const to = 'ada@example.com';
 /** From version 11 on, nodemailer refuses addresses that it used to repair. */
 const isStrict = Number.parseInt(require('nodemailer/package.json').version) >= 11;
@@ -43,7 +43,7 @@ async function overSmtp(received: Received, options?: object): Promise<object> {
         callbackify(async () => note(await buffer(stream), { mailFrom, rcptTo }))(done),
     },
   );
-  return smtp(await mail.own(relay), options);
+  return smtp(mail.keep(await relay), options);
 }
 
 async function overMailgun(received: Received): Promise<object> {
@@ -59,7 +59,7 @@ async function overMailgun(received: Received): Promise<object> {
       return response.setHeader('content-type', 'application/json').end('{"id":"<1@shop.example>"}');
     });
   });
-  await mail.own(once(server.listen(0, '127.0.0.1'), 'listening').then(() => server));
+  mail.keep(await once(server.listen(0, '127.0.0.1'), 'listening').then(() => server));
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   return require('nodemailer-mailgun-transport')({ url, auth: { api_key: 'key', domain: 'shop.example' } });
 }
@@ -72,7 +72,7 @@ it.each([
   ['Mailgun’s transport', overMailgun, forms, 62],
 ])('sends every form of options as sendMail does, over %s', async (_what, transportFor, tried, count) => {
   const files = createServer(({ headers }, response) => response.end(String(headers['x-token'])));
-  await mail.own(once(files.listen(0, '127.0.0.1'), 'listening').then(() => files));
+  mail.keep(await once(files.listen(0, '127.0.0.1'), 'listening').then(() => files));
   const href = `http://127.0.0.1:${(files.address() as AddressInfo).port}/terms.pdf`;
   const received: Received = new Map();
   const common = { to, text: 'Hello.', date: new Date(0), baseBoundary: 'fixed' };
@@ -105,8 +105,8 @@ describe('a sender that nodemailer refuses', () => {
       done(isValid ? null : Object.assign(new Error('Invalid sender "…"'), { code: 'EENVELOPE', command: 'API' }), {});
     },
   };
-  const startWith = (from: string, options: MailerAppOptions = {}) =>
-    mail.own(startMailerApp(mail.database().url, { transport: strictTransport, defaults: { from } }, options));
+  const startWith = async (from: string, options: MailerAppOptions = {}) =>
+    mail.keep(await startMailerApp(mail.database.url, { transport: strictTransport, defaults: { from } }, options));
 
   it('keeps the emails waiting if it is the default, and is named', async () => {
     const broken = await startWith(quoted);
@@ -124,13 +124,13 @@ describe('a sender that nodemailer refuses', () => {
     await broken.close();
 
     const { ended } = await startWith('Shop <shop@example.com>');
-    await mail.database().query('DELETE FROM deliveries.delivery_pauses');
-    await mail.database().query('UPDATE deliveries.deliveries SET due_at = now()');
+    await mail.database.query('DELETE FROM deliveries.delivery_pauses');
+    await mail.database.query('UPDATE deliveries.deliveries SET due_at = now()');
     expect(await ended()).toMatchObject([{ status: 'succeeded' }, { status: 'succeeded' }]);
   });
 
   it('is sent without its quotes if the handler passes it', async () => {
-    const relay = await mail.own(startRelay());
+    const relay = mail.keep(await startRelay());
     const { send, ended } = await start(smtp(relay), { letter: () => ({ to, from: quoted }) });
     await send(to);
     expect(await ended()).toMatchObject([{ status: 'succeeded' }]);
@@ -141,7 +141,7 @@ describe('a sender that nodemailer refuses', () => {
     const { send, ended } = await startWith('Shop <shop@example.com>', { letter: (given) => ({ to, ...given }) });
     await send({ from: 'noreply' }, { envelope: { from: quoted, to } }, { subject: 'Hello' });
     expect((await ended()).map(({ error }) => error)).toEqual(['invalid_email', 'invalid_email', null]);
-    expect(await mail.database().query('SELECT FROM deliveries.delivery_pauses')).toEqual([]);
+    expect(await mail.database.query('SELECT FROM deliveries.delivery_pauses')).toEqual([]);
   });
 });
 
@@ -165,7 +165,7 @@ it('refuses several addresses in one string, and shows the list form', async () 
 });
 
 it('cleans a pasted address, and refuses one with a space in it', async () => {
-  const relay = await mail.own(startRelay());
+  const relay = mail.keep(await startRelay());
   const { send, ended } = await start(smtp(relay), {});
   await send(
     `mailto:${to}`,
@@ -181,7 +181,7 @@ it('cleans a pasted address, and refuses one with a space in it', async () => {
 });
 
 it('sends a Buffer from the payload, and names an attachment that cannot be sent', async () => {
-  const relay = await mail.own(startRelay());
+  const relay = mail.keep(await startRelay());
   const letter = ([kind, attachment]: [string, { path: string }]) => ({
     to,
     attachments: [
@@ -217,7 +217,7 @@ it('names an unreadable stream in every place for content, and survives one that
     to,
     ...(places.get(place)?.(missing()) ?? { attachments: [{ path: __filename, content: missing() }] }),
   });
-  const { send, all, log } = await start(smtp(await mail.own(startRelay())), { letter, retry: ['1h'] });
+  const { send, all, log } = await start(smtp(mail.keep(await startRelay())), { letter, retry: ['1h'] });
   await send(...places.keys(), 'unused');
   const rows = await all(({ status, error }) => status !== 'pending' || error);
   expect([...places.keys()].filter((place) => !log.join().includes(`could not read ${place} (ENOENT)`))).toEqual([]);
@@ -225,7 +225,7 @@ it('names an unreadable stream in every place for content, and survives one that
 });
 
 it('sends a Buffer from the payload in every place for content', async () => {
-  const relay = await mail.own(startRelay());
+  const relay = mail.keep(await startRelay());
   const { send, all } = await start(smtp(relay), { letter: (given) => ({ to, ...given }), retry: ['1h'] });
   const content = Buffer.from('X-Part: 1\r\n\r\nHello.');
   await send(...[...places.values()].map((put) => put(content)));
@@ -242,7 +242,7 @@ it('refuses an entry without an address if it is the only one in to, or has othe
 it('closes the streams of an email that has to wait', async () => {
   const streams: { destroyed: boolean }[] = [];
   const letter = () => ({ to, attachments: [{ content: streams[streams.push(createReadStream(__filename)) - 1] }] });
-  const relay = await mail.own(startRelay());
+  const relay = mail.keep(await startRelay());
   const { send } = await start(smtp(relay), { letter, email: { perSecond: 0.001 } });
   await send(1, 2);
   await until('both are closed', () => streams.length >= 2 && streams.every(({ destroyed }) => destroyed));

@@ -10,11 +10,11 @@ const mail = useMail();
 
 async function startProcess(port: number) {
   const child = spawnTs('test/email/support/mailer-process.ts', {
-    args: [mail.database().url, String(port)],
+    args: [mail.database.url, String(port)],
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });
   const exited = once(child, 'exit');
-  await mail.own(Promise.resolve({ close: () => (child.kill('SIGKILL'), exited) }));
+  mail.keep(await Promise.resolve({ close: () => (child.kill('SIGKILL'), exited) }));
   await once(child, 'message');
   return async (): Promise<{ mostOpen: number; mebibytes: number }> => {
     child.send('state');
@@ -25,9 +25,9 @@ async function startProcess(port: number) {
 it('two processes send 100 emails once each, in flat memory, while the relay stalls, slows down and recovers', async () => {
   const stall = gate();
   let delay = 1_500;
-  const relay = await mail.own(startRelay({ onMessage: () => stall.passed.then(() => sleep(delay, undefined)) }));
-  const { send, ended } = await mail.own(
-    startMailerApp(mail.database().url, { transport: smtp(relay) }, { workers: 0 }),
+  const relay = mail.keep(await startRelay({ onMessage: () => stall.passed.then(() => sleep(delay, undefined)) }));
+  const { send, ended } = mail.keep(
+    await startMailerApp(mail.database.url, { transport: smtp(relay) }, { workers: 0 }),
   );
   const processes = await Promise.all([startProcess(relay.port), startProcess(relay.port)]);
   const states = () => Promise.all(processes.map((state) => state()));

@@ -11,12 +11,12 @@ import { startRelay } from './support/relay';
 
 const mail = useMail();
 const brief = { sendTimeout: 500, lease: 5_500 };
-const start = (mailer: MailerOptions, { email, ...queue }: MailerAppOptions = {}) =>
-  mail.own(startMailerApp(mail.database().url, mailer, { ...brief, ...queue, email: { timeout: 100, ...email } }));
+const start = async (mailer: MailerOptions, { email, ...queue }: MailerAppOptions = {}) =>
+  mail.keep(await startMailerApp(mail.database.url, mailer, { ...brief, ...queue, email: { timeout: 100, ...email } }));
 
 async function stalledRelay() {
   const { passed, open } = gate();
-  const relay = await mail.own(startRelay({ onMessage: () => passed.then(() => undefined) }, { closeTimeout: 100 }));
+  const relay = mail.keep(await startRelay({ onMessage: () => passed.then(() => undefined) }, { closeTimeout: 100 }));
   return { relay, recover: open, copies: () => [...relay.mailboxes.values()].map(({ length }) => length) };
 }
 
@@ -46,7 +46,7 @@ it('nodemailerTransport sends once to a relay that confirms late', async () => {
 
 it('a stalled transport holds a limited number of emails, is named, and does not stop another one', async () => {
   const { calls, transport } = heldTransport();
-  const relay = await mail.own(startRelay());
+  const relay = mail.keep(await startRelay());
   const { app, send, health, ended } = await start(
     { transport: smtp(relay), transports: { news: transport } },
     { workers: 1, concurrency: 3, email: { connections: 3 } },
@@ -67,7 +67,7 @@ it('warns of unanswered emails in a process that does not hold them', async () =
   await send(...readers(2));
   await all(({ error }) => error === 'no_answer');
   // With the default timeouts, it takes over a minute to get here.
-  await mail.database().query(`UPDATE deliveries.deliveries SET waiting_since = now() - interval '70 s'`);
+  await mail.database.query(`UPDATE deliveries.deliveries SET waiting_since = now() - interval '70 s'`);
   const { app } = await start({ transport });
   const examine = async () => JSON.stringify(await app.module.get(Doctor).examine());
   const [situation, findings] = [await app.operations.situation(), await examine()];
@@ -126,7 +126,7 @@ it('shuts down while the mailer holds an email, and leaves it to be retried', as
   await send('ada@example.com');
   await all(({ error }) => error && calls[0]);
   await close();
-  expect(await mail.database().query('SELECT status, claim_token FROM deliveries.deliveries')).toEqual([
+  expect(await mail.database.query('SELECT status, claim_token FROM deliveries.deliveries')).toEqual([
     { status: 'pending', claim_token: null },
   ]);
 });

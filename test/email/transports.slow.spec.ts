@@ -7,13 +7,13 @@ import { heldTransport, letterTo, type MailerAppOptions, smtp, startMailerApp } 
 import { startRelay } from './support/relay';
 
 const mail = useMail();
-const start = (mailer: MailerOptions, options?: MailerAppOptions) =>
-  mail.own(startMailerApp(mail.database().url, mailer, options));
+const start = async (mailer: MailerOptions, options?: MailerAppOptions) =>
+  mail.keep(await startMailerApp(mail.database.url, mailer, options));
 const login = { auth: { user: 'shop', pass: 's3cret' } };
 
 async function twoRelays() {
   let code: number | undefined = 535;
-  const [good, broken] = [await mail.own(startRelay()), await mail.own(startRelay({ onLogin: () => code }))];
+  const [good, broken] = [mail.keep(await startRelay()), mail.keep(await startRelay({ onLogin: () => code }))];
   const mailer = { transport: smtp(good), transports: { news: smtp(broken, login) } };
   return { good, broken, mailer, repair: () => (code = undefined) };
 }
@@ -55,7 +55,7 @@ it('ends the pause of a transport at its own success, and not at that of another
   expect(log.join()).not.toContain('accepts the login again');
   repair();
   expect([statuses(await ended()), (await health()).status]).toEqual([{ succeeded: 3 }, 'up']);
-  expect(await mail.database().query('SELECT FROM deliveries.delivery_pauses')).toEqual([]);
+  expect(await mail.database.query('SELECT FROM deliveries.delivery_pauses')).toEqual([]);
 });
 
 it('sends through the mailer while the module’s own relay is paused', async () => {
@@ -95,7 +95,7 @@ it('fails emails to mistyped domains without a pause', async () => {
     '550 No MX record for this domain',
     '550 invalid DNS MX or A/AAAA resource record',
   ];
-  const relay = await mail.own(startRelay({ onRecipient: (to) => replies[parseInt(to)] }));
+  const relay = mail.keep(await startRelay({ onRecipient: (to) => replies[parseInt(to)] }));
   const { send, all } = await start({ transport: smtp(relay) });
   await send(...replies.flatMap((_, index) => ['a', 'b', 'c'].map((domain) => `${index}@${domain}.example`)));
   await until('it is decided', async () => (await mail.pauses())[0] ?? !statuses(await all(Boolean))['pending']);
@@ -104,7 +104,7 @@ it('fails emails to mistyped domains without a pause', async () => {
 
 it('keeps the emails while the sender’s mailbox at Microsoft 365 is full', async () => {
   let answer: string | undefined = '554 5.2.2 mailbox full; STOREDRV.Submission.Exception:QuotaExceededException';
-  const relay = await mail.own(startRelay({ onMessage: () => answer }));
+  const relay = mail.keep(await startRelay({ onMessage: () => answer }));
   const { send, rows, ended } = await start({ transport: smtp(relay) }, { email: { probeInterval: 200 } });
   await send(...readers(60));
   await until('one was refused', async () => (await rows()).some(({ error }) => error));

@@ -2,7 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { deliveryEvent, succeeded } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { MailerModule } from '@nestjs-modules/mailer';
-import { record, useStage } from '../handlers/support';
+import { useHandlers } from '../handlers/support';
+import { record } from '../support/fixture';
 import { until } from '../support/until';
 import { readers, useMail } from './support/harness';
 
@@ -49,7 +50,7 @@ describe('an email of a channel', () => {
 });
 
 describe('an email of a tenant', () => {
-  const stage = useStage();
+  const fixture = useHandlers();
   const issued = deliveryEvent<string>('newsletter_issued');
   const forgot = deliveryEvent<string>('password_forgotten');
 
@@ -76,7 +77,7 @@ describe('an email of a tenant', () => {
       setTimeout(done, ms, null, {});
     };
     const mailer = { transport: { name: 'timed', version: '1', send }, defaults: { from: 'hello@shop.example' } };
-    const app = await stage.start([Letters], {
+    const app = await fixture.start([Letters], {
       sendTimeout: '2s',
       imports: [MailerModule.forRoot(mailer), EmailModule.forRoot(limit)],
     });

@@ -3,32 +3,32 @@ import { DeliveryRecorder } from 'nest-deliveries';
 import { openers } from '../queue/transactions/clients/clients';
 import { openPrisma } from '../queue/transactions/clients/prisma';
 import { runIn, startWith } from './clients';
-import { handlerOf, increment, orderPaid, useStage } from './support';
+import { handlerOf, increment, orderPaid, useHandlers } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 const patient = { sendTimeout: '20s', lease: '1m' } as const;
 
 it.each([...Object.entries(openers(require)), ['no client', undefined] as const])(
   'commits the writes of a handler once with %s',
   async (_, open) => {
-    const client = open && stage.keep(await open(stage.database.url));
+    const client = open && fixture.keep(await open(fixture.database.url));
     const handler = handlerOf(orderPaid, { name: 'count', transactional: true }, async (__, { tx, attempt }) => {
       await runIn(tx, increment);
       if (attempt === 1) throw new Error('once');
     });
     const transaction = client && ((run: any) => client.transaction(run));
-    const recorder = stage
-      .keep(await startWith(stage.database.url, [handler], { ...patient, transaction }))
+    const recorder = fixture
+      .keep(await startWith(fixture.database.url, [handler], { ...patient, transaction }))
       .get(DeliveryRecorder);
     await recorder.transaction((tx) => recorder.record(tx, [orderPaid({ orderId: '1' }), orderPaid({ orderId: '2' })]));
-    expect(await stage.ended()).toMatchObject(Array(2).fill({ status: 'succeeded', attempts: 2 }));
-    expect(await stage.counter()).toBe(2);
+    expect(await fixture.ended()).toMatchObject(Array(2).fill({ status: 'succeeded', attempts: 2 }));
+    expect(await fixture.counter()).toBe(2);
   },
 );
 
 it('retries a handler whose transaction Prisma has ended after its timeout', async () => {
-  const prisma = openPrisma(stage.database.url, require);
-  stage.keep({ close: () => prisma.$disconnect() });
+  const prisma = openPrisma(fixture.database.url, require);
+  fixture.keep({ close: () => prisma.$disconnect() });
   let timeout = 20_000;
   const handler = handlerOf(orderPaid, { name: 'count', transactional: true }, async (_, { tx, attempt }) => {
     timeout = 20_000;
@@ -36,13 +36,13 @@ it('retries a handler whose transaction Prisma has ended after its timeout', asy
     if (attempt === 1) await delay(700);
   });
   const transaction = (run: any) => prisma.$transaction(run, { timeout, maxWait: 20_000 });
-  const recorder = stage
-    .keep(await startWith(stage.database.url, [handler], { ...patient, transaction }))
+  const recorder = fixture
+    .keep(await startWith(fixture.database.url, [handler], { ...patient, transaction }))
     .get(DeliveryRecorder);
   await recorder.transaction(async (tx) => {
     timeout = 500;
     await recorder.record(tx, orderPaid({ orderId: '1' }));
   });
-  expect(await stage.ended()).toMatchObject([{ status: 'succeeded', attempts: 2 }]);
-  expect(await stage.counter()).toBe(1);
+  expect(await fixture.ended()).toMatchObject([{ status: 'succeeded', attempts: 2 }]);
+  expect(await fixture.counter()).toBe(1);
 });

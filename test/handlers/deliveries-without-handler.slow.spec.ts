@@ -1,31 +1,32 @@
 import { deliveryEvent, postponed } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { Client } from 'pg';
+import { record } from '../support/fixture';
 import { until } from '../support/until';
-import { handlerOf, orderPaid, orders, record, useStage } from './support';
+import { handlerOf, orderPaid, orders, useHandlers } from './support';
 
 // A process claims only the deliveries that it has a handler for.
 
-const stage = useStage();
+const fixture = useHandlers();
 const paidV2 = deliveryEvent<{ orderId: string }>('order_paid_v2');
 const newOrders = (count: number) => Array.from({ length: count }, (_, n) => paidV2({ orderId: `new ${n}` }));
 const byOrder = { orderingKey: ({ orderId }: { orderId: string }) => orderId };
-const countOf = async (status: string) => (await stage.deliveries()).filter((each) => each.status === status).length;
+const countOf = async (status: string) => (await fixture.deliveries()).filter((each) => each.status === status).length;
 
 async function leave(count: number, options: object = {}) {
-  const old = await stage.start([handlerOf(orderPaid, { name: 'crm', ...options })], { run: [] });
+  const old = await fixture.start([handlerOf(orderPaid, { name: 'crm', ...options })], { run: [] });
   await record(old, ...orders(count));
 }
 
 /** The claims, and the statements that return a claim or hold a lane, while a backlog of 1,000 is worked off. */
 async function costOfBacklog(options: object, beside: () => Promise<unknown>) {
-  await stage.database.truncate('deliveries.deliveries');
+  await fixture.database.truncate('deliveries.deliveries');
   let ran = 0;
   const handler = handlerOf(paidV2, { name: 'crm', ...options }, () => (ran += 1));
   await beside();
-  await record(await stage.start([handler], { run: [] }), ...newOrders(1_000));
+  await record(await fixture.start([handler], { run: [] }), ...newOrders(1_000));
   const spy = jest.spyOn(Client.prototype, 'query');
-  const app = await stage.start([handler], { pollInterval: '1s' });
+  const app = await fixture.start([handler], { pollInterval: '1s' });
   await until('the backlog is gone', () => ran === 1_000, 60_000);
   const names = spy.mock.calls.map(([query]) => (query as { name?: string }).name ?? '');
   spy.mockRestore();
@@ -42,7 +43,7 @@ describe.each([
     const alone = await costOfBacklog(options, async () => undefined);
     const withLeftovers = await costOfBacklog(options, () => leave(1_000, options));
     const withOther = await costOfBacklog(options, () =>
-      stage.start([handlerOf(orderPaid, { name: 'other' })], { pollInterval: '1s' }),
+      fixture.start([handlerOf(orderPaid, { name: 'other' })], { pollInterval: '1s' }),
     );
     expect(alone.claims).toBeGreaterThan(20);
     for (const { claims, returned } of [withLeftovers, withOther]) {
@@ -53,12 +54,12 @@ describe.each([
 
   it('leftovers are reported once, and run when their handler is back, with no attempt used up', async () => {
     await leave(3, options);
-    const app = await stage.start([handlerOf(paidV2, { name: 'crm', ...options })]);
+    const app = await fixture.start([handlerOf(paidV2, { name: 'crm', ...options })]);
     await record(app, ...newOrders(30));
     await until('the new events are handled', async () => (await countOf('succeeded')) === 30);
-    expect(stage.warnings).toEqual([expect.stringContaining('has no handler "crm (order_paid)"')]);
-    await stage.start([handlerOf(orderPaid, { name: 'crm', ...options })]);
-    expect(await stage.ended()).toMatchObject(Array(33).fill({ status: 'succeeded', attempts: 1 }));
+    expect(fixture.warnings).toEqual([expect.stringContaining('has no handler "crm (order_paid)"')]);
+    await fixture.start([handlerOf(orderPaid, { name: 'crm', ...options })]);
+    expect(await fixture.ended()).toMatchObject(Array(33).fill({ status: 'succeeded', attempts: 1 }));
   });
 
   it.each([
@@ -67,12 +68,12 @@ describe.each([
   ] as const)('leftovers fail at the maxAge %s', async (__, handler, maxAge) => {
     await leave(3, options);
     const handle = jest.fn();
-    const app = await stage.start([handlerOf(paidV2, handler, handle)], { imports: [DeliveriesTestingModule] });
+    const app = await fixture.start([handlerOf(paidV2, handler, handle)], { imports: [DeliveriesTestingModule] });
     const tester = app.module.get(DeliveriesTester);
     expect(await tester.drain({ until: '59m' })).toEqual([]);
     await tester.clock.advance(maxAge);
     await tester.drain();
-    expect(await stage.deliveries()).toMatchObject(Array(3).fill({ status: 'failed', error: 'expired' }));
+    expect(await fixture.deliveries()).toMatchObject(Array(3).fill({ status: 'failed', error: 'expired' }));
     expect(handle).not.toHaveBeenCalled();
   });
 });
@@ -80,15 +81,15 @@ describe.each([
 it('an ordered leftover blocks its own key, and no other', async () => {
   const ran: string[] = [];
   const current = handlerOf(paidV2, { name: 'crm', ...byOrder }, ({ orderId }) => ran.push(orderId));
-  const recording = await stage.start([current], { run: [] });
+  const recording = await fixture.start([current], { run: [] });
   await record(recording, paidV2({ orderId: '0' }));
   await leave(1, byOrder);
   await record(recording, paidV2({ orderId: '0' }), paidV2({ orderId: '1' }));
-  const app = await stage.start([current]);
+  const app = await fixture.start([current]);
   await until('both have run', () => ran.length === 2 && app.workers.inFlight === 0);
   await app.close();
   expect(ran.toSorted()).toEqual(['0', '1']);
-  expect((await stage.deliveries()).map(({ status, attempts }) => `${status} ${attempts}`)).toEqual([
+  expect((await fixture.deliveries()).map(({ status, attempts }) => `${status} ${attempts}`)).toEqual([
     'succeeded 1',
     'pending 0',
     'pending 0',
@@ -99,7 +100,7 @@ it('an ordered leftover blocks its own key, and no other', async () => {
 it('what waited for a postponement runs afterwards, however many leftovers are older', async () => {
   await leave(300);
   const handle = jest.fn().mockReturnValueOnce(postponed('1m'));
-  const app = await stage.start([handlerOf(paidV2, { name: 'crm' }, handle)], { imports: [DeliveriesTestingModule] });
+  const app = await fixture.start([handlerOf(paidV2, { name: 'crm' }, handle)], { imports: [DeliveriesTestingModule] });
   await record(app, ...newOrders(5));
   const tester = app.module.get(DeliveriesTester);
   await tester.drain();

@@ -22,11 +22,12 @@ import { Client } from 'pg';
 import { Registry } from 'prom-client';
 import { defer } from 'rxjs';
 import type { EntityManager } from 'typeorm';
+import { record } from '../support/fixture';
 import { gate, until } from '../support/until';
-import { handlerOf, increment, orderPaid, orders, record, useStage } from './support';
+import { handlerOf, increment, orderPaid, orders, useHandlers } from './support';
 
-const stage = useStage();
-const { start } = stage;
+const fixture = useHandlers();
+const { start } = fixture;
 const byHand = { imports: [DeliveriesTestingModule] };
 
 describe('handlers', () => {
@@ -40,7 +41,7 @@ describe('handlers', () => {
     });
     await expect(rolledBack).rejects.toThrow('undone');
     await record(app, orderPaid({ orderId: '2' }));
-    expect(await stage.ended()).toHaveLength(2);
+    expect(await fixture.ended()).toHaveLength(2);
     expect(ran.toSorted()).toEqual(['a 2', 'b 2']);
   });
 
@@ -57,7 +58,7 @@ describe('handlers', () => {
     await record(app, ...['0', '1', '2', '3'].map((orderId) => orderPaid({ orderId, accountId: 'x'.repeat(300) })));
     await until('all ran', () => ran.length === 4);
     expect(ran).toEqual(['0', '1', '2', '3']);
-    const broken = (await stage.deliveries()).filter(({ lane }) => lane === 'broken');
+    const broken = (await fixture.deliveries()).filter(({ lane }) => lane === 'broken');
     expect(broken.map(({ attempts }) => attempts)).toEqual([1, 0, 0, 0]);
   });
 
@@ -92,7 +93,7 @@ describe('handlers', () => {
   ])('can return %j', async (outcome, status, calls) => {
     const handle = jest.fn().mockReturnValueOnce(outcome);
     await record(await start([handlerOf(orderPaid, { name: 'a' }, handle)]), ...orders(1));
-    expect(await stage.ended()).toMatchObject([{ status }]);
+    expect(await fixture.ended()).toMatchObject([{ status }]);
     expect(handle).toHaveBeenCalledTimes(calls);
   });
 
@@ -118,7 +119,7 @@ describe('handlers', () => {
 
   it('add no channel and no metric to an application that has none', async () => {
     // It would export the backlog of other applications' handlers.
-    await stage.database.truncate('deliveries.delivery_handlers, deliveries.delivery_processes');
+    await fixture.database.truncate('deliveries.delivery_handlers, deliveries.delivery_processes');
     const registry = new Registry();
     const app = await start([], { metrics: { registry } });
     expect(app.workers.pulses()).toEqual([]);
@@ -146,8 +147,8 @@ describe('transactional handlers', () => {
     await record(app, ...orders(1));
     const played = await app.module.get(DeliveriesTester).drain();
     expect(played.map(({ outcome }) => outcome)).not.toContain('lost');
-    expect(await stage.deliveries()).toMatchObject([{ status, error, attempts: 1 }]);
-    expect(await stage.counter()).toBe(counter);
+    expect(await fixture.deliveries()).toMatchObject([{ status, error, attempts: 1 }]);
+    expect(await fixture.counter()).toBe(counter);
   });
 
   it.each(['its lease has expired', 'it was cancelled'])('are rolled back if %s during a stall', async (what) => {
@@ -164,13 +165,13 @@ describe('transactional handlers', () => {
     const app = await start([stalling], { sendTimeout: '1m', lease: '2m' });
     await record(app, ...orders(1));
     await stalled.passed;
-    const [{ id }] = (await stage.deliveries()) as [any];
+    const [{ id }] = (await fixture.deliveries()) as [any];
     if (what === 'it was cancelled') await app.operations.cancel(id, { actor: 'ops' });
-    else await stage.database.query('UPDATE deliveries.deliveries SET lease_expires_at = now()');
-    await stage.ended();
+    else await fixture.database.query('UPDATE deliveries.deliveries SET lease_expires_at = now()');
+    await fixture.ended();
     resume.open();
     await until('the stalled attempt has ended', () => returned && app.tally.of('handlers').lease_lost === 1);
-    expect(await stage.counter()).toBe(what === 'it was cancelled' ? 0 : 1);
+    expect(await fixture.counter()).toBe(what === 'it was cancelled' ? 0 : 1);
   });
 
   it('leave half of the pool to the application, and a transaction to other handlers', async () => {
@@ -182,10 +183,10 @@ describe('transactional handlers', () => {
     });
     const app = await start([slow, counting(() => undefined)], { sendTimeout: '1m', lease: '2m' }, 6);
     await record(app, ...orders(20));
-    await until('the other handler is done', async () => (await stage.counter()) === 20);
+    await until('the other handler is done', async () => (await fixture.counter()) === 20);
     expect(open).toBe(2);
     release.open();
-    expect((await stage.ended()).filter(({ attempts }) => attempts !== 1)).toEqual([]);
+    expect((await fixture.ended()).filter(({ attempts }) => attempts !== 1)).toEqual([]);
   });
 });
 
@@ -252,7 +253,7 @@ describe('startup', () => {
       { provide: Twin, useValue: {} },
     ]);
     await record(app, ...orders(1));
-    expect((await stage.ended()).map(({ lane }) => lane)).toEqual(['a', 'b']);
+    expect((await fixture.ended()).map(({ lane }) => lane)).toEqual(['a', 'b']);
   });
 });
 

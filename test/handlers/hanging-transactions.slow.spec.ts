@@ -3,19 +3,20 @@ import { DeliveryRecorder, DeliveryWorkers, TransactionRequiredError } from 'nes
 import { Client } from 'pg';
 import { openers } from '../queue/transactions/clients/clients';
 import { startPgBouncer, testWithPgBouncer } from '../queue/pooler/pgbouncer';
+import { record } from '../support/fixture';
 import { startTcpProxy } from '../support/tcp-proxy';
 import { gate, until } from '../support/until';
 import { type ApplicationName, startApplication } from './applications';
 import { runIn, startWith } from './clients';
-import { handlerOf, increment, orderPaid, orders, record, useStage } from './support';
+import { handlerOf, increment, orderPaid, orders, useHandlers } from './support';
 
 // A transactional handler ends at its timeout, although it ignores its signal.
 
-const stage = useStage();
+const fixture = useHandlers();
 const settings = { name: 'credits', transactional: true, sendTimeout: '1s' } as const;
 const openTransactions = async () =>
   (
-    await stage.database.query(
+    await fixture.database.query(
       "SELECT FROM pg_stat_activity WHERE datname = current_database() AND backend_xid IS NOT NULL AND application_name NOT LIKE '%workers%'",
     )
   ).length;
@@ -40,12 +41,12 @@ async function hangsOnce(
     );
     over.open();
   });
-  const app = stage.keep(await startApplication(name, url, [handler], { handlerTransactions: 1 }));
+  const app = fixture.keep(await startApplication(name, url, [handler], { handlerTransactions: 1 }));
   await record(app, ...orders(1));
-  expect(await stage.ended()).toMatchObject([{ status: 'succeeded' }]);
+  expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
   woken.open();
   await over.passed;
-  return { late, counter: await stage.counter(), warning: stage.warnings[0] };
+  return { late, counter: await fixture.counter(), warning: fixture.warnings[0] };
 }
 
 const endedOnce = {
@@ -61,19 +62,21 @@ it.each<ApplicationName>([
   'Prisma and @nestjs-cls/transactional',
   'typeorm-transactional',
 ])('frees its lock and its place, and can no longer write, with %s', async (name) => {
-  expect(await hangsOnce(name, stage.database.url)).toEqual(endedOnce);
+  expect(await hangsOnce(name, fixture.database.url)).toEqual(endedOnce);
 });
 
 it.each<ApplicationName>(['pg', 'Prisma'])('ends in the middle of a statement, with %s', async (name) => {
-  expect(await hangsOnce(name, stage.database.url, (tx) => runIn(tx, 'SELECT pg_sleep(600)::text'))).toEqual(endedOnce);
+  expect(await hangsOnce(name, fixture.database.url, (tx) => runIn(tx, 'SELECT pg_sleep(600)::text'))).toEqual(
+    endedOnce,
+  );
 });
 
 async function endsBehindPgBouncer() {
-  const { url } = stage.keep(await startPgBouncer(stage.database.url));
+  const { url } = fixture.keep(await startPgBouncer(fixture.database.url));
   expect(await hangsOnce('TypeORM', url, (tx) => tx.query('SELECT pg_sleep(600)'))).toEqual(endedOnce);
   const client = new Client(url);
   await client.connect();
-  stage.keep({ close: () => client.end() });
+  fixture.keep({ close: () => client.end() });
   const { rows } = await client.query('SHOW idle_in_transaction_session_timeout');
   expect(rows).toEqual([{ idle_in_transaction_session_timeout: '0' }]);
 }
@@ -83,7 +86,7 @@ testWithPgBouncer('ends behind PgBouncer, and leaves no setting on its connectio
 it.each(Object.entries(openers(require)))(
   'returns the only connection of %s, and its tx writes nothing later',
   async (_, open) => {
-    const client = stage.keep(await open(stage.database.url));
+    const client = fixture.keep(await open(fixture.database.url));
     const [woken, over] = [gate(), gate()];
     let isFirst = true;
     const handler = handlerOf(orderPaid, settings, async (__, { tx, signal }) => {
@@ -98,21 +101,21 @@ it.each(Object.entries(openers(require)))(
       await write().catch(() => undefined);
       over.open();
     });
-    const app = stage.keep(
-      await startWith(stage.database.url, [handler], { transaction: (run) => client.transaction(run) }),
+    const app = fixture.keep(
+      await startWith(fixture.database.url, [handler], { transaction: (run) => client.transaction(run) }),
     );
     await record({ recorder: app.get(DeliveryRecorder) }, ...orders(1));
-    expect(await stage.ended()).toMatchObject([{ status: 'succeeded' }]);
+    expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
     woken.open();
     await over.passed;
-    expect(await stage.counter()).toBe(1);
+    expect(await fixture.counter()).toBe(1);
   },
 );
 
 it.each(['drizzle', 'drizzleOnPostgresJs', 'postgresJs', 'prisma'] as const)(
   'a nested transaction of %s that outlives the rollback writes nothing',
   async (name) => {
-    const client = stage.keep(await openers(require)[name](stage.database.url));
+    const client = fixture.keep(await openers(require)[name](fixture.database.url));
     const [begun, woken] = [gate(), gate()];
     let nested!: Promise<unknown>;
     const handler = handlerOf(orderPaid, { ...settings, sendTimeout: '20s' }, async (_, { tx, attempt }) => {
@@ -122,19 +125,19 @@ it.each(['drizzle', 'drizzleOnPostgresJs', 'postgresJs', 'prisma'] as const)(
       await begun.passed;
       throw new Error('once');
     });
-    const app = stage.keep(
-      await startWith(stage.database.url, [handler], { transaction: (run) => client.transaction(run) }),
+    const app = fixture.keep(
+      await startWith(fixture.database.url, [handler], { transaction: (run) => client.transaction(run) }),
     );
     await record({ recorder: app.get(DeliveryRecorder) }, ...orders(1));
-    await stage.ended();
+    await fixture.ended();
     woken.open();
     expect(await nested).toBeInstanceOf(TransactionRequiredError);
-    expect(await stage.counter()).toBe(0);
+    expect(await fixture.counter()).toBe(0);
   },
 );
 
 it('goes on with new connections when its open ones have fallen silent', async () => {
-  const url = new URL(stage.database.url);
+  const url = new URL(fixture.database.url);
   const proxy = await startTcpProxy({ host: url.hostname, port: Number(url.port) });
   url.port = String(proxy.port);
   let calls = 0;
@@ -143,12 +146,12 @@ it('goes on with new connections when its open ones have fallen silent', async (
     if ((calls += 1) === 10) proxy.silence();
   });
   // The workers' own connections are direct, so that only the handlers' are tested.
-  const connection = { port: Number(new URL(stage.database.url).port) };
-  const app = stage.keep(await startApplication('TypeORM', url.href, [handler], { connection }));
-  stage.keep(proxy);
+  const connection = { port: Number(new URL(fixture.database.url).port) };
+  const app = fixture.keep(await startApplication('TypeORM', url.href, [handler], { connection }));
+  fixture.keep(proxy);
   await record(app, ...orders(40));
-  expect((await stage.ended()).filter(({ status }) => status !== 'succeeded')).toEqual([]);
-  expect(await stage.counter()).toBe(40);
+  expect((await fixture.ended()).filter(({ status }) => status !== 'succeeded')).toEqual([]);
+  expect(await fixture.counter()).toBe(40);
   await until('no transaction is left', async () => (await openTransactions()) === 0);
 });
 
@@ -162,7 +165,7 @@ it.each<[ApplicationName, number]>([
   const handler = handlerOf(orderPaid, { ...settings, sendTimeout: '20s' }, async (_, { tx }) => {
     used = await tx.query(increment).then(() => tx.queryRunner?.connect() ?? tx);
   });
-  const app = stage.keep(await startApplication(name, stage.database.url, [handler], { workers: 0 }));
+  const app = fixture.keep(await startApplication(name, fixture.database.url, [handler], { workers: 0 }));
   await record(app, ...orders(2));
   const workers = app.module.get(DeliveryWorkers);
   await workers.sendDue();

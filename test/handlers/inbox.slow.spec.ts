@@ -10,17 +10,17 @@ import { startDeliveriesApp } from '../support/deliveries-app';
 import { startTcpProxy } from '../support/tcp-proxy';
 import { until } from '../support/until';
 import { type InboxAppOptions, invoicePaid, keyringOf, post, secrets, startInboxApp, stripeHeaders } from './inbox-app';
-import { handlerOf, increment, useStage } from './support';
+import { handlerOf, increment, useHandlers } from './support';
 
-const stage = useStage();
-afterEach(() => stage.database.truncate('deliveries.webhook_inbox, deliveries.webhook_receipts'));
+const fixture = useHandlers();
+afterEach(() => fixture.database.truncate('deliveries.webhook_inbox, deliveries.webhook_receipts'));
 
-async function start(handlers: Type[], options?: InboxAppOptions, url = stage.database.url) {
-  const app = stage.keep(await startInboxApp(url, handlers, options));
+async function start(handlers: Type[], options?: InboxAppOptions, url = fixture.database.url) {
+  const app = fixture.keep(await startInboxApp(url, handlers, options));
   return { app, base: await app.getUrl(), inbox: app.get(WebhookInbox) };
 }
 const byHand = { imports: [DeliveriesTestingModule] };
-const count = async (table: string) => (await stage.database.query(`SELECT FROM deliveries.${table}`)).length;
+const count = async (table: string) => (await fixture.database.query(`SELECT FROM deliveries.${table}`)).length;
 const credits = handlerOf(received('stripe', 'invoice.paid'), { name: 'credits', transactional: true }, (_, { tx }) =>
   tx.query(increment),
 );
@@ -63,7 +63,7 @@ it.each<[string, string, (body: string) => object]>([
   expect(await post(base, source, body, {})).toMatchObject({ status: 401 });
   for (const table of ['webhook_inbox', 'webhook_receipts', 'deliveries']) expect(await count(table)).toBe(0);
   expect(await post(base, source, body, headers)).toEqual({ status: 201, state: 'stored' });
-  await stage.ended();
+  await fixture.ended();
   expect(got).toEqual([JSON.parse(body), kind]);
 });
 
@@ -75,8 +75,8 @@ it('refuses a request of Stripe that is too old, and takes a repeat with other b
   expect(await post(base, 'stripe', invoicePaid('evt_1', { pending: 2 }))).toMatchObject({ state: 'duplicate' });
   const large = invoicePaid('evt_2', { text: 'x'.repeat(900_000) });
   expect(await post(base, 'stripe', large)).toMatchObject({ state: 'stored' });
-  await stage.ended();
-  expect(await stage.counter()).toBe(2);
+  await fixture.ended();
+  expect(await fixture.counter()).toBe(2);
 });
 
 it('lets operators find a message by its sender’s id', async () => {
@@ -84,7 +84,7 @@ it('lets operators find a message by its sender’s id', async () => {
   for (const id of ['evt_1', 'evt_2']) await post(base, 'stripe', invoicePaid(id));
   const hits = await app.get(DeliveryOperations).search('evt_2');
   expect(hits).toMatchObject([{ kind: 'message', matched: 'key', message: { channel: 'handlers', key: 'evt_2' } }]);
-  await stage.ended();
+  await fixture.ended();
 });
 
 it('reads GitHub’s forms, selects by event or action, and takes a redelivery for a duplicate', async () => {
@@ -96,7 +96,7 @@ it('reads GitHub’s forms, selects by event or action, and takes a redelivery f
   const headers = { ...gitHubHeaders(body), 'content-type': 'application/x-www-form-urlencoded' };
   expect(await post(base, 'github', body, headers)).toMatchObject({ state: 'stored' });
   expect(await post(base, 'github', body, headers)).toMatchObject({ state: 'duplicate' });
-  await stage.ended();
+  await fixture.ended();
   expect(ran.toSorted()).toEqual(['issues a & ü', 'issues.opened a & ü']);
 });
 
@@ -105,13 +105,13 @@ it('answers fifty copies at once with 2xx, and has one effect', async () => {
   const answers = await Promise.all(Array.from({ length: 50 }, () => post(base, 'stripe', invoicePaid())));
   expect(answers.map(({ status }) => status)).toEqual(Array(50).fill(201));
   expect(answers.filter(({ state }) => state === 'stored')).toHaveLength(1);
-  await stage.ended();
-  expect(await stage.counter()).toBe(1);
+  await fixture.ended();
+  expect(await fixture.counter()).toBe(1);
 });
 
 it('answers 5xx while PostgreSQL is down, handles the retry, and counts both for the sender', async () => {
-  const url = new URL(stage.database.url);
-  const proxy = stage.keep(await startTcpProxy({ host: url.hostname, port: Number(url.port) }));
+  const url = new URL(fixture.database.url);
+  const proxy = fixture.keep(await startTcpProxy({ host: url.hostname, port: Number(url.port) }));
   url.port = String(proxy.port);
   const registry = new Registry();
   const { base } = await start([credits], { metrics: { registry } }, String(url));
@@ -121,8 +121,8 @@ it('answers 5xx while PostgreSQL is down, handles the retry, and counts both for
   proxy.accept();
   expect(await post(base, 'stripe', invoicePaid())).toMatchObject({ status: 201, state: 'stored' });
   await post(base, 'github', '{}', {});
-  await stage.ended();
-  expect(await stage.counter()).toBe(1);
+  await fixture.ended();
+  expect(await fixture.counter()).toBe(1);
   expect((await registry.metrics()).match(/^deliveries_inbox.* 1$/gm)).toEqual([
     'deliveries_inbox_messages_total{sender="stripe",outcome="stored"} 1',
     'deliveries_inbox_messages_total{sender="stripe",outcome="not_stored"} 1',
@@ -145,11 +145,11 @@ it('stores no body in plain text, not even in an ordering key', async () => {
   const orderingKey = ({ data }: any) => data.email;
   const { base } = await start([handlerOf(received('stripe'), { name: 'a', orderingKey }, () => failed('no'))]);
   await post(base, 'stripe', invoicePaid());
-  await stage.ended();
-  const tables = await stage.database.query("SELECT tablename FROM pg_tables WHERE schemaname = 'deliveries'");
+  await fixture.ended();
+  const tables = await fixture.database.query("SELECT tablename FROM pg_tables WHERE schemaname = 'deliveries'");
   let dump = '';
   for (const { tablename } of tables) {
-    dump += JSON.stringify(await stage.database.query(`SELECT t::text FROM deliveries.${tablename as string} t`));
+    dump += JSON.stringify(await fixture.database.query(`SELECT t::text FROM deliveries.${tablename as string} t`));
   }
   expect(dump).toContain('evt_1');
   for (const text of ['example.com', Buffer.from('example.com').toString('hex')]) expect(dump).not.toContain(text);
@@ -166,7 +166,7 @@ it('takes a broker’s messages once, in the order of their key', async () => {
   const states = [];
   for (const id of ['1', '2', '1', '3']) states.push((await inbox.store(order(id, { orderingKey: 'a' }))).state);
   expect(states).toEqual(['stored', 'stored', 'duplicate', 'stored']);
-  await stage.ended();
+  await fixture.ended();
   expect(ran).toEqual(['1', '2', '3']);
   await expect(inbox.store(order(undefined as never))).rejects.toMatchObject({
     code: 'WEBHOOK_INBOX',
@@ -181,9 +181,9 @@ it('fails a body that a handler can’t parse, without logging it', async () => 
     handlerOf(received('orders', undefined, { parse: String }), { name: 'text' }, (text) => got.push(text)),
   ]);
   await inbox.store(order('1', { body: Buffer.from('<private/>') }));
-  expect(await stage.ended()).toMatchObject([{ status: 'failed', error: 'invalid_body' }, { status: 'succeeded' }]);
+  expect(await fixture.ended()).toMatchObject([{ status: 'failed', error: 'invalid_body' }, { status: 'succeeded' }]);
   expect(got).toEqual(['<private/>']);
-  expect(stage.errors).toEqual([]);
+  expect(fixture.errors).toEqual([]);
 });
 
 it('keeps a body until no handler can need it, and its receipt for 35 days', async () => {
@@ -230,16 +230,16 @@ it.each<[Type, InboxAppOptions, string]>([
 });
 
 it('refuses to start with a handler of messages but no inbox', async () => {
-  await expect(startDeliveriesApp(stage.database.url, [credits], { run: [] })).rejects.toThrow('there is no inbox');
+  await expect(startDeliveriesApp(fixture.database.url, [credits], { run: [] })).rejects.toThrow('there is no inbox');
 });
 
 it('stores the next message of a key although a process was cut off while it stored the one before', async () => {
-  const url = new URL(stage.database.url);
+  const url = new URL(fixture.database.url);
   const proxy = await startTcpProxy({ host: url.hostname, port: Number(url.port) });
   url.port = String(proxy.port);
   const handlers = [handlerOf(received('orders'), { name: 'history' })];
   const [cutOff, healthy] = [await start(handlers, byHand, url.href), await start(handlers, byHand)];
-  stage.keep(proxy);
+  fixture.keep(proxy);
   const frozen = proxy.freezeAfter((chunk, direction) => direction === 'server' && chunk.includes('ordinal'));
   void cutOff.inbox.store(order('1', { orderingKey: 'a' })).catch(() => undefined);
   await frozen;

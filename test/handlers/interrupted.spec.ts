@@ -8,11 +8,12 @@ import {
   type Delivery,
   type DeliveryEvent,
 } from 'nest-deliveries';
+import { record } from '../support/fixture';
 import { idle } from '../support/idle';
 import { until } from '../support/until';
-import { handlerOf, orderPaid, orders, record, useStage } from './support';
+import { handlerOf, orderPaid, orders, useHandlers } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 const oneSlot = { concurrency: 1, workers: 1, shutdownGrace: 1 };
 
 async function untilAborted({ signal }: Pick<Handling, 'signal'>): Promise<never> {
@@ -50,15 +51,15 @@ it.each([
   const provider = providerOf(async (orderId, attempt) => {
     if (started.push(orderId) === 1) await untilAborted(attempt);
   });
-  const first = await stage.start([provider], oneSlot);
+  const first = await fixture.start([provider], oneSlot);
   for (const order of orders(5)) await record(first, order);
   await until('the first one runs', () => started.length === 1);
   await first.close();
 
-  const api = await stage.start([provider], { workers: 0 });
+  const api = await fixture.start([provider], { workers: 0 });
   const failures = await api.operations.failures();
-  await stage.start([provider], oneSlot);
-  await stage.ended();
+  await fixture.start([provider], oneSlot);
+  await fixture.ended();
   expect({ started, failures }).toEqual({ started: ['0', '0', '1', '2', '3', '4'], failures: [] });
 });
 
@@ -67,12 +68,12 @@ it('still lists the error of the attempt before an interrupted one', async () =>
   const provider = handlerOf(orderPaid, { name: 'export', retry: [1, 1] }, (_, handling) =>
     ++runs === 1 ? retry('disk_full') : untilAborted(handling),
   );
-  const first = await stage.start([provider], oneSlot);
+  const first = await fixture.start([provider], oneSlot);
   await record(first, ...orders(1));
   await until('the retry runs', () => runs === 2);
   await first.close();
-  await idle(stage.database);
+  await idle(fixture.database);
 
-  const api = await stage.start([provider], { workers: 0 });
+  const api = await fixture.start([provider], { workers: 0 });
   expect(await api.operations.failures()).toMatchObject([{ error: 'disk_full', retrying: 1 }]);
 });

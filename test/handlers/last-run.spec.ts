@@ -3,13 +3,14 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { skipped } from 'nest-deliveries';
 import { runningSince } from '../../libs/queue/src/delivery/claim-token';
 import { lastRun } from '../../libs/queue/src/delivery/last-run';
+import { record } from '../support/fixture';
 import { until } from '../support/until';
-import { handlerOf, orderPaid, orders, record, useStage } from './support';
+import { handlerOf, orderPaid, orders, useHandlers } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 
 const runs = () =>
-  stage.database.query<Record<string, any>>(`
+  fixture.database.query<Record<string, any>>(`
     SELECT d.lane, d.created_at, d.settled_at, d.lease_expires_at, ${lastRun.startedAt} AS started, ${lastRun.took} AS took, ${lastRun.waited} AS waited,
            ${lastRun.process} AS process, ${runningSince} AS since
       FROM deliveries.deliveries d ORDER BY d.lane`);
@@ -29,10 +30,10 @@ it('stores when a handler started, how long it waited and took, and its process,
     handlerOf(orderPaid, { name: 'transactional', transactional: true }, work),
     handlerOf(orderPaid, { name: 'transactional-skips', transactional: true }, skip),
   ];
-  await record(await stage.start(handlers, { workers: 0 }), ...orders(1));
-  await stage.database.query(`UPDATE deliveries.deliveries SET due_at = due_at - interval '1 minute'`);
-  await stage.start(handlers);
-  await stage.ended();
+  await record(await fixture.start(handlers, { workers: 0 }), ...orders(1));
+  await fixture.database.query(`UPDATE deliveries.deliveries SET due_at = due_at - interval '1 minute'`);
+  await fixture.start(handlers);
+  await fixture.ended();
 
   const all = await runs();
   expect(all).toHaveLength(handlers.length);
@@ -46,11 +47,11 @@ it('stores when a handler started, how long it waited and took, and its process,
 });
 
 it('shows no earlier run in place of an attempt that has stored none', async () => {
-  await record(await stage.start([handlerOf(orderPaid, { name: 'crm' }, fail)]), ...orders(1));
+  await record(await fixture.start([handlerOf(orderPaid, { name: 'crm' }, fail)]), ...orders(1));
   const retried = await until('the run is stored', async () => (await runs()).find(({ started }) => started));
   expect(retried).toMatchObject({ took: expect.any(Number), waited: null });
   // As a process of 1.1.0 does.
-  await stage.database.query(
+  await fixture.database.query(
     `UPDATE deliveries.deliveries SET attempts = attempts + 1, status = 'succeeded', settled_at = now(), claim_token = NULL`,
   );
   expect(await runs()).toMatchObject([{ started: null, took: null, waited: null, process: null }]);
@@ -58,28 +59,28 @@ it('shows no earlier run in place of an attempt that has stored none', async () 
 
 it('stores no run for a delivery that expires before its handler is called', async () => {
   const handlers = [handlerOf(orderPaid, { name: 'crm' })];
-  await record(await stage.start(handlers, { workers: 0 }), ...orders(1));
-  await stage.database.query(`UPDATE deliveries.deliveries SET waiting_since = now() - interval '1 year'`);
-  await stage.start(handlers);
-  expect(await stage.ended()).toMatchObject([{ status: 'failed' }]);
+  await record(await fixture.start(handlers, { workers: 0 }), ...orders(1));
+  await fixture.database.query(`UPDATE deliveries.deliveries SET waiting_since = now() - interval '1 year'`);
+  await fixture.start(handlers);
+  expect(await fixture.ended()).toMatchObject([{ status: 'failed' }]);
   expect(await runs()).toMatchObject([{ started: null, took: null, process: null }]);
 });
 
 it('tells since when an attempt runs, also after its lease was renewed', async () => {
   let end: (() => void) | undefined;
-  const app = await stage.start([
+  const app = await fixture.start([
     handlerOf(orderPaid, { name: 'export' }, () => new Promise<void>((resolve) => (end = resolve))),
   ]);
   const before = Date.now();
   await record(app, ...orders(1));
   await until('it runs', () => end !== undefined);
   const after = Date.now();
-  await stage.database.query(
+  await fixture.database.query(
     `UPDATE deliveries.deliveries SET lease_expires_at = now() + interval '1 hour', due_at = due_at - interval '1 hour'`,
   );
   const [running] = await runs();
   // The tokens of 1.1.0 have no time.
-  await stage.database.query('UPDATE deliveries.deliveries SET claim_token = gen_random_uuid()');
+  await fixture.database.query('UPDATE deliveries.deliveries SET claim_token = gen_random_uuid()');
   const [older] = await runs();
   end!();
   expect(+running!.since).toBeGreaterThanOrEqual(before);

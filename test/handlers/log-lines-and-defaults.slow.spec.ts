@@ -1,9 +1,10 @@
 import { Logger } from '@nestjs/common';
 import { DeliveriesHealthIndicator, failed } from 'nest-deliveries';
+import { record } from '../support/fixture';
 import { gate, until } from '../support/until';
-import { handlerOf, orderPaid, orders, record, useStage } from './support';
+import { handlerOf, orderPaid, orders, useHandlers } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 const spies: jest.SpyInstance[] = [];
 
 afterEach(() => {
@@ -24,7 +25,7 @@ function logged(): any[] {
 
 it('names the handler in the log line of an attempt, also for loggers that copy its fields', async () => {
   const entries = logged();
-  await record(await stage.start([crm()]), ...orders(1));
+  await record(await fixture.start([crm()]), ...orders(1));
   const entry = await until('it is logged', () => entries.find((each) => each.outcome === 'succeeded'));
   expect(String(entry)).toMatch(/^Delivery \S+ of handler "crm", attempt 1: succeeded after [\d.]+ ms\.$/);
   // pino prints the field msg, and winston reads message.
@@ -34,20 +35,20 @@ it('names the handler in the log line of an attempt, also for loggers that copy 
 
 it('says that the result of a cancelled attempt was dropped', async () => {
   const [started, held] = [gate(), gate()];
-  const app = await stage.start([
+  const app = await fixture.start([
     crm({ sendTimeout: '1m' }, () => (started.open(), held.passed.then(() => failed('late')))),
   ]);
   const [{ deliveries }] = (await record(app, ...orders(1))) as [any];
   await started.passed;
   await app.operations.cancel(deliveries[0].id, { actor: 'test' });
   held.open();
-  const warning = await until('it is logged', () => stage.attempts[0]);
+  const warning = await until('it is logged', () => fixture.attempts[0]);
   expect(warning).toMatch(/of handler "crm", attempt 1: ended .*after [\d.]+ ms\. The outcome came too late/);
 });
 
 it('lists handlers for an event that has none', async () => {
   const entries = logged();
-  await record(await stage.start([crm()]), { type: 'order_lost' });
+  await record(await fixture.start([crm()]), { type: 'order_lost' });
   await until('it is logged', () => entries.some((each) => String(each).includes('order_lost')));
   expect(entries).toContain(
     'Event "order_lost" caused no delivery. record calls only the handlers of this application (crm). ' +
@@ -58,20 +59,20 @@ it('lists handlers for an event that has none', async () => {
 it.each([{ recipient: () => ({ id: 1n }) }, { orderingKey: () => 'a\0' }])(
   'names the handler whose function returns an invalid value',
   async (options) => {
-    const message = await messageOf(record(await stage.start([crm(options)]), ...orders(1)));
+    const message = await messageOf(record(await fixture.start([crm(options)]), ...orders(1)));
     expect(message).toMatch(new RegExp(`^Handler "crm": ${Object.keys(options)[0]}`));
   },
 );
 
 it('names the option to raise for a concurrency that is too high', async () => {
-  const message = await messageOf(stage.start([crm({ concurrency: 26 })], { handlers: { concurrency: 25 } }));
+  const message = await messageOf(fixture.start([crm({ concurrency: 26 })], { handlers: { concurrency: 25 } }));
   expect(message).toMatch(/must be at most 25.*Lower it, or raise handlers\.concurrency/);
   expect(message).not.toMatch(/channel|slot/);
 });
 
 it.each([{ sendTimeout: '5m' }, { handlers: { sendTimeout: '5m' } }] as const)('needs no lease for %j', async (set) => {
-  await record(await stage.start([crm()], set), ...orders(1));
-  expect(await stage.ended()).toMatchObject([{ status: 'succeeded' }]);
+  await record(await fixture.start([crm()], set), ...orders(1));
+  expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
 });
 
 it('takes the defaults of all handlers from the option handlers', async () => {
@@ -82,20 +83,20 @@ it('takes the defaults of all handlers from the option handlers', async () => {
     await held.passed;
     throw new Error('down');
   };
-  const app = await stage.start([crm({}, hang)], {
+  const app = await fixture.start([crm({}, hang)], {
     handlers: { concurrency: 40, maxAttempts: 1, sendTimeout: '1m' },
     lease: '2m',
   });
   await record(app, ...orders(30));
   await until('more than the usual 20 run at once', () => running > 20);
   held.open();
-  expect(await stage.ended()).toMatchObject(Array(30).fill({ status: 'failed', attempts: 1 }));
+  expect(await fixture.ended()).toMatchObject(Array(30).fill({ status: 'failed', attempts: 1 }));
 });
 
 it('reports late deliveries of handlers in the readiness', async () => {
-  const app = await stage.start([crm()], { workers: 0 });
+  const app = await fixture.start([crm()], { workers: 0 });
   await record(app, ...orders(1));
-  await stage.database.query(
+  await fixture.database.query(
     `UPDATE deliveries.deliveries SET due_at = due_at - interval '1 h', waiting_since = waiting_since - interval '1 h'`,
   );
   const { deliveries } = await app.module.get(DeliveriesHealthIndicator).readiness();

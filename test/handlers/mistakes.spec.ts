@@ -2,9 +2,9 @@ import { Logger } from '@nestjs/common';
 import { DeliveryChannel, deliveryEvent, failed, retry, scheduled } from 'nest-deliveries';
 import { UnrecoverableError, withFinalErrors } from '../docs/integrations/final-errors';
 import { until } from '../support/until';
-import { handlerOf, orderPaid, useStage } from './support';
+import { handlerOf, orderPaid, useHandlers } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 const order = orderPaid({ orderId: '1' });
 const crm = handlerOf(orderPaid, { name: 'crm' });
 
@@ -32,7 +32,7 @@ describe('an option of another queue', () => {
     ['timeZone', 'Pass it to scheduled(…)'],
     ['disabled', 'Pass it to scheduled(…)'],
   ])('%s stops the start, and the error says what to write', async (option, advice) => {
-    const start = stage.start([handlerOf(orderPaid, { name: 'crm', [option]: 1 })]);
+    const start = fixture.start([handlerOf(orderPaid, { name: 'crm', [option]: 1 })]);
     await expect(start).rejects.toThrow(`Handler "crm" (Provider.handle): there is no option "${option}". `);
     await expect(start).rejects.toThrow(advice);
   });
@@ -42,19 +42,19 @@ describe('an option of another queue', () => {
     ['utcOffset', "timeZone: 'Etc/GMT-2'"],
     ['waitForCompletion', "a schedule's runs never overlap"],
   ])('%s of @Cron() in scheduled(…) stops the start, and the error says what to write', async (option, advice) => {
-    const start = stage.start([handlerOf(scheduled('@daily', { [option]: 1 }), { name: 'report' })]);
+    const start = fixture.start([handlerOf(scheduled('@daily', { [option]: 1 }), { name: 'report' })]);
     await expect(start).rejects.toThrow(`scheduled(…) has no option "${option}"`);
     await expect(start).rejects.toThrow(advice);
   });
 
   it('gets one warning as an argument of emit, record or the event, and the event still runs', async () => {
-    const { recorder } = await stage.start([crm]);
+    const { recorder } = await fixture.start([crm]);
     const loose: any = recorder;
     await loose.emit(order, { delay: 60_000 });
     await loose.emit(order, { delay: 60_000 });
     await recorder.transaction((tx) => loose.record(tx, order, { jobId: 'a' }));
     await recorder.emit(orderPaid({ orderId: '1' }, { attempts: 3 } as object));
-    expect(await stage.ended()).toHaveLength(4);
+    expect(await fixture.ended()).toHaveLength(4);
     expect(warnings(/ignored/)).toEqual([
       expect.stringMatching(
         /^The option "delay" of emit\(…\) is ignored.* Write delay or notBefore in @DeliveryHandler/,
@@ -65,7 +65,7 @@ describe('an option of another queue', () => {
   });
 
   it('is not seen in the further arguments of map, nor in an actor or a subject', async () => {
-    const { recorder } = await stage.start([crm]);
+    const { recorder } = await fixture.start([crm]);
     await Promise.all([order].map((...all) => (recorder as any).emit(...all)));
     await recorder.emit([{ orderId: '2' }].map(orderPaid as () => typeof order));
     await recorder.emit(orderPaid({ orderId: '3' }, { actor: 'ada', subject: '3' }));
@@ -81,7 +81,7 @@ describe('a declared event that reaches no handler', () => {
   async function emitTwice(event: { type: string }) {
     const debug = jest.spyOn(Logger.prototype, 'debug').mockImplementation();
     debug.mockClear();
-    const app = await stage.start([crm]);
+    const app = await fixture.start([crm]);
     await app.recorder.emit(event);
     await app.recorder.emit(event);
     await until('it is logged', () => warnings(/no delivery/).length + debug.mock.calls.length > 0);
@@ -111,10 +111,10 @@ describe('an outcome that is thrown', () => {
     [failed('no_account'), 'failed'],
     [retry(503), 'retry'],
   ])('%j is retried like an error, and the log says to return it', async (outcome, name) => {
-    const { recorder } = await stage.start([handlerOf(orderPaid, once, () => Promise.reject(outcome))]);
+    const { recorder } = await fixture.start([handlerOf(orderPaid, once, () => Promise.reject(outcome))]);
     await recorder.emit(order);
-    expect(await stage.ended()).toMatchObject([{ status: 'failed', attempts: 2 }]);
-    expect(stage.errors[0]).toContain(
+    expect(await fixture.ended()).toMatchObject([{ status: 'failed', attempts: 2 }]);
+    expect(fixture.errors[0]).toContain(
       `An outcome counts only if it is returned. Write return ${name}(…) instead of throw`,
     );
   });
@@ -125,8 +125,8 @@ describe('an outcome that is thrown', () => {
       deliveries = () => [{ destination: 'depot', payload: {} }];
       send = () => Promise.reject(failed('no_address'));
     }
-    await (await stage.start([Parcels])).recorder.emit(order);
-    expect(await stage.ended()).toMatchObject([{ status: 'failed', attempts: 2 }]);
+    await (await fixture.start([Parcels])).recorder.emit(order);
+    expect(await fixture.ended()).toMatchObject([{ status: 'failed', attempts: 2 }]);
     expect(warnings(/outcome counts/)).toEqual([expect.stringMatching(/^Parcels\.send .* Write return failed\(…\)/)]);
   });
 });
@@ -136,9 +136,9 @@ it.each([false, true])('the recipe for final errors fails at once, with transact
   const handler = handlerOf(orderPaid, { name: 'crm', maxAttempts: 2, transactional }, ({ orderId }) => {
     throw errors[orderId as '1' | '2'];
   });
-  const { recorder } = await stage.start([handler], { handlers: { around: withFinalErrors } });
+  const { recorder } = await fixture.start([handler], { handlers: { around: withFinalErrors } });
   await recorder.emit([order, orderPaid({ orderId: '2' })]);
-  expect(await stage.ended()).toMatchObject([
+  expect(await fixture.ended()).toMatchObject([
     { status: 'failed', attempts: 1, error: 'no_account' },
     { status: 'failed', attempts: 2, error: 'Error' },
   ]);

@@ -6,12 +6,13 @@ import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testi
 import { received } from 'nest-deliveries/webhooks';
 import { Registry } from 'prom-client';
 import { runCommand } from '../commands/support';
+import { record } from '../support/fixture';
 import { until } from '../support/until';
 import { invoicePaid, post, startInboxApp } from './inbox-app';
-import { handlerOf, orderPaid, orders, record, useStage } from './support';
+import { handlerOf, orderPaid, orders, useHandlers } from './support';
 
-const stage = useStage();
-afterEach(() => stage.database.truncate('deliveries.delivery_receivers'));
+const fixture = useHandlers();
+afterEach(() => fixture.database.truncate('deliveries.delivery_receivers'));
 
 @Injectable()
 class Anyone {
@@ -25,7 +26,7 @@ class Anyone {
 @Module({
   imports: [
     ScheduleModule.forRoot(),
-    DeliveriesModule.forRootAsync({ useFactory: () => ({ connection: stage.database.url }) }),
+    DeliveriesModule.forRootAsync({ useFactory: () => ({ connection: fixture.database.url }) }),
     DeliveriesCommandModule.forRoot(),
   ],
 })
@@ -52,8 +53,8 @@ it.each([
       }),
     );
     const registry = new Registry();
-    const app = stage.keep(
-      await startInboxApp(stage.database.url, handlers, {
+    const app = fixture.keep(
+      await startInboxApp(fixture.database.url, handlers, {
         imports: [DeliveriesTestingModule],
         admin: { guards: [Anyone] },
         metrics: { registry },
@@ -64,13 +65,13 @@ it.each([
     if (sender) await post(base, 'stripe', invoicePaid());
     else await tester.recorder.transaction((tx) => tester.recorder.record(tx, orderPaid({ orderId: '1' })));
     const page = async (path: string) => (await fetch(`${base}/admin/deliveries/${path}`)).text();
-    const command = async (...args: string[]) => (await runCommand(args, stage.database.url, Commands)).stdout;
+    const command = async (...args: string[]) => (await runCommand(args, fixture.database.url, Commands)).stdout;
     await tester.drain({ until: '5m' });
     expect(ran.toSorted()).toEqual(['first', 'second']);
-    expect(stage.errors[0]).toMatch(/^Handler "third" failed .*TypeError: a bug\n.*operators\.slow\.spec/s);
+    expect(fixture.errors[0]).toMatch(/^Handler "third" failed .*TypeError: a bug\n.*operators\.slow\.spec/s);
     // Reports are written in the background, with the real time.
     await until('the failures are reported', async () => {
-      return (await stage.database.query('SELECT FROM deliveries.delivery_receivers WHERE failures = 3')).length;
+      return (await fixture.database.query('SELECT FROM deliveries.delivery_receivers WHERE failures = 3')).length;
     });
     await tester.clock.advance('2m');
     expect(/<h1.*?<\/h1>/s.exec(await page('now'))![0]).toContain(shown);
@@ -109,12 +110,15 @@ it.each([
     const broken = handlerOf(orderPaid, { name: 'crm', maxAge: own, retry: ['1s', '1s', '10m'] }, () =>
       Promise.reject(new Error()),
     );
-    const app = await stage.start([broken], { imports: [DeliveriesTestingModule], channels: { handlers: { maxAge } } });
+    const app = await fixture.start([broken], {
+      imports: [DeliveriesTestingModule],
+      channels: { handlers: { maxAge } },
+    });
     const tester = app.module.get(DeliveriesTester);
     await record(app, ...orders(1));
     await tester.drain({ until: '5s' });
     await until('the failures are reported', async () => {
-      return (await stage.database.query('SELECT FROM deliveries.delivery_receivers WHERE failures = 3')).length;
+      return (await fixture.database.query('SELECT FROM deliveries.delivery_receivers WHERE failures = 3')).length;
     });
     await tester.clock.advance('2m');
     expect(await app.operations.situation()).toMatchObject({ kind: 'receiver_fails', isSafe });

@@ -1,14 +1,15 @@
 import { once } from 'node:events';
+import { record } from '../support/fixture';
 import { spawnTs } from '../support/ts-child';
 import { until } from '../support/until';
-import { useReplayStage } from '../operations/replay/support';
-import { handlerOf, orderPaid, orders, record } from './support';
+import { useReplays } from '../operations/replay/support';
+import { handlerOf, orderPaid, orders } from './support';
 
-const stage = useReplayStage();
+const fixture = useReplays();
 
 async function startWorker(...args: string[]) {
   const child = spawnTs('test/handlers/restarted.child.ts', {
-    args: [stage.database.url, ...args],
+    args: [fixture.database.url, ...args],
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });
   const exited = once(child, 'close');
@@ -16,15 +17,15 @@ async function startWorker(...args: string[]) {
   child.on('message', (text: string) => said.push(text));
   const kill = (signal: NodeJS.Signals): Promise<unknown> => (child.kill(signal), exited);
   const is = (state: string) => until(`the worker is ${state}`, () => said.includes(state), 60_000);
-  stage.keep({ close: () => kill('SIGKILL') });
+  fixture.keep({ close: () => kill('SIGKILL') });
   await is('started');
   return { kill, is, warnings: () => said.filter((text) => text.includes(' ')) };
 }
 
-const endLease = () => stage.database.query('UPDATE deliveries.deliveries SET lease_expires_at = now()');
+const endLease = () => fixture.database.query('UPDATE deliveries.deliveries SET lease_expires_at = now()');
 
 beforeEach(async () => {
-  await record(await stage.start([handlerOf(orderPaid, { name: 'export' })], { run: [] }), ...orders(1));
+  await record(await fixture.start([handlerOf(orderPaid, { name: 'export' })], { run: [] }), ...orders(1));
 });
 
 it('names the missing shutdown hooks in the log, the first line and doctor', async () => {
@@ -34,7 +35,7 @@ it('names the missing shutdown hooks in the log, the first line and doctor', asy
   await first.kill('SIGTERM');
 
   const second = await startWorker();
-  const [lease] = await stage.database.query<{ end: Date }>(
+  const [lease] = await fixture.database.query<{ end: Date }>(
     'SELECT lease_expires_at AS end FROM deliveries.deliveries',
   );
   expect(second.warnings()).toEqual([
@@ -48,9 +49,9 @@ it('names the missing shutdown hooks in the log, the first line and doctor', asy
   await second.kill('SIGTERM');
 
   await endLease();
-  await stage.database.query(`UPDATE deliveries.deliveries SET waiting_since = now() - interval '2 minutes'`);
+  await fixture.database.query(`UPDATE deliveries.deliveries SET waiting_since = now() - interval '2 minutes'`);
   for (const command of ['situation', 'doctor']) {
-    const { stdout } = await stage.command(command);
+    const { stdout } = await fixture.command(command);
     expect(stdout).toMatch(/Workers without shutdown hooks.*export.*app\.enableShutdownHooks\(\)/s);
     expect(stdout).not.toContain('memory');
   }
@@ -59,7 +60,7 @@ it('names the missing shutdown hooks in the log, the first line and doctor', asy
 it('names the missing hooks although earlier processes had them, and not their shutdown as an error', async () => {
   const reported = (hooks: boolean) =>
     until('the worker has reported', () =>
-      stage.count(`delivery_processes WHERE channels <> '{}' AND has_shutdown_hooks = ${hooks}`),
+      fixture.count(`delivery_processes WHERE channels <> '{}' AND has_shutdown_hooks = ${hooks}`),
     );
   const graceful = await startWorker('hooks');
   await graceful.is('running');
@@ -70,24 +71,24 @@ it('names the missing hooks although earlier processes had them, and not their s
   await reported(false);
   await abrupt.kill('SIGTERM');
   // As after four more such restarts.
-  await stage.database.query(
+  await fixture.database.query(
     `UPDATE deliveries.deliveries SET attempts = attempts + 4, crashes = 4, waiting_since = now() - interval '2 minutes'`,
   );
   await endLease();
-  expect(await stage.count(`deliveries WHERE last_error = 'shutdown'`)).toBe(1);
+  expect(await fixture.count(`deliveries WHERE last_error = 'shutdown'`)).toBe(1);
   for (const command of ['situation', 'doctor']) {
-    expect((await stage.command(command)).stdout).toMatch(/^(?!.*keeps failing).*app\.enableShutdownHooks\(\)/s);
+    expect((await fixture.command(command)).stdout).toMatch(/^(?!.*keeps failing).*app\.enableShutdownHooks\(\)/s);
   }
 
   // With an expired lease, the worker's first claim would race its search for interrupted deliveries.
-  await stage.database.query(`UPDATE deliveries.deliveries SET lease_expires_at = now() + interval '5 minutes'`);
+  await fixture.database.query(`UPDATE deliveries.deliveries SET lease_expires_at = now() + interval '5 minutes'`);
   const repaired = await startWorker('hooks');
   expect(repaired.warnings()[0]).toMatch(/interrupted handler "export".*enableShutdownHooks/);
   await endLease();
   await repaired.is('running');
   await repaired.kill('SIGTERM');
   expect(repaired.warnings()).toContainEqual(expect.stringContaining('1 delivery is still being sent'));
-  expect(await stage.count(`deliveries WHERE status = 'pending' AND claim_token IS NULL`)).toBe(1);
+  expect(await fixture.count(`deliveries WHERE status = 'pending' AND claim_token IS NULL`)).toBe(1);
 });
 
 it('reports neither a live neighbour as ended, nor missing hooks for a process that has them', async () => {
@@ -97,7 +98,7 @@ it('reports neither a live neighbour as ended, nor missing hooks for a process t
   expect(neighbour.warnings()).toEqual([]);
   await until(
     'both have reported their hooks',
-    async () => (await stage.count('delivery_processes WHERE has_shutdown_hooks')) === 2,
+    async () => (await fixture.count('delivery_processes WHERE has_shutdown_hooks')) === 2,
   );
   await first.kill('SIGKILL');
 
@@ -105,9 +106,9 @@ it('reports neither a live neighbour as ended, nor missing hooks for a process t
   expect(next.warnings()).toEqual([
     expect.stringMatching(/^(?!.*enableShutdownHooks).*may have interrupted handler "export"/),
   ]);
-  await stage.database.query(
+  await fixture.database.query(
     `UPDATE deliveries.deliveries SET crashes = 1, waiting_since = now() - interval '2 minutes'`,
   );
   await endLease();
-  expect((await stage.command('situation')).stdout).toMatch(/Workers keep crashing.*lack of memory/s);
+  expect((await fixture.command('situation')).stdout).toMatch(/Workers keep crashing.*lack of memory/s);
 });

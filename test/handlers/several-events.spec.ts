@@ -1,9 +1,10 @@
 import { deliveryEvent, DeliveryHandler, type Handling, type PayloadOf } from 'nest-deliveries';
 import { received, WebhookInbox } from 'nest-deliveries/webhooks';
 import { startInboxApp } from './inbox-app';
-import { handlerOf, record, useStage } from './support';
+import { handlerOf, useHandlers } from './support';
+import { record } from '../support/fixture';
 
-const stage = useStage();
+const fixture = useHandlers();
 const placed = deliveryEvent<{ orderId: string; at: Date }>('order_placed');
 const cancelled = deliveryEvent<{ orderId: string }>('order_cancelled');
 
@@ -17,19 +18,22 @@ it('handles several events in one order, with typed payloads', async () => {
       return index.set(orderId, event.payload.at.slice(0, 4));
     }
   }
-  const app = await stage.start([SearchIndex]);
+  const app = await fixture.start([SearchIndex]);
   const ids = Array.from({ length: 20 }, (_, n) => String(n));
   await record(app, ...ids.map((orderId) => placed({ orderId, at: new Date('2030-06-01') })));
   await record(app, ...ids.slice(1).map((orderId) => cancelled({ orderId })));
-  expect(await stage.ended()).toHaveLength(39);
+  expect(await fixture.ended()).toHaveLength(39);
   expect([...index]).toEqual([['0', '2030']]);
 });
 
 it('runs the waiting deliveries of a handler that now takes a further event', async () => {
   const handle = jest.fn();
-  await record(await stage.start([handlerOf(cancelled, { name: 'index' })], { run: [] }), cancelled({ orderId: '1' }));
-  await stage.start([handlerOf<unknown>([placed, cancelled], { name: 'index' }, handle)]);
-  await stage.ended();
+  await record(
+    await fixture.start([handlerOf(cancelled, { name: 'index' })], { run: [] }),
+    cancelled({ orderId: '1' }),
+  );
+  await fixture.start([handlerOf<unknown>([placed, cancelled], { name: 'index' }, handle)]);
+  await fixture.ended();
   expect(handle.mock.calls).toMatchObject([[{ orderId: '1' }, { event: { type: 'order_cancelled' } }]]);
 });
 
@@ -44,13 +48,13 @@ it('handles several kinds of the inbox in one order, each with its parser', asyn
       seen.push(`${message?.kind} ${member.user} ${'isGone' in member}`);
     }
   }
-  const inbox = stage.keep(await startInboxApp(stage.database.url, [Members])).get(WebhookInbox);
+  const inbox = fixture.keep(await startInboxApp(fixture.database.url, [Members])).get(WebhookInbox);
   const store = (id: string, kind: string, body: string) =>
     inbox.store({ source: 'orders', id, kind, body: Buffer.from(body) });
   await store('1', 'added', '{"user":"ada"}');
   await store('2', 'removed', 'ada');
   expect(await store('3', 'renamed', '{}')).toEqual({ state: 'ignored' });
-  await stage.ended();
+  await fixture.ended();
   expect(seen).toEqual(['added ada false', 'removed ada true']);
 });
 

@@ -4,13 +4,14 @@ import { MailerModule } from '@nestjs-modules/mailer';
 import { DeliveryRecorder, type Handling, retry } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { received } from 'nest-deliveries/webhooks';
+import { record } from '../support/fixture';
 import { idle } from '../support/idle';
 import { until } from '../support/until';
 import { invoicePaid, post, startInboxApp } from './inbox-app';
 import { clockOf, gate } from './jobs/support';
-import { handlerOf, orderPaid, orders, record, useStage } from './support';
+import { handlerOf, orderPaid, orders, useHandlers } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 const quickStop = { shutdownGrace: 1 };
 
 type Run = (payload: unknown, handling: Handling) => Promise<never>;
@@ -45,7 +46,7 @@ it('uses up no attempt and no step of the backoff, for every kind of handler', a
     return handling.attempt <= 2 ? untilAborted(payload, handling) : Promise.reject(new RangeError('No space'));
   });
   const deploy = () =>
-    startInboxApp(stage.database.url, handlers, {
+    startInboxApp(fixture.database.url, handlers, {
       ...quickStop,
       handlers: limits,
       channels: { 'email.handlers': limits },
@@ -54,33 +55,33 @@ it('uses up no attempt and no step of the backoff, for every kind of handler', a
   const begun = (attempt: number) =>
     until(`attempt ${attempt} has begun`, () => numbers.length === attempt * handlers.length);
 
-  const first = stage.keep(await deploy());
+  const first = fixture.keep(await deploy());
   await record({ recorder: first.get(DeliveryRecorder) }, ...orders(1));
   await post(await first.getUrl(), 'stripe', invoicePaid());
   await begun(1);
   await first.close();
-  const second = stage.keep(await deploy());
+  const second = fixture.keep(await deploy());
   await begun(2);
   await second.close();
-  expect(stage.errors).toEqual([]);
-  stage.keep(await deploy());
+  expect(fixture.errors).toEqual([]);
+  fixture.keep(await deploy());
   await begun(3);
-  await idle(stage.database);
+  await idle(fixture.database);
   expect(
-    await stage.database.query(
+    await fixture.database.query(
       `SELECT status, round(date_part('epoch', due_at - now()) / 3600) AS hours FROM deliveries.deliveries`,
     ),
   ).toEqual(handlers.map(() => ({ status: 'pending', hours: 1 })));
 
-  await stage.database.query('UPDATE deliveries.deliveries SET due_at = now()');
-  expect(await stage.ended()).toMatchObject(handlers.map(() => ({ status: 'failed', attempts: 4 })));
+  await fixture.database.query('UPDATE deliveries.deliveries SET due_at = now()');
+  expect(await fixture.ended()).toMatchObject(handlers.map(() => ({ status: 'failed', attempts: 4 })));
   expect(numbers).toEqual([1, 2, 3, 4].flatMap((number) => handlers.map(() => number)));
 });
 
 it('counts an attempt whose handler only calls its own error "shutdown"', async () => {
-  const app = await stage.start([handlerOf(orderPaid, { name: 'crm', retry: [1] }, () => retry('shutdown'))]);
+  const app = await fixture.start([handlerOf(orderPaid, { name: 'crm', retry: [1] }, () => retry('shutdown'))]);
   await record(app, ...orders(1));
-  expect(await stage.ended()).toMatchObject([{ status: 'failed', attempts: 2 }]);
+  expect(await fixture.ended()).toMatchObject([{ status: 'failed', attempts: 2 }]);
 });
 
 it('does not report an interrupted delivery as failing while others of its key wait', async () => {
@@ -89,13 +90,13 @@ it('does not report an interrupted delivery as failing while others of its key w
     runs += 1;
     return untilAborted(...call);
   });
-  const first = await stage.start([exporter], quickStop);
+  const first = await fixture.start([exporter], quickStop);
   await record(first, ...orders(2));
   await until('the export runs', () => runs === 1);
   await first.close();
-  const api = await stage.start([exporter], { workers: 0 });
+  const api = await fixture.start([exporter], { workers: 0 });
   await clockOf(api).advance('2m');
-  await stage.start([exporter], quickStop);
+  await fixture.start([exporter], quickStop);
   await until('the export runs again', () => runs === 2);
   expect(await api.operations.situation()).toMatchObject({ severity: 'ok' });
 });
@@ -109,7 +110,7 @@ describe('a handler that returns when its signal aborts', () => {
       await once(signal, 'abort');
       aborted.open();
     };
-    const app = await stage.start(
+    const app = await fixture.start(
       [
         handlerOf(orderPaid, { name: 'export' }, givesUp),
         handlerOf(orderPaid, { name: 'ledger', transactional: true }, givesUp),
@@ -120,16 +121,20 @@ describe('a handler that returns when its signal aborts', () => {
     await record(app, ...orders(1));
     await until('all run', () => runs === 3);
     await app.close();
-    expect((await stage.deliveries()).map(({ status }) => status)).toEqual(['succeeded', 'pending', 'succeeded']);
-    expect(stage.warnings).toEqual([expect.stringMatching(/^Handler "export" .*shutdown.*signal\.throwIfAborted\(\)/)]);
+    expect((await fixture.deliveries()).map(({ status }) => status)).toEqual(['succeeded', 'pending', 'succeeded']);
+    expect(fixture.warnings).toEqual([
+      expect.stringMatching(/^Handler "export" .*shutdown.*signal\.throwIfAborted\(\)/),
+    ]);
   });
 
   it('succeeds at its timeout with a warning', async () => {
-    const app = await stage.start([
+    const app = await fixture.start([
       handlerOf(orderPaid, { name: 'export', sendTimeout: 100 }, (_, { signal }) => once(signal, 'abort')),
     ]);
     await record(app, ...orders(1));
-    expect(await stage.ended()).toMatchObject([{ status: 'succeeded' }]);
-    expect(stage.warnings).toEqual([expect.stringMatching(/^Handler "export" .*timeout.*signal\.throwIfAborted\(\)/)]);
+    expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
+    expect(fixture.warnings).toEqual([
+      expect.stringMatching(/^Handler "export" .*timeout.*signal\.throwIfAborted\(\)/),
+    ]);
   });
 });

@@ -3,9 +3,10 @@ import { Injectable, Module } from '@nestjs/common';
 import { CqrsModule, EventBus, EventsHandler } from '@nestjs/cqrs';
 import { SchedulerRegistry } from '@nestjs/schedule';
 import { DeliveryChannel, DeliveryHandler, type PayloadOf, succeeded } from 'nest-deliveries';
-import { orderPaid, orders, record, useStage } from './support';
+import { orderPaid, orders, useHandlers } from './support';
+import { record } from '../support/fixture';
 
-const stage = useStage();
+const fixture = useHandlers();
 
 it('sends nothing, in any channel, before every onApplicationBootstrap has ended', async () => {
   const happened: string[] = [];
@@ -39,13 +40,13 @@ it('sends nothing, in any channel, before every onApplicationBootstrap has ended
     onApplicationBootstrap = () => happened.push(`started with ${this.scheduler.getIntervals().length} timers`);
   }
 
-  await record(await stage.start([Publisher, Plain], { run: [], imports: [CqrsModule] }), ...orders(50));
-  await stage.start([Publisher, Plain, Listener, InRootModule], {
+  await record(await fixture.start([Publisher, Plain], { run: [], imports: [CqrsModule] }), ...orders(50));
+  await fixture.start([Publisher, Plain, Listener, InRootModule], {
     imports: [SlowModule, CqrsModule],
     cleanUpInterval: '1m',
   });
 
-  await stage.ended();
+  await fixture.ended();
   expect(happened[0]).toBe('started with 0 timers');
   expect(happened.filter((each) => each === 'heard')).toHaveLength(50);
   expect(happened.filter((each) => each === 'sent')).toHaveLength(50);

@@ -2,15 +2,16 @@ import { DeliveryRecorder, TransactionRequiredError } from 'nest-deliveries';
 import { TransactionHost } from '@nestjs-cls/transactional';
 import { runOnTransactionCommit, runOnTransactionRollback } from 'typeorm-transactional';
 import { openers } from '../queue/transactions/clients/clients';
+import { record } from '../support/fixture';
 import { createTestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
 import { type ApplicationName, applications, startApplication } from './applications';
 import { runIn, startWith } from './clients';
-import { handlerOf, increment, orderPaid, orders, record, useStage } from './support';
+import { handlerOf, increment, orderPaid, orders, useHandlers } from './support';
 
 // Everything that has a notion of the current transaction joins that of a handler, and that of recorder.transaction.
 
-const stage = useStage();
+const fixture = useHandlers();
 class Undone extends Error {}
 const undo = () => Promise.reject(new Undone());
 const caught = (work: Promise<unknown>) =>
@@ -21,7 +22,7 @@ const caught = (work: Promise<unknown>) =>
 
 async function start(name: ApplicationName, run: (handling: any) => unknown = () => undefined, options = {}) {
   const handler = handlerOf(orderPaid, { name: 'credits', transactional: true }, (_, handling) => run(handling));
-  return stage.keep(await startApplication(name, stage.database.url, [handler], options));
+  return fixture.keep(await startApplication(name, fixture.database.url, [handler], options));
 }
 
 describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) => {
@@ -33,8 +34,8 @@ describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) 
       if (attempt === 1) throw new Undone();
     });
     await record(app, ...orders(3));
-    expect(await stage.ended()).toMatchObject(Array(3).fill({ status: 'succeeded', attempts: 2 }));
-    expect(await stage.counter()).toBe(9);
+    expect(await fixture.ended()).toMatchObject(Array(3).fill({ status: 'succeeded', attempts: 2 }));
+    expect(await fixture.counter()).toBe(9);
   });
 
   it('recorder.transaction commits the writes of services together with its events, or neither', async () => {
@@ -47,8 +48,8 @@ describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) 
       });
     await expect(place(undo)).rejects.toThrow(Undone);
     await place(() => undefined);
-    expect(await stage.ended()).toHaveLength(1);
-    expect(await stage.counter()).toBe(1);
+    expect(await fixture.ended()).toHaveLength(1);
+    expect(await fixture.counter()).toBe(1);
   });
 
   it('what runs beside the part of a handler that throws writes nothing', async () => {
@@ -63,9 +64,9 @@ describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) 
       await Promise.all([write(), undo()]);
     });
     await record(app, ...orders(1));
-    await stage.ended();
+    await fixture.ended();
     await until('it has given up', () => !isWriting);
-    expect(await stage.counter()).toBe(0);
+    expect(await fixture.counter()).toBe(0);
   });
 
   it('an error that the caller of a joined call catches undoes only that call, also beside others', async () => {
@@ -78,8 +79,8 @@ describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) 
       });
     const broken = (tx: any) => runIn(tx, 'SELECT 1/0');
     await recorder.transaction(() => Promise.allSettled([grant(() => 0), grant(undo), grant(broken), grant(() => 0)]));
-    expect(await stage.ended()).toHaveLength(2);
-    expect(await stage.counter()).toBe(2);
+    expect(await fixture.ended()).toHaveLength(2);
+    expect(await fixture.counter()).toBe(2);
   });
 
   it('work that outlives a commit has its own transaction, and work that outlives a rollback throws', async () => {
@@ -97,22 +98,24 @@ describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) 
       return await later;
     };
     expect(await outlive(undo)).not.toBe('succeeded');
-    expect(await stage.counter()).toBe(0);
+    expect(await fixture.counter()).toBe(0);
     expect(await outlive(() => undefined)).toBe('succeeded');
-    expect(await stage.counter()).toBe(1);
+    expect(await fixture.counter()).toBe(1);
   });
 });
 
 it.each(Object.entries(openers(require)))('a service joins a transaction of %s in a savepoint', async (_, open) => {
-  const client = stage.keep(await open(stage.database.url));
-  const app = stage.keep(await startWith(stage.database.url, [], { transaction: (run) => client.transaction(run) }));
+  const client = fixture.keep(await open(fixture.database.url));
+  const app = fixture.keep(
+    await startWith(fixture.database.url, [], { transaction: (run) => client.transaction(run) }),
+  );
   const recorder = app.get(DeliveryRecorder);
   const grant = (then: () => unknown) => recorder.transaction((tx) => runIn(tx, increment).then(then));
   await recorder.transaction(async () => {
     await grant(() => 0);
     await expect(grant(undo)).rejects.toThrow(Undone);
   });
-  expect(await stage.counter()).toBe(1);
+  expect(await fixture.counter()).toBe(1);
 });
 
 it.each(['TypeORM', 'pg'] as const)(
@@ -162,14 +165,14 @@ describe('a joined call', () => {
       await then();
     });
     await caught(outer);
-    expect(await stage.counter()).toBe(counter);
+    expect(await fixture.counter()).toBe(counter);
   });
 
   it('can run beside a call of record', async () => {
     const { recorder, credits } = await start('TypeORM');
     await recorder.transaction((tx) => Promise.all([credits.grant(), recorder.record(tx, orders(1)), credits.grant()]));
-    expect(await stage.ended()).toHaveLength(1);
-    expect(await stage.counter()).toBe(2);
+    expect(await fixture.ended()).toHaveLength(1);
+    expect(await fixture.counter()).toBe(2);
   });
 
   it('that fails rolls everything back if it would undo what its caller wrote meanwhile', async () => {
@@ -194,7 +197,7 @@ describe('a joined call', () => {
       over.open();
       expect(await later).toBeInstanceOf(TransactionRequiredError);
     });
-    expect(await stage.counter()).toBe(0);
+    expect(await fixture.counter()).toBe(0);
   });
 });
 
@@ -204,24 +207,24 @@ describe('@nestjs-cls/transactional', () => {
     const audit = () =>
       module.get(TransactionHost).withoutTransaction(() => recorder.transaction((tx) => tx.query(increment)));
     await caught(recorder.transaction(() => audit().then(undo)));
-    expect(await stage.counter()).toBe(1);
+    expect(await fixture.counter()).toBe(1);
   });
 
   it('is left alone if it belongs to another database', async () => {
     const other = await createTestDatabase({ empty: true });
-    stage.keep({ close: () => other.drop() });
+    fixture.keep({ close: () => other.drop() });
     await other.query('CREATE TABLE counter AS SELECT 0 AS value');
     const app = await startApplication(
       'Prisma and @nestjs-cls/transactional',
       other.url,
       [handlerOf(orderPaid, { name: 'a' })],
       {
-        connection: stage.database.url,
+        connection: fixture.database.url,
       },
     );
-    stage.keep(app);
+    fixture.keep(app);
     await app.recorder.transaction((tx) => app.credits.grant().then(() => app.recorder.record(tx, orders(1))));
-    expect(await stage.ended()).toHaveLength(1);
+    expect(await fixture.ended()).toHaveLength(1);
     expect(await other.query('SELECT value FROM counter')).toEqual([{ value: 1 }]);
   });
 
@@ -263,14 +266,14 @@ it.each(['TypeORM', 'Prisma', 'pg'] as const)(
         await then();
       });
       await record(app, ...orders(1));
-      await until('it was attempted', async () => (await stage.deliveries()).every(({ error }) => error));
+      await until('it was attempted', async () => (await fixture.deliveries()).every(({ error }) => error));
       await app.close();
     }
-    expect(await stage.deliveries()).toMatchObject(
+    expect(await fixture.deliveries()).toMatchObject(
       Array(2).fill({ status: 'failed', attempts: 1, error: 'committed_early' }),
     );
-    expect(await stage.counter()).toBe(2);
-    expect(stage.errors.filter((text) => /^Handler "credits" .*ran COMMIT/.test(text))).toHaveLength(2);
-    expect(stage.errors.join()).not.toContain('Await');
+    expect(await fixture.counter()).toBe(2);
+    expect(fixture.errors.filter((text) => /^Handler "credits" .*ran COMMIT/.test(text))).toHaveLength(2);
+    expect(fixture.errors.join()).not.toContain('Await');
   },
 );

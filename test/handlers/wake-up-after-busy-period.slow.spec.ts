@@ -1,10 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { watchStatements } from '../queue/wake-up/statements';
 import { type DeliveriesApp, startDeliveriesApp } from '../support/deliveries-app';
+import { record } from '../support/fixture';
 import { idle } from '../support/idle';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import { handlerOf, orderPaid, orders, record } from './support';
+import { handlerOf, orderPaid, orders } from './support';
 
 let database: TestDatabase;
 let app: DeliveriesApp;

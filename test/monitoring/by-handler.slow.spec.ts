@@ -17,17 +17,18 @@ import { handlerGaugesSql } from '../../libs/monitoring/src/handler-gauges.sql';
 import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { OwnDatabase } from '../../libs/queue/src';
 import { clockOf, edit, edited, gate, inHours, latestOnly, notBefore, sendAll } from '../handlers/jobs/support';
-import { handlerOf, orderPaid, orders, record, useStage } from '../handlers/support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../handlers/support';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../support/deliveries-app';
+import { record } from '../support/fixture';
 import { until } from '../support/until';
 import { vacuum } from '../support/vacuum';
 import { countRoundTrips } from '../webhooks/support/round-trips';
 import { countAgain } from './support/counted';
 import { type Samples, samplesOf } from './support/samples';
 
-const stage = useStage();
+const fixture = useHandlers();
 afterEach(() =>
-  stage.database.truncate(
+  fixture.database.truncate(
     ['handlers', 'processes', 'receivers', 'counts', 'pauses', 'schedules']
       .map((table) => `deliveries.delivery_${table}`)
       .join(),
@@ -51,7 +52,7 @@ function emailHandlerOf(event: Handled<any>, name: string, run: () => unknown = 
 
 /** Its workers only run when the test calls them. */
 const start = (providers: Type[], options: TestOptions = {}): Promise<DeliveriesApp> =>
-  stage.start(providers, {
+  fixture.start(providers, {
     imports: [
       MailerModule.forRoot({ transport: { jsonTransport: true }, defaults: { from: 'shop@example.com' } }),
       EmailModule.forRoot(),
@@ -170,7 +171,7 @@ it('counts nothing as due while a handler is on hold', async () => {
   const app = await start([handlerOf(orderPaid, { name: 'crm' }, () => postponed('10m'))]);
   await record(app, ...orders(1));
   await sendAll(app);
-  await until('it is held', async () => (await stage.database.query('SELECT FROM deliveries.delivery_lanes')).length);
+  await until('it is held', async () => (await fixture.database.query('SELECT FROM deliveries.delivery_lanes')).length);
   await record(app, ...orders(3));
   expect(byHandler(await scrape(app), 'due')).toEqual({ crm: 0 });
   await clockOf(app).advance('11m');
@@ -230,7 +231,7 @@ it('says when a schedule last succeeded, also after a restart', async () => {
 });
 
 it('counts 100 handlers with as many statements as one, in fewer than 3,000 series', async () => {
-  const proxy = await countRoundTrips(stage.database.url);
+  const proxy = await countRoundTrips(fixture.database.url);
   const measure = async (length: number): Promise<{ statements: number; samples: Samples }> => {
     const handlers = Array.from({ length }, (_, n) => handlerOf(orderPaid, { name: `handler${n}` }));
     const options: TestOptions = {
@@ -262,13 +263,13 @@ it('counts 100 handlers with as many statements as one, in fewer than 3,000 seri
 
 it('counts the backlog of handlers from indexes alone', async () => {
   const app = await start(['crm', 'ledger'].map((name) => handlerOf(orderPaid, { name })));
-  await stage.database.query('SET synchronous_commit TO on');
-  await stage.database.query(`
+  await fixture.database.query('SET synchronous_commit TO on');
+  await fixture.database.query(`
     INSERT INTO deliveries.deliveries (id, event_id, channel, destination, payload, lane, tenant, ordering_key, ordinal, due_at, created_at)
     SELECT gen_random_uuid(), gen_random_uuid(), 'handlers', name || ' (order_paid)', '{}', name, name,
            CASE name WHEN 'ledger' THEN 'ledger/' || n END, CASE name WHEN 'ledger' THEN n END, now(), now()
       FROM generate_series(1, 5000) n, unnest('{crm,ledger}'::text[]) name`);
-  await vacuum(stage.database);
+  await vacuum(fixture.database);
   const explain = `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ${handlerGaugesSql('deliveries')}`;
   const own = app.module.get(OwnDatabase);
   // The first run also reads the catalogs.

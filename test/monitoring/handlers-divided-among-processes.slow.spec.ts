@@ -3,17 +3,18 @@ import { Registry } from 'prom-client';
 import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { ProcessReports } from '../../libs/queue/src/applications/process-reports';
 import { clockOf, sendAll } from '../handlers/jobs/support';
-import { handlerOf, orderPaid, orders, record, useStage } from '../handlers/support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../handlers/support';
 import type { DeliveriesApp, TestOptions } from '../support/deliveries-app';
 import { findProgram, isMissing } from '../support/find-program';
+import { record } from '../support/fixture';
 import { Prometheus } from './incidents/prometheus';
 import { countAgain } from './support/counted';
 
-const stage = useStage();
+const fixture = useHandlers();
 const promtool = findProgram('promtool');
 
 const start = (handlers: TestOptions['handlers']): Promise<DeliveriesApp> =>
-  stage.start(
+  fixture.start(
     [
       handlerOf(orderPaid, { name: 'crm' }),
       handlerOf(orderPaid, { name: 'video' }),

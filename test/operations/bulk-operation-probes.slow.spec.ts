@@ -1,9 +1,10 @@
 import { type DeliveryHandlerOptions, failed, type Operation, type Outcome, retry } from 'nest-deliveries';
-import { handlerOf, orderPaid, orders, record, useStage } from '../handlers/support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../handlers/support';
+import { record } from '../support/fixture';
 import { idle } from '../support/idle';
 import { until } from '../support/until';
 
-const stage = useStage();
+const fixture = useHandlers();
 const actor = 'ada';
 const range = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, n) => from + n);
 
@@ -31,17 +32,17 @@ async function afterOutage({ total, hopeless, hopelessAnswer, outageAnswer, opti
     if (hopeless.includes(n)) return hopelessAnswer(n);
     return world.isDown ? outageAnswer(n) : void world.succeeded.add(n);
   });
-  const app = await stage.start([handler], { concurrency: 50 });
+  const app = await fixture.start([handler], { concurrency: 50 });
   await record(app, ...orders(total));
   await until('all have had their attempt', () => world.runs.length === total, 60_000);
-  await idle(stage.database);
+  await idle(fixture.database);
   Object.assign(world, { isDown: false, runs: [] });
 
   async function act(kind: 'retry' | 'send' = 'retry'): Promise<Operation> {
     const { id } = await app.operations.begin(kind, { channel: 'handlers', lane: 'crm' }, { actor });
     await until('the operation has ended', async () => (await app.operations.operation(id)).endedAt, 30_000);
     const due = `SELECT FROM deliveries.deliveries WHERE status = 'pending' AND due_at <= now()`;
-    await until('its deliveries have run', async () => (await stage.database.query(due)).length === 0, 30_000);
+    await until('its deliveries have run', async () => (await fixture.database.query(due)).length === 0, 30_000);
     return app.operations.operation(id);
   }
   return { world, act };
@@ -51,7 +52,7 @@ const alike = { hopelessAnswer: throws, outageAnswer: throws };
 const unavailable = { hopelessAnswer: () => retry(503), outageAnswer: () => retry(503) };
 const ownErrors = { hopelessAnswer: (n: number) => failed(`unknown_product_${n}`), outageAnswer: () => retry(503) };
 
-afterEach(() => stage.database.truncate('deliveries.delivery_receivers'));
+afterEach(() => fixture.database.truncate('deliveries.delivery_receivers'));
 
 it.each<[string, Incident]>([
   ['the three oldest', { total: 33, hopeless: range(0, 3), ...alike }],

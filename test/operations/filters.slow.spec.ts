@@ -1,17 +1,17 @@
 import type { DeliveryConditions, DeliverySummary } from 'nest-deliveries';
 import { changeAll } from '../support/change-all';
 import { until } from '../support/until';
-import { ada, filled, inDays, jobs, totalOf, useScene } from '../admin/lists/scene';
+import { ada, filled, inDays, jobs, totalOf, useFilledLists } from '../admin/lists/fixture';
 
-const scene = useScene();
+const fixture = useFilledLists();
 const states = ['running', 'due', 'retrying', 'scheduled'] as const;
-const count = async (conditions: DeliveryConditions) => (await scene.operations.count(conditions)).count;
+const count = async (conditions: DeliveryConditions) => (await fixture.operations.count(conditions)).count;
 
 async function listed(conditions: DeliveryConditions, limit = 1_000): Promise<DeliverySummary[]> {
   const all: DeliverySummary[] = [];
   let after: string | undefined;
   do {
-    const page = await scene.operations.list({ ...conditions, limit, after });
+    const page = await fixture.operations.list({ ...conditions, limit, after });
     all.push(...page.deliveries);
     after = page.next;
   } while (after);
@@ -22,16 +22,16 @@ test.each(states)('lists and counts what is %s, in code, the API and the command
   const found = await listed({ state });
   expect(found.map((each) => each.state)).toEqual(Array(totalOf(state)).fill(state));
   expect(await count({ state, status: 'pending' })).toBe(found.length);
-  expect(await count({ state, ids: await scene.ids('true') })).toBe(found.length);
-  expect(await scene.api(`count?state=${state}`)).toMatchObject({ count: found.length });
-  expect(await scene.command('list', '--state', state.toUpperCase(), '--count')).toBe(`${found.length}\n`);
+  expect(await count({ state, ids: await fixture.ids('true') })).toBe(found.length);
+  expect(await fixture.api(`count?state=${state}`)).toMatchObject({ count: found.length });
+  expect(await fixture.command('list', '--state', state.toUpperCase(), '--count')).toBe(`${found.length}\n`);
 });
 
 test('puts each pending delivery into exactly one state, and takes several states at once', async () => {
   expect((await listed({ state: states })).map(({ id }) => id).toSorted()).toEqual(
-    await scene.ids(`status = 'pending'`),
+    await fixture.ids(`status = 'pending'`),
   );
-  expect(await scene.api('count?state=running,%20due,due')).toMatchObject({
+  expect(await fixture.api('count?state=running,%20due,due')).toMatchObject({
     count: totalOf('running') + totalOf('due'),
   });
 });
@@ -42,7 +42,7 @@ test.each(Object.keys(filled))('selects exactly the deliveries of the handler %s
   for (const status of ['failed', 'succeeded', 'cancelled'] as const) counts[status] = await count({ handler, status });
   expect(Object.fromEntries(Object.entries(counts).filter(([, found]) => found > 0))).toEqual(filled[handler]);
   expect((await listed({ handler })).map(({ id }) => id).toSorted()).toEqual(
-    await scene.ids(`destination LIKE '${handler} (%'`),
+    await fixture.ids(`destination LIKE '${handler} (%'`),
   );
 });
 
@@ -67,31 +67,31 @@ test('refuses an unknown state with the known ones', async () => {
   const known = 'must be one of running, due, retrying, scheduled';
   for (const state of ['failed', '', [], ['due', 7], null]) {
     await expect(count({ state: state as never })).rejects.toThrow(known);
-    expect((await scene.api('operations', { kind: 'cancel', conditions: { state } })).message).toContain(known);
+    expect((await fixture.api('operations', { kind: 'cancel', conditions: { state } })).message).toContain(known);
   }
-  expect((await scene.api('deliveries?state=runing')).message).toContain('did you mean "running"?');
-  expect(await scene.command('cancel', '--state', ',')).toContain(known);
-  expect((await scene.page('messages?state=soon')).text).toContain(known);
+  expect((await fixture.api('deliveries?state=runing')).message).toContain('did you mean "running"?');
+  expect(await fixture.command('cancel', '--state', ',')).toContain(known);
+  expect((await fixture.page('messages?state=soon')).text).toContain(known);
 });
 
 test('refuses a state that contradicts the status or the operation', async () => {
   await expect(count({ state: 'due', status: 'failed' })).rejects.toThrow('only pending deliveries have a state');
-  await expect(scene.operations.begin('retry', { state: 'retrying' }, ada)).rejects.toThrow('Send them now instead');
-  await expect(scene.operations.preview('send', { state: 'scheduled' })).rejects.toThrow('keep their time');
-  expect(await scene.command('retry', '--state', 'retrying', '--waiting')).toContain('send-now --all');
-  expect(await scene.operations.operationList()).toEqual([]);
+  await expect(fixture.operations.begin('retry', { state: 'retrying' }, ada)).rejects.toThrow('Send them now instead');
+  await expect(fixture.operations.preview('send', { state: 'scheduled' })).rejects.toThrow('keep their time');
+  expect(await fixture.command('retry', '--state', 'retrying', '--waiting')).toContain('send-now --all');
+  expect(await fixture.operations.operationList()).toEqual([]);
 });
 
 test('leaves out of a change what has come into the state since the preview', async () => {
-  await scene.record(...jobs('crm-eu', 1, { key: 'initech', does: 'throw', at: inDays(1) }));
+  await fixture.record(...jobs('crm-eu', 1, { key: 'initech', does: 'throw', at: inDays(1) }));
   const conditions = { handler: 'crm-eu', state: 'retrying' } as const;
-  const { asOf } = await scene.operations.preview('cancel', conditions);
-  await scene.database.query(
+  const { asOf } = await fixture.operations.preview('cancel', conditions);
+  await fixture.database.query(
     `UPDATE deliveries.deliveries SET waiting_since = $1::timestamptz + interval '1 ms', due_at = now() WHERE tenant = 'crm-eu initech'`,
     [asOf],
   );
-  await scene.reach(4, `lane = 'crm-eu' AND last_error IS NOT NULL`);
-  expect(await scene.operations.begin('cancel', conditions, { ...ada, asOf, startIn: '1h' })).toMatchObject({
+  await fixture.reach(4, `lane = 'crm-eu' AND last_error IS NOT NULL`);
+  expect(await fixture.operations.begin('cancel', conditions, { ...ada, asOf, startIn: '1h' })).toMatchObject({
     expected: 3,
     conditions,
   });
@@ -102,15 +102,15 @@ test.each([
   ['retrying', 'throw'],
 ] as const)('leaves out what was due at the preview, and is %s now', async (state, does) => {
   const target = { channel: 'handlers', lane: 'export' };
-  await scene.operations.pause(target, ada);
-  await scene.record(...jobs('export', 1, { does }));
+  await fixture.operations.pause(target, ada);
+  await fixture.record(...jobs('export', 1, { does }));
   const conditions = { handler: 'export', state };
-  const preview = await scene.operations.preview('cancel', conditions);
+  const preview = await fixture.operations.preview('cancel', conditions);
   // A claim takes its time before its statement is sent.
   await until('the preview is past', () => Date.now() > preview.asOf.getTime() + 1_000);
-  await scene.operations.resume(target, ada);
+  await fixture.operations.resume(target, ada);
   await until('it has moved on', async () => (await count(conditions)) > preview.count);
-  const { expected } = await scene.operations.begin('cancel', conditions, {
+  const { expected } = await fixture.operations.begin('cancel', conditions, {
     ...ada,
     asOf: preview.asOf,
     startIn: '1h',
@@ -119,17 +119,17 @@ test.each([
 });
 
 test('finds a scheduled delivery among the running ones when an operator has started it early', async () => {
-  await scene.record(...jobs('reminder', 1, { key: 'early', does: 'hang', at: inDays(1) }));
-  const [id] = await scene.ids(`ordering_key LIKE '%/early'`);
-  await scene.operations.sendNow({ id: id! }, ada);
-  await scene.reach(1, `id = '${id}' AND claim_token IS NOT NULL`);
+  await fixture.record(...jobs('reminder', 1, { key: 'early', does: 'hang', at: inDays(1) }));
+  const [id] = await fixture.ids(`ordering_key LIKE '%/early'`);
+  await fixture.operations.sendNow({ id: id! }, ada);
+  await fixture.reach(1, `id = '${id}' AND claim_token IS NOT NULL`);
   expect(await listed({ handler: 'reminder', state: 'running' })).toMatchObject([{ id }]);
   expect(await count({ handler: 'reminder', state: 'scheduled' })).toBe(3);
 });
 
 test('cancels exactly the deliveries of a state', async () => {
-  const before = await scene.ids(`status = 'cancelled'`);
-  const due = await scene.ids(`status = 'pending' AND lane IN ('ledger', 'search', 'loyalty')`);
-  await changeAll(scene.operations, 'cancel', { state: 'due' });
-  expect(await scene.ids(`status = 'cancelled'`)).toEqual([...before, ...due].toSorted());
+  const before = await fixture.ids(`status = 'cancelled'`);
+  const due = await fixture.ids(`status = 'pending' AND lane IN ('ledger', 'search', 'loyalty')`);
+  await changeAll(fixture.operations, 'cancel', { state: 'due' });
+  expect(await fixture.ids(`status = 'cancelled'`)).toEqual([...before, ...due].toSorted());
 });

@@ -13,7 +13,7 @@ import { samplesOf } from '../monitoring/support/samples';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, type Gate, until } from '../support/until';
 import { publish } from '../webhooks/order/shop';
-import { type Customer, Stage } from '../webhooks/support/stage';
+import { type Customer, SenderApp } from '../webhooks/support/sender-app';
 
 const manual = readFileSync(join(__dirname, '../../docs/reference/states.md'), 'utf8');
 
@@ -29,12 +29,12 @@ const channel = 'webhooks';
 const ada = { actor: 'ada' };
 const registry = new Registry();
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 let root: string;
 
 beforeAll(async () => {
   database = await createTestDatabase();
-  stage = await Stage.start(database.url, {
+  sender = await SenderApp.start(database.url, {
     deliveries: {
       admin: { guards: [{ canActivate: () => true }], actor: () => 'ada' },
       metrics: { registry },
@@ -45,11 +45,11 @@ beforeAll(async () => {
       ],
     },
   });
-  root = await stage.app.getUrl();
+  root = await sender.app.getUrl();
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
@@ -63,7 +63,7 @@ interface Case {
   inFlight?: Promise<unknown>;
 }
 
-const sendOne = (): Promise<unknown> => stage.app.get(DeliveryWorkers).sendDue();
+const sendOne = (): Promise<unknown> => sender.app.get(DeliveryWorkers).sendDue();
 
 async function sendDue(): Promise<void> {
   while (await sendOne());
@@ -77,7 +77,7 @@ async function attempt({ receiver }: Customer, status: number, headers = {}): Pr
 
 async function fail(customer: Customer): Promise<void> {
   await attempt(customer, 500);
-  await stage.tester.clock.advance('12h');
+  await sender.tester.clock.advance('12h');
   await attempt(customer, 500);
 }
 
@@ -109,36 +109,36 @@ const recipes: Record<string, Recipe> = {
   Blocked: {
     ordered: true,
     async before(customer) {
-      await publish(stage, customer, 'a0');
+      await publish(sender, customer, 'a0');
       await fail(customer);
     },
   },
   Held: {
     async before(customer) {
-      const [first] = await publish(stage, customer, 'b0');
+      const [first] = await publish(sender, customer, 'b0');
       await attempt(customer, 429, { 'retry-after': '3600' });
-      await stage.operations.cancel(first!, ada);
+      await sender.operations.cancel(first!, ada);
     },
     after: sendDue,
   },
-  Paused: { before: ({ id }) => stage.operations.pause({ channel, lane: id }, ada) },
+  Paused: { before: ({ id }) => sender.operations.pause({ channel, lane: id }, ada) },
   Succeeded: { after: sendDue },
   Failed: { after: ({ customer }) => fail(customer) },
-  Cancelled: { after: ({ id }) => stage.operations.cancel(id, ada) },
+  Cancelled: { after: ({ id }) => sender.operations.cancel(id, ada) },
   Skipped: { ordered: true, after: ({ customer, message }) => customer.own.skip(message, customer.id) },
 };
 
 async function make(state: string, { ordered = false, before, after }: Recipe = recipes[state]!): Promise<Case> {
-  await stage.app.get(ReceiverReports).flush();
+  await sender.app.get(ReceiverReports).flush();
   await database.query(
     ['deliveries', 'delivery_pauses', 'delivery_lanes', 'delivery_receivers', 'webhook_messages']
       .map((table) => `DELETE FROM deliveries.${table}`)
       .join(';'),
   );
-  const customer = await stage.customer({ ordered });
+  const customer = await sender.customer({ ordered });
   await before?.(customer);
-  const [message] = await publish(stage, customer, 'a1');
-  const made: Case = { customer, message: message!, id: (await stage.operations.show(message!)).id, answer: gate() };
+  const [message] = await publish(sender, customer, 'a1');
+  const made: Case = { customer, message: message!, id: (await sender.operations.show(message!)).id, answer: gate() };
   await after?.(made);
   return made;
 }
@@ -149,7 +149,7 @@ async function finish({ answer, inFlight }: Case): Promise<void> {
 }
 
 async function gauges(): Promise<{ pending: number | undefined; due: number | undefined }> {
-  await stage.app.get(QueueCounter).runOnce();
+  await sender.app.get(QueueCounter).runOnce();
   const samples = await samplesOf(registry);
   return {
     pending: samples[`deliveries_pending{channel="${channel}"}`],
@@ -160,7 +160,7 @@ async function gauges(): Promise<{ pending: number | undefined; due: number | un
 const dashboard = (path: string): Promise<ServedPage> => ServedPage.open(`${root}/admin/deliveries/${path}`);
 
 function portal({ tenant }: Customer, path: string): Promise<ServedPage> {
-  const link = new URL(stage.app.get(WebhookPortal).link({ tenant, timeZone: 'UTC' })).pathname;
+  const link = new URL(sender.app.get(WebhookPortal).link({ tenant, timeZone: 'UTC' })).pathname;
   return ServedPage.open(`${root}${link.replace(/\/(endpoints)?$/, '')}/${path}`);
 }
 
@@ -172,7 +172,7 @@ const badgesIn = ({ html }: ServedPage, part: RegExp): string[] =>
 const firstRow = /<tbody>.*?<\/tr>/s;
 
 async function command(...args: string[]): Promise<string> {
-  return (await run(stage as unknown as Parameters<typeof run>[0], ...args)).text;
+  return (await run(sender as unknown as Parameters<typeof run>[0], ...args)).text;
 }
 
 test('the manual has the same states in both tables', () => {
@@ -186,10 +186,10 @@ test.each(tableOf('readers'))('every reader sees the state %s as the manual says
   const status = quoted.replaceAll('`', '') as 'pending';
   const made = await make(state);
   const { customer, message, id } = made;
-  const { operations } = stage;
+  const { operations } = sender;
   const lane = customer.id;
-  await stage.app.get(ReceiverReports).flush();
-  stage.app.get(QueueState).forget();
+  await sender.app.get(ReceiverReports).flush();
+  sender.app.get(QueueState).forget();
   const hit = (await operations.search(customer.tenant)).find((each) => each.kind === 'message')!;
   const [ofChannel] = await operations.channelStates();
   const ofReceiver = await operations.receiver({ channel, lane });
@@ -243,12 +243,12 @@ test.each(tableOf('readers'))('every reader sees the state %s as the manual says
 
 const ended = ({ id }: Operation): Promise<Operation> =>
   until('the operation has ended', async () => {
-    const operation = await stage.operations.operation(id);
+    const operation = await sender.operations.operation(id);
     return operation.endedAt !== null && operation;
   });
 
 const many = async (kind: 'retry' | 'send' | 'cancel', id: string): Promise<Operation> =>
-  ended(await stage.operations.begin(kind, { ids: [id] }, { ...ada, startIn: 0 }));
+  ended(await sender.operations.begin(kind, { ids: [id] }, { ...ada, startIn: 0 }));
 
 const isAllowed = (change: Promise<unknown>): Promise<boolean> =>
   change.then(
@@ -258,14 +258,14 @@ const isAllowed = (change: Promise<unknown>): Promise<boolean> =>
 
 /** Each returns whether it has changed the delivery. */
 const actions: Record<string, (made: Case) => Promise<boolean>> = {
-  'retry one': ({ id }) => isAllowed(stage.operations.retry(id, ada)),
+  'retry one': ({ id }) => isAllowed(sender.operations.retry(id, ada)),
   'retry many': async ({ id }) => (await many('retry', id)).done > 0,
   async 'send one'(made) {
     let isRefused = false;
-    const asked = isAllowed(stage.operations.sendNow({ id: made.id }, ada)).then((is) => !(isRefused = !is));
+    const asked = isAllowed(sender.operations.sendNow({ id: made.id }, ada)).then((is) => !(isRefused = !is));
     // The call waits for the outcome.
     await until('it is asked for', async () => {
-      const { events } = await stage.operations.audit({ deliveryId: made.id, type: 'delivery_sent_now' });
+      const { events } = await sender.operations.audit({ deliveryId: made.id, type: 'delivery_sent_now' });
       return isRefused || events.length > 0;
     });
     await finish(made);
@@ -273,11 +273,11 @@ const actions: Record<string, (made: Case) => Promise<boolean>> = {
     return asked;
   },
   'send many': async ({ id }) => (await many('send', id)).done > 0,
-  'cancel one': ({ id }) => isAllowed(stage.operations.cancel(id, ada)),
+  'cancel one': ({ id }) => isAllowed(sender.operations.cancel(id, ada)),
   'cancel many': async ({ id }) => (await many('cancel', id)).done > 0,
   async restore({ id }) {
     const cancel = await many('cancel', id);
-    if (cancel.canRestore) await ended(await stage.operations.restore(cancel.id, ada));
+    if (cancel.canRestore) await ended(await sender.operations.restore(cancel.id, ada));
     return cancel.canRestore;
   },
 };
@@ -289,7 +289,7 @@ test.each(tableOf('actions'))('every action treats the state %s as the manual sa
     const isChanged = await act(made);
     await finish(made);
     await sendDue();
-    const { status } = await stage.operations.show(made.id);
+    const { status } = await sender.operations.show(made.id);
     results[name] = isChanged ? ({ succeeded: 'sent', pending: 'waits' }[status as string] ?? status) : '–';
   }
   const [retryOne, retryMany, sendNow, sendMany, cancel, restore] = cells;
@@ -303,23 +303,23 @@ test.each(tableOf('actions'))('every action treats the state %s as the manual sa
 
 test('deliveries behind one that is being retried are blocked, and those behind a due one are due', async () => {
   const { customer } = await make('Due', { ordered: true });
-  await publish(stage, customer, 'a2', 'a3', 'b1', 'b2');
+  await publish(sender, customer, 'a2', 'a3', 'b1', 'b2');
   const words = async (): Promise<string[]> => badgesIn(await dashboard('messages'), /<tbody>.*<\/tbody>/s).toSorted();
   expect([await gauges(), await words()]).toEqual([{ pending: 5, due: 5 }, Array(5).fill('Due')]);
   await attempt(customer, 500);
   const behind = (await words()).filter((word) => word === 'Blocked').length;
   // The first message of either key may have had the attempt.
-  const { subject } = (await stage.operations.list({ error: '500' })).deliveries[0]!;
+  const { subject } = (await sender.operations.list({ error: '500' })).deliveries[0]!;
   expect(behind).toBe(subject === 'a' ? 2 : 1);
   expect(await gauges()).toEqual({ pending: 5, due: 4 - behind });
-  await stage.tester.clock.advance('12h');
+  await sender.tester.clock.advance('12h');
   expect(await gauges()).toEqual({ pending: 5, due: 5 - behind });
 });
 
 test('the first line counts the ordered messages of a paused receiver', async () => {
   const { customer } = await make('Due', { ordered: true });
-  await stage.operations.pause({ channel, lane: customer.id }, ada);
-  expect(await stage.operations.situation()).toMatchObject({ kind: 'paused', waiting: 1 });
+  await sender.operations.pause({ channel, lane: customer.id }, ada);
+  expect(await sender.operations.situation()).toMatchObject({ kind: 'paused', waiting: 1 });
 });
 
 test('the page of a skipped message never says that it was cancelled', async () => {

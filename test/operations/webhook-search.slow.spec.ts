@@ -6,34 +6,34 @@ import { describeWebhooks } from '../../libs/commands/src/describe-webhooks';
 import { type CommandResult, runCommand } from '../commands/support';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { endOf, spawnTs } from '../support/ts-child';
-import { Stage } from '../webhooks/support/stage';
+import { SenderApp } from '../webhooks/support/sender-app';
 
 const letIn: CanActivate = { canActivate: () => true };
 const actor = 'ada';
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 
 beforeEach(async () => {
   database = await createTestDatabase();
   const canSeePayload = (request: { headers: Record<string, string> }): boolean => request.headers.role === 'admin';
-  stage = await Stage.start(database.url, { deliveries: { admin: { guards: [letIn], canSeePayload } } });
+  sender = await SenderApp.start(database.url, { deliveries: { admin: { guards: [letIn], canSeePayload } } });
 });
 
 afterEach(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
 async function endpoint(tenant: string, status: number, description?: string): Promise<string> {
-  const receiver = await stage.receiver();
+  const receiver = await sender.receiver();
   receiver.answer(() => status);
-  const created = await stage.webhooks.of(tenant).create({ url: receiver.url, ...(description && { description }) });
+  const created = await sender.webhooks.of(tenant).create({ url: receiver.url, ...(description && { description }) });
   return created.endpoint.id;
 }
 
 const publish = (tenant: string, more: { type?: string; subject?: string; key?: string } = {}): Promise<string> =>
-  stage.app.get(DataSource).transaction(async (tx) => {
-    const { id } = await stage.webhooks.publish(tx, { tenant, type: 'order.paid', data: { card: 'visa' }, ...more });
+  sender.app.get(DataSource).transaction(async (tx) => {
+    const { id } = await sender.webhooks.publish(tx, { tenant, type: 'order.paid', data: { card: 'visa' }, ...more });
     return id!;
   });
 
@@ -41,7 +41,7 @@ const publish = (tenant: string, more: { type?: string; subject?: string; key?: 
 async function order(): Promise<{ id: string; erp: string; crm: string }> {
   const [erp, crm] = [await endpoint('hooli', 204, 'ERP'), await endpoint('hooli', 500, 'CRM')];
   const id = await publish('hooli', { subject: 'ord_123', key: '#1001/paid' });
-  await stage.tester.drain();
+  await sender.tester.drain();
   return { id, erp, crm };
 }
 
@@ -80,7 +80,7 @@ it('finds a message by its id, subject, key, type and customer, with its state a
     ['hooli', 'customer'],
   ] as const;
   for (const [text, matched] of searches) {
-    const hits = (await stage.operations.search(text)).filter(({ kind }) => kind === 'message');
+    const hits = (await sender.operations.search(text)).filter(({ kind }) => kind === 'message');
     const message = { id, title: 'order.paid', subject: 'ord_123', key: '#1001/paid', customer: 'hooli' };
     expect([text, hits]).toMatchObject([text, [{ matched, message }]]);
     expect(messagesIn(hits).map(states)).toEqual([atEachEndpoint]);
@@ -89,11 +89,11 @@ it('finds a message by its id, subject, key, type and customer, with its state a
 
 it('shows customer, type, subject and receiver in lists, and body and other endpoints in the details', async () => {
   const { id } = await order();
-  const { deliveries } = await stage.operations.list({ status: 'succeeded' });
+  const { deliveries } = await sender.operations.list({ status: 'succeeded' });
   expect(deliveries).toMatchObject([
     { customer: 'hooli', title: 'order.paid', subject: 'ord_123', receiverName: 'hooli: ERP' },
   ]);
-  const { content, message } = await stage.operations.show(deliveries[0]!.id);
+  const { content, message } = await sender.operations.show(deliveries[0]!.id);
   expect(content).toMatchObject({ type: 'order.paid', data: { card: 'visa' } });
   expect(message!.id).toBe(id);
   expect(states(message!)).toEqual(atEachEndpoint);
@@ -102,7 +102,7 @@ it('shows customer, type, subject and receiver in lists, and body and other endp
 it('shows the body only to users who may see payloads, and never the URL', async () => {
   await order();
   const get = async (path: string, role: string): Promise<string> =>
-    (await fetch(`${await stage.app.getUrl()}/admin/deliveries/api/${path}`, { headers: { role } })).text();
+    (await fetch(`${await sender.app.getUrl()}/admin/deliveries/api/${path}`, { headers: { role } })).text();
   const found = await get('search?text=ord_123&customer=hooli', 'support');
   const [message] = messagesIn(JSON.parse(found) as SearchHit[]);
   expect(states(message!)).toEqual(atEachEndpoint);
@@ -114,12 +114,12 @@ it('shows the body only to users who may see payloads, and never the URL', async
 
 it('still says what happened after clean-up has deleted the deliveries', async () => {
   const { id, crm } = await order();
-  const { deliveries } = await stage.operations.list({ lane: crm });
-  await stage.operations.cancel(deliveries[0]!.id, { actor });
+  const { deliveries } = await sender.operations.list({ lane: crm });
+  await sender.operations.cancel(deliveries[0]!.id, { actor });
   await database.query(`UPDATE deliveries.deliveries SET settled_at = settled_at - interval '40 days'`);
-  await stage.app.get(DeliveryCleaner).runOnce();
+  await sender.app.get(DeliveryCleaner).runOnce();
   for (const text of [id, 'ord_123']) {
-    expect(messagesIn(await stage.operations.search(text))).toMatchObject([
+    expect(messagesIn(await sender.operations.search(text))).toMatchObject([
       {
         deliveries: [
           { receiver: { name: 'hooli: CRM' }, status: 'cancelled', isDeleted: true },
@@ -132,8 +132,8 @@ it('still says what happened after clean-up has deleted the deliveries', async (
 
 it('marks the latest delivery of a message that was sent again', async () => {
   const { id, erp } = await order();
-  await stage.webhooks.of('hooli').resend(id, erp);
-  const [message] = messagesIn(await stage.operations.search('ord_123'));
+  await sender.webhooks.of('hooli').resend(id, erp);
+  const [message] = messagesIn(await sender.operations.search('ord_123'));
   expect(message!.deliveries.slice(1)).toMatchObject([
     { receiver: { lane: erp }, status: 'pending', isLatest: true },
     { receiver: { lane: erp }, status: 'succeeded', isLatest: false },
@@ -141,9 +141,9 @@ it('marks the latest delivery of a message that was sent again', async () => {
 });
 
 it('puts the exact customer first, and says that the list of similar ones is cut', async () => {
-  const { url } = await stage.receiver();
-  for (const nth of [10, 11, 12, 13, 14, 15, 16, 1]) await stage.webhooks.of(`cust-${nth}`).create({ url });
-  const hits = await stage.operations.search('cust-1');
+  const { url } = await sender.receiver();
+  for (const nth of [10, 11, 12, 13, 14, 15, 16, 1]) await sender.webhooks.of(`cust-${nth}`).create({ url });
+  const hits = await sender.operations.search('cust-1');
   expect(hits.map((hit) => hit.kind === 'receiver' && [hit.receiver.name, hit.isExact, hit.more])).toEqual([
     ['cust-1', true, undefined],
     ...[10, 11, 12, 13].map((nth) => [`cust-${nth}`, false, undefined]),
@@ -155,13 +155,13 @@ it('pages through the messages of a subject that customers share, and narrows th
   const ids: string[] = [];
   for (const tenant of ['a', 'b', 'c']) await endpoint(tenant, 204);
   for (let nth = 0; nth < 27; nth += 1) ids.unshift(await publish('abc'[nth % 3]!, { subject: '1001' }));
-  const first = await stage.operations.search('1001');
+  const first = await sender.operations.search('1001');
   const { more, next } = first.at(-1) as Extract<SearchHit, { kind: 'message' }>;
-  const rest = await stage.operations.search('1001', { after: next! });
+  const rest = await sender.operations.search('1001', { after: next! });
   expect([more, first.length, rest.at(-1)!.more]).toEqual([true, 20, undefined]);
   expect(messagesIn([...first, ...rest]).map(({ id }) => id)).toEqual(ids);
   for (const text of ['1001', 'order.paid']) {
-    const narrowed = messagesIn(await stage.operations.search(text, { customer: 'c' }));
+    const narrowed = messagesIn(await sender.operations.search(text, { customer: 'c' }));
     expect(narrowed.map(({ id }) => id)).toEqual(ids.filter((_, at) => at % 3 === 0));
   }
 });
@@ -169,25 +169,25 @@ it('pages through the messages of a subject that customers share, and narrows th
 it('takes the printed name of a receiver wherever it takes a lane', async () => {
   const { crm } = await order();
   const target = { channel: 'webhooks', lane: 'hooli: CRM' };
-  expect((await stage.operations.list({ lane: 'hooli: CRM' })).deliveries).toMatchObject([{ lane: crm }]);
-  expect(await stage.operations.preview('send', target)).toMatchObject({ count: 1 });
-  expect(await stage.operations.receiver(target)).toMatchObject({ lane: crm, waiting: 1 });
-  expect(await stage.operations.search('hooli: CRM')).toMatchObject([{ receiver: { lane: crm }, isExact: true }]);
+  expect((await sender.operations.list({ lane: 'hooli: CRM' })).deliveries).toMatchObject([{ lane: crm }]);
+  expect(await sender.operations.preview('send', target)).toMatchObject({ count: 1 });
+  expect(await sender.operations.receiver(target)).toMatchObject({ lane: crm, waiting: 1 });
+  expect(await sender.operations.search('hooli: CRM')).toMatchObject([{ receiver: { lane: crm }, isExact: true }]);
 });
 
 it('sends the next message of a receiver right after its first failure', async () => {
   const { crm } = await order();
   await database.query('DELETE FROM deliveries.delivery_receivers');
-  const [waiting] = (await stage.operations.list({ lane: crm })).deliveries;
-  const sent = await stage.operations.sendNow({ channel: 'webhooks', lane: crm }, { actor });
+  const [waiting] = (await sender.operations.list({ lane: crm })).deliveries;
+  const sent = await sender.operations.sendNow({ channel: 'webhooks', lane: crm }, { actor });
   expect(sent.id).toBe(waiting!.id);
 });
 
 it('tells endpoints with the same description apart', async () => {
   const ids = [await endpoint('acme', 204), await endpoint('acme', 204)];
   const lane = `acme (${ids[1]!.slice(-6)})`;
-  expect(await stage.operations.pause({ channel: 'webhooks', lane }, { actor })).toMatchObject({ lane: ids[1] });
-  await expect(stage.operations.pause({ channel: 'webhooks', lane: 'acme' }, { actor })).rejects.toThrow(
+  expect(await sender.operations.pause({ channel: 'webhooks', lane }, { actor })).toMatchObject({ lane: ids[1] });
+  await expect(sender.operations.pause({ channel: 'webhooks', lane: 'acme' }, { actor })).rejects.toThrow(
     `must name one receiver, but "acme" can mean "acme (${ids[0]!.slice(-6)})" (${ids[0]}), "${lane}" (${ids[1]})`,
   );
 });
@@ -198,25 +198,25 @@ it.each([
 ])('pauses and resumes a receiver by %s', async (_, spell) => {
   const id = await endpoint('hooli', 204, 'ERP');
   const target = { channel: 'webhooks', lane: spell(id) };
-  const paused = await stage.operations.pause(target, { actor });
+  const paused = await sender.operations.pause(target, { actor });
   expect([paused.lane, paused.receiverName, paused.warning]).toEqual([id, 'hooli: ERP', undefined]);
   await publish('hooli');
-  await stage.tester.drain();
-  expect(await stage.operations.count({ status: 'succeeded' })).toMatchObject({ count: 0 });
-  expect(await stage.operations.resume(target, { actor })).toHaveLength(1);
-  await stage.tester.drain();
-  expect(await stage.operations.count({ status: 'succeeded' })).toMatchObject({ count: 1 });
+  await sender.tester.drain();
+  expect(await sender.operations.count({ status: 'succeeded' })).toMatchObject({ count: 0 });
+  expect(await sender.operations.resume(target, { actor })).toHaveLength(1);
+  await sender.tester.drain();
+  expect(await sender.operations.count({ status: 'succeeded' })).toMatchObject({ count: 1 });
 });
 
 it('doesn’t count a failed test in the metric of failed attempts', async () => {
   const id = await endpoint('hooli', 500);
-  await stage.webhooks.of('hooli').sendTest(id);
-  expect(await stage.tester.drain()).toHaveLength(1);
-  expect(stage.app.get(AttemptTally).of('webhooks')).toMatchObject({ failed: 0 });
+  await sender.webhooks.of('hooli').sendTest(id);
+  expect(await sender.tester.drain()).toHaveLength(1);
+  expect(sender.app.get(AttemptTally).of('webhooks')).toMatchObject({ failed: 0 });
   await endpoint('acme', 410);
   await publish('acme');
-  await stage.tester.drain();
-  expect(stage.app.get(AttemptTally).of('webhooks')).toMatchObject({ failed: 1 });
+  await sender.tester.drain();
+  expect(sender.app.get(AttemptTally).of('webhooks')).toMatchObject({ failed: 1 });
 });
 
 it('finds messages and receivers in npx nest-deliveries, and warns of an unknown receiver', async () => {

@@ -1,9 +1,9 @@
 import { Logger } from '@nestjs/common';
 import { Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
-import { handlerOf, orderPaid, useStage } from '../handlers/support';
+import { handlerOf, orderPaid, useHandlers } from '../handlers/support';
 import { newKeyring, oneEventType } from '../webhooks/support/webhooks-app';
 
-const stage = useStage();
+const fixture = useHandlers();
 /** Just below the limit of payloads, which would refuse it first. */
 const huge = 'x'.repeat(200_000);
 
@@ -49,7 +49,7 @@ function callsOf(target: object, skipped: readonly string[] = []): Calls {
 }
 
 test('errors of operations show only an excerpt of a huge argument', async () => {
-  const { operations, module } = await stage.start([handlerOf(orderPaid, { name: 'charge' })], {
+  const { operations, module } = await fixture.start([handlerOf(orderPaid, { name: 'charge' })], {
     imports: [WebhooksModule.forRoot({ keyring: newKeyring(), eventTypes: oneEventType, http: { testMode: true } })],
   });
   await expect(operations.show(huge)).rejects.toThrow('xxxxx…');
@@ -60,7 +60,7 @@ test('errors of operations show only an excerpt of a huge argument', async () =>
 test('errors about outputs, payloads and options show only an excerpt', async () => {
   const invalid = [{ [huge]: Number.NaN }, { [`${huge}\0`]: 1 }, { [`${huge} `]: { deeper: undefined, list: [1n] } }];
   const messages: string[] = [];
-  const app = await stage.start([
+  const app = await fixture.start([
     handlerOf(orderPaid, { name: 'charge' }, async (_payload, { delivery }) => {
       for (const output of invalid) {
         await app.operations.setOutput(delivery, output).catch((error: Error) => messages.push(error.message));
@@ -68,14 +68,14 @@ test('errors about outputs, payloads and options show only an excerpt', async ()
     }),
   ]);
   await app.recorder.emit(orderPaid({ orderId: '1' }));
-  await stage.ended();
+  await fixture.ended();
   expect(messages.map((message) => message.length < 500 && message.includes('xxxxx…'))).toEqual([true, true, true]);
   const calls: Calls = {
     payload: () => app.recorder.emit({ type: 'order_paid', payload: invalid[0] }),
     type: () => app.recorder.emit({ type: huge, payload: {} }),
-    value: () => stage.start([], { pollInterval: huge as never }),
-    list: () => stage.start([], { pollInterval: Array.from({ length: 50_000 }, () => 1) as never }),
-    name: () => stage.start([], { [huge]: 1 }),
+    value: () => fixture.start([], { pollInterval: huge as never }),
+    list: () => fixture.start([], { pollInterval: Array.from({ length: 50_000 }, () => 1) as never }),
+    name: () => fixture.start([], { [huge]: 1 }),
   };
   expect(await longErrorsOf(calls)).toEqual([]);
 });
@@ -86,7 +86,7 @@ test.each([
   ['health', { health: new Map([['timeout', '1s']]) }],
 ])('a Map as %s causes one warning, and the application starts', async (path, options) => {
   const warn = jest.spyOn(Logger.prototype, 'warn').mockClear();
-  await stage.start([handlerOf(orderPaid, { name: 'charge' })], options as never);
+  await fixture.start([handlerOf(orderPaid, { name: 'charge' })], options as never);
   expect(warn.mock.calls.flat().filter((text) => String(text).includes('Map'))).toEqual([
     `DeliveriesModule: ${path} is a Map, so its entries are ignored. Pass a plain object, such as Object.fromEntries(map).`,
   ]);

@@ -6,11 +6,11 @@ import { rabbitMq } from 'nest-deliveries/brokers';
 import { lowestPeerVersions } from '../../libs/options/src/versions';
 import packageJson from '../../package.json';
 import { lowest } from '../package/consumer/support/combinations';
-import { useStage } from '../handlers/support';
-import { startTestReceiver } from '../webhooks/support/receiver';
+import { useHandlers } from '../handlers/support';
+import { startTestReceiver } from '../support/receiver';
 import { newKeyring, oneEventType } from '../webhooks/support/webhooks-app';
 
-const stage = useStage();
+const fixture = useHandlers();
 
 const notFound = (message: string, more: object = {}): Error =>
   Object.assign(new Error(message), { code: 'MODULE_NOT_FOUND', ...more });
@@ -46,7 +46,7 @@ afterEach(() => {
 
 describe('an optional peer', () => {
   const registryAfterStart = async (metrics?: DeliveriesOptions['metrics']): Promise<unknown> => {
-    const { module } = await stage.start([], { metrics });
+    const { module } = await fixture.start([], { metrics });
     return module.get(DeliveriesMetrics).registry;
   };
 
@@ -102,13 +102,13 @@ describe('undici 6', () => {
   afterEach(() => replaced.restore());
 
   test('only causes a warning in a process that does not send', async () => {
-    await stage.start([], { imports: webhooks({ eventTypes: oneEventType }), workers: 0 });
-    await stage.start([], { imports: webhooks({}) });
+    await fixture.start([], { imports: webhooks({ eventTypes: oneEventType }), workers: 0 });
+    await fixture.start([], { imports: webhooks({}) });
     expect(warnings).toContainEqual(expect.stringMatching(problem));
   });
 
   test('stops the start of a process that sends to endpoints', async () => {
-    await expect(stage.start([], { imports: webhooks({ eventTypes: oneEventType }) })).rejects.toThrow(problem);
+    await expect(fixture.start([], { imports: webhooks({ eventTypes: oneEventType }) })).rejects.toThrow(problem);
   });
 
   test('makes a request throw', async () => {

@@ -2,15 +2,15 @@ import type { Delivery } from 'nest-deliveries';
 import { readers } from '../email/support/harness';
 import { startRelay, type TestRelay } from '../email/support/relay';
 import { commandsOn } from '../handlers/schedules/command';
-import { useStage } from '../handlers/support';
+import { useHandlers } from '../handlers/support';
 import { type Order, start } from './support/emails.hosted';
 import { useRelease } from './support/release-process';
 
 type Role = 'sends' | 'records';
 
-const stage = useStage();
+const fixture = useHandlers();
 const startInOld = useRelease('1.3.0');
-const command = commandsOn(stage);
+const command = commandsOn(fixture);
 const channel = 'email.handlers';
 const by = { actor: 'ada' };
 let relay: TestRelay;
@@ -18,21 +18,21 @@ let accepted: string[];
 
 beforeEach(async () => {
   accepted = [];
-  relay = stage.keep(await startRelay({ onMessage: (recipients) => void accepted.push(...recipients) }));
+  relay = fixture.keep(await startRelay({ onMessage: (recipients) => void accepted.push(...recipients) }));
 });
 
-afterEach(() => stage.database.truncate('deliveries.delivery_pauses'));
+afterEach(() => fixture.database.truncate('deliveries.delivery_pauses'));
 
-const argumentsFor = (role: Role): string[] => [stage.database.url, String(relay.port), role];
+const argumentsFor = (role: Role): string[] => [fixture.database.url, String(relay.port), role];
 
 async function startOld(role: Role) {
   const { ask, stop } = await startInOld('emails.hosted.ts', argumentsFor(role));
-  return stage.keep({ answer: (order: Order) => ask<Delivery[]>(order), close: stop });
+  return fixture.keep({ answer: (order: Order) => ask<Delivery[]>(order), close: stop });
 }
 
 async function startNew(role: Role) {
   const { answer, stop } = await start(['today', ...argumentsFor(role)]);
-  return stage.keep({ answer, close: stop });
+  return fixture.keep({ answer, close: stop });
 }
 
 describe.each([
@@ -52,7 +52,7 @@ describe.each([
     await other!.answer({ status: [updates[3]!] });
 
     await startWorker('sends');
-    expect(await stage.ended()).toMatchObject(Array(85).fill({ status: 'succeeded', attempts: 1 }));
+    expect(await fixture.ended()).toMatchObject(Array(85).fill({ status: 'succeeded', attempts: 1 }));
     expect(new Set(accepted).size).toBe(85);
     expect(accepted.indexOf('ada@example.com')).toBeLessThanOrEqual(2 * 20);
     expect(accepted.filter((to) => updates.includes(to))).toEqual(updates);
@@ -64,14 +64,14 @@ it('gives handlers the same delivery as 1.3.0 does, whichever release has record
   const anyIds = { id: expect.any(String), eventId: expect.any(String), createdAt: expect.any(String) };
   const old = await startOld('sends');
   await old.answer(order);
-  await stage.ended();
+  await fixture.ended();
   const expected = (await old.answer({})).map((delivery) => ({ ...delivery, ...anyIds }));
   expect(expected).toMatchObject(Array(2).fill({ lane: null, tenant: null }));
 
   await (await startOld('records')).answer(order);
   const today = await startNew('sends');
   await today.answer(order);
-  await stage.ended();
+  await fixture.ended();
   const seen = await today.answer({});
   expect(seen).toHaveLength(4);
   for (const delivery of seen) {
@@ -80,7 +80,7 @@ it('gives handlers the same delivery as 1.3.0 does, whichever release has record
 });
 
 it('warns that a pause by name misses emails, until 1.3.0 has stopped and its emails have ended', async () => {
-  const { operations } = await stage.start([], { run: [] });
+  const { operations } = await fixture.start([], { run: [] });
   const warningOfPause = async (): Promise<string | undefined> => {
     const { warning } = await operations.pause({ channel, lane: 'newsletter' }, by);
     await operations.resume({ channel, lane: 'newsletter' }, by);
@@ -96,12 +96,12 @@ it('warns that a pause by name misses emails, until 1.3.0 has stopped and its em
   expect(await warningOfPause()).toContain('misses the pending emails of newsletter');
 
   await operations.resume({ channel }, by);
-  await stage.ended();
+  await fixture.ended();
   expect(await warningOfPause()).toBeUndefined();
 });
 
 it('does not claim that a handler is paused while only 1.3.0 runs it', async () => {
-  const { operations } = await stage.start([], { run: [] });
+  const { operations } = await fixture.start([], { run: [] });
   await startOld('sends');
   expect(await command('pause', 'reset')).toMatchObject({
     code: 2,
@@ -113,14 +113,14 @@ it('does not claim that a handler is paused while only 1.3.0 runs it', async () 
   const paused = (await operations.handlers()).filter(({ label }) => label === 'Paused');
   expect(paused).toMatchObject([{ name: 'digest' }]);
   expect((await operations.runNow('digest', by)).warning).toBeUndefined();
-  expect(await stage.ended()).toMatchObject([{ status: 'succeeded' }]);
+  expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
 });
 
 describe('beside an older process that started first and only records', () => {
   const startInOlder = useRelease('1.2.0');
 
   it('warns that a pause by name misses its emails, while it lives', async () => {
-    const { operations } = await stage.start([], { run: [] });
+    const { operations } = await fixture.start([], { run: [] });
     const older = await startInOlder('emails.hosted.ts', argumentsFor('records'));
     await startNew('sends');
     const pause = () => operations.pause({ channel, lane: 'reset' }, by);

@@ -3,7 +3,7 @@ import { range } from '../queue/turns/support/holds';
 import { createTestDatabase } from '../support/test-database';
 import { until } from '../support/until';
 import { acme, bodiesAt, hmac } from '../webhooks/formats/support';
-import { Stage } from '../webhooks/support/stage';
+import { SenderApp } from '../webhooks/support/sender-app';
 import { channels, storageKeys } from './support/endpoints.hosted';
 import { useRelease } from './support/release-process';
 
@@ -14,7 +14,7 @@ const secret = 'a secret as text';
 it('beside 1.3.0 and after a rollback to it, an endpoint with a format gets no wrong request, and recover sends the rest', async () => {
   const database = await createTestDatabase();
   const startNew = () =>
-    Stage.start(database.url, {
+    SenderApp.start(database.url, {
       workers: true,
       deliveries: { channels },
       webhooks: {
@@ -26,13 +26,13 @@ it('beside 1.3.0 and after a rollback to it, an endpoint with a format gets no w
     (await database.query(`SELECT FROM deliveries.deliveries WHERE ${where}`)).length;
   const nothingWaits = () => until('nothing waits', async () => (await count("status = 'pending'")) === 0, 60_000);
   // It only keeps the receivers, which outlive the other applications.
-  const customers = await Stage.start(database.url, { webhooks: { keyring: WebhookKeyring.from(storageKeys) } });
+  const customers = await SenderApp.start(database.url, { webhooks: { keyring: WebhookKeyring.from(storageKeys) } });
   const [signed, shaped, standard] = [
     await customers.receiver(),
     await customers.receiver(),
     await customers.receiver(),
   ];
-  let current: Stage | undefined = await startNew();
+  let current: SenderApp | undefined = await startNew();
   const own = current.webhooks.of('a');
   const ids = [
     await own.create({ url: signed.url, format: 'acme', secret, metadata: { shop: 'a' } }),

@@ -3,10 +3,11 @@ import { deliveryEvent, DeliveryOperations } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { signStandard, StandardPrivateKey, StandardPublicKey, WebhookVerifier } from 'nest-deliveries/webhooks';
 import { Gauge, Registry } from 'prom-client';
-import { handlerOf, orderPaid, orders, record, useStage } from '../handlers/support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../handlers/support';
+import { record } from '../support/fixture';
 import { until } from '../support/until';
 
-const stage = useStage();
+const fixture = useHandlers();
 
 describe('an application keeps its own metric with a name that was free', () => {
   /** Registers the metric in a startup hook. */
@@ -30,7 +31,7 @@ describe('an application keeps its own metric with a name that was free', () => 
     ['deliveries_queue_info', 'onApplicationBootstrap'],
   ])('%s, registered in %s', async (name, hook) => {
     const { Monitoring, metrics, isKept } = ownMetric(name, hook);
-    await stage.start([handlerOf(orderPaid, { name: 'crm' }), Monitoring], { metrics });
+    await fixture.start([handlerOf(orderPaid, { name: 'crm' }), Monitoring], { metrics });
     expect(isKept()).toBe(true);
     expect(metrics.registry.getSingleMetric('deliveries_handler_pending')).toBeDefined();
   });
@@ -44,7 +45,7 @@ describe('an application keeps its own metric with a name that was free', () => 
     }
     const { Monitoring, metrics, isKept } = ownMetric('deliveries_handler_attempts_total', 'onModuleInit');
     const imports = [MailerModule.forRoot({ transport: { jsonTransport: true } }), EmailModule.forRoot({})];
-    await stage.start([Receipts, Monitoring], { metrics, imports });
+    await fixture.start([Receipts, Monitoring], { metrics, imports });
     expect(isKept()).toBe(true);
   });
 });
@@ -53,7 +54,7 @@ it('handlers() lists those without trouble by name, whichever of them has work',
   const idle = handlerOf(deliveryEvent('order_archived'), { name: 'archive' });
   let release!: () => void;
   const busy = handlerOf(orderPaid, { name: 'video' }, () => new Promise<void>((resolve) => (release = resolve)));
-  const app = await stage.start([idle, busy]);
+  const app = await fixture.start([idle, busy]);
   await record(app, ...orders(1));
   await until('it runs', () => release !== undefined);
   const listed = await app.module.get(DeliveryOperations).handlers().finally(release);

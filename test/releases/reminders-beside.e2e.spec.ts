@@ -9,15 +9,16 @@ import {
   reminderSet,
 } from '../handlers/subscriptions/reminders';
 import { subscribe, useApplications } from '../handlers/subscriptions/support';
-import { handlerOf, record } from '../handlers/support';
+import { handlerOf } from '../handlers/support';
 import { releaseProcess } from './support/release-process';
+import { record } from '../support/fixture';
 
-const stage = useApplications();
+const fixture = useApplications();
 
 it('takes over the backlog of a subscribed worker of 1.1.0, and then shares its reminders', async () => {
-  await stage.database.query('DROP SCHEMA deliveries CASCADE');
-  const old = releaseProcess('1.1.0', 'reminders.child.ts', [stage.database.url]);
-  stage.afterwards(old.stop);
+  await fixture.database.query('DROP SCHEMA deliveries CASCADE');
+  const old = releaseProcess('1.1.0', 'reminders.child.ts', [fixture.database.url]);
+  fixture.onCleanup(old.stop);
   await old.started();
   await old.ask([remind('kept'), remind('off'), reminderMoved({ id: 'passed over', at: 0 }), callOff('set again')]);
   await old.ask([callOff('passed over'), reminderMoved({ id: 'set again', at: 0 })]);
@@ -28,10 +29,10 @@ it('takes over the backlog of a subscribed worker of 1.1.0, and then shares its 
   const reminders = handlerOf<Reminder>([reminderSet, reminderMoved], reminderOptions, ({ id, at }) => {
     if (at !== null) sent.push(id);
   });
-  const worker = await stage.start('worker', [reminders], { ...subscribe, workers: 0, migrate: true });
+  const worker = await fixture.start('worker', [reminders], { ...subscribe, workers: 0, migrate: true });
   const drain = () => worker.module.get(DeliveryDrainer).drain();
   await old.ask([callOff('off after the upgrade')]);
-  await stage.advance('2h');
+  await fixture.advance('2h');
   await drain();
   expect(sent.splice(0).toSorted()).toEqual(['kept', 'set again']);
 
@@ -43,8 +44,8 @@ it('takes over the backlog of a subscribed worker of 1.1.0, and then shares its 
   await old.ask('drain');
   await old.ask(ids.slice(10, 20).map(callOff));
   await drain();
-  await stage.advance('2h');
+  await fixture.advance('2h');
   const [sentByOld] = await Promise.all([old.ask<string[]>('drain'), drain()]);
   expect([...sentByOld, ...sent].toSorted()).toEqual(ids.slice(20));
-  expect(await stage.rows(`status <> 'succeeded' AND payload->>'id' NOT LIKE 'later-%'`)).toEqual([]);
+  expect(await fixture.rows(`status <> 'succeeded' AND payload->>'id' NOT LIKE 'later-%'`)).toEqual([]);
 });

@@ -4,7 +4,7 @@ import { createTestCa } from '../support/certificates';
 import { createTestDatabase } from '../support/test-database';
 import { until } from '../support/until';
 import { type PublisherProcess, startPublisher } from '../webhooks/support/publisher-process';
-import { startTestReceiver } from '../webhooks/support/receiver';
+import { startTestReceiver } from '../support/receiver';
 import { oneEventType, startWebhooksApp, type WebhooksApp } from '../webhooks/support/webhooks-app';
 import { spawnRelease } from './support/checkout';
 

@@ -1,6 +1,6 @@
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import { startTestReceiver, type TestReceiver } from '../webhooks/support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { useRelease } from './support/release-process';
 import { type Order, start } from './support/woken.hosted';
 

@@ -25,7 +25,7 @@ import { createTestCa, type TestCertificate } from '../support/certificates';
 import { compileDeliveriesApp } from '../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import { startTestReceiver, type TestReceiver } from '../webhooks/support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newStorageKey, startWebhooksApp, type WebhooksApp } from '../webhooks/support/webhooks-app';
 
 const eventTypes = { 'shop.sale': eventType<unknown>({ description: 'A sale', example: {} }) };

@@ -1,24 +1,24 @@
 import { DataSource } from 'typeorm';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
-import { type Customer, idsAt, type Stage } from '../webhooks/support/stage';
+import { type Customer, idsAt, type SenderApp } from '../webhooks/support/sender-app';
 import { verified } from './support/journeys';
 import { open, type Seen, startWithPortal } from './support/visitor';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 
 beforeAll(async () => {
   database = await createTestDatabase();
-  stage = await startWithPortal(database.url);
+  sender = await startWithPortal(database.url);
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
-const pageOf = (customer: Customer, rest = '') => open(stage, customer, `endpoints/${customer.id}${rest}`);
+const pageOf = (customer: Customer, rest = '') => open(sender, customer, `endpoints/${customer.id}${rest}`);
 
 /** Reloads as the browser would. */
 const settled = (page: Seen): Promise<Seen> =>
@@ -30,9 +30,9 @@ const settled = (page: Seen): Promise<Seen> =>
 describe('after an outage', () => {
   /** Messages that failed once and wait for an hour. */
   async function missing(count: number): Promise<Customer> {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     customer.receiver.answer(() => 500);
-    await stage.publish(customer.tenant, 'order.paid', count);
+    await sender.publish(customer.tenant, 'order.paid', count);
     await until('it is failing', async () => (await customer.own.endpoint(customer.id)).condition.label === 'failing');
     // The queue may hold back the rest.
     await database.query(
@@ -88,17 +88,17 @@ describe('a double click', () => {
     Promise.all([page.press(label, fields), page.press(label, fields)]);
 
   it('adds one endpoint, and shows its secret', async () => {
-    const receiver = await stage.receiver();
-    const form = await open(stage, { tenant: 'twice' }, 'endpoints/new');
+    const receiver = await sender.receiver();
+    const form = await open(sender, { tenant: 'twice' }, 'endpoints/new');
     const [first, second] = await twice(form, 'Add endpoint', { url: receiver.url, which: 'all' });
     expect(second.value('secret')).toBe(first.value('secret'));
-    expect((await stage.webhooks.of('twice').endpoints()).items).toHaveLength(1);
+    expect((await sender.webhooks.of('twice').endpoints()).items).toHaveLength(1);
     await (await second.follow('Continue')).press('Send test');
     expect(verified(second.value('secret'), await until('it arrived', () => receiver.arrivals[0]))).toBeDefined();
   });
 
   it('rotates once, and shows the secret', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const [first, second] = await twice(await pageOf(customer, '/rotate'), 'Rotate secret');
     expect(second.value('secret')).toBe(first.value('secret'));
     await customer.publish();
@@ -108,10 +108,10 @@ describe('a double click', () => {
   });
 
   it('resends the failed messages of a time span once', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const { own, id, tenant, receiver } = customer;
     await own.disable(id);
-    const ids = await stage.publish(tenant, 'order.paid', 3);
+    const ids = await sender.publish(tenant, 'order.paid', 3);
     await until('they have failed', async () => (await own.endpoint(id)).condition.failed === 3);
     const enabled = await (await pageOf(customer)).press('Enable');
     expect(enabled.text).toContain('3 messages have failed.');
@@ -123,12 +123,12 @@ describe('a double click', () => {
   });
 
   it('tests once, resends once, and removes without an error', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const [test, sameTest] = await twice(await pageOf(customer), 'Send test');
     expect(sameTest.url).toBe(test.url);
     const id = await customer.publish();
     await until('it was accepted', async () => (await customer.stateOf(id)).state === 'accepted');
-    const page = await open(stage, customer, `messages/${id}`);
+    const page = await open(sender, customer, `messages/${id}`);
     await twice(page, 'Resend');
     expect((await settled(await page.press('Resend'))).rows('Attempts')).toHaveLength(2);
     expect(customer.receiver.arrivals).toHaveLength(3);
@@ -146,7 +146,7 @@ describe('a leaked secret', () => {
   }
 
   it('ends with a rotation, if the customer asks for it', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     await (await pageOf(customer, '/rotate')).press('Rotate secret');
     const shown = await (await pageOf(customer, '/rotate')).press('Rotate secret', { old: 'end' });
     expect(shown.text).toContain('The earlier secrets have ended.');
@@ -155,7 +155,7 @@ describe('a leaked secret', () => {
   });
 
   it('can be ended after a rotation, which leaves the current one', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const shown = await (await pageOf(customer, '/rotate')).press('Rotate secret');
     expect((await pageOf(customer, '/rotate?revoked')).text).not.toContain('only with the current secret');
     const ended = await (await pageOf(customer, '/rotate')).press('End earlier secrets now');
@@ -167,15 +167,15 @@ describe('a leaked secret', () => {
 
 describe('an endpoint in order', () => {
   async function blocked() {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const { tenant, receiver } = customer;
     const fields = { url: receiver.url, which: 'all', ordered: 'on' };
     expect((await (await pageOf(customer, '/edit')).press('Save', fields)).text).toContain('All events · In order');
     receiver.answer(() => 500);
     const message = { tenant, type: 'order.paid', subject: 'ord_1', data: {} };
-    const published = await stage.app
+    const published = await sender.app
       .get(DataSource)
-      .transaction((tx) => stage.webhooks.publish(tx, [message, message, message]));
+      .transaction((tx) => sender.webhooks.publish(tx, [message, message, message]));
     const page = await until('the first one blocks', async () => {
       const now = await pageOf(customer);
       return now.text.includes('Messages that block others') && now;
@@ -190,10 +190,10 @@ describe('an endpoint in order', () => {
     expect(page.rows('Messages that block others')).toEqual([
       'order.paid Waiting 2 messages about ord_1 wait for this one. Resend Skip',
     ]);
-    const behind = await open(stage, { tenant }, `messages/${ids[2]}`);
+    const behind = await open(sender, { tenant }, `messages/${ids[2]}`);
     expect(behind.text).toContain(`It waits for an earlier message about the same subject: ${ids[0]}`);
     expect(behind.text).not.toMatch(/Resend|Send now|Skip/);
-    expect((await open(stage, { tenant }, 'messages?state=blocking')).rows('Messages')).toHaveLength(1);
+    expect((await open(sender, { tenant }, 'messages?state=blocking')).rows('Messages')).toHaveLength(1);
     await page.press('Resend');
     await until('all have arrived', () => receiver.arrivals.length === 3);
     expect(idsAt(receiver)).toEqual(ids);
@@ -207,7 +207,7 @@ describe('an endpoint in order', () => {
   });
 
   it('has the box checked, and ends without it', async () => {
-    const customer = await stage.customer({ ordered: true });
+    const customer = await sender.customer({ ordered: true });
     const form = await pageOf(customer, '/edit');
     expect(form.html).toMatch(/name="ordered" value="on" checked/);
     await form.press('Save', { url: customer.receiver.url, which: 'all' });

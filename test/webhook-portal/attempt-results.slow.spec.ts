@@ -4,22 +4,22 @@ import { LaneControl } from '../../libs/queue/src';
 import { createTestCa, type TestCa } from '../support/certificates';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
-import { startTestReceiver } from '../webhooks/support/receiver';
-import type { Customer, Stage } from '../webhooks/support/stage';
+import { startTestReceiver } from '../support/receiver';
+import type { Customer, SenderApp } from '../webhooks/support/sender-app';
 import { answering, noNames, open, startWithPortal } from './support/visitor';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 let ca: TestCa;
 
 beforeAll(async () => {
   [database, ca] = await Promise.all([createTestDatabase(), createTestCa()]);
   const http = { testMode: { ca: ca.certificate }, resolver: noNames };
-  stage = await startWithPortal(database.url, { webhooks: { http } });
+  sender = await startWithPortal(database.url, { webhooks: { http } });
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
@@ -27,7 +27,7 @@ const attempted = ({ own, id }: Customer, count: number) =>
   until('the attempts are logged', async () => (await own.attempts(id)).items.length === count);
 
 it('never shows what an attempt threw, which goes when the customer is forgotten', async () => {
-  const customer = await stage.customer();
+  const customer = await sender.customer();
   customer.receiver.answer(() => 500);
   const id = await customer.publish();
   await attempted(customer, 1);
@@ -35,15 +35,15 @@ it('never shows what an attempt threw, which goes when the customer is forgotten
                     FROM deliveries.deliveries d WHERE d.id = a.delivery_id AND d.tenant = $1 RETURNING 1`;
   await until('the attempt has its row', async () => (await database.query(update, [customer.tenant])).length);
   for (const path of ['endpoints', `endpoints/${customer.id}`, 'messages', `messages/${id}`, 'messages.csv']) {
-    const { status, html } = await open(stage, customer, path);
+    const { status, html } = await open(sender, customer, path);
     expect([status, html.includes('sk_live_1')]).toEqual([200, false]);
   }
-  await stage.app.get(Webhooks).forget(customer.tenant);
+  await sender.app.get(Webhooks).forget(customer.tenant);
   expect(await database.query('SELECT FROM deliveries.delivery_attempts WHERE details IS NOT NULL')).toEqual([]);
 });
 
 it('attempts a resent message once, even if that attempt fails before the call returns', async () => {
-  const customer = await stage.customer();
+  const customer = await sender.customer();
   const message = await customer.publish();
   const rows = (where: string) =>
     database.query(`SELECT attempts FROM deliveries.deliveries WHERE tenant = $1 AND ${where}`, [customer.tenant]);
@@ -62,42 +62,42 @@ it('attempts a resent message once, even if that attempt fails before the call r
 
 describe('the label of an endpoint', () => {
   it('is "Nothing sent yet" until a request was made', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     for (const path of ['endpoints', `endpoints/${customer.id}`]) {
-      const { text } = await open(stage, customer, path);
+      const { text } = await open(sender, customer, path);
       expect(text).toContain('Nothing sent yet');
       expect(text).not.toContain('Working');
     }
     await customer.publish();
     await attempted(customer, 1);
-    expect((await open(stage, customer, 'endpoints')).rows('Endpoints')[0]).toMatch(
+    expect((await open(sender, customer, 'endpoints')).rows('Endpoints')[0]).toMatch(
       /Working All events 100% 1 accepted/,
     );
   });
 
   it('names the event type that is rejected, and the status', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     customer.receiver.answer(({ body }) => (body.includes('order.refunded') ? 400 : 204));
     for (const [at, type] of ['order.refunded', 'order.refunded', 'order.paid'].entries()) {
       await customer.publish(type);
       await attempted(customer, at + 1);
     }
-    const list = await open(stage, customer, 'endpoints');
+    const list = await open(sender, customer, 'endpoints');
     expect(list.rows('Endpoints')[0]).toMatch(/Rejects some events Answers 400 to order\.refunded .*33\.3%/);
-    const { text } = await open(stage, customer, `endpoints/${customer.id}`);
+    const { text } = await open(sender, customer, `endpoints/${customer.id}`);
     expect(text).toContain('It answers 400 to order.refunded: 2 messages since');
     expect(text).not.toContain('Working');
   });
 
   it('tells endpoints on one host apart', async () => {
-    const { tenant, own, receiver } = await stage.customer();
+    const { tenant, own, receiver } = await sender.customer();
     const at = (path: string) => receiver.url.replace('/hooks', path);
     await own.create({ url: at('/billing') });
     await own.create({ url: at('/eu'), description: 'Shop' });
     await own.create({ url: at('/us'), description: 'Shop' });
     for (const region of ['a', 'b']) await own.create({ url: at(`/in?region=${region}`) });
-    await stage.publish(tenant, 'order.paid', 1);
-    const [row] = (await open(stage, { tenant }, 'messages')).rows('Messages');
+    await sender.publish(tenant, 'order.paid', 1);
+    const [row] = (await open(sender, { tenant }, 'messages')).rows('Messages');
     const names = row!.replaceAll(new URL(receiver.url).host, 'host').split(/ (?:Accepted|Waiting) /);
     expect(names.slice(1, 5)).toEqual(['host/hooks', 'host/billing', 'Shop (host/eu)', 'Shop (host/us)']);
     expect(new Set(row!.match(/\/in \(…\w{6}\)/g)).size).toBe(2);
@@ -107,12 +107,12 @@ describe('the label of an endpoint', () => {
 describe('a failed attempt', () => {
   /** Its row on the page of the message, which the page of the endpoint repeats. */
   async function rowAt(url: string): Promise<string> {
-    const customer = await stage.customer({ url, headers: { 'X-Api-Key': 'very-secret' } });
+    const customer = await sender.customer({ url, headers: { 'X-Api-Key': 'very-secret' } });
     const message = await customer.publish();
     await attempted(customer, 1);
-    const [row] = (await open(stage, customer, `messages/${message}`)).rows('Attempts');
+    const [row] = (await open(sender, customer, `messages/${message}`)).rows('Attempts');
     const details = row!.replace(/^.*?[AP]M /, '');
-    const endpoint = await open(stage, customer, `endpoints/${customer.id}`);
+    const endpoint = await open(sender, customer, `endpoints/${customer.id}`);
     expect(endpoint.rows('Attempts')[0]).toContain(details);
     expect(endpoint.html).not.toMatch(/very-secret|<img|\u202e|href="https:/);
     return details;
@@ -129,7 +129,7 @@ describe('a failed attempt', () => {
   });
 
   it('shows the target of a redirect', async () => {
-    const receiver = await stage.receiver();
+    const receiver = await sender.receiver();
     receiver.answer(() => ({ status: 301, headers: { location: 'https://www.example.com/in' } }));
     expect(await rowAt(receiver.url)).toMatch(
       /^Answered 301 Redirects are not followed\..* Redirects to https:\/\/www\.example\.com\/in/,
@@ -140,7 +140,7 @@ describe('a failed attempt', () => {
     const past = { notBefore: new Date(Date.now() - 120_000), notAfter: new Date(Date.now() - 60_000) };
     const expired = await startTestReceiver(await ca.issue({ hosts: ['127.0.0.1'], ...past }));
     expect(await rowAt(expired.url).finally(() => expired.close())).toMatch(/^Certificate has expired Renew the/);
-    const plain = await stage.receiver();
+    const plain = await sender.receiver();
     expect(await rowAt(plain.url.replace('http', 'https'))).toMatch(/^The server doesn’t use HTTPS .*Turn on TLS/);
   });
 
@@ -153,7 +153,7 @@ describe('a failed attempt', () => {
 
 describe('the page of an endpoint', () => {
   it('has its actions above the attempts, which are in order of time, and labelled charts', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const old = await customer.publish('order.refunded');
     await attempted(customer, 1);
     await customer.publish('order.paid');
@@ -161,7 +161,7 @@ describe('the page of an endpoint', () => {
     customer.receiver.answer(() => 500);
     await customer.own.resend(old, customer.id);
     await attempted(customer, 3);
-    const page = await open(stage, customer, `endpoints/${customer.id}?period=1H`);
+    const page = await open(sender, customer, `endpoints/${customer.id}?period=1H`);
     const order = page.rows('Attempts').map((row) => row.split(' ', 3).join(' '));
     expect(order).toEqual(['order.refunded Answered 500', 'order.paid Answered 204', 'order.refunded Answered 204']);
     expect(page.text).toMatch(/Send test Edit ?Rotate secret Disable .*Success rate 66\.6% of 3 attempts .*Attempts/);
@@ -169,10 +169,10 @@ describe('the page of an endpoint', () => {
   });
 
   it('reloads itself until a test has its result', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const { passed, open: answer } = gate();
     customer.receiver.answer(() => passed.then(() => 404));
-    const waiting = await (await open(stage, customer, `endpoints/${customer.id}`)).press('Send test');
+    const waiting = await (await open(sender, customer, `endpoints/${customer.id}`)).press('Send test');
     expect([waiting.reloads, waiting.text]).toEqual([true, expect.stringContaining('The test is on its way.')]);
     answer();
     await attempted(customer, 1);
@@ -182,10 +182,10 @@ describe('the page of an endpoint', () => {
   });
 
   it('reports no action that the address only claims', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const query = `resent=30&sent=msg_${'0'.repeat(32)}`;
-    const page = await open(stage, customer, `endpoints/${customer.id}?${query}`);
-    expect(page.text).toBe((await open(stage, customer, `endpoints/${customer.id}`)).text);
+    const page = await open(sender, customer, `endpoints/${customer.id}?${query}`);
+    expect(page.text).toBe((await open(sender, customer, `endpoints/${customer.id}`)).text);
   });
 });
 
@@ -194,20 +194,20 @@ describe('the search', () => {
   let id: string;
 
   beforeAll(async () => {
-    customer = await stage.customer({ description: 'Shop' });
-    const failing = await stage.receiver();
+    customer = await sender.customer({ description: 'Shop' });
+    const failing = await sender.receiver();
     failing.answer(() => 500);
     await customer.own.create({ url: failing.url, description: 'Books', eventTypes: ['order.refunded'] });
     const order = { tenant: customer.tenant, type: 'order.refunded', subject: '=ord 1&2', key: 'refund/7', data: {} };
-    id = (await stage.app.get(DataSource).transaction((tx) => stage.webhooks.publish(tx, order))).id!;
-    await stage.publish(customer.tenant, 'order.paid', 60);
+    id = (await sender.app.get(DataSource).transaction((tx) => sender.webhooks.publish(tx, order))).id!;
+    await sender.publish(customer.tenant, 'order.paid', 60);
     await until('it was attempted', async () =>
       (await customer.own.message(id)).endpoints.every(({ attempts }) => attempts.length > 0),
     );
   });
 
   const search = (text: string, tenant = customer.tenant) =>
-    open(stage, { tenant }, `messages?search=${encodeURIComponent(text)}`);
+    open(sender, { tenant }, `messages?search=${encodeURIComponent(text)}`);
 
   it('finds a message by subject, key, id and type, with its state at each endpoint', async () => {
     for (const text of ['=ord 1&2', ' refund/7 ', id, `"${id.slice(4).toUpperCase()}"`, 'Order.Refunded']) {
@@ -226,7 +226,7 @@ describe('the search', () => {
   });
 
   it('exports all pages of what it found as CSV, also for visitors who may only look', async () => {
-    const all = await open(stage, { tenant: customer.tenant, rights: 'look' }, 'messages?type=order.paid');
+    const all = await open(sender, { tenant: customer.tenant, rights: 'look' }, 'messages?type=order.paid');
     expect(all.rows('Messages')).toHaveLength(50);
     const file = await all.follow('Export CSV');
     expect(Object.fromEntries(file.headers)).toMatchObject({

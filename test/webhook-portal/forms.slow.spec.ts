@@ -1,19 +1,19 @@
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
-import type { Stage } from '../webhooks/support/stage';
+import type { SenderApp } from '../webhooks/support/sender-app';
 import { noNames, open, startWithPortal } from './support/visitor';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 let tenants = 0;
 
 beforeAll(async () => {
   database = await createTestDatabase();
   // The rules of production. No name resolves, so nothing can be sent.
-  stage = await startWithPortal(database.url, { webhooks: { http: { resolver: noNames } } });
+  sender = await startWithPortal(database.url, { webhooks: { http: { resolver: noNames } } });
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
@@ -21,9 +21,9 @@ const url = 'https://hooks.example.com/in';
 
 async function add(fields: Record<string, string>) {
   const tenant = `form-${(tenants += 1)}`;
-  const form = await open(stage, { tenant }, 'endpoints/new');
+  const form = await open(sender, { tenant }, 'endpoints/new');
   const page = await form.press('Add endpoint', { url, which: 'all', ...fields });
-  return { page, endpoint: (await stage.webhooks.of(tenant).endpoints()).items[0] };
+  return { page, endpoint: (await sender.webhooks.of(tenant).endpoints()).items[0] };
 }
 
 describe('the form of an endpoint', () => {
@@ -66,11 +66,11 @@ describe('addresses and filters', () => {
   const tenant = 'filters';
   let id: string;
   let message: string;
-  const visit = (path: string) => open(stage, { tenant, timeZone: 'Europe/Berlin' }, path);
+  const visit = (path: string) => open(sender, { tenant, timeZone: 'Europe/Berlin' }, path);
 
   beforeAll(async () => {
-    id = (await stage.webhooks.of(tenant).create({ url })).endpoint.id;
-    [message] = (await stage.publish(tenant, 'order.paid', 1)) as [string];
+    id = (await sender.webhooks.of(tenant).create({ url })).endpoint.id;
+    [message] = (await sender.publish(tenant, 'order.paid', 1)) as [string];
   });
 
   it('take ids in any spelling', async () => {
@@ -176,13 +176,13 @@ describe('addresses and filters', () => {
     for (const [at, value] of ['\0', '\u202e\r\n', '__proto__', '1e999', 'x'.repeat(5_000)].entries()) {
       // Each tenant has a limit of changes per minute.
       const own = { tenant: `garbage-${at}` };
-      const { endpoint } = await stage.webhooks.of(own.tenant).create({ url });
-      const [sent] = await stage.publish(own.tenant, 'order.paid', 1);
+      const { endpoint } = await sender.webhooks.of(own.tenant).create({ url });
+      const [sent] = await sender.publish(own.tenant, 'order.paid', 1);
       for (const [route, names] of Object.entries(forms)) {
         const path = route.replace(':id', endpoint.id).replace(':message', sent!);
         for (const name of names) {
           const body = new URLSearchParams({ url, which: 'all', [name]: value });
-          if ((await open(stage, own, path, { method: 'POST', body })).status >= 500) {
+          if ((await open(sender, own, path, { method: 'POST', body })).status >= 500) {
             broken.push(`${route} ${name} ${at}`);
           }
         }

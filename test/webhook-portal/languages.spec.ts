@@ -1,12 +1,12 @@
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import type { Stage } from '../webhooks/support/stage';
+import type { SenderApp } from '../webhooks/support/sender-app';
 import { arabic } from './support/arabic';
 import { german } from './support/german';
 import { open, startWithPortal } from './support/visitor';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 
 const texts = {
   de: german,
@@ -22,11 +22,11 @@ const texts = {
 
 beforeAll(async () => {
   database = await createTestDatabase();
-  stage = await startWithPortal(database.url, { portal: { texts } });
+  sender = await startWithPortal(database.url, { portal: { texts } });
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
@@ -48,21 +48,21 @@ it.each([
   ['ar;q=0, zh;q=0.2, de-AT;q=0.9', 'de-AT', 'ltr', 'Endpunkte'],
   ['*, en-abcd-abcd, constructor', 'en', 'ltr', 'Endpoints'],
 ])('a browser that accepts %s gets %s, %s', async (accepted, ...expected) => {
-  const { html } = await open(stage, { tenant: 't' }, 'endpoints', { headers: { 'accept-language': accepted } });
+  const { html } = await open(sender, { tenant: 't' }, 'endpoints', { headers: { 'accept-language': accepted } });
   expect(rootOf(html)).toEqual(expected);
 });
 
 it('takes missing regional texts from the language, and then from English', async () => {
-  const { html } = await open(stage, { tenant: 't', locale: 'pt_BR' }, 'endpoints');
+  const { html } = await open(sender, { tenant: 't', locale: 'pt_BR' }, 'endpoints');
   expect(html).toMatch(/Pontos de extremidade<.*Mensagens<.*Events</s);
 });
 
 it('counts in English in the texts that a translation lacks, and isolates them on right-to-left pages', async () => {
-  const { tenant, id, own, receiver, publish } = await stage.customer();
+  const { tenant, id, own, receiver, publish } = await sender.customer();
   receiver.answer(() => 500);
   await publish();
   await until('it failed', async () => (await own.endpoint(id)).lastAttempt);
-  const textIn = async (locale: string) => (await open(stage, { tenant, locale }, `endpoints/${id}`)).text;
+  const textIn = async (locale: string) => (await open(sender, { tenant, locale }, `endpoints/${id}`)).text;
   expect(await textIn('zh')).toContain('1 message is waiting.');
   expect(await textIn('de')).toMatch(/Test senden.*1 message is waiting\./);
   const mixed = await textIn('ar');

@@ -4,7 +4,7 @@ import { type PortalLink, redactPortalToken } from 'nest-deliveries/webhook-port
 import { PortalLinks } from '../../libs/webhook-portal/src/link/portal-links';
 import { PortalRoutes } from '../../libs/webhook-portal/src/serve/portal-routes';
 import { describeInBrowser } from '../admin/browser/support/browser';
-import { startTestReceiver, type TestReceiver } from '../webhooks/support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { journeys } from './support/journeys';
 import type { PortalApp } from './support/portal-app';
 import { PortalStage } from './support/portal-stage';

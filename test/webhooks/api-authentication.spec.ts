@@ -1,14 +1,14 @@
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
-import { Stage } from './support/stage';
+import { SenderApp } from './support/sender-app';
 
 describe.each(['express', 'fastify'] as const)('the JSON API on %s', (platform) => {
   let database: TestDatabase;
-  let stage: Stage;
+  let sender: SenderApp;
   const guards = [{ canActivate: () => true }];
 
   beforeAll(async () => {
     database = await createTestDatabase();
-    stage = await Stage.start(database.url, {
+    sender = await SenderApp.start(database.url, {
       platform,
       webhooks: { api: { guards, tenantOf: ({ headers }) => headers['x-tenant'] } },
       deliveries: { admin: { guards, actor: () => 'ada' } },
@@ -16,12 +16,12 @@ describe.each(['express', 'fastify'] as const)('the JSON API on %s', (platform) 
   });
 
   afterAll(async () => {
-    await stage.close();
+    await sender.close();
     await database.drop();
   });
 
   async function call(method: string, path: string, headers: Record<string, string>, body?: string) {
-    const response = await fetch(`${await stage.app.getUrl()}/${path}`, { method, headers, ...(body && { body }) });
+    const response = await fetch(`${await sender.app.getUrl()}/${path}`, { method, headers, ...(body && { body }) });
     const text = await response.text();
     return [response.status, text === '' ? undefined : JSON.parse(text).code];
   }
@@ -33,7 +33,7 @@ describe.each(['express', 'fastify'] as const)('the JSON API on %s', (platform) 
     'a change from another origin (%j)',
     (foreign) => {
       it('needs a bearer token and no cookie', async () => {
-        const { tenant, own, id } = await stage.customer();
+        const { tenant, own, id } = await sender.customer();
         const disable = (headers: Record<string, string>) =>
           call(
             'POST',
@@ -58,14 +58,14 @@ describe.each(['express', 'fastify'] as const)('the JSON API on %s', (platform) 
   );
 
   it.each([{}, json])('DELETE needs no body (%j)', async (headers) => {
-    const { tenant, own, id } = await stage.customer();
+    const { tenant, own, id } = await sender.customer();
     const answer = await call('DELETE', `api/webhooks/endpoints/${id}`, { 'x-tenant': tenant, ...headers });
     expect(answer).toEqual([204, undefined]);
     expect((await own.endpoints()).items).toEqual([]);
   });
 
   it('other changes need JSON, and refusals have a code', async () => {
-    const { tenant, id } = await stage.customer();
+    const { tenant, id } = await sender.customer();
     const path = `api/webhooks/endpoints/${id}/disable`;
     expect(await call('POST', path, { 'x-tenant': tenant })).toEqual([415, 'JSON_REQUIRED']);
     expect(await call('POST', path, json, '{}')).toEqual([403, 'NO_TENANT']);

@@ -5,7 +5,7 @@ import { answerOk, startReceiver } from '../outbound-http/receiver';
 import { createTestCa } from '../support/certificates';
 import { createTestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import { startTestReceiver } from './support/receiver';
+import { startTestReceiver } from '../support/receiver';
 import { newKeyring, oneEventType, startWebhooksApp } from './support/webhooks-app';
 
 const NAME = 'hooks.example.test';

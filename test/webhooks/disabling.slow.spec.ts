@@ -2,20 +2,20 @@ import { explain } from 'nest-deliveries';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
 import { publishMessage } from './formats/support';
-import { Stage, type StageOptions } from './support/stage';
+import { SenderApp, type SenderAppOptions } from './support/sender-app';
 
 const dayMs = 86_400_000;
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 
-async function start(options: StageOptions) {
+async function start(options: SenderAppOptions) {
   database = await createTestDatabase();
-  stage = await Stage.start(database.url, options);
+  sender = await SenderApp.start(database.url, options);
 }
 
 afterEach(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
@@ -23,14 +23,14 @@ describe('with disableAfter', () => {
   /** An endpoint that answers 500. `failsAfter` makes it fail once more, that many days after its first failure. */
   async function failing(disableAfter) {
     await start({ webhooks: { endpoints: { disableAfter } } });
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     customer.receiver.answer(() => 500);
     async function failsAfter(days: number) {
       await database.query("UPDATE deliveries.webhook_endpoints SET failing_since = now() - $1 * interval '1 d'", [
         days,
       ]);
       await customer.publish();
-      await stage.tester.drain();
+      await sender.tester.drain();
       await database.query('DELETE FROM deliveries.deliveries');
       const warnings = await database.query("SELECT FROM deliveries.events WHERE type = 'webhook_endpoint_failing'");
       return `${(await customer.own.endpoint(customer.id)).status}, ${warnings.length}`;
@@ -69,21 +69,21 @@ it.each([
   ['ordered messages', 6, true],
 ])('operators see that %s to an endpoint that its customer switched off need no action', async (_, count, ordered) => {
   await start({ deliveries: { admin: { guards: [{ canActivate: () => true }] } } });
-  const { own, id, tenant } = await stage.customer({ ordered });
+  const { own, id, tenant } = await sender.customer({ ordered });
   await own.disable(id);
-  for (let n = 0; n < count; n += 1) await publishMessage(stage, tenant, { data: n, subject: `order ${n % 2}` });
-  await stage.tester.drain();
+  for (let n = 0; n < count; n += 1) await publishMessage(sender, tenant, { data: n, subject: `order ${n % 2}` });
+  await sender.tester.drain();
   await until(
     'the failures are reported',
     async () => (await database.query('SELECT FROM deliveries.delivery_receivers')).length,
   );
-  await stage.tester.clock.advance('10m');
+  await sender.tester.clock.advance('10m');
 
-  const situation = await stage.operations.situation();
+  const situation = await sender.operations.situation();
 
   expect(situation).toMatchObject({ kind: 'disabled', severity: 'note', further: [] });
   expect(JSON.stringify(explain(situation))).toContain('This is no outage.');
-  const page = await (await fetch(`${await stage.app.getUrl()}/admin/deliveries`)).text();
+  const page = await (await fetch(`${await sender.app.getUrl()}/admin/deliveries`)).text();
   expect(page).toContain('all at disabled receivers, which need no action');
   expect((await own.endpoint(id)).condition.failed).toBe(ordered ? 2 : count);
 });

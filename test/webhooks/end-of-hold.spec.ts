@@ -1,30 +1,30 @@
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
-import { idsAt, Stage } from './support/stage';
+import { idsAt, SenderApp } from './support/sender-app';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 
 beforeAll(async () => {
   database = await createTestDatabase();
-  stage = await Stage.start(database.url, { deliveries: { channels: { webhooks: { retry: ['1h'] } } } });
+  sender = await SenderApp.start(database.url, { deliveries: { channels: { webhooks: { retry: ['1h'] } } } });
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
 it('in the last seconds of a hold, a test still goes before the messages that wait', async () => {
-  const { own, id, receiver, publish } = await stage.customer();
+  const { own, id, receiver, publish } = await sender.customer();
   receiver.answer(() => ({ status: 429, headers: { 'retry-after': '600' } }));
   const first = await publish();
-  await stage.tester.drain();
+  await sender.tester.drain();
   await publish();
-  await stage.tester.drain();
-  await stage.tester.clock.advance('596s');
+  await sender.tester.drain();
+  await sender.tester.clock.advance('596s');
 
   const { messageId } = await own.sendTest(id);
-  await stage.tester.drain();
+  await sender.tester.drain();
 
   expect(idsAt(receiver).slice(0, 2)).toEqual([first, messageId]);
 });

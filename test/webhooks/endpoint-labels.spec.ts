@@ -1,21 +1,21 @@
 import type { EndpointCondition } from 'nest-deliveries/webhooks';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import type { Arrival } from './support/receiver';
-import { type Customer, Stage } from './support/stage';
+import type { Arrival } from '../support/receiver';
+import { type Customer, SenderApp } from './support/sender-app';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 
 beforeAll(async () => {
   database = await createTestDatabase();
-  stage = await Stage.start(database.url, { deliveries: { channels: { webhooks: { retry: ['1h'] } } } });
+  sender = await SenderApp.start(database.url, { deliveries: { channels: { webhooks: { retry: ['1h'] } } } });
 });
 
 afterEach(() => database.query('DELETE FROM deliveries.deliveries'));
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
@@ -36,7 +36,7 @@ async function conditionOf(customer: Customer): Promise<EndpointCondition> {
 async function send({ publish }: Customer, types: string): Promise<void> {
   for (const type of types) {
     await publish(type === 'p' ? 'order.paid' : 'order.refunded');
-    await stage.tester.drain();
+    await sender.tester.drain();
   }
 }
 
@@ -47,7 +47,7 @@ const refundsGet =
 
 describe('the label of an endpoint', () => {
   it('says that nothing was sent, until a request is accepted', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const { own, id, receiver } = customer;
     expect(await conditionOf(customer)).toEqual({
       label: 'nothing_sent',
@@ -59,7 +59,7 @@ describe('the label of an endpoint', () => {
     });
     receiver.answer(() => 404);
     await own.sendTest(id);
-    await stage.tester.drain();
+    await sender.tester.drain();
     expect(await conditionOf(customer)).toMatchObject({
       label: 'unconfirmed',
       lastFailure: { status: 404 },
@@ -70,7 +70,7 @@ describe('the label of an endpoint', () => {
     expect(await conditionOf(customer)).toMatchObject({ label: 'working', lastFailure: undefined });
     receiver.answer(() => 500);
     await own.sendTest(id);
-    await stage.tester.drain();
+    await sender.tester.drain();
     expect((await conditionOf(customer)).label).toBe('working');
   });
 
@@ -80,7 +80,7 @@ describe('the label of an endpoint', () => {
     [500, 'rprr'],
     [404, 'prrprp'],
   ])('names the type that gets %i, after %s', async (status, types) => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     customer.receiver.answer(refundsGet(status));
     await send(customer, types);
     const rejected = [{ type: 'order.refunded', status, messages: 3, since: expect.any(Date) }];
@@ -90,7 +90,7 @@ describe('the label of an endpoint', () => {
   });
 
   it('is failing once a rejecting endpoint goes down, and working once it accepts the type', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     customer.receiver.answer(refundsGet(400));
     await send(customer, 'rpr');
     customer.receiver.answer(() => 503);
@@ -102,7 +102,7 @@ describe('the label of an endpoint', () => {
   });
 
   it('forgets a rejected type when the customer unsubscribes from it', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     customer.receiver.answer(refundsGet(400));
     await send(customer, 'rrp');
     await customer.own.update(customer.id, { eventTypes: ['order.paid'] });
@@ -110,7 +110,7 @@ describe('the label of an endpoint', () => {
   });
 
   it('blames no type for an outage that has ended, or for one bad message', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     await send(customer, 'pr');
     customer.receiver.answer(refundsGet(400));
     await send(customer, 'rp');
@@ -123,12 +123,12 @@ describe('the label of an endpoint', () => {
   });
 
   it('follows an outage, a repair and disabling, with the counts', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const { own, id, receiver } = customer;
     await send(customer, 'p');
     receiver.answer(() => 500);
     await send(customer, 'p');
-    await stage.tester.drain({ until: 'settled' });
+    await sender.tester.drain({ until: 'settled' });
     await send(customer, 'pp');
     const { failingSince } = await own.endpoint(id);
     const counts = { waiting: 2, failed: 1 };
@@ -136,17 +136,17 @@ describe('the label of an endpoint', () => {
     await own.update(id, { url: `${receiver.url}/new` });
     expect((await conditionOf(customer)).label).not.toMatch(/working|failing/);
     await own.disable(id);
-    await stage.tester.drain();
+    await sender.tester.drain();
     expect(await conditionOf(customer)).toMatchObject({ label: 'disabled', waiting: 0, failed: 3 });
     expect((await own.countFailed(id)).count).toBe(3);
   });
 
   it('is behind when a message has waited a minute for its first attempt', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     await send(customer, 'p');
     await customer.publish();
     expect(await conditionOf(customer)).toMatchObject({ label: 'working', waiting: 1 });
-    await stage.tester.clock.advance('2m');
+    await sender.tester.clock.advance('2m');
     expect(await conditionOf(customer)).toMatchObject({ label: 'behind', waiting: 1, since: expect.any(Date) });
     const delayAfter = async (ms: number) => {
       await database.query('UPDATE deliveries.webhook_attempts SET duration = $2 WHERE endpoint_id = $1', [
@@ -158,7 +158,7 @@ describe('the label of an endpoint', () => {
     expect([await delayAfter(34), await delayAfter(8_000)]).toEqual(['sender', 'answers']);
     await customer.own.update(customer.id, { perSecond: 5 });
     expect(await delayAfter(34)).toBe('rate_limit');
-    await stage.tester.drain();
+    await sender.tester.drain();
     expect(await conditionOf(customer)).toMatchObject({ label: 'working', waiting: 0 });
   });
 });
@@ -178,7 +178,7 @@ const insertAttempts = (endpoint: string, count: number, columns: string) =>
 
 describe('the statistics of an endpoint', () => {
   it('count requests and their durations by period', async () => {
-    const { own, id } = await stage.customer();
+    const { own, id } = await sender.customer();
     expect(await own.statistics(id)).toMatchObject({
       accepted: 0,
       failed: 0,
@@ -206,7 +206,7 @@ describe('the statistics of an endpoint', () => {
   });
 
   it('say when they cover only a part of the period', async () => {
-    const { own, id } = await stage.customer();
+    const { own, id } = await sender.customer();
     await insertAttempts(id, 12_000, `(12001 - n) * interval '1 s', 5, 204, NULL::text`);
     const { capped, accepted, from, buckets } = await own.statistics(id);
     expect([capped, accepted]).toEqual([true, 10_000]);
@@ -216,7 +216,7 @@ describe('the statistics of an endpoint', () => {
 });
 
 it('attempts are listed by time, and paging finds each once', async () => {
-  const { own, id } = await stage.customer();
+  const { own, id } = await sender.customer();
   await insertAttempts(id, 1_120, `(n * 37 % 500) * interval '1 s', n, 204, NULL::text`);
   const all = [];
   for (let page = await own.attempts(id); ; page = await own.attempts(id, { before: page.next })) {

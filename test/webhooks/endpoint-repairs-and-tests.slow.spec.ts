@@ -1,25 +1,25 @@
 import { Webhook } from 'standardwebhooks';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
-import type { Answer } from './support/receiver';
-import { type Customer, idsAt, Stage } from './support/stage';
+import type { Answer } from '../support/receiver';
+import { type Customer, idsAt, SenderApp } from './support/sender-app';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 
 beforeAll(async () => {
   database = await createTestDatabase();
-  stage = await Stage.start(database.url);
+  sender = await SenderApp.start(database.url);
 });
 
 afterEach(() => database.query('DELETE FROM deliveries.deliveries'));
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
-const drain = (time?: '1m' | '1h' | 'settled') => stage.tester.drain(time && { until: time });
+const drain = (time?: '1m' | '1h' | 'settled') => sender.tester.drain(time && { until: time });
 const pauseFor = (seconds: number | string, status = 429): Answer => ({
   status,
   headers: { 'retry-after': String(seconds) },
@@ -48,11 +48,11 @@ async function inFlight({ receiver, publish }: Customer) {
 
 /** An endpoint that has failed for more than five days and was warned, so that the next failure disables it. */
 async function aboutToBeDisabled() {
-  const customer = await stage.customer();
+  const customer = await sender.customer();
   customer.receiver.answer(() => 500);
   await customer.publish();
   await drain('settled');
-  await stage.tester.clock.advance('3d');
+  await sender.tester.clock.advance('3d');
   expect((await customer.own.endpoint(customer.id)).disablesAt!.getTime()).toBeLessThan(Date.now());
   return customer;
 }
@@ -66,7 +66,7 @@ const repairs: [string, (customer: Customer) => Promise<unknown>][] = [
 
 describe.each(repairs)('%s', (_repair, repair) => {
   it.each([410, 500, pauseFor(3_600)])('makes a late answer %j count for nothing', async (late) => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const { message, answer } = await inFlight(customer);
     await repair(customer);
     await answer(late);
@@ -80,7 +80,7 @@ describe.each(repairs)('%s', (_repair, repair) => {
   });
 
   it('ends the hold, the countdown and the backoff', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     customer.receiver.answer(() => pauseFor(3_600));
     const messages = [await customer.publish(), await customer.publish(), await customer.publish()];
     await drain('1m');
@@ -93,7 +93,7 @@ describe.each(repairs)('%s', (_repair, repair) => {
   });
 
   it('uses up no attempts of a message that is still rejected', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     customer.receiver.answer(({ body }) => (JSON.parse(String(body)).test ? 204 : 400));
     const message = await customer.publish();
     await drain('1h');
@@ -104,7 +104,7 @@ describe.each(repairs)('%s', (_repair, repair) => {
 });
 
 it('a change of other settings is no repair', async () => {
-  const customer = await stage.customer({ headers: { 'x-key': 'a' } });
+  const customer = await sender.customer({ headers: { 'x-key': 'a' } });
   const { own, id, receiver } = customer;
   receiver.answer(() => 500);
   await customer.publish();
@@ -115,12 +115,12 @@ it('a change of other settings is no repair', async () => {
 });
 
 it('a new URL of a disabled endpoint lets its messages wait for it to be enabled', async () => {
-  const { own, id, receiver, publish, stateOf } = await stage.customer();
+  const { own, id, receiver, publish, stateOf } = await sender.customer();
   receiver.answer(() => 500);
   const message = await publish();
   await drain('1m');
   await own.disable(id);
-  await own.update(id, { url: (await stage.receiver()).url });
+  await own.update(id, { url: (await sender.receiver()).url });
   await drain();
   expect(await own.endpoint(id)).toMatchObject({ status: 'disabled', failingSince: expect.any(Date) });
   await own.enable(id);
@@ -131,7 +131,7 @@ it('a new URL of a disabled endpoint lets its messages wait for it to be enabled
 it('a late success of the old URL does not end the countdown of the new one', async () => {
   const customer = await aboutToBeDisabled();
   const { message, answer } = await inFlight(customer);
-  const broken = await stage.receiver();
+  const broken = await sender.receiver();
   broken.answer(() => 500);
   await customer.own.update(customer.id, { url: broken.url });
   await customer.publish();
@@ -142,7 +142,7 @@ it('a late success of the old URL does not end the countdown of the new one', as
 });
 
 describe.each([
-  ['that worked', () => stage.customer()],
+  ['that worked', () => sender.customer()],
   ['that has failed for five days', aboutToBeDisabled],
 ])('at an endpoint %s', (_which, start) => {
   it.each([500, 410])('a %i to a request from before the last success changes nothing', async (late) => {
@@ -157,7 +157,7 @@ describe.each([
 });
 
 it('a success ends a countdown that began during its request', async () => {
-  const customer = await stage.customer();
+  const customer = await sender.customer();
   const { answer } = await inFlight(customer);
   customer.receiver.answer(() => 500);
   await customer.publish();
@@ -168,11 +168,11 @@ it('a success ends a countdown that began during its request', async () => {
 });
 
 it('never disables an endpoint without a warning [HOOK-67]', async () => {
-  const { own, id, receiver, publish } = await stage.customer();
+  const { own, id, receiver, publish } = await sender.customer();
   receiver.answer(() => 500);
   await publish();
   await drain();
-  await stage.tester.clock.advance('9d');
+  await sender.tester.clock.advance('9d');
   const statuses: string[] = [];
   for (let count = 0; count < 2; count += 1) {
     await publish();
@@ -208,7 +208,7 @@ describe('a test', () => {
   it.each([500, 410, pauseFor(3_600), 'cut' as const])(
     'that gets %j is sent once and changes nothing',
     async (answer) => {
-      const { own, id, receiver, publish, stateOf } = await stage.customer();
+      const { own, id, receiver, publish, stateOf } = await sender.customer();
       receiver.answer(() => answer);
       const { messageId } = await own.sendTest(id);
       await drain();
@@ -226,7 +226,7 @@ describe('a test', () => {
 
   it('that fails starts no countdown, and is no problem for operators', async () => {
     const alone = await createTestDatabase();
-    const first = await Stage.start(alone.url);
+    const first = await SenderApp.start(alone.url);
     const { own, id, receiver } = await first.customer();
     receiver.answer(() => 500);
     for (let count = 0; count < 5; count += 1) await own.sendTest(id);
@@ -234,7 +234,7 @@ describe('a test', () => {
     expect(await own.endpoint(id)).toMatchObject(working);
     // Closing writes what the process knows about receivers.
     await first.close();
-    const second = await Stage.start(alone.url);
+    const second = await SenderApp.start(alone.url);
     await second.tester.clock.advance('10m');
     const [situation, receivers] = [await second.operations.situation(), await second.operations.receivers()];
     await second.close();
@@ -244,9 +244,9 @@ describe('a test', () => {
   });
 
   it('goes before a backlog and through a hold, which it leaves in place if it fails', async () => {
-    const { tenant, own, id, receiver } = await stage.customer();
+    const { tenant, own, id, receiver } = await sender.customer();
     receiver.answer(() => pauseFor(3_600));
-    await stage.publish(tenant, 'order.paid', 5);
+    await sender.publish(tenant, 'order.paid', 5);
     await drain('1m');
     const before = receiver.arrivals.length;
     const { messageId } = await own.sendTest(id);
@@ -255,7 +255,7 @@ describe('a test', () => {
   });
 
   it('says in its signed envelope that it is one, and a real message does not', async () => {
-    const { own, id, secret, receiver, publish } = await stage.customer({ eventTypes: ['order.refunded'] });
+    const { own, id, secret, receiver, publish } = await sender.customer({ eventTypes: ['order.refunded'] });
     await own.sendTest(id, 'order.paid');
     await drain();
     await publish('order.refunded');
@@ -269,7 +269,7 @@ describe('a test', () => {
 
 describe('after unsubscribing', () => {
   it('only the retries of the remaining types are sent', async () => {
-    const { own, id, receiver, publish, stateOf } = await stage.customer();
+    const { own, id, receiver, publish, stateOf } = await sender.customer();
     receiver.answer(() => 500);
     const [paid, refunded] = [await publish('order.paid'), await publish('order.refunded')];
     await drain();
@@ -282,7 +282,7 @@ describe('after unsubscribing', () => {
   });
 
   it('a resend is sent once', async () => {
-    const { own, id, receiver, publish } = await stage.customer();
+    const { own, id, receiver, publish } = await sender.customer();
     receiver.answer(() => 500);
     const message = await publish();
     await drain('settled');
@@ -305,7 +305,7 @@ it.each([
   ['Wed, 01 Jan 2200 00:00:00 GMT', 3_600],
   ['soon', 5],
 ])('Retry-After: %s delays the next attempt by %i s', async (header, seconds) => {
-  const customer = await stage.customer();
+  const customer = await sender.customer();
   const value = header === 'in ten minutes' ? new Date(Date.now() + 600_000).toUTCString() : header;
   customer.receiver.answer(() => pauseFor(value, 503));
   const message = await customer.publish();

@@ -24,7 +24,7 @@ import { createTestCa, type TestCa, type TestCertificate } from '../support/cert
 import { ChannelRegistry } from '../../libs/queue/src/channel/channel-registry';
 import { until } from '../support/until';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
-import { type Arrival, startTestReceiver, type TestReceiver } from './support/receiver';
+import { type Arrival, startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newSigningKey, newStorageKey, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 /** Receives the events about webhook endpoints, for which an application would notify its tenants. */

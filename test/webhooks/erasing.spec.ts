@@ -12,7 +12,7 @@ import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { createTestCa } from '../support/certificates';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
-import { startTestReceiver, type TestReceiver } from './support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 @Injectable()

@@ -18,11 +18,11 @@ import { listen } from '../outbound-http/listen';
 import { createTestCa, type TestCa } from '../support/certificates';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
-import { Stage } from './support/stage';
+import { SenderApp } from './support/sender-app';
 import { newStorageKey } from './support/webhooks-app';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 let ca: TestCa;
 const servers: Server[] = [];
 const storageKey = newStorageKey();
@@ -30,7 +30,7 @@ const keyring = new WebhookKeyring(storageKey);
 
 beforeAll(async () => {
   [database, ca] = await Promise.all([createTestDatabase(), createTestCa()]);
-  stage = await Stage.start(database.url, {
+  sender = await SenderApp.start(database.url, {
     webhooks: {
       keyring,
       endpoints: { responses: true, legacyHeaders: () => ({ 'X-Legacy-Token': 'legacy-secret' }) },
@@ -51,7 +51,7 @@ afterEach(async () => {
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
@@ -65,7 +65,7 @@ async function urlOf(answer: Answering, tls?: ServerOptions): Promise<string> {
   return `${tls ? 'https' : 'http'}://127.0.0.1:${await listen(server)}/in`;
 }
 
-async function attemptAt(given: NewEndpoint, on = stage) {
+async function attemptAt(given: NewEndpoint, on = sender) {
   const customer = await on.customer(given);
   const message = await customer.publish();
   await on.tester.drain();
@@ -157,7 +157,7 @@ describe('the response of a failed attempt', () => {
 
   it('is not kept without the option', async () => {
     const own = await createTestDatabase();
-    const plain = await Stage.start(own.url);
+    const plain = await SenderApp.start(own.url);
     const url = await urlOf(failWith('a reason '.repeat(100)));
     const { attempt } = await attemptAt({ url }, plain);
     const [stored] = await own.query<{ size: number }>(
@@ -182,7 +182,7 @@ describe('the response of a failed attempt', () => {
     const old = ['00000000-0001-7000-8000-000000000000', message.slice('msg_'.length)];
     await database.query('UPDATE deliveries.webhook_messages SET id = $1 WHERE id = $2', old);
     await database.query('UPDATE deliveries.webhook_attempts SET message_id = $1 WHERE message_id = $2', old);
-    await stage.app.get(DeliveryCleaner).runOnce();
+    await sender.app.get(DeliveryCleaner).runOnce();
     expect(await database.query('SELECT FROM deliveries.webhook_messages WHERE id = $1', [old[0]])).toEqual([]);
     expect(await database.query('SELECT FROM deliveries.webhook_attempts WHERE endpoint_id = $1', [id])).toEqual([]);
   });
@@ -196,9 +196,9 @@ describe('the response of a failed attempt', () => {
     });
     const { tenant, id, publish } = await attemptAt({ url });
     await publish();
-    const drained = stage.tester.drain();
+    const drained = sender.tester.drain();
     await until('the second request is in flight', () => requests === 2);
-    await stage.webhooks.forget(tenant);
+    await sender.webhooks.forget(tenant);
     open();
     await drained;
     const details = () => database.query('SELECT detail FROM deliveries.webhook_attempts WHERE endpoint_id = $1', [id]);
@@ -210,7 +210,7 @@ describe('the response of a failed attempt', () => {
     const own = await createTestDatabase();
     const [first, second, third] = [newStorageKey('first'), newStorageKey('second'), newStorageKey('third')];
     const start = (ring: WebhookKeyring) =>
-      Stage.start(own.url, { webhooks: { keyring: ring, endpoints: { responses: true } } });
+      SenderApp.start(own.url, { webhooks: { keyring: ring, endpoints: { responses: true } } });
     let app = await start(new WebhookKeyring(first));
     const { tenant, publish } = await app.customer({ url: await urlOf(failWith('why')) });
     const message = await publish();
@@ -258,7 +258,7 @@ it('a redirect has its target, unless endpoints can reach internal hosts', async
   const url = await urlOf((response) => response.writeHead(301, { location: 'https://www.example.com/in' }).end());
   expect((await attemptAt({ url })).attempt).toMatchObject({ status: 301, location: 'https://www.example.com/in' });
   const own = await createTestDatabase();
-  const internal = await Stage.start(own.url, { webhooks: { http: { testMode: true, allow: ['10.1.2.3/32'] } } });
+  const internal = await SenderApp.start(own.url, { webhooks: { http: { testMode: true, allow: ['10.1.2.3/32'] } } });
   const { attempt } = await attemptAt({ url }, internal);
   await internal.close();
   await own.drop();
@@ -308,7 +308,7 @@ it('an unknown host, a refused address and a closed port look the same to custom
   for (const url of ['https://unknown.example.com/in', 'https://internal.example.com/in', closed]) {
     const { id, attempt } = await attemptAt({ url });
     seen.push({ ...attempt, at: undefined, requestHeaders: attempt.requestHeaders!.map(({ name }) => name) });
-    causes.push((await stage.operations.list({ channel: 'webhooks', lane: id })).deliveries[0]!.lastError);
+    causes.push((await sender.operations.list({ channel: 'webhooks', lane: id })).deliveries[0]!.lastError);
   }
   expect(seen[0]).toMatchObject({ reason: 'not_connected', duration: undefined });
   expect(seen).toEqual([seen[0], seen[0], seen[0]]);

@@ -1,29 +1,29 @@
 import { randomUUID } from 'node:crypto';
 import { Webhook } from 'standardwebhooks';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
-import { type Customer, idsAt, Stage } from './support/stage';
+import { type Customer, idsAt, SenderApp } from './support/sender-app';
 import { newKeyring } from './support/webhooks-app';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 /** A second process, which gets the second click. */
-let other: Stage;
+let other: SenderApp;
 
 beforeAll(async () => {
   database = await createTestDatabase();
   const api = { guards: [{ canActivate: () => true }], tenantOf: ({ headers }: any) => headers['x-tenant'] };
   const webhooks = { keyring: newKeyring(), api };
-  stage = await Stage.start(database.url, { webhooks });
-  other = await Stage.start(database.url, { webhooks, platform: 'fastify' });
+  sender = await SenderApp.start(database.url, { webhooks });
+  other = await SenderApp.start(database.url, { webhooks, platform: 'fastify' });
 });
 
 afterAll(async () => {
   await other.close();
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
-async function post(on: Stage, tenant: string, path: string, key: string, body: object = {}): Promise<any> {
+async function post(on: SenderApp, tenant: string, path: string, key: string, body: object = {}): Promise<any> {
   const response = await fetch(`${await on.app.getUrl()}/api/webhooks/${path}`, {
     method: 'POST',
     headers: { 'x-tenant': tenant, 'content-type': 'application/json', 'idempotency-key': key },
@@ -34,17 +34,17 @@ async function post(on: Stage, tenant: string, path: string, key: string, body: 
 
 /** Twice at once, and once afterwards. */
 async function clicks(tenant: string, path: string, body?: object, key = randomUUID()): Promise<any[]> {
-  const both = await Promise.all([stage, other].map((on) => post(on, tenant, path, key, body)));
-  await stage.tester.drain();
+  const both = await Promise.all([sender, other].map((on) => post(on, tenant, path, key, body)));
+  await sender.tester.drain();
   const all = [...both, await post(other, tenant, path, key, body)];
-  await stage.tester.drain();
+  await sender.tester.drain();
   return all;
 }
 
 /** Which of the secrets verify a new message. */
 async function signing({ publish, receiver }: Customer, secrets: readonly string[]): Promise<boolean[]> {
   await publish();
-  await stage.tester.drain();
+  await sender.tester.drain();
   const { body, headers } = receiver.arrivals.at(-1)!;
   const at = new Date(Number(headers['webhook-timestamp']) * 1_000);
   const signatures = headers['webhook-signature']!.split(' ');
@@ -53,22 +53,22 @@ async function signing({ publish, receiver }: Customer, secrets: readonly string
 
 describe('a request that is repeated with its idempotency key', () => {
   it('creates one endpoint, and shows its secret each time for ten minutes', async () => {
-    const [{ url }, key] = [await stage.receiver(), randomUUID()];
+    const [{ url }, key] = [await sender.receiver(), randomUUID()];
     const answers = await clicks('ada', 'endpoints', { url }, key);
     const { endpoint, secrets } = answers[0];
     expect(secrets.secret).toMatch(/^whsec_/);
     expect(answers.map((each) => [each.endpoint.id, each.secrets])).toEqual(Array(3).fill([endpoint.id, secrets]));
     expect(answers.filter(({ existed }) => !existed)).toHaveLength(1);
-    expect(await post(stage, 'ada', 'endpoints', key, { url: `${url}/other` })).toMatchObject({ statusCode: 409 });
-    expect((await post(stage, 'ada', 'endpoints', randomUUID(), { url, id: endpoint.id })).secrets).toEqual({});
-    expect((await post(stage, 'bob', 'endpoints', key, { url })).secrets.secret).not.toBe(secrets.secret);
+    expect(await post(sender, 'ada', 'endpoints', key, { url: `${url}/other` })).toMatchObject({ statusCode: 409 });
+    expect((await post(sender, 'ada', 'endpoints', randomUUID(), { url, id: endpoint.id })).secrets).toEqual({});
+    expect((await post(sender, 'bob', 'endpoints', key, { url })).secrets.secret).not.toBe(secrets.secret);
     await database.query("UPDATE deliveries.webhook_endpoints SET created_at = now() - interval '11 min'");
-    expect((await post(stage, 'ada', 'endpoints', key, { url })).secrets).toEqual({});
-    expect((await stage.webhooks.of('ada').endpoints()).items).toHaveLength(1);
+    expect((await post(sender, 'ada', 'endpoints', key, { url })).secrets).toEqual({});
+    expect((await sender.webhooks.of('ada').endpoints()).items).toHaveLength(1);
   });
 
   it('rotates once, and shows the new secret each time', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const { tenant, own, id, secret } = customer;
     const [path, key] = [`endpoints/${id}/rotate-secret`, randomUUID()];
     const answers = await clicks(tenant, path, { replaces: (await own.endpoint(id)).secretId }, key);
@@ -76,13 +76,13 @@ describe('a request that is repeated with its idempotency key', () => {
     expect(await signing(customer, [secret, answers[0].secret])).toEqual([true, true]);
     expect(customer.receiver.arrivals[0]!.headers['webhook-signature']!.split(' ')).toHaveLength(2);
     await own.rotateSecret(id);
-    expect(await post(stage, tenant, path, key)).toMatchObject({ statusCode: 409 });
+    expect(await post(sender, tenant, path, key)).toMatchObject({ statusCode: 409 });
   });
 
   it('resends once', async () => {
-    const { tenant, id, receiver, publish } = await stage.customer();
+    const { tenant, id, receiver, publish } = await sender.customer();
     const message = await publish();
-    await stage.tester.drain();
+    await sender.tester.drain();
     expect(await clicks(tenant, `messages/${message}/endpoints/${id}/resend`)).toEqual([{}, {}, {}]);
     expect(idsAt(receiver)).toEqual([message, message]);
     await clicks(tenant, `messages/${message}/endpoints/${id}/resend`);
@@ -90,17 +90,17 @@ describe('a request that is repeated with its idempotency key', () => {
   });
 
   it('sends one test', async () => {
-    const { tenant, id, receiver } = await stage.customer();
+    const { tenant, id, receiver } = await sender.customer();
     const answers = await clicks(tenant, `endpoints/${id}/test`);
     expect(receiver.arrivals).toHaveLength(1);
     expect(answers).toEqual(Array(3).fill({ messageId: idsAt(receiver)[0] }));
   });
 
   it('fails again if it failed', async () => {
-    const { tenant, id } = await stage.customer();
+    const { tenant, id } = await sender.customer();
     const [path, key] = [`messages/msg_${'0'.repeat(32)}/endpoints/${id}/resend`, randomUUID()];
-    for (const on of [stage, other]) expect(await post(on, tenant, path, key)).toMatchObject({ statusCode: 404 });
-    expect(await post(stage, tenant, path, 'k'.repeat(256))).toMatchObject({
+    for (const on of [sender, other]) expect(await post(on, tenant, path, key)).toMatchObject({ statusCode: 404 });
+    expect(await post(sender, tenant, path, 'k'.repeat(256))).toMatchObject({
       statusCode: 400,
       field: 'idempotencyKey',
     });
@@ -109,7 +109,7 @@ describe('a request that is repeated with its idempotency key', () => {
 
 describe('a leaked secret', () => {
   it('ends with revokeOldSecrets, after any number of rotations', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const { tenant, own, id } = customer;
     expect((await own.endpoint(id)).oldSecretsExpireAt).toBeUndefined();
     const secrets = [customer.secret];
@@ -122,7 +122,7 @@ describe('a leaked secret', () => {
   });
 
   it('ends with a rotation without overlap, if it is the current one', async () => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const [{ secret }] = await clicks(customer.tenant, `endpoints/${customer.id}/rotate-secret`, { overlap: 0 });
     expect(await signing(customer, [customer.secret, secret])).toEqual([false, true]);
   });

@@ -18,7 +18,7 @@ import { createTestCa } from '../support/certificates';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
 import { probesOf, routesOf } from './support/foreign-ids';
-import { type Arrival, startTestReceiver, type TestReceiver } from './support/receiver';
+import { type Arrival, startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 const eventTypes = {

@@ -6,7 +6,7 @@ import { type Exported, move, withSvixHeaders } from '../docs/fragments/svix';
 import { createTestCa } from '../support/certificates';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import { type Arrival, startTestReceiver, type TestReceiver } from './support/receiver';
+import { type Arrival, startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 const eventTypes = {

@@ -4,7 +4,7 @@ import { WebhookConfig, WebhookDestination, type WebhookOutbox } from 'nest-deli
 import { type CommandResult, runCommand } from '../commands/support';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import { startTestReceiver, type TestReceiver } from './support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, newSigningKey, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 /** A way for operators to access a namespace's deliveries. */

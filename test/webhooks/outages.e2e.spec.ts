@@ -13,7 +13,7 @@ import { gate, until } from '../support/until';
 import { type Line, lineTo } from '../queue/faults/support/line';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { runTs } from '../support/ts-child';
-import { startTestReceiver, type TestReceiver } from './support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, newSigningKey, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 let database: TestDatabase;

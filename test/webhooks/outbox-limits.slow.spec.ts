@@ -10,7 +10,7 @@ import { gate, until } from '../support/until';
 import { listen } from '../outbound-http/listen';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { withWait } from '../support/waits';
-import { startTestReceiver, type TestReceiver } from './support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, newSigningKey, oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 let database: TestDatabase;

@@ -21,7 +21,7 @@ import type { EntityManager } from 'typeorm';
 import { createTestCa, type TestCa, type TestCertificate } from '../support/certificates';
 import { gate, until } from '../support/until';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
-import { startTestReceiver, type TestReceiver } from './support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, newSigningKey, newStorageKey, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 /** Ignores connections to PostgreSQL, which a pool may open at any time. */

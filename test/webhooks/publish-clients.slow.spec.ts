@@ -7,7 +7,7 @@ import type { Clients, OpenClient } from '../queue/transactions/clients/contract
 import { createTestCa } from '../support/certificates';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import { startTestReceiver, type TestReceiver } from './support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { countRoundTrips, type RoundTrips } from './support/round-trips';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 

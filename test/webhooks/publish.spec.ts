@@ -3,7 +3,7 @@ import { v7 } from 'uuid';
 import { createTestCa } from '../support/certificates';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
-import { startTestReceiver, type TestReceiver } from './support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 const eventTypes = { ...oneEventType, refund: eventType<unknown>({ description: 'A refund', example: {} }) };

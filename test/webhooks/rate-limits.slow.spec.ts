@@ -3,22 +3,22 @@ import { Client } from 'pg';
 import { Arrivals } from '../support/arrivals';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
-import { idsAt, Stage } from './support/stage';
+import { idsAt, SenderApp } from './support/sender-app';
 import { newKeyring } from './support/webhooks-app';
 
 let database: TestDatabase;
-let stages: Stage[];
+let senders: SenderApp[];
 
 beforeAll(async () => {
   database = await createTestDatabase();
   const options = { workers: true, webhooks: { keyring: newKeyring() }, deliveries: { pollInterval: '1s' } } as const;
-  stages = [await Stage.start(database.url, options), await Stage.start(database.url, options)];
+  senders = [await SenderApp.start(database.url, options), await SenderApp.start(database.url, options)];
 });
 
 afterEach(() => void jest.restoreAllMocks());
 
 afterAll(async () => {
-  for (const stage of stages) await stage.close();
+  for (const sender of senders) await sender.close();
   await database.drop();
 });
 
@@ -26,14 +26,14 @@ it.each([
   [10, 60],
   [1, 7],
 ])('two processes together keep to perSecond: %i, and use it', async (perSecond, count) => {
-  const { tenant, receiver } = await stages[0]!.customer({ perSecond });
+  const { tenant, receiver } = await senders[0]!.customer({ perSecond });
   const arrivals = new Arrivals();
   const { times } = arrivals;
   receiver.answer(() => {
     arrivals.note();
     return 204;
   });
-  await stages[0]!.publish(tenant, 'order.paid', count);
+  await senders[0]!.publish(tenant, 'order.paid', count);
   await until('all have arrived', () => times.length === count, 60_000);
   expect(new Set(idsAt(receiver)).size).toBe(count);
   expect(arrivals.mostInASecond()).toBeLessThanOrEqual(perSecond + 1);
@@ -43,7 +43,7 @@ it.each([
 });
 
 it('requests that are held up after their turn, and then ready at once, still arrive at the rate', async () => {
-  const { tenant, receiver } = await stages[0]!.customer({ perSecond: 10 });
+  const { tenant, receiver } = await senders[0]!.customer({ perSecond: 10 });
   const arrivals = new Arrivals();
   const { times } = arrivals;
   receiver.answer(() => {
@@ -56,7 +56,7 @@ it('requests that are held up after their turn, and then ready at once, still ar
     await slow.passed;
     return this.request(url, { ...options, method: 'POST' });
   });
-  await stages[0]!.publish(tenant, 'order.paid', 30);
+  await senders[0]!.publish(tenant, 'order.paid', 30);
   await until('several requests are held up', () => post.mock.calls.length >= 8);
   const opened = performance.now();
   slow.open();
@@ -67,8 +67,8 @@ it('requests that are held up after their turn, and then ready at once, still ar
 });
 
 it('a test does not wait behind the backlog of a limited endpoint', async () => {
-  const { tenant, own, id, receiver } = await stages[0]!.customer({ perSecond: 5 });
-  await stages[0]!.publish(tenant, 'order.paid', 200);
+  const { tenant, own, id, receiver } = await senders[0]!.customer({ perSecond: 5 });
+  await senders[0]!.publish(tenant, 'order.paid', 200);
   await until('sending has begun', () => receiver.arrivals.length >= 3);
   const { messageId } = await own.sendTest(id);
   await until('the test has arrived', () => idsAt(receiver).includes(messageId));
@@ -77,9 +77,9 @@ it('a test does not wait behind the backlog of a limited endpoint', async () => 
 });
 
 it('300 tests of one tenant are refused with a few statements, and another tenant waits behind a few', async () => {
-  const stage = stages[0]!;
-  const [noisy, quiet] = [await stage.customer(), await stage.customer()];
-  const limited = (tenant: string) => stage.webhooks.of(tenant, { limited: true });
+  const sender = senders[0]!;
+  const [noisy, quiet] = [await sender.customer(), await sender.customer()];
+  const limited = (tenant: string) => sender.webhooks.of(tenant, { limited: true });
   const query = jest.spyOn(Client.prototype, 'query');
   const ofNoisy = () =>
     query.mock.calls.filter(([call]) => {

@@ -3,14 +3,14 @@ import { operationProgressSentence } from '../../libs/admin/src/dashboard/pages/
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
 import { publish } from './order/shop';
-import { type Customer, idsAt, Stage } from './support/stage';
+import { type Customer, idsAt, SenderApp } from './support/sender-app';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 
 beforeAll(async () => {
   database = await createTestDatabase();
-  stage = await Stage.start(database.url, {
+  sender = await SenderApp.start(database.url, {
     workers: true,
     webhooks: { api: { guards: [{ canActivate: () => true }], tenantOf: ({ headers }) => headers['x-tenant'] } },
     deliveries: { channels: { webhooks: { retry: ['10h'] } } },
@@ -18,20 +18,20 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
 /** A customer after an outage: messages that have failed, and messages whose next attempt is ten hours away. */
 async function afterOutage(failed: number, waiting: number): Promise<Customer & { readonly missed: string[] }> {
-  const customer = await stage.customer();
+  const customer = await sender.customer();
   const { own, id, tenant, receiver } = customer;
   await own.disable(id);
-  const missed = await stage.publish(tenant, 'order.paid', failed);
+  const missed = await sender.publish(tenant, 'order.paid', failed);
   await until('they have failed', async () => (await own.endpoint(id)).condition.failed === failed);
   await own.enable(id);
   receiver.answer(() => 500);
-  missed.push(...(await stage.publish(tenant, 'order.refunded', waiting)));
+  missed.push(...(await sender.publish(tenant, 'order.refunded', waiting)));
   const backedOff =
     "SELECT FROM deliveries.deliveries WHERE lane = $1 AND status = 'pending' AND due_at > now() + interval '1 h'";
   await until('they wait', async () => {
@@ -80,7 +80,7 @@ it('is not done before the last answer has come', async () => {
   const { passed, open } = gate();
   receiver.answer(() => passed.then(() => 204));
   await own.recover(id);
-  await until('all are queued', async () => (await stage.operations.operationList({ active: true })).length === 0);
+  await until('all are queued', async () => (await sender.operations.operationList({ active: true })).length === 0);
   expect(await own.recovery(id)).toMatchObject({ state: 'sending', accepted: 0, left: 2 });
   open();
   expect(await ended(customer)).toMatchObject({ state: 'done', accepted: 2 });
@@ -97,8 +97,8 @@ it('is paced', async () => {
   await own.recover(id, { spreadOver: '20h' });
   await until('the first of each kind is accepted', async () => (await own.recovery(id))!.accepted >= 2);
   expect((await own.recovery(id))!.left).toBeGreaterThan(40);
-  for (const { id: operation } of await stage.operations.operationList({ active: true })) {
-    await stage.operations.stop(operation, { actor: 'ada' });
+  for (const { id: operation } of await sender.operations.operationList({ active: true })) {
+    await sender.operations.stop(operation, { actor: 'ada' });
   }
   const { state, left } = await ended(customer);
   expect(state).toBe('stopped');
@@ -151,7 +151,7 @@ it('works through the JSON API, which names what is wrong', async () => {
   const customer = await afterOutage(2, 1);
   const { own, id, tenant } = customer;
   const call = async (body?: object) => {
-    const response = await fetch(`${await stage.app.getUrl()}/api/webhooks/endpoints/${id}/recovery`, {
+    const response = await fetch(`${await sender.app.getUrl()}/api/webhooks/endpoints/${id}/recovery`, {
       headers: { 'x-tenant': tenant, 'content-type': 'application/json' },
       ...(body && { method: 'POST', body: JSON.stringify(body) }),
     });
@@ -167,30 +167,30 @@ it('works through the JSON API, which names what is wrong', async () => {
   expect(await call({})).toMatchObject([200, { count: 2 }]);
   await ended(customer);
   expect(await call()).toMatchObject([200, { recovery: { state: 'done', accepted: 2 } }]);
-  await stage.tester.clock.advance('25h');
+  await sender.tester.clock.advance('25h');
   expect(await call()).toEqual([200, { recovery: null }]);
 });
 
 it('has the same count for customers and operators if messages arrive before their turn', async () => {
-  const customer = await stage.customer({ ordered: true });
+  const customer = await sender.customer({ ordered: true });
   const { own, id, receiver } = customer;
   receiver.answer(() => 500);
-  const [first] = await publish(stage, customer, ...Array.from({ length: 12 }, (_, n) => `a${n}`));
-  await until('the first has failed once', async () => (await stage.operations.show(first!)).lastError);
+  const [first] = await publish(sender, customer, ...Array.from({ length: 12 }, (_, n) => `a${n}`));
+  await until('the first has failed once', async () => (await sender.operations.show(first!)).lastError);
   receiver.answer(() => 204);
   // The success of the first one releases the others.
   expect(await own.recover(id, { spreadOver: '3s' })).toMatchObject({ count: 12 });
   expect(await ended(customer)).toMatchObject({ state: 'done', count: 12, accepted: 12 });
-  const [operation] = await stage.operations.operationList({ limit: 1 });
+  const [operation] = await sender.operations.operationList({ limit: 1 });
   expect(operationProgressSentence({ hasOnlyHandlers: false } as never, operation!)).toEqual(['12 deliveries sent.']);
 });
 
 it('includes a message that fails for good while the recovery begins', async () => {
   const customer = await afterOutage(0, 3);
   const { own, id, missed } = customer;
-  const begin = stage.operations.begin.bind(stage.operations);
-  jest.spyOn(stage.operations, 'begin').mockImplementationOnce(async (...given) => {
-    const { id: delivery } = await stage.operations.show(missed[0]!);
+  const begin = sender.operations.begin.bind(sender.operations);
+  jest.spyOn(sender.operations, 'begin').mockImplementationOnce(async (...given) => {
+    const { id: delivery } = await sender.operations.show(missed[0]!);
     await database.query(
       "UPDATE deliveries.deliveries SET status = 'failed', settled_at = now(), parked = false WHERE id = $1",
       [delivery],

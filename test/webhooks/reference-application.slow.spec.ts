@@ -4,7 +4,7 @@ import type { EventTypes } from '../../src/webhooks/event-types';
 import { publicUrl, Service } from '../application/accounts/support/service';
 import { createTestCa } from '../support/certificates';
 import { until } from '../support/until';
-import { startTestReceiver, type TestReceiver } from './support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 
 const routes = '/admin/webhooks/endpoints';
 

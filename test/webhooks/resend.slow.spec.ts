@@ -3,15 +3,15 @@ import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-port
 import { startReceiver } from '../outbound-http/receiver';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
-import type { Answer } from './support/receiver';
-import { type Customer, idsAt, Stage } from './support/stage';
+import type { Answer } from '../support/receiver';
+import { type Customer, idsAt, SenderApp } from './support/sender-app';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 
 beforeAll(async () => {
   database = await createTestDatabase();
-  stage = await Stage.start(database.url, {
+  sender = await SenderApp.start(database.url, {
     workers: true,
     webhooks: { api: { guards: [{ canActivate: () => true }], tenantOf: ({ headers }) => headers['x-tenant'] } },
     deliveries: {
@@ -22,7 +22,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
@@ -42,19 +42,19 @@ describe.each<[string, (customer: Customer, message: string) => Promise<unknown>
   [
     'an operator’s send now',
     async ({ id }) => {
-      const { deliveries } = await stage.operations.list({ channel: 'webhooks', lane: id });
-      await stage.operations.sendNow({ id: deliveries[0]!.id }, { actor: 'ada' });
+      const { deliveries } = await sender.operations.list({ channel: 'webhooks', lane: id });
+      await sender.operations.sendNow({ id: deliveries[0]!.id }, { actor: 'ada' });
     },
   ],
   [
     'an operator’s send all',
-    ({ id }) => stage.operations.begin('send', { channel: 'webhooks', lane: id }, { actor: 'ada' }),
+    ({ id }) => sender.operations.begin('send', { channel: 'webhooks', lane: id }, { actor: 'ada' }),
   ],
 ])('%s', (_click, click) => {
   it.each<Answer>([500, { status: 429, headers: { 'retry-after': '600' } }])(
     'leaves the schedule of a waiting message as it is, if it gets %j',
     async (answer) => {
-      const customer = await stage.customer();
+      const customer = await sender.customer();
       const { receiver, stateOf } = customer;
       receiver.answer(() => answer);
       const message = await customer.publish();
@@ -64,10 +64,10 @@ describe.each<[string, (customer: Customer, message: string) => Promise<unknown>
         await until('it was sent', () => receiver.arrivals.length === 1 + clicks);
         expect(await backedOff(customer, message)).toEqual(planned);
       }
-      await stage.tester.clock.advance('67m');
+      await sender.tester.clock.advance('67m');
       await until('the second regular attempt', () => receiver.arrivals.length === 6);
       expect((await backedOff(customer, message)).getTime() - Date.now()).toBeGreaterThan(100 * 60_000);
-      await stage.tester.clock.advance('133m');
+      await sender.tester.clock.advance('133m');
       await until('it has failed', async () => (await stateOf(message)).state === 'failed');
       expect(receiver.arrivals).toHaveLength(7);
     },
@@ -75,7 +75,7 @@ describe.each<[string, (customer: Customer, message: string) => Promise<unknown>
 });
 
 it('a Resend that fails starts no countdown', async () => {
-  const customer = await stage.customer();
+  const customer = await sender.customer();
   const { own, id, receiver, stateOf } = customer;
   const message = await customer.publish();
   await until('it is accepted', async () => (await stateOf(message)).state === 'accepted');
@@ -86,14 +86,14 @@ it('a Resend that fails starts no countdown', async () => {
 });
 
 it('a repair between a failure and the writing of its outcome ends the backoff too', async () => {
-  const customer = await stage.customer();
+  const customer = await sender.customer();
   const { own, id, receiver, stateOf } = customer;
   const { passed, open } = gate();
   receiver.answer(() => passed.then(() => 500));
   const message = await customer.publish();
   await until('the request is in flight', () => receiver.arrivals.length === 1);
   let repaired!: Promise<unknown>;
-  await stage.tester.recorder.transaction(async (tx) => {
+  await sender.tester.recorder.transaction(async (tx) => {
     // Outcomes skip a locked row, and a repair waits for it.
     await tx.query('SELECT FROM deliveries.deliveries WHERE lane = $1 FOR UPDATE', [id]);
     open();
@@ -114,7 +114,7 @@ it('a 200 with a malformed header is accepted at the first attempt', async () =>
   const raw = await startReceiver(({ socket }) =>
     socket.end('HTTP/1.1 200 OK\r\nSet-Cookie: a=b\x01\r\nExpires : 0\r\n\r\n'),
   );
-  const { publish, stateOf } = await stage.customer({ url: raw.origin });
+  const { publish, stateOf } = await sender.customer({ url: raw.origin });
   const message = await publish();
   await until('it is accepted', async () => (await stateOf(message)).state === 'accepted');
   expect(raw.accepted).toHaveLength(1);
@@ -125,7 +125,7 @@ it('a 200 with a malformed header is accepted at the first attempt', async () =>
 async function withFailed(customer: Customer, count: number) {
   const { tenant, own, id } = customer;
   await own.disable(id);
-  const messages = await stage.publish(tenant, 'order.paid', count);
+  const messages = await sender.publish(tenant, 'order.paid', count);
   await until('all have failed', async () => (await own.countFailed(id)).count === count);
   await own.enable(id);
   return messages;
@@ -146,7 +146,7 @@ describe('resendFailed', () => {
     [12, 422],
     [3, 404],
   ])('goes on if the oldest %i are rejected with %i', async (rejected, status) => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const messages = await withFailed(customer, 30);
     customer.receiver.answer(({ headers }) => (messages.indexOf(headers['webhook-id']!) < rejected ? status : 204));
     expect(await resendAll(customer)).toMatchObject({ returned: 30, state: 'done', count: 30, left: 0 });
@@ -159,7 +159,7 @@ describe('resendFailed', () => {
     [401, 10, 401],
     ['cut' as const, 3, undefined],
   ])('stops if all get %j, and the caller, the API and the portal see that', async (answer, tried, lastStatus) => {
-    const customer = await stage.customer();
+    const customer = await sender.customer();
     const { tenant, own, id, receiver } = customer;
     expect(await own.resendProgress(id)).toBeUndefined();
     await withFailed(customer, 30);
@@ -167,10 +167,10 @@ describe('resendFailed', () => {
     const left = 30 - tried;
     expect(await resendAll(customer)).toMatchObject({ state: 'stopped', count: 30, left, lastStatus });
     expect(receiver.arrivals).toHaveLength(tried);
-    const url = await stage.app.getUrl();
+    const url = await sender.app.getUrl();
     const api = await fetch(`${url}/api/webhooks/endpoints/${id}/failed/resend`, { headers: { 'x-tenant': tenant } });
     expect(await api.json()).toMatchObject({ progress: { state: 'stopped', left } });
-    const link = new URL(stage.app.get(WebhookPortal).link({ tenant, timeZone: 'UTC' }));
+    const link = new URL(sender.app.get(WebhookPortal).link({ tenant, timeZone: 'UTC' }));
     const page = await (await fetch(`${url}${link.pathname}/${id}?resent=30`)).text();
     expect(page).toContain(`Resending has stopped, and ${left} messages were not sent.`);
     expect(page).not.toContain('being sent again');
@@ -178,14 +178,14 @@ describe('resendFailed', () => {
 
   it('has nothing of another tenant whose endpoint had the same id', async () => {
     const id = randomUUID();
-    const first = await stage.customer({ id });
-    await stage.operations.pause({ channel: 'webhooks', lane: id }, { actor: 'ada' });
-    await stage.publish(first.tenant, 'order.paid', 3);
+    const first = await sender.customer({ id });
+    await sender.operations.pause({ channel: 'webhooks', lane: id }, { actor: 'ada' });
+    await sender.publish(first.tenant, 'order.paid', 3);
     await first.own.remove(id);
-    const second = await stage.customer({ id });
+    const second = await sender.customer({ id });
     expect(second.id).toBe(id);
-    await stage.operations.resume({ channel: 'webhooks', lane: id }, { actor: 'ada' });
-    const failed = () => stage.operations.list({ channel: 'webhooks', lane: id, status: 'failed' });
+    await sender.operations.resume({ channel: 'webhooks', lane: id }, { actor: 'ada' });
+    const failed = () => sender.operations.list({ channel: 'webhooks', lane: id, status: 'failed' });
     await until('its messages have failed', async () => (await failed()).deliveries.length === 3);
     expect((await second.own.countFailed(id)).count).toBe(0);
     expect(await resendAll(second)).toMatchObject({ returned: 0 });
@@ -195,20 +195,20 @@ describe('resendFailed', () => {
 });
 
 it('an operation skips deliveries that no longer match in one step, and still sends one first', async () => {
-  const customer = await stage.customer();
+  const customer = await sender.customer();
   const { id, receiver } = customer;
   const messages = await withFailed(customer, 310);
   const { passed, open } = gate();
   receiver.answer(() => passed.then(() => 204));
   const conditions = { channel: 'webhooks', lane: id, status: 'failed' } as const;
-  const begun = await stage.operations.begin('retry', conditions, { actor: 'ada', startIn: '1m' });
+  const begun = await sender.operations.begin('retry', conditions, { actor: 'ada', startIn: '1m' });
   await database.query(
     `DELETE FROM deliveries.deliveries WHERE id IN (SELECT id FROM deliveries.deliveries WHERE lane = $1 ORDER BY created_at, id LIMIT 300)`,
     [id],
   );
-  await stage.tester.clock.advance('1m');
+  await sender.tester.clock.advance('1m');
   const first = await until('it has begun', async () => {
-    const now = await stage.operations.operation(begun.id);
+    const now = await sender.operations.operation(begun.id);
     return now.skipped > 0 && now;
   });
   expect(first).toMatchObject({ status: 'trying', skipped: 300, done: 1 });

@@ -3,24 +3,24 @@ import type { MessageFilter, TenantWebhooks } from 'nest-deliveries/webhooks';
 import { DataSource } from 'typeorm';
 import { workOf } from '../admin/support/work';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
-import { Stage } from './support/stage';
+import { SenderApp } from './support/sender-app';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 
 const start = (url: string, platform: 'express' | 'fastify' = 'express') =>
-  Stage.start(url, {
+  SenderApp.start(url, {
     platform,
     webhooks: { api: { guards: [{ canActivate: () => true }], tenantOf: ({ headers }) => headers['x-tenant'] } },
   });
 
 beforeAll(async () => {
   database = await createTestDatabase();
-  stage = await start(database.url);
+  sender = await start(database.url);
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
@@ -29,7 +29,7 @@ async function publish(
   messages: readonly { type?: string; subject?: string; key?: string }[],
 ): Promise<string[]> {
   const all = messages.map((each) => ({ tenant, type: 'order.paid', data: {}, ...each }));
-  const published = await stage.app.get(DataSource).transaction((tx) => stage.webhooks.publish(tx, all));
+  const published = await sender.app.get(DataSource).transaction((tx) => sender.webhooks.publish(tx, all));
   return published.map(({ id }) => id!);
 }
 
@@ -38,12 +38,12 @@ async function idsOf(own: TenantWebhooks, filter: MessageFilter): Promise<string
   return [...items.map(({ id }) => id), ...(next === undefined ? [] : await idsOf(own, { ...filter, before: next }))];
 }
 
-const get = async (tenant: string, path: string, on = stage): Promise<Response> =>
+const get = async (tenant: string, path: string, on = sender): Promise<Response> =>
   fetch(`${await on.app.getUrl()}/api/webhooks/${path}`, { headers: { 'x-tenant': tenant } });
 
 describe('one search', () => {
   it('finds a subject, a key, an id or a type, only of the tenant', async () => {
-    const [{ own, tenant }, other] = [await stage.customer(), await stage.customer()];
+    const [{ own, tenant }, other] = [await sender.customer(), await sender.customer()];
     const messages = [
       { subject: 'ord_1', key: 'ord_1/paid' },
       { subject: 'ord_1', type: 'order.refunded' },
@@ -76,7 +76,7 @@ describe('one search', () => {
   });
 
   it('pages through all matches', async () => {
-    const { own, tenant, id } = await stage.customer();
+    const { own, tenant, id } = await sender.customer();
     const ids = await publish(
       tenant,
       Array.from({ length: 240 }, (_, n) => ({ subject: `ord_${n % 2}` })),
@@ -87,7 +87,7 @@ describe('one search', () => {
   });
 
   it('reads few buffers among 100,000 messages', async () => {
-    const { own, tenant } = await stage.customer();
+    const { own, tenant } = await sender.customer();
     await database.query(
       `INSERT INTO deliveries.webhook_messages (tenant, id, type, deliveries, key, subject, body)
        SELECT $1, ('01900000-0000-7000-8000-' || lpad(to_hex(n), 12, '0'))::uuid, CASE n WHEN 7 THEN 'order.refunded' ELSE 'order.paid' END,
@@ -125,13 +125,13 @@ function cellsOf(text: string, separator: string): string[][] {
 }
 
 describe.each(['express', 'fastify'] as const)('the export on %s', (platform) => {
-  let api: Stage;
+  let api: SenderApp;
 
   beforeAll(async () => void (api = await start(database.url, platform)));
   afterAll(() => api.close());
 
   it('is a file with all messages that match, and a line for each endpoint', async () => {
-    const { own, tenant, id, receiver } = await stage.customer({ description: 'Müller, "ERP"' });
+    const { own, tenant, id, receiver } = await sender.customer({ description: 'Müller, "ERP"' });
     const second = await own.create({ url: receiver.url, eventTypes: ['order.refunded'] });
     const ids = await publish(tenant, [
       { type: 'order.refunded', subject: 'ord_1', key: 'a b' },
@@ -169,7 +169,7 @@ describe.each(['express', 'fastify'] as const)('the export on %s', (platform) =>
   });
 
   it('has no cell that becomes a formula, whichever separator the spreadsheet assumes', async () => {
-    const { tenant } = await stage.customer({ description: '=1+1' });
+    const { tenant } = await sender.customer({ description: '=1+1' });
     const formulas = [
       '=1+1',
       '+1',

@@ -16,7 +16,7 @@ import {
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
 import { foundIn, type Canaries } from './support/canaries';
-import { startTestReceiver, type TestReceiver } from './support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 /** 32 random bytes. */

@@ -13,7 +13,7 @@ import {
 import { handlerOf } from '../handlers/support';
 import { grantsOf } from '../support/documented-grants';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
-import { idsAt, Stage } from './support/stage';
+import { idsAt, SenderApp } from './support/sender-app';
 import { newStorageKey, oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 const [right, wrong, next] = [newStorageKey('2026-09'), newStorageKey('2026-09'), newStorageKey('2026-10')];
@@ -105,10 +105,10 @@ it('refuses the key in a process whose role can only publish', async () => {
 });
 
 describe('in a database that has two keys under one id', () => {
-  async function stageWith(key: WebhookStorageKey): Promise<Stage> {
-    const stage = await Stage.start(database.url, { webhooks: { keyring: ringOf([key]) } });
-    open.push(stage);
-    return stage;
+  async function senderWith(key: WebhookStorageKey): Promise<SenderApp> {
+    const sender = await SenderApp.start(database.url, { webhooks: { keyring: ringOf([key]) } });
+    open.push(sender);
+    return sender;
   }
 
   /** A process of an earlier release, which started without a check. */
@@ -119,11 +119,11 @@ describe('in a database that has two keys under one id', () => {
   }
 
   it('both start, and what one can’t decrypt waits for the other, as the application’s problem', async () => {
-    const good = await unchecked(() => stageWith(right));
-    const bad = await unchecked(() => stageWith(wrong));
+    const good = await unchecked(() => senderWith(right));
+    const bad = await unchecked(() => senderWith(wrong));
     const [ada, bob] = [await good.customer(), await bad.customer()];
     const warn = jest.spyOn(Logger.prototype, 'warn');
-    await Promise.all([stageWith(right), stageWith(wrong)]);
+    await Promise.all([senderWith(right), senderWith(wrong)]);
     expect(warn.mock.calls.filter(([line]) => String(line).includes('"2026-09" decrypts only some'))).toHaveLength(2);
 
     const [stuck, other] = [await good.publish(ada.tenant, 'order.paid', 3), await bob.publish()];

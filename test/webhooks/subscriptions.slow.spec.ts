@@ -4,29 +4,29 @@ import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-port
 import { WebhookKeyring } from 'nest-deliveries/webhooks';
 import { spawnRelease } from '../releases/support/checkout';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
-import type { TestReceiver } from './support/receiver';
-import { catalogOf, Stage } from './support/stage';
+import type { TestReceiver } from '../support/receiver';
+import { catalogOf, SenderApp } from './support/sender-app';
 
 const keys = `k1:${randomBytes(32).toString('base64')}`;
 const types = ['order.paid', 'order.item.added', 'orders.listed', 'order', 'user.created'];
 const many = Array.from({ length: 150 }, (_, n) => `kind.number${n}`);
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 
 const start = (...more: string[]) =>
-  Stage.start(database.url, {
+  SenderApp.start(database.url, {
     webhooks: { keyring: WebhookKeyring.from(keys), eventTypes: catalogOf(...types, ...many, ...more) },
     deliveries: { imports: [WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' })] },
   });
 
 beforeAll(async () => {
   database = await createTestDatabase();
-  stage = await start();
+  sender = await start();
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
@@ -44,18 +44,18 @@ it.each([
     ['order.item.added', 'order.paid'],
   ],
 ])('an endpoint that subscribes to %j gets %j, once each', async (eventTypes, expected) => {
-  const { own, id, receiver, publish } = await stage.customer({ eventTypes });
+  const { own, id, receiver, publish } = await sender.customer({ eventTypes });
   for (const type of types) await publish(type);
-  await stage.tester.drain();
+  await sender.tester.drain();
   expect(typesAt(receiver)).toEqual(expected);
   expect((await own.endpoint(id)).eventTypes).toEqual(eventTypes);
 });
 
 it('a pattern that is replaced by one of its types no longer matches the others', async () => {
-  const { own, id, receiver, publish } = await stage.customer({ eventTypes: ['order.*'] });
+  const { own, id, receiver, publish } = await sender.customer({ eventTypes: ['order.*'] });
   expect((await own.update(id, { eventTypes: ['order.paid'] })).eventTypes).toEqual(['order.paid']);
   for (const type of types) await publish(type);
-  await stage.tester.drain();
+  await sender.tester.drain();
   expect(typesAt(receiver)).toEqual(['order.paid']);
 });
 
@@ -66,14 +66,14 @@ it.each([
   [[undefined], 'one of these is not'],
   [Array.from({ length: 2_000 }, () => 'order.paid'), 'a list of at most 160 entries'],
 ])('refuses a subscription with the cause (%#)', async (eventTypes, cause) => {
-  await expect(stage.customer({ eventTypes: eventTypes as string[] })).rejects.toMatchObject({
+  await expect(sender.customer({ eventTypes: eventTypes as string[] })).rejects.toMatchObject({
     field: 'eventTypes',
     message: expect.stringContaining(cause),
   });
 });
 
 it('a process of 1.0.0-rc.1 publishes to patterns, also a type that the catalogue has gained since', async () => {
-  const { tenant, own, id, receiver } = await stage.customer({ eventTypes: ['order.*'] });
+  const { tenant, own, id, receiver } = await sender.customer({ eventTypes: ['order.*'] });
   await (await start('order.shipped')).close();
   const publisher = spawnRelease('1.0.0-rc.1', 'test/webhooks/support/publish.child.ts', {
     args: [tenant, 'order.paid', 'order.shipped', 'user.created'],
@@ -81,15 +81,15 @@ it('a process of 1.0.0-rc.1 publishes to patterns, also a type that the catalogu
     stdio: 'inherit',
   });
   expect((await once(publisher, 'exit'))[0]).toBe(0);
-  await stage.tester.drain();
+  await sender.tester.drain();
   expect(typesAt(receiver)).toEqual(['order.paid', 'order.shipped']);
   expect((await own.endpoint(id)).eventTypes).toEqual(['order.*']);
 }, 120_000);
 
 describe('the portal', () => {
   async function pageOf(tenant: string, path: string) {
-    const link = stage.app.get(WebhookPortal).link({ tenant, timeZone: 'UTC' });
-    return `${await stage.app.getUrl()}${new URL(link).pathname}/${path}`;
+    const link = sender.app.get(WebhookPortal).link({ tenant, timeZone: 'UTC' });
+    return `${await sender.app.getUrl()}${new URL(link).pathname}/${path}`;
   }
 
   const save = async (tenant: string, id: string, url: string, eventTypes: readonly string[]) =>
@@ -104,7 +104,7 @@ describe('the portal', () => {
     });
 
   it('offers a pattern for each group, and keeps one that was chosen through the API', async () => {
-    const { tenant, own, id, receiver } = await stage.customer({ eventTypes: ['order.item.*'] });
+    const { tenant, own, id, receiver } = await sender.customer({ eventTypes: ['order.item.*'] });
     const form = await (await fetch(await pageOf(tenant, `${id}/edit`))).text();
     const boxes = [...form.matchAll(/name="eventTypes"\s+value="([^"]+\*)"\s*(checked)?/g)];
     expect(boxes.map(([, value, checked]) => [value, checked !== undefined])).toEqual([
@@ -119,7 +119,7 @@ describe('the portal', () => {
   });
 
   it('saves 150 event types, and asks for one only if none is chosen', async () => {
-    const { tenant, own, id, receiver } = await stage.customer({ eventTypes: many.slice(0, 101) });
+    const { tenant, own, id, receiver } = await sender.customer({ eventTypes: many.slice(0, 101) });
     expect((await save(tenant, id, receiver.url, many)).status).toBe(303);
     expect((await own.endpoint(id)).eventTypes).toEqual(many);
     expect(await (await save(tenant, id, receiver.url, [])).text()).toContain('Choose at least one event.');

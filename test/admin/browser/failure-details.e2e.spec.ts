@@ -2,7 +2,7 @@ import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Frame, Page } from 'playwright-core';
 import { booked, posted, synced } from '../../operations/failures/support/crm';
-import { times, useFailures } from '../../operations/failures/support/stage';
+import { times, useFailures } from '../../operations/failures/support/fixture';
 import { post } from '../../handlers/inbox-app';
 import { until } from '../../support/until';
 import { PortalStage } from '../../webhook-portal/support/portal-stage';
@@ -42,22 +42,22 @@ async function copies(page: Page, frame: Page | Frame = page): Promise<string[]>
 }
 
 describeInBrowser('failures in the dashboard', () => {
-  const stage = useFailures();
+  const fixture = useFailures();
 
   it('are readable on each screen, and the body is copied exactly', async () => {
     const bugs = [...times(3, '503'), 'wrapped', `say ${'x'.repeat(300)}`];
-    await stage.record(...bugs.map((bug) => synced({ bug })), booked({ bug: 'sql' }), posted({ bug: 'string' }));
-    await post(stage.url, 'stripe', body);
-    const id = (await stage.attempted()).at(-1)!;
+    await fixture.record(...bugs.map((bug) => synced({ bug })), booked({ bug: 'sql' }), posted({ bug: 'string' }));
+    await post(fixture.url, 'stripe', body);
+    const id = (await fixture.attempted()).at(-1)!;
     const browser = await TestBrowser.launch();
     try {
       for (const screen of screens) {
         const context = await browser.context({ ...screen, permissions, timezoneId: 'UTC' });
-        await context.addCookies([{ name: 'operator', value: 'grace', url: stage.url }]);
+        await context.addCookies([{ name: 'operator', value: 'grace', url: fixture.url }]);
         const page = await browser.page(context);
         const paths = { failures: 'failures', handler: 'receiver?channel=handlers&lane=crm', thrown: `messages/${id}` };
         for (const [name, path] of Object.entries(paths)) {
-          await page.goto(`${stage.url}/admin/deliveries/${path}`);
+          await page.goto(`${fixture.url}/admin/deliveries/${path}`);
           await look(page, name);
         }
         expect(await copies(page)).toEqual([body, body]);
@@ -71,12 +71,12 @@ describeInBrowser('failures in the dashboard', () => {
 });
 
 describeInBrowser('the body in the portal', () => {
-  let stage: PortalStage;
-  beforeAll(async () => void (stage = await PortalStage.start({ retry: '10h' })));
-  afterAll(() => stage?.close());
+  let fixture: PortalStage;
+  beforeAll(async () => void (fixture = await PortalStage.start({ retry: '10h' })));
+  afterAll(() => fixture?.close());
 
   it.each(screens)('is copied as it was signed, $viewport.width px wide', async (screen) => {
-    await stage.asCustomer({ ...screen, permissions }, async ({ app, tenant, portal, receiver }) => {
+    await fixture.asCustomer({ ...screen, permissions }, async ({ app, tenant, portal, receiver }) => {
       const own = app.webhooks.of(tenant);
       await own.create({ url: receiver.url });
       await app.dataSource.transaction((tx) =>
@@ -91,6 +91,6 @@ describeInBrowser('the body in the portal', () => {
       await look(portal.page(), 'portal-body', portal);
       expect(await copies(portal.page(), portal)).toEqual([body, body]);
     });
-    stage.browser.requireContent();
+    fixture.browser.requireContent();
   });
 });

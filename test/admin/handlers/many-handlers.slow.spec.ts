@@ -4,25 +4,26 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { Client } from 'pg';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { startInboxApp } from '../../handlers/inbox-app';
-import { handlerOf, orderPaid, orders, record, useStage } from '../../handlers/support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../../handlers/support';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { ServedPage } from '../support/pages';
 import { serve } from './application';
 
-const stage = useStage();
-afterEach(() => stage.database.truncate('deliveries.delivery_handlers, deliveries.delivery_processes'));
+const fixture = useHandlers();
+afterEach(() => fixture.database.truncate('deliveries.delivery_handlers, deliveries.delivery_processes'));
 
 /** The dashboard of a process without the handlers' code. */
 async function dashboard() {
-  const { app, url } = await serve(stage.database, []);
-  stage.keep(app);
+  const { app, url } = await serve(fixture.database, []);
+  fixture.keep(app);
   return { app, operations: app.get(DeliveryOperations), open: (path: string) => ServedPage.open(url + path) };
 }
 
 /** @param columns further ones, with their SQL values */
 const insert = (channel: string, lane: string, count: number, columns: Readonly<Record<string, string>> = {}) => {
   const all = { created_at: 'now()', due_at: 'now()', ...columns };
-  return stage.database.query(
+  return fixture.database.query(
     `INSERT INTO deliveries.deliveries (id, event_id, channel, lane, tenant, destination, payload, ${Object.keys(all).join()})
      SELECT gen_random_uuid(), gen_random_uuid(), $1, $2::text, $2, $2 || ' (order_paid)', '{}', ${Object.values(all).join()} FROM generate_series(1, $3)`,
     [channel, lane, count],
@@ -33,7 +34,7 @@ const failedWith = (error: string) => ({ status: `'failed'`, settled_at: 'now()'
 const reported = (count: number) =>
   until(
     'the handlers are reported',
-    async () => (await stage.database.query('SELECT FROM deliveries.delivery_handlers')).length === count,
+    async () => (await fixture.database.query('SELECT FROM deliveries.delivery_handlers')).length === count,
   );
 
 it('shows how to add the first handler', async () => {
@@ -53,7 +54,7 @@ it('needs as many statements for 100 handlers as for 2, and shows ten on the fir
   const measure = async (count: number) => {
     const handlers = Array.from({ length: count }, (_, n) => handlerOf(orderPaid, { name: `h${n}`, delay: '1d' }));
     // Both sizes fill more than a page.
-    await record(await stage.start(handlers, { pollInterval: '1h' }), ...orders(Math.ceil(60 / count)));
+    await record(await fixture.start(handlers, { pollInterval: '1h' }), ...orders(Math.ceil(60 / count)));
     await reported(count);
     const { app, open } = await dashboard();
     // Only what a request causes counts, and not the work in the background.
@@ -84,11 +85,11 @@ it('needs as many statements for 100 handlers as for 2, and shows ten on the fir
 });
 
 it('lists handlers of the inbox, of stopped applications, and those of which only deliveries are known', async () => {
-  stage.keep(await startInboxApp(stage.database.url, [handlerOf(received('stripe'), { name: 'payments' })]));
-  const worker = await stage.start([handlerOf(orderPaid, { name: 'index' })], { handlers: { subscribe: true } });
+  fixture.keep(await startInboxApp(fixture.database.url, [handlerOf(received('stripe'), { name: 'payments' })]));
+  const worker = await fixture.start([handlerOf(orderPaid, { name: 'index' })], { handlers: { subscribe: true } });
   await reported(2);
   await worker.close();
-  await record(await stage.start([]), ...orders(3));
+  await record(await fixture.start([]), ...orders(3));
   await insert('handlers', 'archive', 2, failedWith('Error'));
   expect(await (await dashboard()).operations.handlers()).toMatchObject([
     { name: 'archive', application: null, label: 'Gave up', failed: 2 },
@@ -115,7 +116,7 @@ it('shows the last run of a rare handler behind the successes of a busy one', as
   const yesterday = `now() - interval '1 day'`;
   await insert('handlers', 'report', 1, { status: `'succeeded'`, created_at: yesterday, settled_at: yesterday });
   await insert('handlers', 'busy', 10_000, { status: `'succeeded'`, settled_at: 'now()' });
-  await stage.database.query(
+  await fixture.database.query(
     `INSERT INTO deliveries.delivery_receivers (channel, lane, last_success_at) SELECT channel, lane, settled_at FROM deliveries.deliveries WHERE lane = 'report'`,
   );
   const { operations, open } = await dashboard();

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { seriousFindings } from '../browser/support/axe';
 import { describeInBrowser, TestBrowser } from '../browser/support/browser';
-import { ada, useScene } from './scene';
+import { ada, useFilledLists } from './fixture';
 
 const folder = join(__dirname, '../browser/screenshots');
 
@@ -17,7 +17,7 @@ async function choose(page: Page, text: string): Promise<void> {
 }
 
 describeInBrowser('lists and runs of handlers', () => {
-  const scene = useScene();
+  const fixture = useFilledLists();
   let browser: TestBrowser;
   beforeAll(async () => void (browser = await TestBrowser.launch()));
   afterAll(() => browser?.close());
@@ -28,14 +28,14 @@ describeInBrowser('lists and runs of handlers', () => {
   ] as const)('fit into %i px and have no serious findings of axe in %s mode', async (width, colorScheme) => {
     const context = await browser.context({ viewport: { width, height: 700 }, colorScheme });
     const page = await browser.page(context);
-    const [id] = await scene.ids(`lane = 'crm' AND status = 'succeeded'`);
+    const [id] = await fixture.ids(`lane = 'crm' AND status = 'succeeded'`);
     const paths = {
       list: 'messages?status=pending&handler=crm-eu',
       run: `messages/${id}`,
       again: `run-again?id=${id}`,
     };
     for (const [name, path] of Object.entries(paths)) {
-      await page.goto(scene.root + path);
+      await page.goto(fixture.root + path);
       if (name === 'list') await page.getByText('Cancel all').click();
 
       await page.screenshot({ path: join(folder, `states-${name}-${width}.png`), fullPage: true });
@@ -49,8 +49,8 @@ describeInBrowser('lists and runs of handlers', () => {
   it('stop saying that a delivery runs when it has ended', async () => {
     const context = await browser.context();
     const page = await browser.page(context);
-    await page.goto(`${scene.root}messages?state=running`);
-    await scene.operations.cancel((await scene.ids('claim_token IS NOT NULL'))[0]!, ada);
+    await page.goto(`${fixture.root}messages?state=running`);
+    await fixture.operations.cancel((await fixture.ids('claim_token IS NOT NULL'))[0]!, ada);
     await page.evaluate(`document.dispatchEvent(new Event('visibilitychange'))`);
     await page.getByText('No longer in this list').waitFor();
     expect(await page.locator('.tabs [aria-current]').textContent()).toBe('Running 1');
@@ -60,7 +60,7 @@ describeInBrowser('lists and runs of handlers', () => {
   it('work with the keyboard alone', async () => {
     const page = await browser.page(await browser.context());
     const sees = (name: string) => page.getByRole('heading', { name }).waitFor();
-    await page.goto(`${scene.root}messages?handler=export`);
+    await page.goto(`${fixture.root}messages?handler=export`);
     await choose(page, 'Succeeded 1');
     await sees('1 successful delivery');
     await choose(page, 'export_asked');
@@ -70,11 +70,11 @@ describeInBrowser('lists and runs of handlers', () => {
     await choose(page, 'Run again');
     await page.getByText('export runs again').waitFor();
 
-    await page.goto(`${scene.root}messages?handler=digest&state=scheduled`);
+    await page.goto(`${fixture.root}messages?handler=digest&state=scheduled`);
     await choose(page, 'Cancel all');
     await choose(page, 'Cancel 7 deliveries');
     await page.getByText('7 deliveries will be cancelled').waitFor();
-    expect(await scene.operations.operationList()).toMatchObject([{ expected: 7 }]);
+    expect(await fixture.operations.operationList()).toMatchObject([{ expected: 7 }]);
     browser.requireContent();
   });
 });

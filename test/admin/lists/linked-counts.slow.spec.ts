@@ -4,9 +4,9 @@ import { OperationRunner } from '../../../libs/operations/src/background/operati
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { until } from '../../support/until';
 import { ServedPage, textOf } from '../support/pages';
-import { inDays, type Job, totalOf, useScene } from './scene';
+import { inDays, type Job, totalOf, useFilledLists } from './fixture';
 
-const scene = useScene();
+const fixture = useFilledLists();
 
 const linksOf = ({ html, url }: ServedPage): { text: string; url: URL }[] =>
   [...html.matchAll(/<a\b[^>]*?href="([^"]*)"[^>]*>(.*?)<\/a\s*>/gs)].map(([, href, text]) => ({
@@ -58,7 +58,7 @@ async function followNumbers(root: string, withTabs = /./): Promise<{ where: str
 }
 
 test('every linked number on every page opens exactly that many deliveries', async () => {
-  const numbers = await followNumbers(scene.root);
+  const numbers = await followNumbers(fixture.root);
   expect(numbers.filter(({ said, found }) => said !== found)).toEqual([]);
   const pages = new Set(numbers.map(({ where }) => /^\w+/.exec(where)![0]));
   expect([...pages]).toEqual(expect.arrayContaining(['now', 'handlers', 'handler', 'messages', 'failures']));
@@ -79,7 +79,7 @@ class Partners {
 
 test('so does each number beside a channel with and without lanes, once the first line reports late work', async () => {
   const admin = { guards: [{ canActivate: () => true }], actor: () => 'ada' };
-  const app = (await compileDeliveriesApp(scene.database.url, [Partners], { admin })).createNestApplication({
+  const app = (await compileDeliveriesApp(fixture.database.url, [Partners], { admin })).createNestApplication({
     logger: false,
   });
   try {
@@ -92,9 +92,9 @@ test('so does each number beside a channel with and without lanes, once the firs
     );
     const recorder = app.get(DeliveryRecorder);
     await recorder.transaction((tx) => recorder.record(tx, events));
-    await scene.reach(4, `channel = 'partners' AND last_error IS NOT NULL`);
+    await fixture.reach(4, `channel = 'partners' AND last_error IS NOT NULL`);
     await app.get(ReceiverReports).flush();
-    await scene.database.query(`
+    await fixture.database.query(`
       UPDATE deliveries.deliveries SET created_at = created_at - interval '40 min', waiting_since = waiting_since - interval '40 min',
              due_at = due_at - interval '40 min' WHERE last_error IS NULL`);
     const root = `${await app.getUrl()}/admin/deliveries/`;
@@ -103,22 +103,22 @@ test('so does each number beside a channel with and without lanes, once the firs
     expect(numbers.map(({ where }) => where)).toContainEqual(expect.stringMatching(/^receivers: .*lane=hooli/));
   } finally {
     await app.close();
-    await scene.database.query(`DELETE FROM deliveries.deliveries WHERE channel = 'partners'`);
+    await fixture.database.query(`DELETE FROM deliveries.deliveries WHERE channel = 'partners'`);
   }
 }, 180_000);
 
 describe('a bulk action', () => {
   const rows = () =>
-    scene.database.query<{ id: string; version: string }>(
+    fixture.database.query<{ id: string; version: string }>(
       `SELECT id, status || attempts || due_at AS version FROM deliveries.deliveries ORDER BY id`,
     );
 
   test('says in its confirmation whether scheduled deliveries are among the rows', async () => {
-    const { heading } = await scene.page('messages?status=pending');
+    const { heading } = await fixture.page('messages?status=pending');
     expect(heading).toContain(`${totalOf('scheduled')} of them are scheduled for later, and are cancelled too.`);
     expect(heading).toContain('Scheduled ones keep their time.');
-    expect((await scene.page('messages?state=scheduled')).heading).toContain('All of them are scheduled for later.');
-    expect((await scene.page('messages?status=pending&handler=crm')).heading).not.toMatch(/scheduled/i);
+    expect((await fixture.page('messages?state=scheduled')).heading).toContain('All of them are scheduled for later.');
+    expect((await fixture.page('messages?status=pending&handler=crm')).heading).not.toMatch(/scheduled/i);
   });
 
   test.each([
@@ -132,22 +132,22 @@ describe('a bulk action', () => {
     ['status=failed', 'Cancel all', 2],
     ['state=scheduled', 'Cancel 206 deliveries', 206],
   ])('on %s changes exactly the rows of the list', async (query, button, count) => {
-    const page = await scene.page(`messages?${query}`);
+    const page = await fixture.page(`messages?${query}`);
     const [listed, before] = [await idsOn(page), await rows()];
     await page.click(button);
-    await scene.database.query(
+    await fixture.database.query(
       `UPDATE deliveries.delivery_operations SET next_at = now(), ends_at = now() WHERE status = 'starting'`,
     );
-    scene.app.get(OperationRunner).wake();
-    await until('it has ended', async () => (await scene.operations.operationList({ active: true })).length === 0);
-    await scene.reach(0, `id IN ('${listed.join("', '")}') AND status = 'pending' AND due_at <= now()`);
+    fixture.app.get(OperationRunner).wake();
+    await until('it has ended', async () => (await fixture.operations.operationList({ active: true })).length === 0);
+    await fixture.reach(0, `id IN ('${listed.join("', '")}') AND status = 'pending' AND due_at <= now()`);
     const changed = (await rows()).filter(({ version }, at) => version !== before[at]!.version).map(({ id }) => id);
     expect(listed).toHaveLength(count);
     expect(changed).toEqual(listed.toSorted());
   });
 
   test('is in the log without a linked number, because its conditions select other deliveries by now', async () => {
-    const log = await scene.page('log');
+    const log = await fixture.page('log');
     expect(log.text).toContain('206 deliveries');
     expect(linksOf(log).filter(({ text, url }) => /\d deliver/.test(text) || url.searchParams.has('state'))).toEqual(
       [],

@@ -7,7 +7,7 @@ import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { gate, until } from '../../support/until';
 import { ServedPage } from '../support/pages';
-import { type Job, jobOf, jobs } from './scene';
+import { type Job, jobOf, jobs } from './fixture';
 
 const several = ['crm', 'search', 'stock', 'tax', 'loyalty'];
 let database: TestDatabase;

@@ -13,22 +13,22 @@ import { Invoices } from '../../../src/shop/invoices';
 import { OrderExport } from '../../../src/shop/order-export';
 import { useApplications } from '../../handlers/subscriptions/support';
 
-const stage = useApplications();
+const fixture = useApplications();
 
 async function start(...providers: Type[]) {
-  const { sink } = await stage.mail();
+  const { sink } = await fixture.mail();
   const emails = EmailModule.forRoot({
     url: sink.url,
     from: { name: 'The shop', address: 'orders@shop.example' },
     kinds: messageKinds,
   });
-  const { module, dataSource } = await stage.start('shop', [DailyReport, ...providers], {
+  const { module, dataSource } = await fixture.start('shop', [DailyReport, ...providers], {
     imports: [emails, DeliveriesTestingModule],
   });
   await dataSource.transaction(async (tx) => {
     for (const Migration of applicationMigrations) await new Migration().up(tx.queryRunner!);
   });
-  const [account] = await stage.database.query<{ id: string }>(
+  const [account] = await fixture.database.query<{ id: string }>(
     `INSERT INTO accounts (handle) VALUES ('ada') RETURNING id`,
   );
   return { module, sink, tester: module.get(DeliveriesTester), accountId: account!.id };
@@ -43,14 +43,14 @@ it("apologizes once for a failed invoice, even if an operator's retry fails", as
   await tester.settled();
 
   expect(await tester.recordedFor('invoice-apology', { status: 'succeeded' })).toHaveLength(2);
-  expect(await stage.database.query('SELECT kind, data FROM notifications')).toEqual([
+  expect(await fixture.database.query('SELECT kind, data FROM notifications')).toEqual([
     { kind: 'invoice_delayed', data: { number: 7, item: 'a gift card' } },
   ]);
 });
 
 it('emails the orders of the last day on request, and once a day', async () => {
   const { tester, sink, accountId } = await start();
-  await stage.database.query(
+  await fixture.database.query(
     `INSERT INTO orders (account_id, item, status, placed_at)
      SELECT $1, 'a lamp', status, now() - age::interval
        FROM (VALUES ('placed', '1 h'), ('refunded', '20 h'), ('refunded', '30 h')) AS o (status, age)`,
@@ -68,7 +68,7 @@ it('emails the orders of the last day on request, and once a day', async () => {
 it('exports each order once, although an attempt fails after it has written a part', async () => {
   const { module, tester, accountId } = await start(OrderExport, ExportFiles);
   const place = (items: string[]) =>
-    stage.database.query('INSERT INTO orders (account_id, item) SELECT $1, unnest($2::text[])', [accountId, items]);
+    fixture.database.query('INSERT INTO orders (account_id, item) SELECT $1, unnest($2::text[])', [accountId, items]);
   await place(['a lamp', 'thé', 'a kite']);
   const [exports, files] = [module.get(OrderExport), module.get(ExportFiles)];
   const write = files.write.bind(files);
@@ -82,7 +82,7 @@ it('exports each order once, although an attempt fails after it has written a pa
   await tester.settled();
 
   const { id, attempts, output } = await exports.find(eventId);
-  stage.afterwards(() => rm(`.data/exports/${id}`));
+  fixture.onCleanup(() => rm(`.data/exports/${id}`));
   const lines = String(await files.read(id))
     .trim()
     .split('\n');

@@ -5,7 +5,7 @@ import { keyringOf } from '../../handlers/inbox-app';
 import { handlerOf } from '../../handlers/support';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 import { until } from '../../support/until';
-import type { Scene } from './scene';
+import type { BrokerFixture } from './fixture';
 
 export interface Handled {
   readonly payload: any;
@@ -18,17 +18,17 @@ export interface Handled {
  * Starts a service that receives from the sender `orders`. Its handler runs one message at a time, in the order of
  * storing.
  */
-export async function startConsumer(scene: Scene, orders: WebhookVerifierOptions, providers?: Type[]) {
+export async function startConsumer(fixture: BrokerFixture, orders: WebhookVerifierOptions, providers?: Type[]) {
   const handled: Handled[] = [];
   const all = handlerOf(received('orders'), { name: 'all', orderingKey: () => 1 }, (payload, { message }) =>
     handled.push({ payload, ...message! }),
   );
-  const app = await startDeliveriesApp(scene.database.url, providers ?? [all], {
+  const app = await startDeliveriesApp(fixture.database.url, providers ?? [all], {
     imports: [WebhooksModule.forRoot({ keyring: keyringOf('a'), receive: { orders } })],
     sendTimeout: '20s',
     lease: '30s',
   });
-  scene.afterTest(() => app.close());
+  fixture.onCleanup(() => app.close());
   const problems = (): string[] => app.module.get(Obstacles).current.map(({ problem }) => problem);
   return {
     app,
@@ -43,11 +43,11 @@ export async function startConsumer(scene: Scene, orders: WebhookVerifierOptions
 }
 
 /** Collects the lines that are logged until the test ends. */
-export function watchLog(scene: Scene): string[] {
+export function watchLog(fixture: BrokerFixture): string[] {
   const lines: string[] = [];
   const spies = (['log', 'warn', 'error'] as const).map((level) =>
     jest.spyOn(Logger.prototype, level).mockImplementation((line) => void lines.push(String(line))),
   );
-  scene.afterTest(async () => spies.forEach((spy) => spy.mockRestore()));
+  fixture.onCleanup(async () => spies.forEach((spy) => spy.mockRestore()));
   return lines;
 }

@@ -2,11 +2,11 @@ import { Client } from 'pg';
 import { until } from '../../support/until';
 import type { Bus } from './buses';
 import { startConsumer, watchLog } from './consumer';
-import type { Scene } from './scene';
+import type { BrokerFixture } from './fixture';
 import type { Server } from './servers';
 
 /** The tests that the consumer of each broker must pass. */
-export function testConsuming(bus: Bus, scene: Scene, server: () => Server): void {
+export function testConsuming(bus: Bus, fixture: BrokerFixture, server: () => Server): void {
   const send = (topic: string, ...payloads: unknown[]) =>
     bus.send(
       server(),
@@ -17,33 +17,33 @@ export function testConsuming(bus: Bus, scene: Scene, server: () => Server): voi
       })),
     );
   const consume = (topic: string, { url } = server() as { url: string }, more = {}) =>
-    startConsumer(scene, { from: bus.source(url, topic), ...more });
+    startConsumer(fixture, { from: bus.source(url, topic), ...more });
   const isEmpty = (topic: string) => until('all are acknowledged', async () => (await bus.left(server(), topic)) === 0);
 
   /** Keeps the inbox from storing, until the result is called. */
   async function lockInbox(): Promise<() => Promise<unknown>> {
-    const client = new Client(scene.database.url);
+    const client = new Client(fixture.database.url);
     await client.connect();
-    scene.afterTest(() => client.end());
+    fixture.onCleanup(() => client.end());
     await client.query('BEGIN; LOCK deliveries.webhook_receipts');
     return () => client.query('COMMIT');
   }
   const waiting = `FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock' AND application_name LIKE '%inbox'`;
   const isStoring = () =>
-    until('the inbox waits', async () => (await scene.database.query(`SELECT ${waiting}`)).length);
+    until('the inbox waits', async () => (await fixture.database.query(`SELECT ${waiting}`)).length);
 
   describe('the consumer', () => {
     test('gives handlers what a channel published, with its headers', async () => {
       await bus.declare(server(), 'headed');
       const consumer = await consume('headed');
-      await scene.start(bus.broker(server().url));
+      await fixture.start(bus.broker(server().url));
       const withHeaders = (recipient: object) => ({ destination: 'headed.x', payload: { n: 1 }, recipient });
       const invalid = [{ 'a b': '1' }, { a: '1\r\nb: 2' }, { 'nats-msg-id': '1' }, { CC: 'x' }, { a: {} }];
-      const [id] = await scene.publish([
+      const [id] = await fixture.publish([
         { ...withHeaders({ 'X-Tenant': 'Zoë', version: 2, none: null }), orderingKey: 'k' },
         ...invalid.map(withHeaders),
       ]);
-      expect(await scene.results()).toEqual(['succeeded', ...invalid.map(() => 'invalid_header')]);
+      expect(await fixture.results()).toEqual(['succeeded', ...invalid.map(() => 'invalid_header')]);
       await consumer.payloads(1);
       expect(consumer.handled).toEqual([
         { id, kind: 'headed.x', payload: { n: 1 }, headers: { 'X-Tenant': 'Zoë', version: '2' } },
@@ -52,14 +52,14 @@ export function testConsuming(bus: Bus, scene: Scene, server: () => Server): voi
 
     test('starts while the broker is down, logs it, and comes back after a lost connection', async () => {
       await bus.declare(server(), 'back');
-      const proxy = await scene.proxy(server());
+      const proxy = await fixture.proxy(server());
       proxy.refuse();
       const consumer = await consume('back', proxy);
       await consumer.reports(
         `Messages from "orders" are not received: the broker ${bus.name} at 127.0.0.1:${proxy.port} is unreachable`,
       );
       await until('other processes can see it', async () => {
-        return (await scene.database.query(`SELECT FROM deliveries.webhook_senders WHERE reason = 'disconnected'`))
+        return (await fixture.database.query(`SELECT FROM deliveries.webhook_senders WHERE reason = 'disconnected'`))
           .length;
       });
       await send('back', 1);
@@ -67,7 +67,8 @@ export function testConsuming(bus: Bus, scene: Scene, server: () => Server): voi
       await consumer.payloads(1);
       expect(consumer.problems()).toEqual([]);
       await until('other processes can see that too', async () => {
-        return (await scene.database.query(`SELECT FROM deliveries.webhook_senders WHERE reason = 'connected'`)).length;
+        return (await fixture.database.query(`SELECT FROM deliveries.webhook_senders WHERE reason = 'connected'`))
+          .length;
       });
       proxy.cut();
       await send('back', 2);
@@ -77,7 +78,7 @@ export function testConsuming(bus: Bus, scene: Scene, server: () => Server): voi
     });
 
     test('neither starts nor stops late if the broker hangs', async () => {
-      const proxy = await scene.proxy(server());
+      const proxy = await fixture.proxy(server());
       const frozen = proxy.freezeAfter(() => true);
       const consumer = await consume('any', proxy);
       await frozen;
@@ -104,7 +105,7 @@ export function testConsuming(bus: Bus, scene: Scene, server: () => Server): voi
       const unlock = await lockInbox();
       await send('held', 1, 2, 3);
       await isStoring();
-      await scene.database.query(`SELECT pg_terminate_backend(pid, 10000) ${waiting}`);
+      await fixture.database.query(`SELECT pg_terminate_backend(pid, 10000) ${waiting}`);
       await isStoring();
       await consumer.app.close();
       await unlock();
@@ -119,8 +120,8 @@ export function testConsuming(bus: Bus, scene: Scene, server: () => Server): voi
       const numbers = Array.from({ length: 40 }, (_, n) => n);
       const order = async (count: number) => {
         const sql = `SELECT payload->>'id' AS sent FROM deliveries.deliveries ORDER BY id`;
-        await until('they are stored', async () => (await scene.database.query(sql)).length === count, 60_000);
-        return (await scene.database.query<{ sent: string }>(sql)).map(({ sent }) => Number(sent.split(' ')[1]));
+        await until('they are stored', async () => (await fixture.database.query(sql)).length === count, 60_000);
+        return (await fixture.database.query<{ sent: string }>(sql)).map(({ sent }) => Number(sent.split(' ')[1]));
       };
       await send('shared', ...numbers.slice(0, 30));
       await order(30);
@@ -131,7 +132,7 @@ export function testConsuming(bus: Bus, scene: Scene, server: () => Server): voi
     });
 
     test('sets a message over the limit aside, logs it, and goes on', async () => {
-      const lines = watchLog(scene);
+      const lines = watchLog(fixture);
       await bus.declare(server(), 'large');
       const consumer = await consume('large', server(), { limit: 100 });
       const large = 'x'.repeat(200);
@@ -144,9 +145,9 @@ export function testConsuming(bus: Bus, scene: Scene, server: () => Server): voi
     });
 
     test('takes nothing in a process without a handler for the sender', async () => {
-      const lines = watchLog(scene);
-      const proxy = await scene.proxy(server());
-      await startConsumer(scene, { from: bus.source(proxy.url, 'any') }, []);
+      const lines = watchLog(fixture);
+      const proxy = await fixture.proxy(server());
+      await startConsumer(fixture, { from: bus.source(proxy.url, 'any') }, []);
       expect(lines).toContainEqual(expect.stringContaining('no handler for "orders"'));
       expect(proxy.connections()).toBe(0);
     });

@@ -6,18 +6,18 @@ import type { Bus } from './buses';
 import { testConsuming } from './consuming';
 import { testOperators } from './operators';
 import { numbered } from './publisher';
-import type { Scene } from './scene';
+import type { BrokerFixture } from './fixture';
 import { largestMessage, type Server, startLimit } from './servers';
 
 /** The tests that each broker must pass. */
-export function testEveryBroker(bus: Bus, scene: Scene, server: () => Server): void {
-  const start = (url: string | string[] = server().url, options = {}) => scene.start(bus.broker(url), options);
+export function testEveryBroker(bus: Bus, fixture: BrokerFixture, server: () => Server): void {
+  const start = (url: string | string[] = server().url, options = {}) => fixture.start(bus.broker(url), options);
 
   test('publishes the payload with its id, ordering key and trace', async () => {
     const exporter = new InMemorySpanExporter();
     const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
     provider.register();
-    scene.afterTest(async () => {
+    fixture.onCleanup(async () => {
       await provider.shutdown();
       trace.disable();
       context.disable();
@@ -27,8 +27,8 @@ export function testEveryBroker(bus: Bus, scene: Scene, server: () => Server): v
     const draft = { destination: 'traced.paid', payload: { name: 'Zoë' }, orderingKey: ' order:1 %41\r\nü😀' };
     const [request, [id]] = await trace
       .getTracer('shop')
-      .startActiveSpan('request', async (span) => [span.spanContext(), await scene.publish([draft])] as const);
-    expect(await scene.results()).toEqual(['succeeded']);
+      .startActiveSpan('request', async (span) => [span.spanContext(), await fixture.publish([draft])] as const);
+    expect(await fixture.results()).toEqual(['succeeded']);
 
     const span = exporter.getFinishedSpans().find(({ name }) => name === 'process bus')!;
     expect(span.links[0]!.context.spanId).toBe(request.spanId);
@@ -45,26 +45,30 @@ export function testEveryBroker(bus: Bus, scene: Scene, server: () => Server): v
     await bus.declare(server(), 'taken');
     await start();
     const destinations = ['taken.x', 'late.x', 'taken.x'];
-    const [, id] = await scene.publish(destinations.map((destination) => ({ destination, payload: {} })));
-    expect(await scene.results()).toEqual(['succeeded', bus.name === 'nats' ? 'no_stream' : 'unroutable', 'succeeded']);
+    const [, id] = await fixture.publish(destinations.map((destination) => ({ destination, payload: {} })));
+    expect(await fixture.results()).toEqual([
+      'succeeded',
+      bus.name === 'nats' ? 'no_stream' : 'unroutable',
+      'succeeded',
+    ]);
 
     await bus.declare(server(), 'late');
-    await scene.app.operations.retry(id!, { actor: 'ada' });
-    await scene.ended();
+    await fixture.app.operations.retry(id!, { actor: 'ada' });
+    await fixture.ended();
     expect(await bus.take(server(), 'late')).toMatchObject([{ consumed: { id } }]);
   });
 
   test('does not count a message that a full queue refuses as delivered', async () => {
     await bus.declare(server(), 'full', 1);
     await start();
-    await scene.publish(numbered('full.x', 1));
-    await scene.ended();
-    const [id] = await scene.publish(numbered('full.x', 1));
-    expect(await scene.results()).toEqual(['succeeded', 'rejected']);
+    await fixture.publish(numbered('full.x', 1));
+    await fixture.ended();
+    const [id] = await fixture.publish(numbered('full.x', 1));
+    expect(await fixture.results()).toEqual(['succeeded', 'rejected']);
 
     await bus.take(server(), 'full');
-    await scene.app.operations.retry(id!, { actor: 'ada' });
-    await scene.ended();
+    await fixture.app.operations.retry(id!, { actor: 'ada' });
+    await fixture.ended();
     expect(await bus.take(server(), 'full')).toMatchObject([{ consumed: { id } }]);
   });
 
@@ -73,7 +77,7 @@ export function testEveryBroker(bus: Bus, scene: Scene, server: () => Server): v
     await start(server().url.replace('app:', 'limited:'));
     const good = { destination: 'mixed.allowed', payload: {} };
     const invalid = bus.name === 'nats' ? 'mixed.allowed reply' : 'ü'.repeat(128);
-    await scene.publish([
+    await fixture.publish([
       good,
       { ...good, payload: 'x'.repeat(largestMessage) },
       good,
@@ -81,70 +85,70 @@ export function testEveryBroker(bus: Bus, scene: Scene, server: () => Server): v
       good,
       { ...good, destination: invalid },
     ]);
-    expect((await scene.results()).join(' ')).toBe(
+    expect((await fixture.results()).join(' ')).toBe(
       'succeeded too_large succeeded access_refused succeeded invalid_destination',
     );
-    expect(await scene.app.operations.pauses()).toEqual([]);
+    expect(await fixture.app.operations.pauses()).toEqual([]);
   });
 
   test('pauses while the broker is down or rejects the login, and shows no password', async () => {
-    const proxy = await scene.proxy(server());
+    const proxy = await fixture.proxy(server());
     proxy.refuse();
     await start(proxy.url.replace('s3cret', 'wr0ng'));
-    await scene.publish(numbered('any.x', 1));
-    await scene.pausedFor(`${bus.name}_unreachable`);
+    await fixture.publish(numbered('any.x', 1));
+    await fixture.pausedFor(`${bus.name}_unreachable`);
     proxy.accept();
-    await scene.pausedFor(`${bus.name}_login_rejected`);
-    const { current } = scene.app.module.get(Obstacles);
+    await fixture.pausedFor(`${bus.name}_login_rejected`);
+    const { current } = fixture.app.module.get(Obstacles);
     expect(current.map(({ problem }) => problem)).toContain(
       `The broker ${bus.name} at 127.0.0.1:${proxy.port} rejects the login. Channel "bus" is paused.`,
     );
     expect(JSON.stringify(current)).not.toContain('wr0ng');
-    expect(await scene.database.query('SELECT FROM deliveries.delivery_attempts')).toEqual([]);
+    expect(await fixture.database.query('SELECT FROM deliveries.delivery_attempts')).toEqual([]);
   });
 
   test('uses up no attempts while the broker hangs', async () => {
     await bus.declare(server(), 'hung');
-    const proxy = await scene.proxy(server());
+    const proxy = await fixture.proxy(server());
     await start(proxy.url, { sendTimeout: '3s' });
     const frozen = proxy.freezeAfter((chunk) => chunk.includes('hung.x'));
-    const ids = await scene.publish(numbered('hung.x', 5));
+    const ids = await fixture.publish(numbered('hung.x', 5));
     await frozen;
-    await scene.pausedFor(`${bus.name}_unreachable`);
+    await fixture.pausedFor(`${bus.name}_unreachable`);
     proxy.cut();
     proxy.thaw();
-    expect(await scene.ended()).toEqual(ids.map(() => ({ status: 'succeeded', attempts: 1, last_error: null })));
+    expect(await fixture.ended()).toEqual(ids.map(() => ({ status: 'succeeded', attempts: 1, last_error: null })));
     expect(new Set((await bus.take(server(), 'hung')).map(({ consumed }) => consumed.id))).toEqual(new Set(ids));
   });
 
   test('tries the next URL of a list, and closes its connection at shutdown', async () => {
     await bus.declare(server(), 'listed');
-    const [down, up] = [await scene.proxy(server()), await scene.proxy(server())];
+    const [down, up] = [await fixture.proxy(server()), await fixture.proxy(server())];
     down.refuse();
     await start([down.url, up.url]);
-    await scene.publish(numbered('listed.x', 1));
-    expect(await scene.results()).toEqual(['succeeded']);
+    await fixture.publish(numbered('listed.x', 1));
+    expect(await fixture.results()).toEqual(['succeeded']);
     expect(up.connections()).toBe(1);
-    await scene.app.close();
+    await fixture.app.close();
     await until('the connection is closed', () => up.connections() === 0);
   });
 
   test('keeps the order of first arrivals for each of 100 keys, with two processes and lost connections', async () => {
     await bus.declare(server(), 'ordered');
-    const proxy = await scene.proxy(server());
-    const children = [1, 2].map(() => scene.spawn(bus, { ...server(), url: proxy.url }));
+    const proxy = await fixture.proxy(server());
+    const children = [1, 2].map(() => fixture.spawn(bus, { ...server(), url: proxy.url }));
     await start(proxy.url, { workers: 0 });
     await Promise.all(children.map(({ ready }) => ready));
     const keys = Array.from({ length: 100 }, (_, key) => `key ${key}`);
     const turns = [0, 1, 2, 3, 4, 5];
     const frozen = proxy.freezeAfter((chunk) => chunk.includes('{"n":2}'));
     for (const n of turns) {
-      await scene.publish(keys.map((orderingKey) => ({ destination: 'ordered.x', payload: { n }, orderingKey })));
+      await fixture.publish(keys.map((orderingKey) => ({ destination: 'ordered.x', payload: { n }, orderingKey })));
     }
     await frozen;
     proxy.cut();
     proxy.thaw();
-    await scene.ended();
+    await fixture.ended();
 
     const firsts = new Map(keys.map((key) => [key, new Set<number>()]));
     for (const { consumed, payload } of await bus.take(server(), 'ordered')) {
@@ -154,13 +158,13 @@ export function testEveryBroker(bus: Bus, scene: Scene, server: () => Server): v
     expect(children.map(({ published }) => published > 0)).toEqual([true, true]);
   });
 
-  testOperators(bus, scene, server);
-  testConsuming(bus, scene, server);
+  testOperators(bus, fixture, server);
+  testConsuming(bus, fixture, server);
 
   test(
     'loses nothing if the broker is killed during 1,000 messages',
     async () => {
-      const result = await scene.killDuring(bus, server(), 1_000);
+      const result = await fixture.killDuring(bus, server(), 1_000);
       expect(result).toEqual({ isInterrupted: true, atFirstAttempt: 1_000, missing: [] });
     },
     2 * startLimit,

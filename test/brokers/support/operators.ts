@@ -8,7 +8,7 @@ import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { until } from '../../support/until';
 import type { Bus } from './buses';
 import { busChannel, numbered, publish } from './publisher';
-import type { Scene } from './scene';
+import type { BrokerFixture } from './fixture';
 import type { Server } from './servers';
 
 class Everyone {
@@ -17,13 +17,13 @@ class Everyone {
   }
 }
 
-export function testOperators(bus: Bus, scene: Scene, server: () => Server): void {
+export function testOperators(bus: Bus, fixture: BrokerFixture, server: () => Server): void {
   test('dashboard, commands and metrics name the broker that is down, and the dashboard retries a refused message', async () => {
-    const proxy = await scene.proxy(server());
+    const proxy = await fixture.proxy(server());
     proxy.refuse();
     const registry = new Registry();
     const channel = busChannel(() => bus.broker(proxy.url));
-    const module = await compileDeliveriesApp(scene.database.url, [channel], {
+    const module = await compileDeliveriesApp(fixture.database.url, [channel], {
       admin: { guards: [Everyone], actor: () => 'ada' },
       metrics: { registry },
       sendTimeout: '20s',
@@ -32,7 +32,7 @@ export function testOperators(bus: Bus, scene: Scene, server: () => Server): voi
     });
     const app = module.createNestApplication({ forceCloseConnections: true });
     await app.listen(0, '127.0.0.1');
-    scene.afterTest(() => app.close());
+    fixture.onCleanup(() => app.close());
     const dashboard = `${await app.getUrl()}/admin/deliveries`;
     const page = async (path: string): Promise<string> => (await fetch(`${dashboard}/${path}`)).text();
     const down = `deliveries_broker_down{channel="bus",broker="${bus.name}"}`;
@@ -45,7 +45,7 @@ export function testOperators(bus: Bus, scene: Scene, server: () => Server): voi
     @Module({
       imports: [
         ScheduleModule.forRoot(),
-        DeliveriesModule.forRoot({ connection: scene.database.url, metrics: false }),
+        DeliveriesModule.forRoot({ connection: fixture.database.url, metrics: false }),
         DeliveriesCommandModule.forRoot(),
       ],
       providers: [channel],
@@ -55,7 +55,7 @@ export function testOperators(bus: Bus, scene: Scene, server: () => Server): voi
     expect(said).toMatchObject({ code: 1, stdout: expect.stringContaining(named) });
 
     proxy.accept();
-    const [error] = await scene.results();
+    const [error] = await fixture.results();
     await until('the metric is reset', async () => (await registry.metrics()).includes(`${down} 0`));
     expect(await page('messages?status=failed')).toContain(error);
     await bus.declare(server(), 'operated');
@@ -68,7 +68,7 @@ export function testOperators(bus: Bus, scene: Scene, server: () => Server): voi
       redirect: 'manual',
     });
     expect(retried.status).toBe(303);
-    expect(await scene.results()).toEqual(['succeeded']);
+    expect(await fixture.results()).toEqual(['succeeded']);
     expect(await bus.take(server(), 'operated')).toMatchObject([{ consumed: { id } }]);
   });
 }

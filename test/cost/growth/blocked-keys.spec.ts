@@ -1,9 +1,10 @@
 import { failed, retry, succeeded } from 'nest-deliveries';
 import { Client } from 'pg';
-import { handlerOf, orderPaid, record } from '../../handlers/support';
+import { handlerOf, orderPaid } from '../../handlers/support';
 import { changeAll } from '../../support/change-all';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
+import { record } from '../../support/fixture';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { commit, draft, everyKeyWasLookedAt, parcels, receiver } from '../../queue/order/support/parcels';

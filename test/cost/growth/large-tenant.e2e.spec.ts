@@ -1,6 +1,6 @@
 import { createTestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
-import { Stage } from '../../webhooks/support/stage';
+import { SenderApp } from '../../webhooks/support/sender-app';
 
 /**
  * The rows of `webhook_messages` that 20 webhooks of a tenant read, who has `stored` messages among 4,000 tenants with
@@ -10,7 +10,7 @@ async function rowsRead(stored: number): Promise<number> {
   const database = await createTestDatabase();
   try {
     // An unknown storage key would be tried on the stored messages.
-    await (await Stage.start(database.url)).close();
+    await (await SenderApp.start(database.url)).close();
     await database.query(`
       INSERT INTO deliveries.webhook_messages (tenant, id, type, deliveries, body)
       SELECT CASE WHEN n <= 20000 THEN 'small' || n / 5 ELSE 'large' END, gen_random_uuid(), 'order.paid', '{}', 'x'
@@ -18,15 +18,15 @@ async function rowsRead(stored: number): Promise<number> {
       INSERT INTO deliveries.webhook_endpoints (id, tenant, event_types, schemes, sealed, created_at)
       SELECT gen_random_uuid(), 'small' || n, '{*}', '{standard}', '{}', now() FROM generate_series(1, 4000) n;
       ANALYZE`);
-    const stage = await Stage.start(database.url);
+    const sender = await SenderApp.start(database.url);
     try {
-      const receiver = await stage.receiver();
-      await stage.webhooks.of('large').create({ url: receiver.url });
-      await stage.publish('large', 'order.paid', 20);
-      await stage.tester.drain();
+      const receiver = await sender.receiver();
+      await sender.webhooks.of('large').create({ url: receiver.url });
+      await sender.publish('large', 'order.paid', 20);
+      await sender.tester.drain();
       expect(receiver.arrivals).toHaveLength(20);
     } finally {
-      await stage.close();
+      await sender.close();
     }
     // A connection reports its statistics when it ends.
     const connected = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend'`;

@@ -1,14 +1,15 @@
 import type { DeliveryEvent } from 'nest-deliveries';
 import { Registry } from 'prom-client';
-import { handlerOf, orderPaid, orders, record, useStage } from '../../handlers/support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../../handlers/support';
 import type { DeliveriesApp } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { watchStatements } from '../../queue/wake-up/statements';
 import { edit, edited, latestOnly, noWorkers, notBefore, inHours, sendAll, tenant } from '../../handlers/jobs/support';
 
 /** @param size the number of edits and of tenants. There are ten times as many delayed deliveries */
 export function describeCosts(size: number): void {
-  const stage = useStage();
+  const fixture = useHandlers();
   const many = (count: number, event: (n: number) => DeliveryEvent) =>
     Array.from({ length: count }, (_, n) => event(n));
   const report = (text: string) => process.env.TEST_LONG && process.stderr.write(`${text}\n`);
@@ -16,18 +17,18 @@ export function describeCosts(size: number): void {
 
   beforeAll(async () => {
     for (const table of ['deliveries', 'events', 'delivery_subjects', 'delivery_attempts', 'delivery_orderings']) {
-      await stage.database.query(`ALTER TABLE deliveries.${table} SET (autovacuum_enabled = false)`);
+      await fixture.database.query(`ALTER TABLE deliveries.${table} SET (autovacuum_enabled = false)`);
     }
   });
   afterEach(() =>
-    stage.database.truncate('deliveries.delivery_pauses, deliveries.events, deliveries.delivery_subjects'),
+    fixture.database.truncate('deliveries.delivery_pauses, deliveries.events, deliveries.delivery_subjects'),
   );
 
   /** A session reports its counts when it ends. */
   async function buffersSoFar(): Promise<number> {
     const others = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid() AND backend_type = 'client backend'`;
-    await until('the sessions have ended', async () => (await stage.database.query(others)).length === 0);
-    const [row] = await stage.database.query<{ buffers: number }>(
+    await until('the sessions have ended', async () => (await fixture.database.query(others)).length === 0);
+    const [row] = await fixture.database.query<{ buffers: number }>(
       'SELECT sum(heap_blks_hit + heap_blks_read + idx_blks_hit + idx_blks_read)::float8 AS buffers FROM pg_statio_user_tables',
     );
     return row!.buffers;
@@ -35,7 +36,7 @@ export function describeCosts(size: number): void {
 
   async function buffersOf(handlers: unknown[], work: (app: DeliveriesApp) => Promise<unknown>): Promise<number> {
     const before = await buffersSoFar();
-    const app = await stage.start(handlers, { ...noWorkers, runsOperations: false });
+    const app = await fixture.start(handlers, { ...noWorkers, runsOperations: false });
     await work(app);
     await app.close();
     return (await buffersSoFar()) - before;
@@ -109,7 +110,9 @@ export function describeCosts(size: number): void {
 
   it('no metric names a tenant', async () => {
     const registry = new Registry();
-    const app = await stage.start([handlerOf(edited, { name: 'index', tenant, notBefore })], { metrics: { registry } });
+    const app = await fixture.start([handlerOf(edited, { name: 'index', tenant, notBefore })], {
+      metrics: { registry },
+    });
     await record(app, edit(1, { shop: 'acme' }), edit(2, { shop: 'acme', at: inHours(1) }));
     await until('the attempt is counted', async () =>
       /handler="index".*"succeeded"\} 1/.test(await registry.metrics()),
@@ -124,7 +127,7 @@ export function describeCosts(size: number): void {
       handlerOf(edited, { name: 'index', tenant, latestOnly, perSecond: 1 }),
       handlerOf(edited, { name: 'quotes', priority: () => 1 }),
     ];
-    const app = await stage.start(handlers, {
+    const app = await fixture.start(handlers, {
       pollInterval: '1h',
       wakeUps: true,
       listen: false,
@@ -134,7 +137,7 @@ export function describeCosts(size: number): void {
     for (const event of orders(3)) {
       all.length = 0;
       await record(app, event);
-      await stage.ended();
+      await fixture.ended();
     }
     expect(all.map(({ name }) => name).filter((name) => /claim|heads|settle|pace|ready/.test(name))).toEqual([
       'deliveries_claim_recorded_lane_known',

@@ -1,11 +1,12 @@
 import { type DeliveryHandlerOptions, deliveryEvent, postponed } from 'nest-deliveries';
 import { asked, priority, type Quote, quotes, steps } from '../../handlers/jobs/priority-support';
 import { noWorkers } from '../../handlers/jobs/support';
-import { handlerOf, record } from '../../handlers/support';
+import { handlerOf } from '../../handlers/support';
 import { asApplication, subscribe } from '../../handlers/subscriptions/support';
 import { endHoldsIn, isHeld } from '../../queue/turns/support/holds';
 import { buffersOf, watchStatements } from '../../queue/wake-up/statements';
 import { startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 

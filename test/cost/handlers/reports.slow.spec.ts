@@ -3,7 +3,7 @@ import { subscribe, useApplications } from '../../handlers/subscriptions/support
 import { handlerOf, orderPaid } from '../../handlers/support';
 import type { DeliveriesApp } from '../../support/deliveries-app';
 
-const stage = useApplications();
+const fixture = useApplications();
 
 const pagesSoFar = `SELECT sum(pg_stat_get_xact_blocks_fetched(oid))::integer AS pages
                       FROM pg_class WHERE relnamespace = 'deliveries'::regnamespace`;
@@ -19,11 +19,11 @@ const pagesOfCall = ({ module }: DeliveriesApp) =>
 
 async function pagesWith(count: number) {
   const handlers = Array.from({ length: count }, (_, n) => handlerOf(orderPaid, { name: `handler-${n}` }));
-  const app = await stage.start('worker', handlers, { ...subscribe, workers: 0, runsOperations: false });
+  const app = await fixture.start('worker', handlers, { ...subscribe, workers: 0, runsOperations: false });
   const unchanged = await pagesOfCall(app);
-  await stage.database.query('UPDATE deliveries.delivery_handlers SET may_have_backlog = false');
+  await fixture.database.query('UPDATE deliveries.delivery_handlers SET may_have_backlog = false');
   const allNew = await pagesOfCall(app);
-  expect(await stage.database.query('SELECT FROM deliveries.delivery_handlers WHERE may_have_backlog')).toHaveLength(
+  expect(await fixture.database.query('SELECT FROM deliveries.delivery_handlers WHERE may_have_backlog')).toHaveLength(
     count,
   );
   await app.close();

@@ -2,10 +2,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Client } from 'pg';
 import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { LeasedEvent } from '../../../libs/queue/src/lease/leased-event';
-import { order, useLeases } from '../../handlers/leases/stage';
+import { order, useLeases } from '../../handlers/leases/fixture';
 import { until } from '../../support/until';
 
-const { stage, ran, handler, start } = useLeases();
+const { fixture, ran, handler, start } = useLeases();
 
 const isOfHost = (client: any): boolean => !client.connectionParameters.application_name;
 
@@ -23,7 +23,7 @@ describe.each(['record', 'emit'])('with %s, an event and its handler', (how) => 
       how === 'emit' ? recorder.emit(order(n)) : dataSource.transaction((tx) => recorder.record(tx, order(n)));
     // Opens the connections, and reports the event type.
     await Promise.all(Array.from({ length: 20 }, (_, n) => place(n)));
-    await stage.ended();
+    await fixture.ended();
     await until('it leases again', () => !workers['leases']['slots'].isBehind());
     ran.length = starts.count = 0;
 
@@ -41,7 +41,7 @@ describe.each(['record', 'emit'])('with %s, an event and its handler', (how) => 
 });
 
 it('emit prepares its statement, without a further round trip', async () => {
-  const { recorder, dataSource } = await stage.start([handler()], { workers: 0 }, 1);
+  const { recorder, dataSource } = await fixture.start([handler()], { workers: 0 }, 1);
   const query = jest.spyOn(Client.prototype, 'query');
   expect(await recorder.emit([])).toEqual([]);
   for (const n of [1, 2, 3]) await recorder.emit(order(n));
@@ -51,7 +51,7 @@ it('emit prepares its statement, without a further round trip', async () => {
 });
 
 it('a busy process asks for a sample of its backlog once a minute', async () => {
-  const reports = (await stage.start([handler()], { workers: 0 })).module.get(ReceiverReports);
+  const reports = (await fixture.start([handler()], { workers: 0 })).module.get(ReceiverReports);
   const query = jest.spyOn(Client.prototype, 'query');
   const now = jest.spyOn(performance, 'now');
   const samplesAt = async (ms: number): Promise<number> => {

@@ -12,12 +12,13 @@ import {
 } from '../../../libs/queue/src/incoming/prepare.sql';
 import { factsSql } from '../../../libs/queue/src/applications/mismatches.sql';
 import { OwnDatabase } from '../../../libs/queue/src';
-import { handlerOf, orderPaid, orders, record } from '../../handlers/support';
+import { handlerOf, orderPaid, orders } from '../../handlers/support';
 import { grantsOf } from '../../support/documented-grants';
+import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { subscribe, useApplications } from '../../handlers/subscriptions/support';
 
-const stage = useApplications();
+const fixture = useApplications();
 const crm = handlerOf(orderPaid, { name: 'crm' });
 
 /** The names, or else the texts, of the statements that any connection sends during `work`. */
@@ -35,8 +36,8 @@ describe.each([
   ['for a subscriber', [], subscribe],
 ])('recording %s', (_, handlers, options) => {
   async function start() {
-    await (await stage.start('worker', [crm], options)).close();
-    return stage.start('api', handlers, { workers: 0, listen: false, runsOperations: false });
+    await (await fixture.start('worker', [crm], options)).close();
+    return fixture.start('api', handlers, { workers: 0, listen: false, runsOperations: false });
   }
 
   it('takes one statement', async () => {
@@ -58,12 +59,12 @@ describe.each([
       );
       await Promise.all(overlapping);
     }
-    expect(await stage.rows()).toHaveLength(80);
+    expect(await fixture.rows()).toHaveLength(80);
   });
 });
 
 it('reports add three statements in two minutes to the polls for operations', async () => {
-  const app = await stage.start('worker', [crm], { ...subscribe, workers: 0 });
+  const app = await fixture.start('worker', [crm], { ...subscribe, workers: 0 });
   const runner = app.module.get(OperationRunner);
   // The test polls instead of the timer.
   await runner.beforeApplicationShutdown();
@@ -84,7 +85,7 @@ it('reports add three statements in two minutes to the polls for operations', as
 it('an idle subscriber looks for incoming deliveries in the statement of its poll', async () => {
   const spy = jest.spyOn(Client.prototype, 'query');
   const sent = (name: string) => spy.mock.calls.map(([query]: any[]) => query).filter((query) => query.name === name);
-  await stage.start('worker', [crm], { ...subscribe, listen: false });
+  await fixture.start('worker', [crm], { ...subscribe, listen: false });
   await until('it has polled often', () => sent('deliveries_waiting').length > 10);
   expect(sent('deliveries_waiting').at(-1).values).toEqual([['handlers', 'handlers.incoming']]);
   expect(sent('deliveries_incoming')).toHaveLength(1);
@@ -95,18 +96,18 @@ it.each([
   ['of a subscriber is checked with one statement', subscribe, 1],
 ])('a latestOnly handler %s', async (_, options, checks) => {
   const index = handlerOf(orderPaid, { name: 'index', latestOnly: ({ orderId }) => orderId });
-  await record(await stage.start('api', [index], { workers: 0 }), ...orders(1));
+  await record(await fixture.start('api', [index], { workers: 0 }), ...orders(1));
   const sent = await statementsOf(async () => {
-    await stage.start('worker', [index], { ...options, listen: false });
-    await stage.reach(1);
+    await fixture.start('worker', [index], { ...options, listen: false });
+    await fixture.reach(1);
   });
   expect(sent.filter((name) => name === 'deliveries_backlog')).toHaveLength(checks);
   expect(sent.filter((name) => name === 'deliveries_incoming')).toHaveLength(1);
 });
 
 it('preparing and looking for mismatches read about as much of a long backlog as of a short one', async () => {
-  await (await stage.start('worker', [crm], subscribe)).close();
-  const api = await stage.start('api');
+  await (await fixture.start('worker', [crm], subscribe)).close();
+  const api = await fixture.start('api');
   const statements: [string, unknown[]][] = [
     [waitingHandlersSql('deliveries'), [['handlers'], ['crm']]],
     [backlogFrontSql('deliveries'), ['handlers', 'crm', 100, []]],
@@ -137,10 +138,10 @@ it('preparing a latestOnly event reads only its own key', async () => {
     recipient: () => 'ada',
     delay: '1h',
   });
-  const worker = await stage.start('worker', [index], { ...subscribe, workers: 0 });
+  const worker = await fixture.start('worker', [index], { ...subscribe, workers: 0 });
   await record(worker, ...orders(300));
   await worker.workers.sendDue();
-  const ids = (await stage.rows()).slice(0, 10).map(({ id }) => id);
+  const ids = (await fixture.rows()).slice(0, 10).map(({ id }) => id);
   const read = await worker.module.get(OwnDatabase).transaction(async (run) => {
     await run(`SELECT ${singleStatementSettingsSql}, deliveries.note_purge('handlers', '"ada"')`);
     await run(keepNewestSql('deliveries'), ['handlers', ids, ids.map(() => '9000000000000000'), true]);
@@ -155,13 +156,13 @@ it('preparing a latestOnly event reads only its own key', async () => {
 describe('roles without the rights on processes and handlers', () => {
   async function roleWith(marker: string, documented: string): Promise<string> {
     const name = `${documented}_${randomBytes(4).toString('hex')}`;
-    await stage.database.query(`CREATE ROLE ${name} LOGIN PASSWORD 'test'`);
-    stage.afterwards(() => stage.database.query(`DROP OWNED BY ${name}; DROP ROLE ${name}`));
-    for (const grant of grantsOf(marker, documented, name)) await stage.database.query(grant);
-    await stage.database.query(
+    await fixture.database.query(`CREATE ROLE ${name} LOGIN PASSWORD 'test'`);
+    fixture.onCleanup(() => fixture.database.query(`DROP OWNED BY ${name}; DROP ROLE ${name}`));
+    for (const grant of grantsOf(marker, documented, name)) await fixture.database.query(grant);
+    await fixture.database.query(
       `REVOKE ALL ON deliveries.delivery_processes, deliveries.delivery_handlers FROM ${name}`,
     );
-    return Object.assign(new URL(stage.database.url), { username: name, password: 'test' }).href;
+    return Object.assign(new URL(fixture.database.url), { username: name, password: 'test' }).href;
   }
 
   it('record, subscribe and clean up, but one that only records cannot subscribe', async () => {
@@ -170,18 +171,18 @@ describe('roles without the rights on processes and handlers', () => {
       await roleWith('rights-of-recording', 'web'),
     ];
     const ordered = handlerOf(orderPaid, { name: 'crm', orderingKey: () => 'all', recipient: () => 'ada' });
-    const worker = await stage.start('worker', [ordered], { ...subscribe, migrate: false }, sending);
-    const api = await stage.start(
+    const worker = await fixture.start('worker', [ordered], { ...subscribe, migrate: false }, sending);
+    const api = await fixture.start(
       'api',
       [handlerOf(orderPaid, { name: 'own' })],
       { ...subscribe, migrate: false, workers: 0 },
       recording,
     );
     await record(api, ...orders(3));
-    await stage.reach(3);
+    await fixture.reach(3);
     expect(await worker.cleaner.runOnce()).toMatchObject({ complete: true });
-    expect(await stage.database.query('SELECT name FROM deliveries.delivery_handlers')).toEqual([{ name: 'crm' }]);
-    expect(await stage.database.query('SELECT may_send FROM deliveries.delivery_processes ORDER BY 1')).toEqual([
+    expect(await fixture.database.query('SELECT name FROM deliveries.delivery_handlers')).toEqual([{ name: 'crm' }]);
+    expect(await fixture.database.query('SELECT may_send FROM deliveries.delivery_processes ORDER BY 1')).toEqual([
       { may_send: false },
       { may_send: true },
     ]);
@@ -197,10 +198,10 @@ describe('roles without the rights on processes and handlers', () => {
   it('get them from the migration if they can read deliveries', async () => {
     const { username } = new URL(await roleWith('rights', 'application'));
     const [first] = migrationSteps[21]!.up('"earlier"');
-    await stage.database.query(
+    await fixture.database.query(
       migrationScript('earlier').replace(first!, `GRANT SELECT ON earlier.deliveries TO ${username}; ${first}`),
     );
     const may = `SELECT has_table_privilege($1, 'earlier.delivery_' || name, 'SELECT') AS may FROM unnest('{processes,handlers,purges}'::text[]) name`;
-    expect(await stage.database.query(may, [username])).toEqual([{ may: true }, { may: true }, { may: false }]);
+    expect(await fixture.database.query(may, [username])).toEqual([{ may: true }, { may: true }, { may: false }]);
   });
 });

@@ -1,7 +1,7 @@
 import { spawnRelease } from '../../releases/support/checkout';
 import { createTestDatabase } from '../../support/test-database';
 import { endOf, spawnTs } from '../../support/ts-child';
-import { startTestReceiver } from '../../webhooks/support/receiver';
+import { startTestReceiver } from '../../support/receiver';
 
 async function statementsIn(spawn: typeof spawnTs): Promise<Record<string, number>> {
   const [database, receiver] = await Promise.all([createTestDatabase({ empty: true }), startTestReceiver()]);

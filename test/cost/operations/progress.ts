@@ -34,7 +34,7 @@ INSERT INTO deliveries.deliveries (id, event_id, channel, destination, payload, 
 SELECT ids[k + 1], ids[1], (ARRAY['handlers', 'announcement'])[k], 'row (row_read)', '{}', 'succeeded', now(), now(), now()
   FROM made, generate_series(1, 2) k`;
 
-const stage = useImports();
+const fixture = useImports();
 
 /** An announcement is one event with many deliveries. An import has many events, which one handler has recorded. */
 type Shape = 'announcement' | 'import';
@@ -55,13 +55,13 @@ export const shapes: readonly Shape[] = ['announcement', 'import'];
 
 /** Records both shapes in two sizes. Returns a function that adds unrelated deliveries, and then measures. */
 export async function recordWork(size: number): Promise<(unrelated: number) => Promise<Pages>> {
-  const { database } = stage;
-  const providers = [Announcements, stage.split(), stage.row(undefined, { delay: '30d' })];
-  const { operations } = await stage.startWith(providers, { sendTimeout: '5m', lease: '6m' });
+  const { database } = fixture;
+  const providers = [Announcements, fixture.split(), fixture.row(undefined, { delay: '30d' })];
+  const { operations } = await fixture.startWith(providers, { sendTimeout: '5m', lease: '6m' });
   const works: Work[] = [];
   for (const count of [size, 10 * size]) {
-    works.push({ shape: 'announcement', count, eventId: await stage.emit(announced({ recipients: count })) });
-    const eventId = await stage.emit(importAsked({ rows: count }));
+    works.push({ shape: 'announcement', count, eventId: await fixture.emit(announced({ recipients: count })) });
+    const eventId = await fixture.emit(importAsked({ rows: count }));
     await operations.waitFor(eventId, 'split', { timeout: '5m' });
     works.push({ shape: 'import', count, eventId });
   }

@@ -3,20 +3,21 @@ import { DeliveriesOptionsError, deliveryEvent, type Duration, failed, optionDef
 import { Client } from 'pg';
 import { queueSql } from '../../../libs/operations/src/replay/replay.sql';
 import { Letters } from '../../queue/support/letters';
-import { handlerOf, orderPaid, orders, record } from '../../handlers/support';
+import { handlerOf, orderPaid, orders } from '../../handlers/support';
 import { report, subscribe, useApplications } from '../../handlers/subscriptions/support';
 import type { DeliveriesApp } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 
-const stage = useApplications();
+const fixture = useApplications();
 const [invoices, crm] = [handlerOf(orderPaid, { name: 'invoices' }), handlerOf(orderPaid, { name: 'crm' })];
 const keeping = (events: Duration | 'manual') => ({ retention: { succeeded: 0, events } });
-const count = async (rows: string) => (await stage.database.query(`SELECT FROM deliveries.${rows}`)).length;
+const count = async (rows: string) => (await fixture.database.query(`SELECT FROM deliveries.${rows}`)).length;
 const unhandled = { type: 'nothing_follows' };
 
 /** The number of events that are left by a clean-up after this time. */
 async function eventsAfter(time: Duration, { cleaner }: DeliveriesApp): Promise<number> {
-  await stage.advance(time);
+  await fixture.advance(time);
   expect(await cleaner.runOnce()).toMatchObject({ complete: true });
   return count('events WHERE NOT audit');
 }
@@ -24,9 +25,9 @@ async function eventsAfter(time: Duration, { cleaner }: DeliveriesApp): Promise<
 it('counts from the deletion of the last delivery, or from an event without any, and leaves nothing behind', async () => {
   const named = deliveryEvent<{ id: string }>('named', { subject: ({ id }) => id });
   const causing = handlerOf(named, { name: 'a' }, () => app.recorder.emit(unhandled).then(() => undefined));
-  const app: DeliveriesApp = await stage.start('shop', [causing], { retention: { events: '1d' } });
+  const app: DeliveriesApp = await fixture.start('shop', [causing], { retention: { events: '1d' } });
   await record(app, named({ id: 'order_1' }));
-  await stage.reach(1);
+  await fixture.reach(1);
   const left: number[] = [];
   for (const time of ['23h', '2h', '6d', '23h', '2h'] as const) left.push(await eventsAfter(time, app));
   expect(left).toEqual([2, 1, 1, 1, 0]);
@@ -38,7 +39,7 @@ it.each([
   [{ events: 'manual' }, [1, 1, 1]],
   ['manual', [1, 0, 0]],
 ] as const)('with retention %j, leaves %j events after 29, 89 and 91 days', async (retention, expected) => {
-  const app = await stage.start('shop', [], { retention });
+  const app = await fixture.start('shop', [], { retention });
   await record(app, unhandled);
   expect([await eventsAfter('29d', app), await eventsAfter('60d', app), await eventsAfter('2d', app)]).toEqual(
     expected,
@@ -47,35 +48,35 @@ it.each([
 
 it('refuses an invalid value, and one for a channel, which still takes the defaults of the module', async () => {
   for (const events of ['soon', -1, '3651d', true]) {
-    const start = stage.start('shop', [], keeping(events as never));
+    const start = fixture.start('shop', [], keeping(events as never));
     await expect(start).rejects.toThrow(DeliveriesOptionsError);
     await expect(start).rejects.toThrow('retention.events');
   }
-  await expect(stage.start('shop', [Letters], { channels: { letters: keeping('1d') } })).rejects.toThrow('"events"');
-  await stage.start('shop', [Letters], { channels: { letters: { retention: optionDefaults.retention } } });
+  await expect(fixture.start('shop', [Letters], { channels: { letters: keeping('1d') } })).rejects.toThrow('"events"');
+  await fixture.start('shop', [Letters], { channels: { letters: { retention: optionDefaults.retention } } });
 });
 
 it('keeps the event of a subscriber that is down, even with a retention of 0', async () => {
   const ofWorker = { ...subscribe, retention: { events: 0 } };
-  await (await stage.start('worker', [crm], ofWorker)).close();
-  const api = await stage.start('api', [invoices], keeping(0));
+  await (await fixture.start('worker', [crm], ofWorker)).close();
+  const api = await fixture.start('api', [invoices], keeping(0));
   await record(api, ...orders(1), unhandled);
-  await stage.reach(1);
+  await fixture.reach(1);
   expect([await eventsAfter('1h', api), await eventsAfter('40d', api)]).toEqual([1, 1]);
-  expect(await stage.rows()).toMatchObject([{ lane: 'crm', status: 'pending' }]);
-  await stage.start('worker', [crm], ofWorker);
-  await stage.reach(1);
+  expect(await fixture.rows()).toMatchObject([{ lane: 'crm', status: 'pending' }]);
+  await fixture.start('worker', [crm], ofWorker);
+  await fixture.reach(1);
 });
 
 it('keeps an event to which a replay adds a delivery during the clean-up', async () => {
-  const app = await stage.start('shop', [crm], keeping('1d'));
+  const app = await fixture.start('shop', [crm], keeping('1d'));
   const [event] = await record(app, ...orders(1));
-  await stage.reach(1);
+  await fixture.reach(1);
   await eventsAfter('1h', app);
-  await stage.advance('2d');
-  const replay = new Client(stage.database.url);
+  await fixture.advance('2d');
+  const replay = new Client(fixture.database.url);
   await replay.connect();
-  stage.afterwards(() => replay.end());
+  fixture.onCleanup(() => replay.end());
   await replay.query('BEGIN');
   const ids = [event!.eventId];
   await replay.query(queueSql('deliveries'), [
@@ -87,18 +88,18 @@ it('keeps an event to which a replay adds a delivery during the clean-up', async
   ]);
   const pass = app.cleaner.runOnce();
   const waiting = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`;
-  await until('clean-up waits for the event', async () => (await stage.database.query(waiting)).length > 0);
+  await until('clean-up waits for the event', async () => (await fixture.database.query(waiting)).length > 0);
   await replay.query('COMMIT');
   expect(await pass).toMatchObject({ events: 0 });
 });
 
 it('can replay an event for as long as a failed delivery keeps it', async () => {
   const failing = handlerOf(orderPaid, { name: 'invoices' }, () => failed('refused'));
-  const app = await stage.start('shop', [crm, failing], keeping('1d'));
+  const app = await fixture.start('shop', [crm, failing], keeping('1d'));
   await record(app, ...orders(1));
-  await Promise.all([stage.reach(1), stage.reach(1, 'failed')]);
+  await Promise.all([fixture.reach(1), fixture.reach(1, 'failed')]);
   for (const time of ['1h', '2d', '2d'] as const) expect(await eventsAfter(time, app)).toBe(1);
-  const { operations } = await stage.start('search', [handlerOf(orderPaid, { name: 'index' })], keeping('1d'));
+  const { operations } = await fixture.start('search', [handlerOf(orderPaid, { name: 'index' })], keeping('1d'));
   for (const [handler, expected] of [
     ['crm', { queued: 0, skipped: { handled: 1 } }],
     ['index', { queued: 1 }],
@@ -107,7 +108,7 @@ it('can replay an event for as long as a failed delivery keeps it', async () => 
     await until('the replay has ended', async () => (await operations.replayProgress(id)).endedAt);
     expect(await operations.replayProgress(id)).toMatchObject(expected);
   }
-  await stage.reach(1);
+  await fixture.reach(1);
   expect([await eventsAfter('30d', app), await eventsAfter('25h', app)]).toEqual([1, 0]);
   expect(await count('delivery_removals')).toBe(0);
 });
@@ -118,8 +119,8 @@ describe('among several applications', () => {
     ['with the same name but other handlers', 'shop', [invoices]],
   ])('the longest holds, also for one %s that is down, until it has been gone that long', async (_, name, handlers) => {
     const log = jest.spyOn(Logger.prototype, 'log');
-    await (await stage.start(name, handlers, keeping('90d'))).close();
-    const shop = await stage.start('shop', [crm], keeping('1h'));
+    await (await fixture.start(name, handlers, keeping('90d'))).close();
+    const shop = await fixture.start('shop', [crm], keeping('1h'));
     await record(shop, unhandled);
     expect(await eventsAfter('2d', shop)).toBe(1);
     await report(shop);
@@ -130,18 +131,18 @@ describe('among several applications', () => {
   });
 
   it.each([{}, keeping('manual')])('one with the options %j keeps them too', async (options) => {
-    await stage.start('billing', [], options);
-    const shop = await stage.start('shop', [], keeping('1h'));
+    await fixture.start('billing', [], options);
+    const shop = await fixture.start('shop', [], keeping('1h'));
     await record(shop, unhandled);
     expect(await eventsAfter('29d', shop)).toBe(1);
   });
 
   it('a deployment shortens it once the earlier processes have stopped', async () => {
-    const old = await stage.start('shop', [crm]);
+    const old = await fixture.start('shop', [crm]);
     await record(old, unhandled);
-    await stage.advance('2h');
+    await fixture.advance('2h');
     await report(old);
-    const shop = await stage.start('shop', [crm, invoices], keeping('1h'));
+    const shop = await fixture.start('shop', [crm, invoices], keeping('1h'));
     expect(await eventsAfter('1s', shop)).toBe(1);
     await old.close();
     await report(shop);

@@ -4,14 +4,14 @@ import { Letters } from '../../queue/support/letters';
 import { orders } from '../../handlers/support';
 import { useApplications } from '../../handlers/subscriptions/support';
 
-const stage = useApplications();
+const fixture = useApplications();
 const letter = { destination: 'a person', payload: { text: 'Hello' } };
 
 async function begin() {
-  const app = await stage.start('shop', [Letters], { workers: 0 });
-  const tx = new Client(stage.database.url);
+  const app = await fixture.start('shop', [Letters], { workers: 0 });
+  const tx = new Client(fixture.database.url);
   await tx.connect();
-  stage.afterwards(() => tx.end());
+  fixture.onCleanup(() => tx.end());
   await tx.query('BEGIN');
   return { ...app, tx, letters: app.module.get(Letters) };
 }

@@ -4,11 +4,12 @@ import { Client } from 'pg';
 import { openers } from '../../queue/transactions/clients/clients';
 import { runIn, startWith } from '../../handlers/clients';
 import { keyringOf, secrets } from '../../handlers/inbox-app';
-import { handlerOf, increment, orderPaid, orders, record } from '../../handlers/support';
+import { handlerOf, increment, orderPaid, orders } from '../../handlers/support';
 import { useNotes } from '../../queue/transactions/support';
 import { countRoundTrips } from '../../webhooks/support/round-trips';
+import { record } from '../../support/fixture';
 
-const stage = useNotes();
+const fixture = useNotes();
 
 /**
  * The statements of the transaction that has one with this text. Reports and counts in the background have their own
@@ -38,14 +39,14 @@ it.each([
   ['pg', 4],
 ] as const)('an ordered record in recorder.transaction takes, with %s, %d round trips', async (name, expected) => {
   const handler = handlerOf(orderPaid, { name: 'a', orderingKey: ({ orderId }) => orderId });
-  const app = await stage.application(name, [handler], { workers: 0 });
+  const app = await fixture.application(name, [handler], { workers: 0 });
   await record(app, ...orders(1));
   const beginAndCommit = 2;
   for (const count of [1, 10]) {
     const statements = await statementsBeside('delivery_orderings', () => record(app, ...orders(count)));
     expect(statements - beginAndCommit).toBe(expected);
   }
-  expect(await stage.deliveries()).toHaveLength(12);
+  expect(await fixture.deliveries()).toHaveLength(12);
 });
 
 it.each([
@@ -53,7 +54,7 @@ it.each([
   [5, { orderingKey: () => 'all' }],
 ])('inbox.store takes %d round trips with BEGIN and COMMIT, and its handler runs', async (expected, options) => {
   const receive = { github: { github: [secrets.github] } };
-  const { module } = await stage.start([handlerOf(received('github'), { name: 'a', ...options })], {
+  const { module } = await fixture.start([handlerOf(received('github'), { name: 'a', ...options })], {
     imports: [WebhooksModule.forRoot({ keyring: keyringOf('a'), receive })],
     // Without polls, only the wake-up can start a handler. The next delivery of a key may be left to a poll.
     pollInterval: 'orderingKey' in options ? 50 : '1h',
@@ -64,7 +65,7 @@ it.each([
     module.get(WebhookInbox).store({ source: 'github', id: `${expected}-${n}`, kind: 'push', body: Buffer.from('{}') });
   for (let n = 0; n < 10; n += 1) expect(await statementsBeside('webhook_receipts', () => store(n))).toBe(expected);
   expect(await statementsBeside('webhook_receipts', () => store(0))).toBe(3);
-  expect(await stage.ended()).toHaveLength(10);
+  expect(await fixture.ended()).toHaveLength(10);
 });
 
 it.each([
@@ -76,19 +77,19 @@ it.each([
   ['kysely', 3],
   ['prisma', 3],
 ] as const)('a transactional handler adds to a transaction of %s %d round trips', async (name, expected) => {
-  const proxy = await countRoundTrips(stage.database.url);
-  stage.keep({ close: async () => proxy.close() });
-  const client = stage.keep(await openers(require)[name](proxy.url));
+  const proxy = await countRoundTrips(fixture.database.url);
+  fixture.keep({ close: async () => proxy.close() });
+  const client = fixture.keep(await openers(require)[name](proxy.url));
   const handler = handlerOf(orderPaid, { name: 'a', transactional: true, sendTimeout: '10s' }, (_, { tx }) =>
     runIn(tx, increment),
   );
-  const app = stage.keep(
-    await startWith(stage.database.url, [handler], { workers: 0, transaction: (run) => client.transaction(run) }),
+  const app = fixture.keep(
+    await startWith(fixture.database.url, [handler], { workers: 0, transaction: (run) => client.transaction(run) }),
   );
   await record({ recorder: app.get(DeliveryRecorder) }, ...orders(2));
   await app.get(DeliveryWorkers).sendDue();
   const bare = await proxy.of(() => client.transaction((tx) => runIn(tx, increment)));
   const handled = await proxy.of(() => app.get(DeliveryWorkers).sendDue());
-  expect(await stage.counter()).toBe(3);
+  expect(await fixture.counter()).toBe(3);
   expect(handled.count - bare.count).toBe(expected);
 });

@@ -5,7 +5,7 @@ import { createTestDatabase } from '../../support/test-database';
 import { spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
 import { type PublisherProcess, startPublisher } from '../../webhooks/support/publisher-process';
-import { startTestReceiver } from '../../webhooks/support/receiver';
+import { startTestReceiver } from '../../support/receiver';
 import { oneEventType, startWebhooksApp } from '../../webhooks/support/webhooks-app';
 
 const mib = 1_024 * 1_024;

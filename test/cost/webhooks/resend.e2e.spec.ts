@@ -1,6 +1,6 @@
 import { createTestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
-import { Stage } from '../../webhooks/support/stage';
+import { SenderApp } from '../../webhooks/support/sender-app';
 
 /**
  * The buffers of all tables and indexes that counting and resending read, from the first call to the end of the
@@ -18,7 +18,7 @@ async function buffersOfResend(own: number, ofOthers: number): Promise<number> {
     );
     return Number(row!.sum);
   };
-  const setUp = await Stage.start(database.url);
+  const setUp = await SenderApp.start(database.url);
   const { tenant, id } = await setUp.customer();
   await setUp.close();
   await database.query('ALTER TABLE deliveries.deliveries SET (autovacuum_enabled = false)');
@@ -33,12 +33,12 @@ async function buffersOfResend(own: number, ofOthers: number): Promise<number> {
   );
   await database.query('VACUUM ANALYZE');
   const before = await buffers();
-  const stage = await Stage.start(database.url);
-  const customer = stage.webhooks.of(tenant, { limited: true });
+  const sender = await SenderApp.start(database.url);
+  const customer = sender.webhooks.of(tenant, { limited: true });
   const { asOf } = await customer.countFailed(id);
   expect(await customer.resendFailed(id, { asOf })).toEqual({ count: own });
   await until('it has ended', async () => (await customer.resendProgress(id))!.state === 'done', 60_000);
-  await stage.close();
+  await sender.close();
   const after = await buffers();
   await database.drop();
   return after - before;

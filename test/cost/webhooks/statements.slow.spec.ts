@@ -7,7 +7,7 @@ import { openers } from '../../queue/transactions/clients/clients';
 import type { OpenClient } from '../../queue/transactions/clients/contract';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
-import { startTestReceiver, type TestReceiver } from '../../webhooks/support/receiver';
+import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from '../../webhooks/support/webhooks-app';
 
 let database: TestDatabase;

@@ -2,7 +2,7 @@ import { Webhooks } from 'nest-deliveries/webhooks';
 import { randomBytes } from 'node:crypto';
 import { type Postgres, startPostgres } from '../../../scripts/postgres/start-postgres';
 import { until } from '../../support/until';
-import { startTestReceiver, type TestReceiver } from '../../webhooks/support/receiver';
+import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from '../../webhooks/support/webhooks-app';
 
 const messages = 4_000;

@@ -2,8 +2,8 @@ import { DeliveryChannel, type Delivery } from 'nest-deliveries';
 import { email, emailAddress, emailChannel, EmailChannel, EmailModule } from 'nest-deliveries/email';
 import type { Email, EmailExtras, EmailOptions } from 'nest-deliveries/email';
 import { captureLog } from '../../queue/faults/support/captured-log';
-import { startDeliveriesApp, type DeliveriesApp, type TestOptions } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { TestOptions } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { from, receipt, templates } from './kinds';
 
@@ -23,28 +23,12 @@ export interface MailOptions extends TestOptions {
   readonly onProviderId?: (delivery: Delivery, providerId: string) => Promise<void> | void;
 }
 
-/** A database for each test, and applications with an email channel on it. */
+/** `useApp` for applications with an email channel. */
 export function useMail() {
-  let database: TestDatabase;
+  const fixture = useApp();
+  const { database, keep, onCleanup } = fixture;
   let log: string[] = [];
-  const closing: (() => unknown)[] = [];
-
-  beforeEach(async () => {
-    database = await createTestDatabase();
-  });
-
-  afterEach(async () => {
-    for (const close of closing.splice(0).toReversed()) await close();
-    jest.restoreAllMocks();
-    await database.drop();
-  });
-
-  /** Closes it after the test, in reverse order. */
-  async function own<T extends { close(): unknown }>(started: Promise<T>): Promise<T> {
-    const thing = await started;
-    closing.push(() => thing.close());
-    return thing;
-  }
+  beforeEach(() => onCleanup(() => jest.restoreAllMocks()));
 
   /** @param port of a relay on loopback; undefined with a transport */
   async function start(port: number | undefined, given: MailOptions = {}) {
@@ -57,14 +41,12 @@ export function useMail() {
     }
     const url = port === undefined ? undefined : `smtp://user:s3cret@127.0.0.1:${port}`;
     const module = EmailModule.forRoot({ url, from, kinds: [receipt], templates, probeInterval: 100, ...options });
-    const app: DeliveriesApp = await own(
-      startDeliveriesApp(database.url, [Letters], {
-        sendTimeout: '10s',
-        lease: '15s',
-        ...queue,
-        imports: [module, ...imports],
-      }),
-    );
+    const app = await fixture.start([Letters], {
+      sendTimeout: '10s',
+      lease: '15s',
+      ...queue,
+      imports: [module, ...imports],
+    });
     log = captureLog();
     const drafts = (to: string[]) => to.map((payload) => ({ destination: 'a reader', payload }));
     const send = (...to: string[]) => app.recorder.transaction((tx) => app.recorder.enqueue(tx, Letters, drafts(to)));
@@ -85,12 +67,12 @@ export function useMail() {
     ).map((row) => row.reason);
 
   return {
-    own,
+    database,
+    keep,
     start,
     rows,
     pauses,
     log: () => log,
-    database: () => database,
     paused: () => until('the channel is paused', async () => (await pauses())[0]),
     /** The deliveries, once none is pending. */
     ended: (within?: number) =>

@@ -26,10 +26,10 @@ export function useRendering() {
 
   /** @returns the delivery after its first attempt, the log, and the emails that the relay has got */
   async function attempt(mailer: object, letter: object) {
-    const relay = await mail.own(startRelay());
+    const relay = mail.keep(await startRelay());
     const options = { transport: smtp(relay), ...mailer } as MailerOptions;
-    const site = await mail.own(
-      startMailerApp(mail.database().url, options, {
+    const site = mail.keep(
+      await startMailerApp(mail.database.url, options, {
         retry: ['1h'],
         letter: (to: string) => ({ to, subject: 'Hello', context: { name: 'Ada' }, ...letter }),
       }),

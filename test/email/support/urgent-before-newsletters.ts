@@ -2,8 +2,9 @@ import { MailerModule } from '@nestjs-modules/mailer';
 import { deliveryEvent } from 'nest-deliveries';
 import { EmailHandler, EmailModule, type EmailOptions } from 'nest-deliveries/email';
 import { clockOf } from '../../handlers/jobs/support';
-import { record, useStage } from '../../handlers/support';
+import { useHandlers } from '../../handlers/support';
 import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { readers } from './harness';
 import { smtp } from './mailer-app';
@@ -34,11 +35,11 @@ class Letters {
  * newsletters.
  */
 export function describeTurns(backlog: number): void {
-  const stage = useStage();
+  const fixture = useHandlers();
 
   async function start(email: Partial<EmailOptions> = {}, options: TestOptions = {}) {
     const relay = { isDown: false, accepted: [] as string[] };
-    const server = stage.keep(
+    const server = fixture.keep(
       await startRelay(
         { onMessage: (recipients) => void relay.accepted.push(...recipients) },
         { onConnect: (_session, done) => done(relay.isDown ? reply('421 4.3.2 Service not available') : null) },
@@ -46,7 +47,7 @@ export function describeTurns(backlog: number): void {
     );
     // Without a pool. There, others would pass an email that is already being sent, while it opens a new connection.
     const mailer = MailerModule.forRoot({ transport: smtp(server), defaults: { from: 'hello@shop.example' } });
-    const app = await stage.start([Letters], { ...options, imports: [mailer, EmailModule.forRoot(email)] });
+    const app = await fixture.start([Letters], { ...options, imports: [mailer, EmailModule.forRoot(email)] });
     return { app, relay };
   }
 
@@ -65,7 +66,7 @@ export function describeTurns(backlog: number): void {
 
   async function untilAllWereAttempted(): Promise<void> {
     const unattempted = 'SELECT FROM deliveries.deliveries WHERE last_error IS NULL LIMIT 1';
-    await until('all were attempted', async () => (await stage.database.query(unattempted)).length === 0, timeoutMs);
+    await until('all were attempted', async () => (await fixture.database.query(unattempted)).length === 0, timeoutMs);
   }
 
   describe(`behind ${backlog} newsletters, at most ${maxPassing} emails pass a password reset`, () => {

@@ -1,10 +1,11 @@
 import { releaseProcess } from '../../releases/support/release-process';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { subscribe, useApplications } from '../subscriptions/support';
-import { handlerOf, orderPaid, record } from '../support';
+import { handlerOf, orderPaid } from '../support';
 import { command, commandsIn } from './support/guide';
 
-const stage = useApplications();
+const fixture = useApplications();
 const name = 'search-index';
 const index = handlerOf(
   orderPaid,
@@ -14,30 +15,30 @@ const index = handlerOf(
   },
 );
 const handled = async () =>
-  (await stage.database.query<{ order_id: string }>('SELECT order_id FROM handled ORDER BY id'))
+  (await fixture.database.query<{ order_id: string }>('SELECT order_id FROM handled ORDER BY id'))
     .map((row) => row.order_id)
     .join('');
 
 async function startOld() {
-  const old = releaseProcess('1.0.0', 'orders.child.ts', [stage.database.url, name]);
-  stage.afterwards(old.stop);
+  const old = releaseProcess('1.0.0', 'orders.child.ts', [fixture.database.url, name]);
+  fixture.onCleanup(old.stop);
   await old.started();
   return old;
 }
 
 async function endSubscription(): Promise<void> {
   const [unsubscribe, ...counts] = commandsIn('../UPGRADING-OLDER.md', 'Roll back to 1.0.0');
-  const unsubscribed = await stage.start('shop', [index]);
-  expect(await command(stage.database.url, unsubscribe!)).toMatchObject({ code: 0 });
+  const unsubscribed = await fixture.start('shop', [index]);
+  expect(await command(fixture.database.url, unsubscribe!)).toMatchObject({ code: 0 });
   for (const args of counts) {
-    await until('the count is 0', async () => /^0\b/.test((await command(stage.database.url, args)).stdout));
+    await until('the count is 0', async () => /^0\b/.test((await command(fixture.database.url, args)).stdout));
   }
   await unsubscribed.close();
 }
 
 beforeEach(async () => {
-  await stage.database.query('CREATE TABLE handled (id serial, handler text, order_id text)');
-  const subscriber = await stage.start('shop', [index], { ...subscribe, workers: 0 });
+  await fixture.database.query('CREATE TABLE handled (id serial, handler text, order_id text)');
+  const subscriber = await fixture.start('shop', [index], { ...subscribe, workers: 0 });
   await record(subscriber, orderPaid({ orderId: '1' }));
   await subscriber.close();
 });
@@ -45,7 +46,7 @@ beforeEach(async () => {
 it('1.0.0 handles every event after the steps of the upgrade guide', async () => {
   await endSubscription();
   await (await startOld()).ask(['2', '3']);
-  await stage.reach(3);
+  await fixture.reach(3);
   expect(await handled()).toBe('123');
 });
 
@@ -53,12 +54,12 @@ it('doctor explains a rollback to 1.0.0 without those steps, and they still repa
   const old = await startOld();
   await old.ask(['2', '3']);
   expect(await handled()).toBe('');
-  await stage.advance('5m');
-  const { code, stdout } = await command(stage.database.url, ['doctor']);
+  await fixture.advance('5m');
+  const { code, stdout } = await command(fixture.database.url, ['doctor']);
   expect([code, stdout]).toEqual([1, expect.stringMatching(/search-index.*1\.0\.0 can't run/s)]);
 
   await endSubscription();
   await old.ask(['4']);
-  await stage.reach(4);
+  await fixture.reach(4);
   expect(await handled()).toBe('1234');
 });

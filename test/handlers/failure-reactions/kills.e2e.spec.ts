@@ -7,15 +7,15 @@ import { useApplications } from '../subscriptions/support';
 import { handlerOf, increment } from '../support';
 import { exportAsked, exporter, exportFailed } from './support';
 
-const stage = useApplications();
+const fixture = useApplications();
 
 function startWorker(subscribe: boolean): ChildProcess {
-  const args = [stage.database.url, String(subscribe)];
+  const args = [fixture.database.url, String(subscribe)];
   const child = spawnTs('test/handlers/failure-reactions/worker.child.ts', {
     args,
     stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
   });
-  stage.afterwards(() => child.kill('SIGKILL'));
+  fixture.onCleanup(() => child.kill('SIGKILL'));
   return child;
 }
 
@@ -24,11 +24,11 @@ const kill = (child: ChildProcess): Promise<unknown> => (child.kill('SIGKILL'), 
 it.each([false, true])(
   'reacts once through kills before and after the commit of the failure (subscribe: %s)',
   async (subscribe) => {
-    await stage.database.query('CREATE TABLE counter AS SELECT 0 AS value');
+    await fixture.database.query('CREATE TABLE counter AS SELECT 0 AS value');
     const count = handlerOf(exportFailed, { name: 'export-failed', transactional: true }, (_, { tx }) =>
       tx.query(increment),
     );
-    const app = await stage.start('shop', [exporter(), count], { workers: 0, handlers: { subscribe } });
+    const app = await fixture.start('shop', [exporter(), count], { workers: 0, handlers: { subscribe } });
     await app.recorder.emit(exportAsked({ id: 'e1' }));
 
     // The cause of the event is written last.
@@ -38,24 +38,24 @@ it.each([false, true])(
       const waiting = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`;
       await until(
         'the failure is about to commit',
-        async () => (await stage.database.query(waiting)).length > 0,
+        async () => (await fixture.database.query(waiting)).length > 0,
         90_000,
       );
       await kill(first);
     });
-    await stage.advance('1m');
-    expect(await stage.rows()).toMatchObject([{ status: 'pending', attempts: 1 }]);
+    await fixture.advance('1m');
+    expect(await fixture.rows()).toMatchObject([{ status: 'pending', attempts: 1 }]);
 
     const second = startWorker(subscribe);
     await once(second, 'message');
     await kill(second);
-    await stage.advance('1m');
+    await fixture.advance('1m');
     await sendAll(app);
 
-    expect(await stage.rows()).toMatchObject([
+    expect(await fixture.rows()).toMatchObject([
       { lane: 'export', status: 'failed', attempts: 2 },
       { lane: 'export-failed', status: 'succeeded', attempts: 2 },
     ]);
-    expect(await stage.database.query('SELECT value FROM counter')).toEqual([{ value: 1 }]);
+    expect(await fixture.database.query('SELECT value FROM counter')).toEqual([{ value: 1 }]);
   },
 );

@@ -24,7 +24,7 @@ import { subscribe, useApplications } from '../subscriptions/support';
 import { handlerOf, orderPaid } from '../support';
 import { type Asked, broken, exportAsked, exporter, exportFailed, type Failure, reaction } from './support';
 
-const stage = useApplications();
+const fixture = useApplications();
 const heard: Failure[] = [];
 beforeEach(() => void (heard.length = 0));
 
@@ -32,11 +32,11 @@ const actor = { actor: 'ada' };
 const recipient = ({ id }: Asked) => ({ id });
 const errors = () => heard.map(({ error }) => error);
 const events = () =>
-  stage.database.query(`SELECT payload FROM deliveries.events WHERE type LIKE 'gave_up%' ORDER BY id`);
+  fixture.database.query(`SELECT payload FROM deliveries.events WHERE type LIKE 'gave_up%' ORDER BY id`);
 
 /** An application with the testing kit. */
 async function start(providers: Type[], { imports = [], ...options }: TestOptions = {}, name = 'shop', url?: string) {
-  const app = await stage.start(name, providers, { ...options, imports: [...imports, DeliveriesTestingModule] }, url);
+  const app = await fixture.start(name, providers, { ...options, imports: [...imports, DeliveriesTestingModule] }, url);
   const ask = async (id = 'e1', data?: unknown) =>
     (await app.recorder.emit(exportAsked({ id, data }))).deliveries[0]?.id as string;
   return { ...app, ask, tester: app.module.get(DeliveriesTester) };
@@ -78,7 +78,7 @@ describe.each([
     await operations.pause({ channel: 'handlers' }, actor);
     await ask();
     await tester.drain({ until: '2m' });
-    await stage.database.query(`UPDATE deliveries.deliveries SET crashes = 10 WHERE lane = 'crashed'`);
+    await fixture.database.query(`UPDATE deliveries.deliveries SET crashes = 10 WHERE lane = 'crashed'`);
     await operations.resume({ channel: 'handlers' }, actor);
 
     const failures = (await tester.settled()).filter(({ status }) => status === 'failed');
@@ -96,10 +96,10 @@ describe.each([
     await worker.ask();
     await worker.tester.drain();
     await worker.close();
-    await stage.advance('2h');
+    await fixture.advance('2h');
 
-    await stage.start('api', [handlerOf(orderPaid, { name: 'crm' })]);
-    await stage.reach(1, 'failed');
+    await fixture.start('api', [handlerOf(orderPaid, { name: 'crm' })]);
+    await fixture.reach(1, 'failed');
     await (await start(providers, options)).tester.drain();
 
     expect(errors()).toEqual(['expired']);
@@ -107,7 +107,7 @@ describe.each([
 
   it('gives each of several reactions every failure of a backlog, without waiting for a poll', async () => {
     const others: Failure[] = [];
-    const { recorder } = await stage.start(
+    const { recorder } = await fixture.start(
       'shop',
       [
         exporter({}, ({ id }) => (Number(id) % 3 === 0 ? undefined : failed('no_account'))),
@@ -118,10 +118,10 @@ describe.each([
     );
 
     await recorder.emit(Array.from({ length: 60 }, (__, n) => exportAsked({ id: String(n) })));
-    await stage.reach(100);
+    await fixture.reach(100);
 
-    const ids = (await stage.rows(`status = 'failed'`)).map(({ id }) => id);
-    expect(await stage.rows()).toHaveLength(140);
+    const ids = (await fixture.rows(`status = 'failed'`)).map(({ id }) => id);
+    expect(await fixture.rows()).toHaveLength(140);
     for (const each of [heard, others]) expect(each.map(({ deliveryId }) => deliveryId).toSorted()).toEqual(ids);
   });
 });
@@ -211,7 +211,7 @@ it('keeps the failures for a subscribed reaction while a version without it runs
 it('never stores a failure without its event, however often that is refused', async () => {
   const { tester, ask } = await start([exporter(), reaction(heard)]);
   await ask();
-  await stage.database.query(`
+  await fixture.database.query(`
     CREATE SEQUENCE tries;
     CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE disk_full; END $$;
     CREATE TRIGGER refuse AFTER INSERT ON deliveries.events FOR EACH ROW WHEN (nextval('tries') <= 4) EXECUTE FUNCTION refuse()`);
@@ -242,7 +242,7 @@ it('keeps a failure in order with the other events of its reaction', async () =>
 });
 
 it('runs the reaction in the same drain', async () => {
-  const { recorder, module } = await stage.start('shop', [exporter(), reaction(heard)], { workers: 0 });
+  const { recorder, module } = await fixture.start('shop', [exporter(), reaction(heard)], { workers: 0 });
   await recorder.emit(exportAsked({ id: 'e1' }));
 
   await module.get(DeliveryDrainer).drain({ for: '1m' });
@@ -267,7 +267,7 @@ it('lets an email handler react, and reacts to one', async () => {
       return failed('no_address');
     }
   }
-  const { sink, withEmail } = await stage.mail();
+  const { sink, withEmail } = await fixture.mail();
   const note = handlerOf(gaveUp(exportAsked, 'confirmation'), { name: 'note' });
   const { tester, ask } = await start([exporter(), Emails, note], withEmail());
   await ask();
@@ -302,13 +302,13 @@ it('replays earlier failures to a second reaction, with their recipient', async 
   await first.ask();
   await first.tester.drain();
   await first.close();
-  const { operations } = await stage.start('shop', [exporter({ recipient }), reaction(heard, { name: 'note' })]);
+  const { operations } = await fixture.start('shop', [exporter({ recipient }), reaction(heard, { name: 'note' })]);
 
   await operations.replay({ handler: 'note', from: new Date(0) }, actor);
-  await stage.reach(2);
+  await fixture.reach(2);
 
   expect(errors()).toEqual(['no_account']);
-  expect(await stage.rows(`lane = 'note'`)).toMatchObject([{ recipient: { id: 'e1' } }]);
+  expect(await fixture.rows(`lane = 'note'`)).toMatchObject([{ recipient: { id: 'e1' } }]);
 });
 
 it('shows the reaction in the story of the subject', async () => {
@@ -352,7 +352,7 @@ describe('purge', () => {
     await locked.opened;
     const purging = recorder.transaction((tx) => operations.purge(tx, 'handlers', { recipient: { id: 'e1' } }));
     const waiting = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`;
-    await until('the purge waits', async () => (await stage.database.query(waiting)).length > 0);
+    await until('the purge waits', async () => (await fixture.database.query(waiting)).length > 0);
 
     await workers.sendDue();
     released.open();
@@ -414,17 +414,17 @@ it('stores the failure of a handler without a reaction in one statement, also af
 });
 
 it("needs only the guide's rights, and does without those on stories", async () => {
-  const url = new URL(stage.database.url);
+  const url = new URL(fixture.database.url);
   const role = (url.username = url.password = `${url.pathname.slice(1)}_app`);
-  await stage.database.query(
+  await fixture.database.query(
     [`CREATE ROLE ${role} LOGIN PASSWORD '${role}'`, ...grantsOf('rights', 'application', role)].join(';'),
   );
-  stage.afterwards(() => stage.database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
+  fixture.onCleanup(() => fixture.database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
   const { tester, ask } = await start([exporter({ recipient }), reaction(heard)], { migrate: false }, 'shop', url.href);
   await ask();
   await tester.drain();
 
-  await stage.database.query(`REVOKE ALL ON deliveries.delivery_subjects, deliveries.delivery_causes FROM ${role}`);
+  await fixture.database.query(`REVOKE ALL ON deliveries.delivery_subjects, deliveries.delivery_causes FROM ${role}`);
   await ask();
   await tester.drain();
 
@@ -432,8 +432,8 @@ it("needs only the guide's rights, and does without those on stories", async () 
 });
 
 testWithPgBouncer('reacts behind PgBouncer', async () => {
-  const pooler = await startPgBouncer(stage.database.url);
-  stage.afterwards(() => pooler.close());
+  const pooler = await startPgBouncer(fixture.database.url);
+  fixture.onCleanup(() => pooler.close());
   const { tester, ask } = await start([exporter({ maxAttempts: 1 }, broken), reaction(heard)], {}, 'shop', pooler.url);
   await ask();
 
@@ -455,7 +455,7 @@ it('stops the start if a reaction could never run', async () => {
     [[exportFailed, gaveUp(exportAsked, 'export')], /twice/],
   ] as const;
   for (const [event, message] of refusals) {
-    const module = await compileDeliveriesApp(stage.database.url, [
+    const module = await compileDeliveriesApp(fixture.database.url, [
       exporter(),
       reaction(heard),
       handlerOf<unknown>(event, { name: 'note' }),

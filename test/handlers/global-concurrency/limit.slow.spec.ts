@@ -2,12 +2,13 @@ import { once } from 'node:events';
 import { DeliveryDrainer, HandlerDefinitionError, postponed, retry } from 'nest-deliveries';
 import { Client } from 'pg';
 import { shortLease, type TestOptions } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { edit, edited, editsOf, latestOnly, mostInASecond, noWorkers, sendAll, tenant } from '../jobs/support';
-import { handlerOf, orderPaid, orders, record, useStage } from '../support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../support';
 import { Exports } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 /** Only commits and the ends of attempts make it claim. */
 const noPolls: TestOptions = { pollInterval: '1h', wakeUps: true };
 let jobs: Exports;
@@ -55,44 +56,47 @@ describe('the limit', () => {
     ['transactions', { transactional: true }],
   ])('holds over two applications with %s, and waiting uses up no attempt', async (_, more) => {
     const options = { globalConcurrency: 3, concurrency: 2, maxAttempts: 1, ...more };
-    const app = await stage.start([jobs.handler(options)]);
-    await stage.start([jobs.handler(options)]);
+    const app = await fixture.start([jobs.handler(options)]);
+    await fixture.start([jobs.handler(options)]);
     await record(app, ...editsOf('acme', 10), ...editsOf('globex', 10));
     await jobs.reach(3);
     await moreRefusals();
     expect(jobs.started).toHaveLength(3);
-    expect(await stage.database.query('SELECT lane FROM deliveries.delivery_lanes')).toEqual([]);
+    expect(await fixture.database.query('SELECT lane FROM deliveries.delivery_lanes')).toEqual([]);
     jobs.open();
-    expect(await stage.ended()).toMatchObject(allSucceeded(20));
+    expect(await fixture.ended()).toMatchObject(allSucceeded(20));
     expect(jobs.most).toBe(3);
   });
 
   it('leaves concurrency in force, and the slots to other handlers', async () => {
     const other = handlerOf(orderPaid, { name: 'other', globalConcurrency: 1 });
-    const app = await stage.start([jobs.handler({ globalConcurrency: 5, concurrency: 2 }), other]);
+    const app = await fixture.start([jobs.handler({ globalConcurrency: 5, concurrency: 2 }), other]);
     await record(app, ...editsOf('acme', 8));
     await jobs.reach(2);
     await record(app, ...orders(5));
     await until('they are done', async () => (await app.operations.count({ status: 'succeeded' })).count === 5);
     jobs.open();
-    await stage.ended();
+    await fixture.ended();
     expect(jobs.most).toBe(2);
   });
 
   it('is kept together with perSecond', async () => {
     const starts: number[] = [];
     const options = { name: 'export', globalConcurrency: 3, perSecond: 4, maxAttempts: 1 };
-    await record(await stage.start([handlerOf(edited, options, () => starts.push(Date.now()))]), ...editsOf('acme', 7));
-    expect(await stage.ended()).toMatchObject(allSucceeded(7));
+    await record(
+      await fixture.start([handlerOf(edited, options, () => starts.push(Date.now()))]),
+      ...editsOf('acme', 7),
+    );
+    expect(await fixture.ended()).toMatchObject(allSucceeded(7));
     expect(mostInASecond(starts)).toBeLessThanOrEqual(5);
   });
 
   it("is each process's own number, which handlers.byName overrides", async () => {
-    const first = await stage.start([jobs.handler({ globalConcurrency: 1 })]);
+    const first = await fixture.start([jobs.handler({ globalConcurrency: 1 })]);
     await record(first, ...editsOf('acme', 6));
     await jobs.reach(1);
     const byName = { export: { globalConcurrency: '3' as never } };
-    await stage.start([jobs.handler({ globalConcurrency: 1 })], { handlers: { byName } });
+    await fixture.start([jobs.handler({ globalConcurrency: 1 })], { handlers: { byName } });
     await jobs.reach(3);
     await moreRefusals();
     expect(jobs.started).toHaveLength(3);
@@ -100,30 +104,30 @@ describe('the limit', () => {
   });
 
   it('does not count a process without the option', async () => {
-    await record(await stage.start([jobs.handler({ concurrency: 2 })]), ...editsOf('acme', 6));
+    await record(await fixture.start([jobs.handler({ concurrency: 2 })]), ...editsOf('acme', 6));
     await jobs.reach(2);
-    await stage.start([jobs.handler({ globalConcurrency: 1 })]);
+    await fixture.start([jobs.handler({ globalConcurrency: 1 })]);
     await jobs.reach(3);
     expect(jobs.running.size).toBe(3);
     jobs.open();
   });
 
   it('can be 100', async () => {
-    const app = await stage.start([jobs.handler({ globalConcurrency: 100 })], { handlers: { concurrency: 300 } });
+    const app = await fixture.start([jobs.handler({ globalConcurrency: 100 })], { handlers: { concurrency: 300 } });
     await record(app, ...editsOf('acme', 130));
     await jobs.reach(100);
     jobs.open();
-    await stage.ended();
+    await fixture.ended();
     expect(jobs.most).toBe(100);
   });
 
   it.each([0, 101, 1.5, -1, 'two', true])('cannot be %j', async (globalConcurrency: any) => {
-    const start = stage.start([jobs.handler({ globalConcurrency })]);
+    const start = fixture.start([jobs.handler({ globalConcurrency })]);
     await expect(start).rejects.toThrow(HandlerDefinitionError);
     await expect(start).rejects.toThrow('globalConcurrency must be a whole number from 1 to 100');
     await expect(start).rejects.toThrow(globalConcurrency === 'two' ? 'Write it in digits' : 'set concurrency');
     const byName = { export: { globalConcurrency } };
-    await expect(stage.start([jobs.handler({})], { handlers: { byName } })).rejects.toThrow(
+    await expect(fixture.start([jobs.handler({})], { handlers: { byName } })).rejects.toThrow(
       'handlers.byName.export.globalConcurrency must be a whole number from 1 to 100',
     );
   });
@@ -132,22 +136,22 @@ describe('the limit', () => {
 describe('a seat', () => {
   it('costs one statement, and is free before the success is written', async () => {
     jobs.open();
-    const app = await stage.start([jobs.handler({ globalConcurrency: 2 })], noPolls);
+    const app = await fixture.start([jobs.handler({ globalConcurrency: 2 })], noPolls);
     await record(app, ...editsOf('acme', 30));
-    expect(await stage.ended()).toMatchObject(allSucceeded(30));
+    expect(await fixture.ended()).toMatchObject(allSucceeded(30));
     expect([requests().length, refusals().length, jobs.most]).toEqual([30, 0, 2]);
   });
 
   it('costs other handlers nothing', async () => {
-    const app = await stage.start([jobs.handler({ globalConcurrency: 2 }), handlerOf(orderPaid, { name: 'other' })]);
+    const app = await fixture.start([jobs.handler({ globalConcurrency: 2 }), handlerOf(orderPaid, { name: 'other' })]);
     await record(app, ...orders(10));
-    await stage.ended();
+    await fixture.ended();
     expect(statements.length).toBeGreaterThan(0);
     expect(requests()).toEqual([]);
   });
 
   it('is taken after a claim, so nothing is recorded with a lease', async () => {
-    const app = await stage.start([jobs.handler({ globalConcurrency: 2 })], { leases: true });
+    const app = await fixture.start([jobs.handler({ globalConcurrency: 2 })], { leases: true });
     jobs.open();
     for (const id of ['a', 'b', 'c']) {
       const rows = await app.dataSource.transaction(async (tx) => {
@@ -155,7 +159,7 @@ describe('a seat', () => {
         return tx.query(`SELECT claim_token FROM deliveries.deliveries WHERE status = 'pending'`);
       });
       expect(rows).toEqual([{ claim_token: null }]);
-      await stage.ended();
+      await fixture.ended();
     }
   });
 
@@ -164,7 +168,7 @@ describe('a seat', () => {
     ['a postponement', postponed(100)],
   ])('is free after %s', async (_, outcome) => {
     const options = { globalConcurrency: 1, retry: ['1h'] } as const;
-    await record(await stage.start([jobs.handler(options)]), ...editsOf('acme', 2));
+    await record(await fixture.start([jobs.handler(options)]), ...editsOf('acme', 2));
     await jobs.reach(1);
     jobs.end(jobs.started[0]!, outcome);
     await jobs.reach(2);
@@ -173,25 +177,25 @@ describe('a seat', () => {
   });
 
   it('is asked for once a poll, and the waiting deliveries keep their places', async () => {
-    const holder = await stage.start([jobs.handler({ globalConcurrency: 1 })], { shutdownGrace: '1m' });
+    const holder = await fixture.start([jobs.handler({ globalConcurrency: 1 })], { shutdownGrace: '1m' });
     for (const id of ['a', 'b', 'c', 'd']) await record(holder, edit(1, { id }));
     await jobs.reach(1);
-    await stage.start([jobs.handler({ globalConcurrency: 1 })], { pollInterval: 200 });
+    await fixture.start([jobs.handler({ globalConcurrency: 1 })], { pollInterval: 200 });
     await moreRefusals(4);
     const times = refusals().map(({ at }) => at);
     expect(Math.min(...times.slice(1).map((at, n) => at - times[n]!))).toBeGreaterThanOrEqual(95);
     const stopped = holder.workers.beforeApplicationShutdown();
     jobs.open();
     await stopped;
-    expect(await stage.ended()).toMatchObject(allSucceeded(4));
+    expect(await fixture.ended()).toMatchObject(allSucceeded(4));
     expect(jobs.started).toEqual(['a', 'b', 'c', 'd']);
   });
 
   it('is found with all other free ones, without further polls', async () => {
-    const holder = await stage.start([jobs.handler({ globalConcurrency: 4 })], { ...noPolls, shutdownGrace: 0 });
+    const holder = await fixture.start([jobs.handler({ globalConcurrency: 4 })], { ...noPolls, shutdownGrace: 0 });
     await record(holder, ...editsOf('acme', 8));
     await jobs.reach(4);
-    const other = await stage.start([jobs.handler({ globalConcurrency: 4 })], { pollInterval: '1h' });
+    const other = await fixture.start([jobs.handler({ globalConcurrency: 4 })], { pollInterval: '1h' });
     await until('it is refused', () => refusals().length > 0);
     await holder.workers.beforeApplicationShutdown();
     await until('the refusal is outdated', () => performance.now() - refusals().at(-1)!.at > 600);
@@ -208,17 +212,19 @@ describe('a seat', () => {
 
   describe('of an attempt that goes on', () => {
     const endLease = () =>
-      stage.database.query(`UPDATE deliveries.deliveries SET lease_expires_at = now() WHERE payload->>'id' = 'first'`);
+      fixture.database.query(
+        `UPDATE deliveries.deliveries SET lease_expires_at = now() WHERE payload->>'id' = 'first'`,
+      );
 
     /** The lease is too long for a renewal during the test. */
     async function startWithOneWaiting() {
       const options = { globalConcurrency: 1, recipient: ({ id }: { id: string }) => ({ id }) };
-      const holder = await stage.start([jobs.handler(options)], { pollInterval: '1h', lease: '10m' });
+      const holder = await fixture.start([jobs.handler(options)], { pollInterval: '1h', lease: '10m' });
       await record(holder, edit(1, { id: 'first' }));
       holder.workers.wake();
       await jobs.reach(1);
-      const [{ id }] = (await stage.deliveries()) as [any];
-      await record(await stage.start([jobs.handler(options)]), edit(1, { id: 'second' }));
+      const [{ id }] = (await fixture.deliveries()) as [any];
+      await record(await fixture.start([jobs.handler(options)]), edit(1, { id: 'second' }));
       await moreRefusals();
       return { ...holder, id: id as string };
     }
@@ -244,10 +250,10 @@ describe('a seat', () => {
     it('ends with the lease, and counts again if that is renewed late', async () => {
       const holder = await startWithOneWaiting();
       // So that no process takes the delivery over.
-      await stage.database.query(`UPDATE deliveries.deliveries SET due_at = now() + '1h' WHERE id = $1`, [holder.id]);
+      await fixture.database.query(`UPDATE deliveries.deliveries SET due_at = now() + '1h' WHERE id = $1`, [holder.id]);
       await endLease();
       await jobs.reach(2);
-      await stage.database.query(`UPDATE deliveries.deliveries SET lease_expires_at = now() + '1h' WHERE id = $1`, [
+      await fixture.database.query(`UPDATE deliveries.deliveries SET lease_expires_at = now() + '1h' WHERE id = $1`, [
         holder.id,
       ]);
       await record(holder, edit(1, { id: 'third' }));
@@ -271,15 +277,15 @@ describe('a seat', () => {
     let signal: AbortSignal | undefined;
     const options = { name: 'export', globalConcurrency: 1, sendTimeout: '5m', retry: ['1h'] } as const;
     const first = handlerOf(edited, options, (__, handling) => once((signal = handling.signal), 'abort'));
-    const holder = await stage.start([first], { ...shortLease, pollInterval: '1h', shutdownGrace: 0 });
+    const holder = await fixture.start([first], { ...shortLease, pollInterval: '1h', shutdownGrace: 0 });
     await record(holder, edit(1, { id: 'first' }));
     holder.workers.wake();
     await until('it runs', () => signal);
     // So that no process takes the delivery over.
-    await stage.database.query(`UPDATE deliveries.deliveries SET due_at = now() + '1h'`);
-    await record(await stage.start([jobs.handler(options)]), ...others.map((id) => edit(1, { id })));
+    await fixture.database.query(`UPDATE deliveries.deliveries SET due_at = now() + '1h'`);
+    await record(await fixture.start([jobs.handler(options)]), ...others.map((id) => edit(1, { id })));
     const expired = 'SELECT FROM deliveries.deliveries WHERE lease_expires_at < now()';
-    await until('the lease has expired', async () => (await stage.database.query(expired)).length);
+    await until('the lease has expired', async () => (await fixture.database.query(expired)).length);
     await jobs.reach(others.length);
     renewals.open();
     const renewed = () => statements.filter(({ name }) => name === 'deliveries_renew').length;
@@ -290,32 +296,32 @@ describe('a seat', () => {
 
   it('that cannot be taken is logged once, and uses up no attempt', async () => {
     jobs.open();
-    const app = await stage.start([jobs.handler({ globalConcurrency: 1, maxAttempts: 1 })]);
-    await stage.database.query('ALTER TABLE deliveries.delivery_seats RENAME TO away');
+    const app = await fixture.start([jobs.handler({ globalConcurrency: 1, maxAttempts: 1 })]);
+    await fixture.database.query('ALTER TABLE deliveries.delivery_seats RENAME TO away');
     await record(app, edit(1));
     await until('it has asked three times', () => requests().length >= 3);
-    await stage.database.query('ALTER TABLE deliveries.away RENAME TO delivery_seats');
-    expect(await stage.ended()).toMatchObject(allSucceeded(1));
-    expect(stage.errors).toEqual([expect.stringMatching(/"export" waits.*globalConcurrency.*42P01/)]);
+    await fixture.database.query('ALTER TABLE deliveries.away RENAME TO delivery_seats');
+    expect(await fixture.ended()).toMatchObject(allSucceeded(1));
+    expect(fixture.errors).toEqual([expect.stringMatching(/"export" waits.*globalConcurrency.*42P01/)]);
   });
 });
 
 describe('without permanent workers', () => {
   const startDrainer = async (globalConcurrency: number) =>
-    (await stage.start([jobs.handler({ globalConcurrency })], noWorkers)).module.get(DeliveryDrainer);
+    (await fixture.start([jobs.handler({ globalConcurrency })], noWorkers)).module.get(DeliveryDrainer);
 
   it('drains share the seats, and finish the work', async () => {
     const drainers = [await startDrainer(2), await startDrainer(2)];
-    await record(await stage.start([jobs.handler({})], noWorkers), ...editsOf('acme', 12));
+    await record(await fixture.start([jobs.handler({})], noWorkers), ...editsOf('acme', 12));
     const drains = [...drainers, drainers[0]!].map((drainer) => drainer.drain());
     await moreRefusals();
     jobs.open();
     expect(await Promise.all(drains)).toMatchObject(Array(3).fill({ complete: true }));
-    expect([await stage.deliveries(), jobs.most]).toMatchObject([allSucceeded(12), 2]);
+    expect([await fixture.deliveries(), jobs.most]).toMatchObject([allSucceeded(12), 2]);
   });
 
   it('a drain without a seat asks twice a second, and says that work is left', async () => {
-    await record(await stage.start([jobs.handler({ globalConcurrency: 1 })], noPolls), ...editsOf('acme', 3));
+    await record(await fixture.start([jobs.handler({ globalConcurrency: 1 })], noPolls), ...editsOf('acme', 3));
     await jobs.reach(1);
     const drainer = await startDrainer(1);
     expect(await drainer.drain({ for: '2s' })).toMatchObject({ complete: false });
@@ -325,13 +331,13 @@ describe('without permanent workers', () => {
   });
 
   it('sending by hand waits for a seat', async () => {
-    const app = await stage.start([jobs.handler({ globalConcurrency: 1 })], { ...noWorkers, pollInterval: '1h' });
+    const app = await fixture.start([jobs.handler({ globalConcurrency: 1 })], { ...noWorkers, pollInterval: '1h' });
     await record(app, ...editsOf('acme', 2));
     const sent = Promise.all([sendAll(app), sendAll(app)]);
     await moreRefusals();
     jobs.open();
     await sent;
     expect(refusals()[1]!.at - refusals()[0]!.at).toBeGreaterThan(450);
-    expect([await stage.deliveries(), jobs.most]).toMatchObject([allSucceeded(2), 1]);
+    expect([await fixture.deliveries(), jobs.most]).toMatchObject([allSucceeded(2), 1]);
   });
 });

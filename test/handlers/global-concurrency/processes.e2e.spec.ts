@@ -9,9 +9,10 @@ import { startPgBouncer, testWithPgBouncer } from '../../queue/pooler/pgbouncer'
 import { spawnRelease } from '../../releases/support/checkout';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
+import { record } from '../../support/fixture';
 import { endOf, spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
-import { handlerOf, record } from '../support';
+import { handlerOf } from '../support';
 
 jest.setTimeout(240_000);
 

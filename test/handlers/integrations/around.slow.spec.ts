@@ -3,14 +3,15 @@ import type { Type } from '@nestjs/common';
 import { type AroundHandler, deliveryEvent, failed, skipped } from 'nest-deliveries';
 import { received, WebhookInbox, WebhooksModule } from 'nest-deliveries/webhooks';
 import { keyringOf } from '../inbox-app';
-import { handlerOf, increment, orderPaid, orders, record, useStage } from '../support';
+import { handlerOf, increment, orderPaid, orders, useHandlers } from '../support';
+import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { emailHandlerOf, mailer, once } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 const attempted = () =>
   until('every delivery has an outcome', async () => {
-    const all = await stage.deliveries();
+    const all = await fixture.deliveries();
     return all.every(({ status, error }) => status !== 'pending' || error) && all;
   });
 
@@ -21,7 +22,7 @@ it('wraps plain, transactional, email and inbox handlers, and sees what they thr
   const around: AroundHandler = (attempt, run) =>
     context.run(attempt.handler, run).catch(({ message }) => void (seen[message] = attempt));
   const inbox = WebhooksModule.forRoot({ keyring: keyringOf('a'), receive: { orders: { broker: true } } });
-  const app = await stage.start(
+  const app = await fixture.start(
     [
       handlerOf(orderPaid, { name: 'plain' }, fail),
       handlerOf(orderPaid, { name: 'ledger', transactional: true }, fail),
@@ -42,7 +43,7 @@ it('wraps plain, transactional, email and inbox handlers, and sees what they thr
     'in receipt': ofEvent,
     'in inbox': { payload: [1], message: { id: 'm1', kind: 'paid' } },
   });
-  expect(stage.errors).toHaveLength(4);
+  expect(fixture.errors).toHaveLength(4);
 });
 
 const bug = () => Promise.reject(new TypeError('a bug'));
@@ -58,14 +59,14 @@ it.each<[string, AroundHandler, () => unknown, number, string, string | null]>([
   ['throws first', () => JSON.parse('{'), bug, 0, 'pending', 'SyntaxError'],
 ])('stores what happened if around %s', async (_, around, work, calls, status, error) => {
   const handle = jest.fn(work);
-  const app = await stage.start([handlerOf(orderPaid, { name: 'crm' }, handle)], { ...once, handlers: { around } });
+  const app = await fixture.start([handlerOf(orderPaid, { name: 'crm' }, handle)], { ...once, handlers: { around } });
   await record(app, ...orders(1));
   expect(await attempted()).toMatchObject([{ status, error }]);
   expect(handle).toHaveBeenCalledTimes(calls);
 });
 
 it('repeats neither a commit nor an email if around throws afterwards', async () => {
-  const app = await stage.start(
+  const app = await fixture.start(
     [
       handlerOf(orderPaid, { name: 'ledger', transactional: true }, (_, { tx }) => tx.query(increment)),
       handlerOf(orderPaid, { name: 'plain' }),
@@ -76,14 +77,14 @@ it('repeats neither a commit nor an email if around throws afterwards', async ()
   await record(app, ...orders(1));
   const unfinished = (await attempted()).filter(({ status }) => status !== 'succeeded');
   expect(unfinished).toMatchObject([{ lane: 'plain', error: 'TypeError' }]);
-  expect(await stage.counter()).toBe(1);
-  await until('all three are logged', () => stage.errors.filter((line) => /around.*a bug/.test(line)).length === 3);
+  expect(await fixture.counter()).toBe(1);
+  await until('all three are logged', () => fixture.errors.filter((line) => /around.*a bug/.test(line)).length === 3);
 });
 
 it('counts an email as sent if around hangs afterwards', async () => {
   const around: AroundHandler = (_, run) => run().then(() => new Promise(() => undefined));
   const options = { ...once, sendTimeout: '3s', handlers: { around }, imports: mailer() } as const;
-  await record(await stage.start([emailHandlerOf('receipt', () => undefined)], options), ...orders(1));
+  await record(await fixture.start([emailHandlerOf('receipt', () => undefined)], options), ...orders(1));
   expect(await attempted()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
 });
 
@@ -111,8 +112,8 @@ describe('a transactional job that has waited in around, while an import took th
       return importMayEnd.passed;
     });
     const options = { sendTimeout: '10s', lease: '15s', handlerTransactions: 1, handlers: { around } } as const;
-    const app = await stage.start([...handlers, importer], { ...once, ...options });
-    stage.keep({ close: async () => importMayEnd.open() });
+    const app = await fixture.start([...handlers, importer], { ...once, ...options });
+    fixture.keep({ close: async () => importMayEnd.open() });
     await record(app, ...orders(1));
     await until('the jobs wait in around', () => entered.length === handlers.length);
     await record(app, importAsked({}));
@@ -125,7 +126,7 @@ describe('a transactional job that has waited in around, while an import took th
     const handlers = [countingHandler('ledger'), countingHandler('stock', { isolation: 'SERIALIZABLE' })];
     const { entered, results, endImport } = await startWaiting(handlers);
     const readLeases = () =>
-      stage.database.query<{ endsAt: Date }>(
+      fixture.database.query<{ endsAt: Date }>(
         `SELECT lease_expires_at AS "endsAt" FROM deliveries.deliveries WHERE lane <> 'import' ORDER BY lane`,
       );
     const firstLeases = await readLeases();
@@ -138,7 +139,7 @@ describe('a transactional job that has waited in around, while an import took th
     expect(await attempted()).toMatchObject(Array(3).fill({ status: 'succeeded', attempts: 1, error: null }));
     expect(results).toEqual(['succeeded', 'succeeded']);
     expect(entered).toHaveLength(2);
-    expect(await stage.counter()).toBe(2);
+    expect(await fixture.counter()).toBe(2);
   });
 
   it('stops waiting when it is cancelled, and leaves the transaction to the next job', async () => {
@@ -149,13 +150,13 @@ describe('a transactional job that has waited in around, while an import took th
 
     endImport();
     await record(app, ...orders(1));
-    await stage.ended();
-    expect(await stage.counter()).toBe(1);
+    await fixture.ended();
+    expect(await fixture.counter()).toBe(1);
   });
 });
 
 it('refuses an around that is no function', async () => {
-  await expect((async () => stage.start([], { handlers: { around: [] as never } }))()).rejects.toThrow(
+  await expect((async () => fixture.start([], { handlers: { around: [] as never } }))()).rejects.toThrow(
     'handlers.around must be a function',
   );
 });

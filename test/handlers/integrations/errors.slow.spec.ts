@@ -8,20 +8,21 @@ import { createTransport } from 'nodemailer';
 import { Pool } from 'pg';
 import { Subject } from 'rxjs';
 import { openPrisma } from '../../queue/transactions/clients/prisma';
-import { handlerOf, orderPaid, orders, record, useStage } from '../support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../support';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { emailHandlerOf, mailer, once } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 const storedErrors = (count: number) =>
   until('the attempts are stored', async () => {
-    const rows = await stage.database.query<{ error: string }>('SELECT * FROM deliveries.delivery_attempts');
+    const rows = await fixture.database.query<{ error: string }>('SELECT * FROM deliveries.delivery_attempts');
     return rows.length >= count && rows;
   });
 
 function openPool(options = {}): Pool {
-  const pool = new Pool({ connectionString: stage.database.url, ...options });
-  stage.keep({ close: () => pool.end() });
+  const pool = new Pool({ connectionString: fixture.database.url, ...options });
+  fixture.keep({ close: () => pool.end() });
   return pool;
 }
 
@@ -68,13 +69,13 @@ describe('a thrown value', () => {
     ['a deep cause', throwing(wrappedTwice), /No sync \(code ENOTFOUND\)/, 'ENOTFOUND'],
   ])('with %s is reported briefly, with its code and without secrets', async (_, work, line, error) => {
     const handlers = [handlerOf(orderPaid, { name: 'crm' }, work), emailHandlerOf('receipt', work)];
-    const app = await stage.start(handlers, { ...once, errorDetails: true, imports: mailer() });
+    const app = await fixture.start(handlers, { ...once, errorDetails: true, imports: mailer() });
     await record(app, ...orders(1));
     expect(await storedErrors(2)).toMatchObject([{ error }, { error }]);
-    expect(stage.errors.join().length).toBeLessThan(12_000);
-    expect(stage.errors).toEqual([expect.stringMatching(line), expect.stringMatching(line)]);
-    const shown = await Promise.all((await stage.deliveries()).map(({ id }) => app.operations.show(id)));
-    expect(JSON.stringify([stage.errors, shown, await storedErrors(2)])).not.toContain('CANARY');
+    expect(fixture.errors.join().length).toBeLessThan(12_000);
+    expect(fixture.errors).toEqual([expect.stringMatching(line), expect.stringMatching(line)]);
+    const shown = await Promise.all((await fixture.deliveries()).map(({ id }) => app.operations.show(id)));
+    expect(JSON.stringify([fixture.errors, shown, await storedErrors(2)])).not.toContain('CANARY');
   });
 });
 
@@ -83,10 +84,10 @@ it('counts an outcome without parentheses as a success only if it stands for one
   const handlers = Object.entries(returned).map(([name, value]) =>
     handlerOf(orderPaid, { name, maxAttempts: 1 }, () => value),
   );
-  await record(await stage.start(handlers, once), ...orders(1));
-  const done = (await stage.ended()).filter(({ status }) => status === 'succeeded');
+  await record(await fixture.start(handlers, once), ...orders(1));
+  const done = (await fixture.ended()).filter(({ status }) => status === 'succeeded');
   expect(done.map(({ lane }) => lane)).toEqual(['other', 'skipped', 'succeeded']);
-  expect(stage.errors).toContainEqual(expect.stringMatching(/^Handler "retry" .*Write return retry\(…\)/));
+  expect(fixture.errors).toContainEqual(expect.stringMatching(/^Handler "retry" .*Write return retry\(…\)/));
 });
 
 describe('an observable that has not ended', () => {
@@ -94,7 +95,7 @@ describe('an observable that has not ended', () => {
     const results = new Subject<void>();
     const handle = jest.fn(() => results);
     const handler = handlerOf(orderPaid, { name: 'feed', ...options }, handle);
-    const app = await stage.start([handler], { ...once, shutdownGrace: 100, ...settings });
+    const app = await fixture.start([handler], { ...once, shutdownGrace: 100, ...settings });
     await record(app, ...orders(1));
     await until('it is called', () => handle.mock.calls.length > 0);
     return { app, results };
@@ -115,18 +116,21 @@ describe('an observable that has not ended', () => {
 
   it('can still succeed after the timeout, while the lease holds', async () => {
     const { results } = await subscribed({}, { sendTimeout: 100 });
-    await until('it is reported as late', () => stage.warnings.length > 0);
+    await until('it is reported as late', () => fixture.warnings.length > 0);
     results.complete();
-    expect(await stage.ended()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
+    expect(await fixture.ended()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
   });
 });
 
 describe('an exhausted pool', () => {
   const ledger = (sendTimeout: '1s' | '20s') =>
     handlerOf(orderPaid, { name: 'ledger', transactional: true, sendTimeout });
-  const recordFirst = async (handler: unknown) => record(await stage.start([handler], { workers: 0 }), ...orders(1));
+  const recordFirst = async (handler: unknown) => record(await fixture.start([handler], { workers: 0 }), ...orders(1));
 
-  const reported = async () => ({ stored: await storedErrors(1), log: [...stage.warnings, ...stage.errors].join() });
+  const reported = async () => ({
+    stored: await storedErrors(1),
+    log: [...fixture.warnings, ...fixture.errors].join(),
+  });
   const named = {
     stored: [{ error: 'pool_timeout' }],
     log: expect.stringMatching(/^(?!.*sendTimeout)Handler "ledger" .*connection.*pool/s),
@@ -134,10 +138,10 @@ describe('an exhausted pool', () => {
 
   it('of TypeORM is named if the transaction never begins', async () => {
     const handler = ledger('1s');
-    const { dataSource } = await stage.start([handler], once, 1);
+    const { dataSource } = await fixture.start([handler], once, 1);
     const runner = dataSource.createQueryRunner();
     await runner.connect();
-    stage.keep({ close: () => runner.release() });
+    fixture.keep({ close: () => runner.release() });
     await recordFirst(handler);
     expect(await reported()).toMatchObject(named);
   });
@@ -150,29 +154,29 @@ describe('an exhausted pool', () => {
         const pool = { min: 0, max: 1 };
         const db = knex({
           client: 'pg',
-          connection: stage.database.url,
+          connection: fixture.database.url,
           pool,
           acquireConnectionTimeout: 1_500,
           log: { warn: () => undefined },
         });
-        return stage.keep({ transaction: (run) => db.transaction(run), close: () => db.destroy() });
+        return fixture.keep({ transaction: (run) => db.transaction(run), close: () => db.destroy() });
       },
     ],
     [
       'Prisma',
       () => {
-        const db = openPrisma(stage.database.url, require, undefined, 1);
+        const db = openPrisma(fixture.database.url, require, undefined, 1);
         const transaction = (run: any) => db.$transaction(run, { timeout: 60_000 });
-        return stage.keep({ transaction, close: () => db.$disconnect() });
+        return fixture.keep({ transaction, close: () => db.$disconnect() });
       },
     ],
   ])('of %s is named if the client gives up first', async (_, open) => {
     const [db, handler] = [open(), ledger('20s')];
-    await stage.start([handler], { ...once, transaction: (run) => db.transaction(run) });
+    await fixture.start([handler], { ...once, transaction: (run) => db.transaction(run) });
     let release: ((value?: unknown) => void) | undefined;
     const held = db.transaction(() => new Promise((resolve) => (release = resolve)));
     await until('the only connection is taken', () => release !== undefined);
-    stage.keep({ close: () => (release!(), held) });
+    fixture.keep({ close: () => (release!(), held) });
     await recordFirst(handler);
     expect(await reported()).toMatchObject(named);
   });

@@ -6,30 +6,31 @@ import { ClsModule } from 'nestjs-cls';
 import { LoggerModule, Logger as PinoLogger } from 'nestjs-pino';
 import { pinoHttp, withLogFields } from '../../docs/integrations/pino';
 import { withRequestContext, withRowLevelSecurity } from '../../docs/integrations/tenants';
-import { handlerOf, orderPaid, orders, record, useStage } from '../support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../support';
 import { hostDatabase, startApp } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { once } from './support';
 
 // Runs the code that docs/handlers/integrations.md shows.
 
-const stage = useStage();
+const fixture = useHandlers();
 const start = async (metadata: ModuleMetadata) => ({
-  recorder: stage.keep(await startApp(metadata)).get(DeliveryRecorder),
+  recorder: fixture.keep(await startApp(metadata)).get(DeliveryRecorder),
 });
 
 it('changes the rows of each event’s tenant, and no others, under row-level security', async () => {
-  const url = Object.assign(new URL(stage.database.url), {
+  const url = Object.assign(new URL(fixture.database.url), {
     username: `shop_${randomUUID().slice(0, 8)}`,
     password: 'a',
   });
   const role = url.username;
-  await stage.database.query(`
+  await fixture.database.query(`
     CREATE ROLE ${role} LOGIN PASSWORD 'a' IN ROLE pg_read_all_data, pg_write_all_data;
     CREATE TABLE invoices AS SELECT n::text AS tenant, '' AS paid_by FROM generate_series(0, 19) n;
     ALTER TABLE invoices ENABLE ROW LEVEL SECURITY;
     CREATE POLICY own ON invoices USING (tenant = current_setting('app.tenant', true))`);
-  stage.keep({ close: () => stage.database.query(`DROP ROLE ${role}`) });
+  fixture.keep({ close: () => fixture.database.query(`DROP ROLE ${role}`) });
   const paid = deliveryEvent<{ tenantId: string }>('paid');
   const handler = handlerOf(paid, { name: 'invoice', transactional: true, maxAttempts: 1 }, ({ tenantId }, { tx }) =>
     tx.query('UPDATE invoices SET paid_by = paid_by || $1', [tenantId]),
@@ -39,16 +40,16 @@ it('changes the rows of each event’s tenant, and no others, under row-level se
     providers: [handler],
   });
   await record(app, paid({ tenantId: '' }), ...Array.from({ length: 20 }, (_, n) => paid({ tenantId: String(n) })));
-  expect((await stage.ended()).filter(({ status }) => status === 'failed')).toHaveLength(1);
-  expect(await stage.database.query('SELECT FROM invoices WHERE paid_by = tenant')).toHaveLength(20);
+  expect((await fixture.ended()).filter(({ status }) => status === 'failed')).toHaveLength(1);
+  expect(await fixture.database.query('SELECT FROM invoices WHERE paid_by = tenant')).toHaveLength(20);
 });
 
 it('gives each attempt its own EntityManager of MikroORM, which joins a handler’s transaction', async () => {
-  process.env.DATABASE_URL = stage.database.url;
-  await stage.database.query('CREATE TABLE note (id text PRIMARY KEY)');
+  process.env.DATABASE_URL = fixture.database.url;
+  await fixture.database.query('CREATE TABLE note (id text PRIMARY KEY)');
   const Note = new EntitySchema<{ id: string }>({ name: 'Note', properties: { id: { type: 'text', primary: true } } });
-  const orm = stage.keep(
-    await MikroORM.init({ clientUrl: stage.database.url, entities: [Note], allowGlobalContext: false }),
+  const orm = fixture.keep(
+    await MikroORM.init({ clientUrl: fixture.database.url, entities: [Note], allowGlobalContext: false }),
   );
   const managers = new Set<unknown>();
   const providers = ['plain', 'atomic'].map((name) =>
@@ -64,9 +65,9 @@ it('gives each attempt its own EntityManager of MikroORM, which joins a handler�
   @Module({ providers: provided, exports: provided })
   class OrmModule {}
   await record(await start({ imports: [OrmModule, ...withRequestContext()], providers }), ...orders(2));
-  await stage.ended();
+  await fixture.ended();
   expect(managers.size).toBe(4);
-  const notes = await stage.database.query('SELECT id FROM note ORDER BY id');
+  const notes = await fixture.database.query('SELECT id FROM note ORDER BY id');
   expect(notes.map(({ id }) => id)).toEqual(['atomic 0', 'plain 0', 'plain 1']);
 });
 
@@ -81,14 +82,14 @@ describe('a failure in the log', () => {
   it('has the field err with nestjs-pino, and the handler’s own lines name the delivery', async () => {
     const lines: any[] = [];
     const pino = LoggerModule.forRoot({ pinoHttp: [pinoHttp, { write: (line) => void lines.push(JSON.parse(line)) }] });
-    const app = await stage.start([crm], {
+    const app = await fixture.start([crm], {
       ...once,
       handlers: { structuredErrors: true, around: withLogFields },
       imports: [pino],
     });
     app.module.useLogger(app.module.get(PinoLogger));
     await record(app, ...orders(1));
-    const fields = { handler: 'crm', deliveryId: (await stage.deliveries())[0]!.id };
+    const fields = { handler: 'crm', deliveryId: (await fixture.deliveries())[0]!.id };
     expect(await until('it is logged', () => lines.find(({ level }) => level === 50))).toMatchObject({
       ...fields,
       attempt: 1,
@@ -101,7 +102,7 @@ describe('a failure in the log', () => {
 
   it('is a string by default', async () => {
     const entries: unknown[] = [];
-    const app = await stage.start([crm], once);
+    const app = await fixture.start([crm], once);
     app.module.useLogger({ log: () => 0, warn: () => 0, error: (entry: unknown) => entries.push(entry) });
     await record(app, ...orders(1));
     expect(await until('it is logged', () => entries[0])).toMatch(/^Handler "crm" failed .*RangeError.*\n +at /);
@@ -109,7 +110,7 @@ describe('a failure in the log', () => {
 
   it('reaches a logger that takes only text, even with structuredErrors', async () => {
     const lines: string[] = [];
-    const app = await stage.start([crm], { ...once, handlers: { structuredErrors: true } });
+    const app = await fixture.start([crm], { ...once, handlers: { structuredErrors: true } });
     app.module.useLogger({ log: () => 0, warn: () => 0, error: (line: string) => lines.push(line.trim()) });
     await record(app, ...orders(1));
     expect(await until('it is logged', () => lines[0])).toContain('RangeError: No answer');

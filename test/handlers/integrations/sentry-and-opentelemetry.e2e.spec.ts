@@ -1,13 +1,13 @@
 import { join } from 'node:path';
-import { useStage } from '../support';
+import { useHandlers } from '../support';
 import { runTs } from '../../support/ts-child';
 
-const stage = useStage();
+const fixture = useHandlers();
 
 async function reportOf(child: string, ...args: string[]) {
   const { code, stdout, stderr } = await runTs(join(__dirname, child), {
     args,
-    env: { DATABASE_URL: stage.database.url },
+    env: { DATABASE_URL: fixture.database.url },
   });
   if (code !== 0) throw new Error(stderr);
   return JSON.parse(stdout);

@@ -1,8 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Type } from '@nestjs/common';
 import { Registry } from 'prom-client';
-import { orders, record } from '../support';
+import { orders } from '../support';
 import { startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { mailer, once } from './support';
 

@@ -1,18 +1,19 @@
 import { workloadSql } from '../../../libs/monitoring/src/due.sql';
-import { handlerOf, orderPaid, orders, record, useStage } from '../support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../support';
 import { edit, edited, inHours, latestOnly, notBefore, noWorkers } from './support';
+import { record } from '../../support/fixture';
 
-const stage = useStage();
+const fixture = useHandlers();
 const count = `SELECT (${workloadSql('deliveries', "'handlers'::text")})::integer AS due`;
 
 const rowsRead = (step: any): number =>
   Math.max(step['Actual Rows'] + (step['Rows Removed by Filter'] ?? 0), ...(step.Plans ?? []).map(rowsRead));
 
 it('the count of due deliveries reads no delayed ones of latestOnly handlers', async () => {
-  const { database } = stage;
+  const { database } = fixture;
   // Their keys sort before and after those of `latestOnly`.
   const ordered = ['a', 'z'].map((name) => handlerOf(orderPaid, { name, orderingKey: () => 'key' }));
-  const app = await stage.start([handlerOf(edited, { name: 'index', latestOnly, notBefore }), ...ordered], noWorkers);
+  const app = await fixture.start([handlerOf(edited, { name: 'index', latestOnly, notBefore }), ...ordered], noWorkers);
   const delayed = Array.from({ length: 500 }, (_, n) => edit(n, { id: `p${n}`, at: inHours(1) }));
   await record(app, ...delayed, edit(1), ...orders(2));
   await database.query(

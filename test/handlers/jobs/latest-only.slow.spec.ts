@@ -1,5 +1,6 @@
 import { failed, retry } from 'nest-deliveries';
-import { handlerOf, record, useStage } from '../support';
+import { handlerOf, useHandlers } from '../support';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import {
   clockOf,
@@ -15,7 +16,7 @@ import {
   tenant,
 } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 let ran: number[];
 beforeEach(() => void (ran = []));
 
@@ -24,12 +25,12 @@ const index = (run: (edit: Edit) => unknown = () => undefined) =>
     ran.push(event.version);
     return run(event);
   });
-const states = async () => (await stage.deliveries()).map(({ status, error }) => error ?? status);
+const states = async () => (await fixture.deliveries()).map(({ status, error }) => error ?? status);
 const failsFirst = ({ version }: Edit) => version === 1 && failed('refused');
 const withoutPolls = { pollInterval: '1h', wakeUps: true } as const;
 
 it('runs only the last of three edits, and a later one again', async () => {
-  const app = await stage.start([index()], noWorkers);
+  const app = await fixture.start([index()], noWorkers);
   for (const version of [1, 2, 3]) await record(app, edit(version));
   await sendAll(app);
   await record(app, edit(4));
@@ -41,9 +42,9 @@ it('runs only the last of three edits, and a later one again', async () => {
 it('keeps keys and handlers apart, and replaces nothing without a key', async () => {
   const unkeyed = handlerOf(edited, { name: 'unkeyed', latestOnly: () => null });
   const long = 'x'.repeat(400);
-  const app = await stage.start([index(), unkeyed], withoutPolls);
+  const app = await fixture.start([index(), unkeyed], withoutPolls);
   await record(app, edit(1, { id: long }), edit(2, { id: `${long}y` }), edit(3, { id: long }));
-  await stage.ended();
+  await fixture.ended();
   expect(await states()).toEqual(['replaced', ...Array(5).fill('succeeded')]);
 });
 
@@ -53,21 +54,21 @@ it.each([
   ['asks for a retry', retry('busy'), 'replaced'],
 ])('runs the newest edit without a poll after a running one %s', async (_, outcome, state) => {
   const { opened, open } = gate();
-  const app = await stage.start([index(({ version }) => version === 1 && opened.then(() => outcome))], withoutPolls);
+  const app = await fixture.start([index(({ version }) => version === 1 && opened.then(() => outcome))], withoutPolls);
   await record(app, edit(1));
   await until('the first runs', () => ran.length === 1);
   await record(app, edit(2));
   await record(app, edit(3));
   await until('the second is replaced', async () => (await states())[1] === 'replaced');
-  expect(await stage.deliveries()).toMatchObject([{ status: 'pending' }, { attempts: 0 }, { attempts: 0 }]);
+  expect(await fixture.deliveries()).toMatchObject([{ status: 'pending' }, { attempts: 0 }, { attempts: 0 }]);
   open();
-  await stage.ended();
+  await fixture.ended();
   expect(ran).toEqual([1, 3]);
   expect(await states()).toEqual([state, 'replaced', 'succeeded']);
 });
 
 it('runs the older edit if the newer one is rolled back', async () => {
-  const app = await stage.start([index()], noWorkers);
+  const app = await fixture.start([index()], noWorkers);
   await record(app, edit(1));
   const undone = app.dataSource.transaction(async (tx) => {
     await app.recorder.record(tx, edit(2));
@@ -79,7 +80,7 @@ it('runs the older edit if the newer one is rolled back', async () => {
 });
 
 it('waits while another session has locked an older delivery', async () => {
-  const app = await stage.start([index()], noWorkers);
+  const app = await fixture.start([index()], noWorkers);
   await record(app, edit(1), edit(2), edit(3));
   await app.dataSource.transaction(async (tx) => {
     await tx.query('SELECT FROM deliveries.deliveries ORDER BY ordinal LIMIT 1 FOR UPDATE');
@@ -91,7 +92,7 @@ it('waits while another session has locked an older delivery', async () => {
 });
 
 it('replaces more deliveries than one claim may, also those of another tenant', async () => {
-  const app = await stage.start([index()], noWorkers);
+  const app = await fixture.start([index()], noWorkers);
   await record(app, ...Array.from({ length: 1_100 }, (_, n) => edit(n, { shop: n % 2 ? 'a' : 'b' })));
   await sendAll(app);
   expect(ran).toEqual([1_099]);
@@ -102,7 +103,7 @@ it.each([
   [5, 3],
   [0, 3],
 ])('moves a reminder from hour %d to hour %d', async (from, to) => {
-  const app = await stage.start([index()], noWorkers);
+  const app = await fixture.start([index()], noWorkers);
   await record(app, edit(1, { at: inHours(from) }), edit(2, { at: inHours(to) }));
   await clockOf(app).advance('179m');
   await sendAll(app);
@@ -113,30 +114,30 @@ it.each([
 });
 
 it('does not run an older failure that an operator retries', async () => {
-  const app = await stage.start([index(failsFirst)], noWorkers);
+  const app = await fixture.start([index(failsFirst)], noWorkers);
   await record(app, edit(1));
   await sendAll(app);
   await record(app, edit(2, { at: inHours(1) }));
-  await app.operations.retry((await stage.deliveries())[0]!.id, { actor: 'operator' });
+  await app.operations.retry((await fixture.deliveries())[0]!.id, { actor: 'operator' });
   await sendAll(app);
   expect(ran).toEqual([1]);
   expect(await states()).toEqual(['replaced', 'pending']);
 });
 
 it('does not bring back an older reminder when the newest is cancelled', async () => {
-  const app = await stage.start([index()], noWorkers);
+  const app = await fixture.start([index()], noWorkers);
   await record(app, edit(1, { at: inHours(1) }), edit(2, { at: inHours(2) }));
-  await app.operations.cancel((await stage.deliveries())[1]!.id, { actor: 'operator' });
+  await app.operations.cancel((await fixture.deliveries())[1]!.id, { actor: 'operator' });
   expect(await states()).toEqual(['replaced', 'cancelled']);
 });
 
 it.each(['was cancelled', 'has crashed'])('waits for the lease of an attempt that %s', async (how) => {
   const { opened, open } = gate();
-  const app = await stage.start([index(({ version }) => version === 1 && opened)], noWorkers);
+  const app = await fixture.start([index(({ version }) => version === 1 && opened)], noWorkers);
   await record(app, edit(1));
   const first = app.workers.sendDue();
   await until('the first runs', () => ran.length === 1);
-  if (how === 'was cancelled') await app.operations.cancel((await stage.deliveries())[0]!.id, { actor: 'operator' });
+  if (how === 'was cancelled') await app.operations.cancel((await fixture.deliveries())[0]!.id, { actor: 'operator' });
   await record(app, edit(2), edit(3));
   await sendAll(app);
   expect(ran).toEqual([1]);
@@ -148,7 +149,7 @@ it.each(['was cancelled', 'has crashed'])('waits for the lease of an attempt tha
 });
 
 it('keeps a distant reminder when clean-up deletes the failure before it', async () => {
-  const app = await stage.start([index(failsFirst)], noWorkers);
+  const app = await fixture.start([index(failsFirst)], noWorkers);
   await record(app, edit(1));
   await sendAll(app);
   await record(app, edit(2, { at: inHours(60 * 24) }));
@@ -161,7 +162,7 @@ it('keeps a distant reminder when clean-up deletes the failure before it', async
 });
 
 it('lets a purge delete the deliveries of a key', async () => {
-  const app = await stage.start([index()], noWorkers);
+  const app = await fixture.start([index()], noWorkers);
   await record(app, edit(1), edit(2), edit(3, { id: 'desk' }));
   await app.dataSource.transaction((tx) => app.operations.purge(tx, 'handlers', { recipient: { id: 'lamp' } }));
   await sendAll(app);

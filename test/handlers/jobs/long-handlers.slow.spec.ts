@@ -1,9 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deliveryEvent } from 'nest-deliveries';
-import { handlerOf, increment, orderPaid, orders, record, useStage } from '../support';
+import { handlerOf, increment, orderPaid, orders, useHandlers } from '../support';
+import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 
-const stage = useStage();
+const fixture = useHandlers();
 const signedUp = deliveryEvent<{ n: number }>('signed_up');
 
 /** Long handlers with a backlog each, whose transactions last until the test ends them, and a quick one without work. */
@@ -23,12 +24,12 @@ async function startWith(longHandlers: number, handlerTransactions: number) {
     seen.most = Math.max(seen.most, open.size + 1);
     await tx.query(increment);
   });
-  const app = await stage.start([...long, quick], { handlerTransactions });
+  const app = await fixture.start([...long, quick], { handlerTransactions });
   const endOpen = () => {
     for (const each of open) each.open();
     open.clear();
   };
-  stage.keep({
+  fixture.keep({
     async close() {
       seen.isOver = true;
       endOpen();
@@ -42,7 +43,7 @@ async function startWith(longHandlers: number, handlerTransactions: number) {
   await sleep(1_100);
   const signUp = async () => {
     await record(app, ...[1, 2, 3].map((n) => signedUp({ n })));
-    await until('the quick handler has run', async () => (await stage.counter()) === 3);
+    await until('the quick handler has run', async () => (await fixture.counter()) === 3);
   };
   return { open, seen, endOpen, signUp };
 }

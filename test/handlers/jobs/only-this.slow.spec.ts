@@ -1,13 +1,14 @@
 import { DeliveryDrainer, type DeliveryHandlerOptions, gaveUp, type Handling, postponed, retry } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
-import { handlerOf, increment, record, useStage } from '../support';
+import { handlerOf, increment, useHandlers } from '../support';
 import { asked, type Quote, quotes, steps } from './priority-support';
 import { clockOf, noWorkers, sendAll } from './support';
 
 type Options = Partial<DeliveryHandlerOptions<Quote>>;
 
-const stage = useStage();
+const fixture = useHandlers();
 const later = postponed('30s', { onlyThis: true });
 
 /** Starts a handler that gives these answers, and then succeeds. Nothing runs until `runDue` is called. */
@@ -17,7 +18,7 @@ async function start(answers: unknown[], options: Options = {}, ...others: unkno
     ran.push([n, attempt]);
     return answers.shift();
   });
-  const app = await stage.start([handler, ...others], noWorkers);
+  const app = await fixture.start([handler, ...others], noWorkers);
   const runDue = async (after?: '29s' | '1s' | '30s' | '1m' | '1h') => {
     if (after) await clockOf(app).advance(after);
     await sendAll(app);
@@ -28,7 +29,7 @@ async function start(answers: unknown[], options: Options = {}, ...others: unkno
 
 const secondsToWait = async () =>
   (
-    await stage.database.query<{ left: number }>(
+    await fixture.database.query<{ left: number }>(
       `SELECT round(date_part('epoch', due_at - now())) AS left FROM deliveries.deliveries WHERE status = 'pending'`,
     )
   ).map(({ left }) => left);
@@ -40,12 +41,12 @@ it('lets the other deliveries of the handler run, and runs again after the delay
     [0, 1],
     [1, 1],
   ]);
-  expect(await stage.database.query('SELECT FROM deliveries.delivery_lanes')).toEqual([]);
+  expect(await fixture.database.query('SELECT FROM deliveries.delivery_lanes')).toEqual([]);
   expect(await secondsToWait()).toEqual([30]);
   expect(await runDue()).toEqual([]);
   expect(await runDue('30s')).toEqual([[0, 1]]);
   expect(await runDue('30s')).toEqual([[0, 1]]);
-  expect(await stage.deliveries()).toMatchObject(Array(2).fill({ status: 'succeeded', attempts: 1 }));
+  expect(await fixture.deliveries()).toMatchObject(Array(2).fill({ status: 'succeeded', attempts: 1 }));
 });
 
 it('leaves the backoff alone, and is no longer shown as failing', async () => {
@@ -97,13 +98,13 @@ it('rolls a transactional handler back', async () => {
     await tx.query(increment);
     return answers.shift();
   });
-  const app = await stage.start([handler], { imports: [DeliveriesTestingModule] });
+  const app = await fixture.start([handler], { imports: [DeliveriesTestingModule] });
   const tester = app.module.get(DeliveriesTester);
   await record(app, asked({ n: 0 }));
   await tester.drain();
-  expect([answers, await stage.counter()]).toEqual([[], 0]);
+  expect([answers, await fixture.counter()]).toEqual([[], 0]);
   await tester.drain({ until: '1m' });
-  expect(await stage.counter()).toBe(1);
+  expect(await fixture.counter()).toBe(1);
 });
 
 it('keeps its ordering key waiting, and no other', async () => {
@@ -122,7 +123,7 @@ it('keeps its ordering key waiting, and no other', async () => {
 it.each(['while it runs', 'while it waits'])('is replaced by a newer event that comes %s', async (when) => {
   const runs = steps();
   const handler = handlerOf(asked, { name: 'render', latestOnly: () => 'video' }, runs.run);
-  const app = await stage.start([handler], { pollInterval: '1h', wakeUps: true, listen: false });
+  const app = await fixture.start([handler], { pollInterval: '1h', wakeUps: true, listen: false });
   await record(app, asked({ n: 0 }));
   await runs.reach(1);
   if (when === 'while it runs') await record(app, asked({ n: 1 }));
@@ -132,7 +133,7 @@ it.each(['while it runs', 'while it waits'])('is replaced by a newer event that 
     await until('it is postponed', async () => (await secondsToWait())[0]! > 0);
     await record(app, asked({ n: 1 }));
   }
-  expect(await stage.ended()).toMatchObject([{ error: 'replaced' }, { status: 'succeeded', error: null }]);
+  expect(await fixture.ended()).toMatchObject([{ error: 'replaced' }, { status: 'succeeded', error: null }]);
 });
 
 it('does not keep a drain from ending', async () => {
@@ -147,7 +148,7 @@ it('runs at once when an operator asks for it', async () => {
   const { app, runDue } = await start([later]);
   await record(app, asked({ n: 0 }));
   await runDue();
-  const sent = app.operations.sendNow({ id: (await stage.deliveries())[0]!.id }, { actor: 'ada' });
+  const sent = app.operations.sendNow({ id: (await fixture.deliveries())[0]!.id }, { actor: 'ada' });
   await until('it has run', async () => (await runDue()).length > 0);
   expect(await sent).toMatchObject({ outcome: 'succeeded' });
 });

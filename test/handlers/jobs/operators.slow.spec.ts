@@ -2,20 +2,21 @@ import { DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { printStory } from '../../../libs/commands/src/story.command';
 import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
-import { handlerOf, record, useStage } from '../support';
+import { handlerOf, useHandlers } from '../support';
 import { edit, edited, editsOf, inHours, latestOnly, notBefore, noWorkers, tenant } from './support';
+import { record } from '../../support/fixture';
 
-const stage = useStage();
+const fixture = useHandlers();
 
 it('says when a reminder runs and what replaced it, and counts neither as waiting or failed', async () => {
   const providers = [handlerOf(edited, { name: 'reminder', latestOnly, notBefore, tenant })];
-  const app = stage.keep(
-    await startDashboardApp(stage.database.url, { providers, deliveries: { imports: [DeliveriesTestingModule] } }),
+  const app = fixture.keep(
+    await startDashboardApp(fixture.database.url, { providers, deliveries: { imports: [DeliveriesTestingModule] } }),
   );
   const operations = app.nest.get(DeliveryOperations);
   const page = async (path: string) => (await fetch(app.url + path, { headers: { cookie: 'operator=grace' } })).text();
   await record({ recorder: app.nest.get(DeliveryRecorder) }, edit(1, { at: inHours(1) }), edit(2, { at: inHours(5) }));
-  const [older, newer] = (await stage.deliveries()).map(({ id }) => id);
+  const [older, newer] = (await fixture.deliveries()).map(({ id }) => id);
 
   for (const status of ['pending', 'succeeded']) {
     const story = await operations.story('lamp');
@@ -41,7 +42,7 @@ it('says when a reminder runs and what replaced it, and counts neither as waitin
 });
 
 it('finds a tenant and a subject that JavaScript gives as numbers', async () => {
-  const app = await stage.start([handlerOf(edited, { name: 'index', tenant: () => 42 })], noWorkers);
+  const app = await fixture.start([handlerOf(edited, { name: 'index', tenant: () => 42 })], noWorkers);
   const { operations } = app;
   const [customer, subject] = [42, 7] as [never, never];
   await record(app, { ...edit(1), subject }, edit(2));
@@ -53,7 +54,7 @@ it('finds a tenant and a subject that JavaScript gives as numbers', async () => 
 });
 
 it('finds and counts the deliveries of each tenant, and those of all for their handler', async () => {
-  const app = await stage.start(
+  const app = await fixture.start(
     [handlerOf(edited, { name: 'index', tenant }), handlerOf(edited, { name: 'index-2' })],
     noWorkers,
   );
@@ -73,8 +74,8 @@ it('finds and counts the deliveries of each tenant, and those of all for their h
 });
 
 it('sends the newest reminder now, although an older one is scheduled', async () => {
-  const app = await stage.start([handlerOf(edited, { name: 'reminder', latestOnly, delay: '1h' })]);
+  const app = await fixture.start([handlerOf(edited, { name: 'reminder', latestOnly, delay: '1h' })]);
   await record(app, edit(1), edit(2));
-  await app.operations.sendNow({ id: (await stage.deliveries())[1]!.id }, { actor: 'operator' });
-  expect(await stage.ended()).toMatchObject([{ error: 'replaced' }, { status: 'succeeded', error: null }]);
+  await app.operations.sendNow({ id: (await fixture.deliveries())[1]!.id }, { actor: 'operator' });
+  expect(await fixture.ended()).toMatchObject([{ error: 'replaced' }, { status: 'succeeded', error: null }]);
 });

@@ -5,7 +5,8 @@ import { received, WebhookInbox } from 'nest-deliveries/webhooks';
 import { MailerModule } from '@nestjs-modules/mailer';
 import { startRelay } from '../../email/support/relay';
 import { startInboxApp } from '../inbox-app';
-import { handlerOf, record, useStage } from '../support';
+import { handlerOf, useHandlers } from '../support';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import {
   clockOf,
@@ -20,7 +21,7 @@ import {
   tenant,
 } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 const byHand = { imports: [DeliveriesTestingModule] };
 
 it.each<[object, string]>([
@@ -36,7 +37,7 @@ it.each<[object, string]>([
   [{ lateAfter: 0 }, 'lateAfter must be a duration'],
   [{ perSecond: 0 }, 'perSecond must be a number'],
 ])('does not start with %j: %s', async (options, message) => {
-  const start = stage.start([handlerOf(edited, { name: 'index', ...options })]);
+  const start = fixture.start([handlerOf(edited, { name: 'index', ...options })]);
   await expect(start).rejects.toThrow(HandlerDefinitionError);
   await expect(start).rejects.toThrow(`Handler "index" (Provider.handle): ${message}`);
 });
@@ -49,7 +50,7 @@ it.each<[string, unknown[]]>([
 ])('names the handler and stores nothing if %s returns an invalid value or throws', async (option, values) => {
   let ask: () => unknown;
   const options = { name: 'index', [option]: ({ version }: Edit) => (version === 2 ? ask() : null) };
-  const app = await stage.start([handlerOf(edited, { name: 'first' }), handlerOf(edited, options)], noWorkers);
+  const app = await fixture.start([handlerOf(edited, { name: 'first' }), handlerOf(edited, options)], noWorkers);
   for (ask of [
     ...values.map((value) => () => value),
     () => JSON.parse('{'),
@@ -61,12 +62,12 @@ it.each<[string, unknown[]]>([
       await expect(recorded).rejects.toThrow(`Handler "index": ${option} `);
     });
   }
-  expect(await stage.deliveries()).toEqual([]);
+  expect(await fixture.deliveries()).toEqual([]);
   expect((await app.operations.story(option)).entries).toEqual([]);
 });
 
 it('reaches delayed and rate-limited handlers with the test clock, also beyond maxAge', async () => {
-  const app = await stage.start(
+  const app = await fixture.start(
     [
       handlerOf(edited, { name: 'next-week', delay: '7d', tenant }),
       handlerOf(edited, { name: 'on-time', notBefore }),
@@ -94,7 +95,7 @@ it('debounces received messages, and fails only the delivery of one that a funct
     { name: 'index', latestOnly, tenant, delay: '1h' },
     ({ version }, { delivery }) => ran.push([version, delivery.tenant]),
   );
-  const app = stage.keep(await startInboxApp(stage.database.url, [index], byHand));
+  const app = fixture.keep(await startInboxApp(fixture.database.url, [index], byHand));
   const bodies = [{ id: 'lamp' }, { id: 'lamp', shop: 'acme' }, { id: {} }, { id: 'desk', shop: '' }];
   for (const [version, body] of bodies.entries()) {
     await app
@@ -109,7 +110,7 @@ it('debounces received messages, and fails only the delivery of one that a funct
 });
 
 it('gives email handlers the same options', async () => {
-  const relay = stage.keep(await startRelay());
+  const relay = fixture.keep(await startRelay());
   const offers: { shop: unknown; at: number }[] = [];
   class Emails {
     @EmailHandler(edited, { name: 'digest', latestOnly: tenant, delay: '1h' })
@@ -127,7 +128,7 @@ it('gives email handlers the same options', async () => {
     transport: { host: '127.0.0.1', port: relay.port },
     defaults: { from: 'shop@example.com' },
   });
-  const app = await stage.start([Emails], { imports: [mailer, EmailModule.forRoot()] });
+  const app = await fixture.start([Emails], { imports: [mailer, EmailModule.forRoot()] });
   await record(app, ...editsOf('big', 12), ...editsOf('small', 1));
   await until('the offers are sent', async () => (await app.operations.count({ status: 'succeeded' })).count === 13);
   expect(offers.findIndex(({ shop }) => shop === 'small')).toBeLessThan(4);
@@ -135,6 +136,6 @@ it('gives email handlers the same options', async () => {
   expect(await app.operations.count({ customer: 'big' })).toMatchObject({ count: 12 });
   expect(relay.received('big@example.com')).toEqual([]);
   await clockOf(app).advance('1h');
-  await stage.ended();
+  await fixture.ended();
   expect(relay.received('big@example.com')).toEqual([expect.stringContaining('Version 11')]);
 });

@@ -6,16 +6,17 @@ import { from, receipt, templates } from '../../email/support/kinds';
 import { endHoldsIn, isHeld } from '../../queue/turns/support/holds';
 import { becomesIdle, noPolls } from '../../queue/wake-up/replicas';
 import type { TestOptions } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { startMailSink } from '../../support/mail-sink';
 import { until } from '../../support/until';
 import { startInboxApp } from '../inbox-app';
-import { handlerOf, orderPaid, orders, record, useStage } from '../support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../support';
 import { asked, priority, type Quote, quotes, steps } from './priority-support';
 import { clockOf, noWorkers, sendAll } from './support';
 
 type Options = Partial<DeliveryHandlerOptions<Quote>>;
 
-const stage = useStage();
+const fixture = useHandlers();
 const key = (quote: Quote) => quote.key ?? quote.n;
 const levels = (started: readonly Quote[]) => started.map(({ level }) => level);
 const numbers = (started: readonly Quote[]) => started.map(({ n }) => n);
@@ -23,8 +24,8 @@ const numbers = (started: readonly Quote[]) => started.map(({ n }) => n);
 async function start(options: Options = {}, settings?: TestOptions, ...others: unknown[]) {
   const runs = steps();
   const handler = handlerOf(asked, { name: 'quotes', priority, concurrency: 1, ...options }, runs.run);
-  const app = await stage.start([handler, ...others], settings);
-  stage.keep({ close: async () => runs.open() });
+  const app = await fixture.start([handler, ...others], settings);
+  fixture.keep({ close: async () => runs.open() });
   return { app, runs };
 }
 
@@ -47,7 +48,7 @@ describe('the order', () => {
     runs.open();
     const given = [10, 6, null, 2, 4, 1, 9];
     await record(app, ...given.map((level, n) => asked({ n, level })));
-    await stage.ended();
+    await fixture.ended();
     expect(levels(runs.started)).toEqual([1, 2, 4, null, 6, 9, 10]);
   });
 
@@ -58,7 +59,7 @@ describe('the order', () => {
     for (const [n, level] of [10, 1, 10, 1].entries()) await record(app, asked({ n: n + 1, level }));
     expect(runs.started).toHaveLength(1);
     runs.open();
-    expect(await stage.ended()).toMatchObject(Array(5).fill({ status: 'succeeded', attempts: 1 }));
+    expect(await fixture.ended()).toMatchObject(Array(5).fill({ status: 'succeeded', attempts: 1 }));
     expect(numbers(runs.started)).toEqual([0, 2, 4, 1, 3]);
   });
 
@@ -80,7 +81,7 @@ describe('the order', () => {
     }
     expect(levels(runs.started.slice(2))).toEqual(Array(16).fill(1));
     runs.open();
-    await stage.ended();
+    await fixture.ended();
   });
 
   it('keeps the level of a retry, and of an attempt that has crashed', async () => {
@@ -89,14 +90,14 @@ describe('the order', () => {
     await runs.reach(1);
     runs.end(retry(500));
     await runs.reach(2);
-    await until('the retry is stored', async () => (await stage.deliveries()).some(({ error }) => error === '500'));
+    await until('the retry is stored', async () => (await fixture.deliveries()).some(({ error }) => error === '500'));
     await record(app, asked({ n: -2, level: 2 }));
-    await stage.database.query(
+    await fixture.database.query(
       `UPDATE deliveries.deliveries SET due_at = now(), ready_at = now() WHERE payload->>'n' = '-1';
        UPDATE deliveries.deliveries SET attempts = 1, claim_token = gen_random_uuid(), lease_expires_at = now() WHERE payload->>'n' = '-2'`,
     );
     runs.open();
-    await stage.ended();
+    await fixture.ended();
     expect(levels(runs.started).slice(0, 4)).toEqual([1, undefined, 1, 2]);
   });
 
@@ -105,10 +106,10 @@ describe('the order', () => {
     await record(app, ...quotes(30));
     await runs.reach(1);
     runs.end(postponed('1h'));
-    await isHeld(stage.database);
+    await isHeld(fixture.database);
     await record(app, ...quotes(3, 1, 100));
     runs.open();
-    await endHoldsIn(stage.database, '0');
+    await endHoldsIn(fixture.database, '0');
     await runs.reach(5);
     expect(levels(runs.started.slice(1, 5))).toEqual([1, 1, 1, undefined]);
   });
@@ -129,7 +130,7 @@ describe('the order', () => {
     await runs.reach(1);
     await record(app, asked({ n: 3, level: 5, key: 'b' }));
     runs.open();
-    await stage.ended();
+    await fixture.ended();
     expect(numbers(runs.started)).toEqual([0, 3, 1, 2]);
   });
 
@@ -146,15 +147,15 @@ describe('the order', () => {
     ] as const;
     for (const [n, [name, level]] of events.entries()) await record(app, asked({ n, level, key: name }));
     runs.open();
-    await stage.ended();
+    await fixture.ended();
     expect(levels(runs.started.slice(1))).toEqual([2, 5, 8]);
   });
 
   it('reaches a later level behind more blocked keys than a scan reads', async () => {
     const options = { name: 'quotes', priority, orderingKey: key };
-    const recorder = await stage.start([handlerOf(asked, options)], noWorkers);
+    const recorder = await fixture.start([handlerOf(asked, options)], noWorkers);
     await record(recorder, ...quotes(1_500, 1), ...quotes(1_500, 2, 1_500));
-    await stage.database.query(
+    await fixture.database.query(
       `UPDATE deliveries.deliveries SET attempts = 1, claim_token = gen_random_uuid(), lease_expires_at = now() + interval '1 h'`,
     );
     await record(recorder, asked({ n: -1, level: 10 }));
@@ -170,27 +171,27 @@ describe('the order', () => {
     await clockOf(app).advance('61m');
     await record(app, asked({ n: 1, level: 1 }));
     await sendAll(app);
-    expect(await stage.deliveries()).toMatchObject([{ error: 'expired' }, { status: 'succeeded' }]);
+    expect(await fixture.deliveries()).toMatchObject([{ error: 'expired' }, { status: 'succeeded' }]);
   });
 
   it('gives replayed events their levels', async () => {
-    await stage.database.truncate('deliveries.events');
-    await record(await stage.start([], noWorkers), ...[7, 2].map((level, n) => asked({ n, level })));
+    await fixture.database.truncate('deliveries.events');
+    await record(await fixture.start([], noWorkers), ...[7, 2].map((level, n) => asked({ n, level })));
     const { app, runs } = await start();
     runs.open();
     await app.operations.replay({ handler: 'quotes' }, { actor: 'ada' });
     await runs.reach(2);
-    const shown = await Promise.all((await stage.ended()).map(({ id }) => app.operations.show(id)));
+    const shown = await Promise.all((await fixture.ended()).map(({ id }) => app.operations.show(id)));
     expect(shown.map((each) => each.priority)).toEqual(shown.map(({ payload }) => (payload as Quote).level));
   });
 
   it('begins with what was recorded without the option', async () => {
     const [older, newer] = [{}, { priority }].map((more) => handlerOf(asked, { name: 'quotes', ...more }));
-    await record(await stage.start([newer], noWorkers), asked({ n: 0, level: 1 }));
-    await record(await stage.start([older], noWorkers), asked({ n: 1, level: 10 }));
+    await record(await fixture.start([newer], noWorkers), asked({ n: 0, level: 1 }));
+    await record(await fixture.start([older], noWorkers), asked({ n: 1, level: 10 }));
     const { runs } = await start();
     runs.open();
-    await stage.ended();
+    await fixture.ended();
     expect(numbers(runs.started)).toEqual([1, 0]);
   });
 });
@@ -204,17 +205,17 @@ describe('the slots', () => {
       handlerOf(orderPaid, { name: 'crm' }, () => other.run({ n: 0 })),
     ];
     await record(
-      await stage.start(handlers, noWorkers),
+      await fixture.start(handlers, noWorkers),
       ...quotes(3, 1),
       ...quotes(30, 2, 3),
       ...quotes(30, 3, 33),
       ...orders(30),
     );
-    const app = await stage.start(handlers, { handlers: { concurrency: 10 } });
+    const app = await fixture.start(handlers, { handlers: { concurrency: 10 } });
     await until('all slots are taken', () => own.started.length + other.started.length === 10);
     const counts = { own: [...own.started], other: other.started.length };
     for (const runs of [own, other]) runs.open();
-    await stage.ended();
+    await fixture.ended();
     await app.close();
     return counts;
   }
@@ -236,16 +237,16 @@ describe('the slots', () => {
 describe('the option', () => {
   it('stops the start with scheduled(…), and on an email handler', async () => {
     const ticking = handlerOf(scheduled('0 6 * * *'), { name: 'report', priority: () => 1 });
-    await expect(stage.start([ticking])).rejects.toThrow('priority cannot be combined with scheduled(…)');
+    await expect(fixture.start([ticking])).rejects.toThrow('priority cannot be combined with scheduled(…)');
     class Emails {
       @EmailHandler(asked, { name: 'offer', priority } as { name: string })
       offer() {
         return { to: 'ada@example.com' };
       }
     }
-    const sink = stage.keep(await startMailSink());
+    const sink = fixture.keep(await startMailSink());
     const imports = [EmailModule.forRoot({ url: sink.url, from, kinds: [receipt], templates })];
-    await expect(stage.start([Emails], { imports })).rejects.toThrow('give urgent emails their own handler');
+    await expect(fixture.start([Emails], { imports })).rejects.toThrow('give urgent emails their own handler');
   });
 
   it('says what to return instead of a level out of range', async () => {
@@ -259,7 +260,9 @@ describe('the option', () => {
     const runs = steps();
     runs.open();
     const handler = handlerOf(received<Quote>('orders'), { name: 'quotes', priority, concurrency: 1 }, runs.run);
-    const app = stage.keep(await startInboxApp(stage.database.url, [handler], { imports: [DeliveriesTestingModule] }));
+    const app = fixture.keep(
+      await startInboxApp(fixture.database.url, [handler], { imports: [DeliveriesTestingModule] }),
+    );
     for (const [n, level] of [7, 11, 3].entries()) {
       await app
         .get(WebhookInbox)
@@ -267,6 +270,6 @@ describe('the option', () => {
     }
     await app.get(DeliveriesTester).drain();
     expect(levels(runs.started)).toEqual([3, 7]);
-    expect((await stage.deliveries()).map(({ error }) => error)).toEqual([null, 'invalid_priority', null]);
+    expect((await fixture.deliveries()).map(({ error }) => error)).toEqual([null, 'invalid_priority', null]);
   });
 });

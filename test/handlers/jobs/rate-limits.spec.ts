@@ -1,32 +1,33 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { handlerOf, orderPaid, orders, record, useStage } from '../support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../support';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { edited, editsOf, gate, mostInASecond } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 
 it('waits without using up attempts or their time, also within an ordering key', async () => {
   const starts: number[] = [];
   const options = { name: 'crm', perSecond: 4, maxAttempts: 1, sendTimeout: 200, orderingKey: () => 'one' };
-  const app = await stage.start([handlerOf(edited, options, () => starts.push(Date.now()))], {
+  const app = await fixture.start([handlerOf(edited, options, () => starts.push(Date.now()))], {
     pollInterval: '1h',
     wakeUps: true,
   });
   await record(app, ...editsOf('acme', 8));
-  expect(await stage.ended()).toMatchObject(Array(8).fill({ status: 'succeeded', attempts: 1 }));
+  expect(await fixture.ended()).toMatchObject(Array(8).fill({ status: 'succeeded', attempts: 1 }));
   expect(mostInASecond(starts)).toBeLessThanOrEqual(5);
 });
 
 it('leaves the slots to other handlers', async () => {
   const { opened, open } = gate();
   let [paced, running] = [0, 0];
-  const app = await stage.start([
+  const app = await fixture.start([
     handlerOf(edited, { name: 'crm', perSecond: 10 }, () => ++paced),
     handlerOf(orderPaid, { name: 'other' }, () => ++running && opened),
   ]);
   await record(app, ...editsOf('acme', 500));
   await until('the limited handler runs', () => paced > 2);
-  const claimed = (await stage.deliveries()).filter(({ attempts }) => attempts > 0).length;
+  const claimed = (await fixture.deliveries()).filter(({ attempts }) => attempts > 0).length;
   // One waits for its turn.
   expect(claimed - paced).toBeLessThanOrEqual(1);
   await record(app, ...orders(7));
@@ -39,22 +40,22 @@ it('keeps the rate after deliveries have waited for a transaction', async () => 
   const { opened, open } = gate();
   const starts: number[] = [];
   const options = { name: 'ledger', perSecond: 4, transactional: true, sendTimeout: '2m' } as const;
-  const app = await stage.start([handlerOf(edited, options, () => starts.push(Date.now()) && opened)], {
+  const app = await fixture.start([handlerOf(edited, options, () => starts.push(Date.now()) && opened)], {
     handlerTransactions: 1,
   });
   await record(app, ...editsOf('acme', 9));
   await until('the first one runs', () => starts.length === 1);
   // Long enough for the turns of the others to pass.
   await sleep(2_000).finally(open);
-  await stage.ended();
+  await fixture.ended();
   expect(mostInASecond(starts)).toBeLessThanOrEqual(5);
 });
 
 it('says why it waits if the rate cannot be read, and uses up no attempt', async () => {
-  const app = await stage.start([handlerOf(edited, { name: 'crm', perSecond: 5, maxAttempts: 1 })]);
-  await stage.database.query('ALTER TABLE deliveries.webhook_paces RENAME TO away');
+  const app = await fixture.start([handlerOf(edited, { name: 'crm', perSecond: 5, maxAttempts: 1 })]);
+  await fixture.database.query('ALTER TABLE deliveries.webhook_paces RENAME TO away');
   await record(app, ...editsOf('acme', 1));
-  await until('it is logged', () => stage.errors.some((error) => /"crm" waits.*webhook_paces/.test(error)));
-  await stage.database.query('ALTER TABLE deliveries.away RENAME TO webhook_paces');
-  expect(await stage.ended()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
+  await until('it is logged', () => fixture.errors.some((error) => /"crm" waits.*webhook_paces/.test(error)));
+  await fixture.database.query('ALTER TABLE deliveries.away RENAME TO webhook_paces');
+  expect(await fixture.ended()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
 });

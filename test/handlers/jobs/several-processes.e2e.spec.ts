@@ -1,44 +1,45 @@
 import { once } from 'node:events';
 import { DeliveriesError } from 'nest-deliveries';
-import { handlerOf, orderPaid, orders, record, useStage } from '../support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../support';
+import { record } from '../../support/fixture';
 import { spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
 import { mostInASecond, noWorkers } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 const seed = Number(process.env.TEST_SEED ?? 1);
 jest.setTimeout(240_000);
 
 async function startReplica(nth: number) {
-  const args = [stage.database.url, String(100 * seed + nth)];
+  const args = [fixture.database.url, String(100 * seed + nth)];
   const child = spawnTs('test/handlers/jobs/replica.child.ts', { args, stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
   const exited = once(child, 'exit');
-  const replica = stage.keep({ child, close: () => (child.kill('SIGKILL'), exited) });
+  const replica = fixture.keep({ child, close: () => (child.kill('SIGKILL'), exited) });
   await once(child, 'message');
   return replica;
 }
 
-const count = async (from: string) => (await stage.database.query(`SELECT FROM ${from}`)).length;
+const count = async (from: string) => (await fixture.database.query(`SELECT FROM ${from}`)).length;
 
 it('keeps to perSecond over three processes', async () => {
-  const app = await stage.start([handlerOf(orderPaid, { name: 'paced' })], noWorkers);
+  const app = await fixture.start([handlerOf(orderPaid, { name: 'paced' })], noWorkers);
   const starts: number[][] = [[], [], []];
   const replicas = await Promise.all([0, 1, 2].map(startReplica));
   replicas.forEach(({ child }, nth) => child.on('message', (at: number) => starts[nth]!.push(at)));
   await record(app, ...orders(100));
-  expect(await stage.ended()).toMatchObject(Array(100).fill({ status: 'succeeded', attempts: 1 }));
+  expect(await fixture.ended()).toMatchObject(Array(100).fill({ status: 'succeeded', attempts: 1 }));
   await until('all starts are reported', () => starts.flat().length === 100);
   expect(starts.map(({ length }) => length > 0)).toEqual([true, true, true]);
   expect(mostInASecond(starts.flat())).toBeLessThanOrEqual(21);
 });
 
 it(`keeps every copy current despite rollbacks, failures, retries and kills (seed ${seed})`, async () => {
-  await stage.database.query('CREATE SEQUENCE versions');
-  await stage.database.query(
+  await fixture.database.query('CREATE SEQUENCE versions');
+  await fixture.database.query(
     'CREATE TABLE products AS SELECT n::text AS id, 0 AS version FROM generate_series(0, 5) n',
   );
-  await stage.database.query('CREATE TABLE copies (nth serial, id text, version integer)');
-  const { operations } = await stage.start([handlerOf(orderPaid, { name: 'paced' })], noWorkers);
+  await fixture.database.query('CREATE TABLE copies (nth serial, id text, version integer)');
+  const { operations } = await fixture.start([handlerOf(orderPaid, { name: 'paced' })], noWorkers);
   const retryingUntil = (what: string, isDone: () => Promise<boolean>) =>
     until(
       what,
@@ -66,12 +67,12 @@ it(`keeps every copy current despite rollbacks, failures, retries and kills (see
     async () => (await count(`deliveries.deliveries WHERE status <> 'succeeded'`)) === 0,
   );
 
-  const wentBack = await stage.database.query(
+  const wentBack = await fixture.database.query(
     'SELECT * FROM (SELECT *, lag(version) OVER (PARTITION BY id ORDER BY nth) AS before FROM copies) c WHERE version < before',
   );
   expect(wentBack).toEqual([]);
-  expect(await stage.database.query('SELECT DISTINCT ON (id) id, version FROM copies ORDER BY id, nth DESC')).toEqual(
-    await stage.database.query('SELECT id, version FROM products ORDER BY id'),
+  expect(await fixture.database.query('SELECT DISTINCT ON (id) id, version FROM copies ORDER BY id, nth DESC')).toEqual(
+    await fixture.database.query('SELECT id, version FROM products ORDER BY id'),
   );
   expect(await count(`deliveries.deliveries WHERE last_error = 'replaced'`)).toBeGreaterThan(0);
 });

@@ -1,8 +1,9 @@
-import { handlerOf, record } from '../support';
+import { handlerOf } from '../support';
 import { subscribe, useApplications } from '../subscriptions/support';
 import { edit, edited, latestOnly, noWorkers, sendAll, tenant } from './support';
+import { record } from '../../support/fixture';
 
-const stage = useApplications();
+const fixture = useApplications();
 const options = { ...subscribe, ...noWorkers };
 
 it('applies the options to the events of another application, and counts the delay from the event', async () => {
@@ -12,18 +13,18 @@ it('applies the options to the events of another application, and counts the del
     { name: 'index', latestOnly, tenant, delay: '1h', perSecond: 5 },
     ({ version }, { delivery }) => ran.push([version, delivery.tenant]),
   );
-  const worker = await stage.start('worker', [index], options);
-  const api = await stage.start('api');
+  const worker = await fixture.start('worker', [index], options);
+  const api = await fixture.start('api');
   await record(api, edit(1, { shop: 'acme' }));
   await record(worker, edit(2, { shop: 'acme' }));
   await record(api, edit(3, { shop: 'acme' }));
-  await stage.advance('59m');
+  await fixture.advance('59m');
   await sendAll(worker);
   expect(ran).toEqual([]);
-  await stage.advance('1m');
+  await fixture.advance('1m');
   await worker.close();
-  await stage.start('worker', [index], subscribe);
-  await stage.reach(3);
+  await fixture.start('worker', [index], subscribe);
+  await fixture.reach(3);
   expect(ran).toEqual([[3, 'acme']]);
   expect(await api.operations.count({ customer: 'acme' })).toMatchObject({ count: 3 });
 });
@@ -34,15 +35,15 @@ it('does not run an older event after a newer one when its failed preparation is
   const index = handlerOf(edited, { name: 'index', latestOnly, tenant: () => shop }, ({ version }) =>
     ran.push(version),
   );
-  const worker = await stage.start('worker', [index], options);
-  const api = await stage.start('api');
+  const worker = await fixture.start('worker', [index], options);
+  const api = await fixture.start('api');
   await record(api, edit(1));
   await sendAll(worker);
-  await stage.reach(1, 'failed');
+  await fixture.reach(1, 'failed');
   shop = 'acme';
   await record(api, edit(2));
   await sendAll(worker);
-  await api.operations.retry((await stage.rows(`status = 'failed'`))[0].id, { actor: 'operator' });
+  await api.operations.retry((await fixture.rows(`status = 'failed'`))[0].id, { actor: 'operator' });
   await sendAll(worker);
   expect(ran).toEqual([2]);
 });

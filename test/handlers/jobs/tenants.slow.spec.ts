@@ -1,10 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { retry } from 'nest-deliveries';
-import { handlerOf, orderPaid, orders, record, useStage } from '../support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../support';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { clockOf, edit, edited, editsOf, gate, latestOnly, noWorkers, tenant } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 const oneEach = (shops: number) => Array.from({ length: shops }, (_, n) => editsOf(`shop ${n}`, 1)).flat();
 
 describe.each([
@@ -17,8 +18,8 @@ describe.each([
     const index = handlerOf(edited, { name: 'index', tenant, ...keyed }, (_edit, { delivery }) =>
       ran.push(delivery.tenant),
     );
-    await record(await stage.start([index], noWorkers), ...editsOf('big', 2_000), ...editsOf('small', 5));
-    await stage.start([index]);
+    await record(await fixture.start([index], noWorkers), ...editsOf('big', 2_000), ...editsOf('small', 5));
+    await fixture.start([index]);
     await until('the small tenant is done', () => ran.filter((shop) => shop === 'small').length === 5);
     expect(ran.lastIndexOf('small')).toBeLessThan(100);
   });
@@ -26,7 +27,7 @@ describe.each([
   it('keeps to concurrency over all tenants, and events without one', async () => {
     let [now, most] = [0, 0];
     const { opened, open } = gate();
-    const app = await stage.start([
+    const app = await fixture.start([
       handlerOf(edited, { name: 'index', tenant, concurrency: 3, ...keyed }, async () => {
         most = Math.max(most, ++now);
         await opened.then(() => sleep(5));
@@ -37,7 +38,7 @@ describe.each([
     await record(app, ...oneEach(30), ...editsOf('index', 10), edit(1));
     await until('three run', () => now >= 3);
     open();
-    await stage.ended();
+    await fixture.ended();
     expect(most).toBe(3);
   });
 
@@ -51,8 +52,8 @@ describe.each([
       handlerOf(edited, { name: 'index', tenant, ...keyed }, () => ran.push('index')),
       handlerOf(orderPaid, { name: 'index-2', ...order }, () => ran.push('other')),
     ];
-    await record(await stage.start(handlers, noWorkers), ...oneEach(600), ...orders(30));
-    await stage.start(handlers);
+    await record(await fixture.start(handlers, noWorkers), ...oneEach(600), ...orders(30));
+    await fixture.start(handlers);
     await until('the other handler is done', () => ran.filter((name) => name === 'other').length === 30);
     expect(ran.lastIndexOf('other')).toBeLessThan(200);
   });
@@ -64,21 +65,21 @@ describe.each([
       { name: 'index', tenant, retry: ['1h'], ...keyed },
       () => ++runs === 1 && retry('429', { retryAfter: '600' }),
     );
-    const app = await stage.start([index], noWorkers);
+    const app = await fixture.start([index], noWorkers);
     await record(app, ...oneEach(12));
     await app.workers.sendDue();
     expect(await app.workers.sendDue()).toBeUndefined();
     await clockOf(app).advance('2h');
-    await stage.start([index]);
-    await stage.ended();
+    await fixture.start([index]);
+    await fixture.ended();
     expect(runs).toBe(13);
   });
 
   it('shares a low rate among tenants', async () => {
     const ran: unknown[] = [];
     const index = handlerOf(edited, { name: 'index', tenant, perSecond: 1.5, ...keyed }, ({ shop }) => ran.push(shop));
-    await record(await stage.start([index], noWorkers), ...editsOf('a', 9), ...editsOf('b', 9));
-    await stage.start([index]);
+    await record(await fixture.start([index], noWorkers), ...editsOf('a', 9), ...editsOf('b', 9));
+    await fixture.start([index]);
     await until('four have run', () => ran.length >= 4, 30_000);
     expect(ran.slice(0, 4)).toEqual(['a', 'b', 'a', 'b']);
   });
@@ -87,7 +88,7 @@ describe.each([
 it('runs one tenant while the attempts of another hang', async () => {
   const { opened, open } = gate();
   const ran: unknown[] = [];
-  const app = await stage.start([
+  const app = await fixture.start([
     handlerOf(
       edited,
       { name: 'index', tenant, sendTimeout: '1m' },

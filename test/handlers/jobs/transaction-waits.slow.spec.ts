@@ -1,14 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deliveryEvent } from 'nest-deliveries';
+import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
-import { handlerOf, orderPaid, orders, record, useStage } from '../support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../support';
 
-const stage = useStage();
+const fixture = useHandlers();
 const signedUp = deliveryEvent<{ n: number }>('signed_up');
 const signUps = (count: number) => Array.from({ length: count }, (_, n) => signedUp({ n }));
 
 const claimed = async (): Promise<number> =>
-  (await stage.database.query('SELECT FROM deliveries.deliveries WHERE claim_token IS NOT NULL')).length;
+  (await fixture.database.query('SELECT FROM deliveries.deliveries WHERE claim_token IS NOT NULL')).length;
 
 /** Jobs that run until the test ends them. */
 function heldJobs() {
@@ -48,27 +49,27 @@ it('gives a job its whole time limit after it has waited for a transaction', asy
     const began = performance.now();
     await sleep(60_000, undefined, { signal }).finally(() => abortedAfter.push(performance.now() - began));
   });
-  const app = await stage.start([report], { handlerTransactions: 1 });
+  const app = await fixture.start([report], { handlerTransactions: 1 });
   await record(app, ...orders(2));
   await until('the first job runs', () => jobs.started.length === 1);
   await sleep(800);
   await jobs.close();
-  await stage.ended();
+  await fixture.ended();
   // Opening the transaction takes a little of it.
   expect(abortedAfter[0]).toBeGreaterThan(3_500);
 });
 
 it('claims only the jobs that get a transaction, and leaves the other slots to other handlers', async () => {
   const [reports, mails] = [heldJobs(), heldJobs()];
-  const app = await stage.start(
+  const app = await fixture.start(
     [
       handlerOf(orderPaid, { name: 'report', transactional: true, sendTimeout: '1m' }, () => reports.run('report')),
       handlerOf(signedUp, { name: 'welcome', sendTimeout: '1m' }, () => mails.run('welcome')),
     ],
     { handlerTransactions: 2, concurrency: 10 },
   );
-  stage.keep(reports);
-  stage.keep(mails);
+  fixture.keep(reports);
+  fixture.keep(mails);
   await record(app, ...orders(20));
   await until('two reports run', () => reports.running.length === 2);
   // Other handlers count as unknown, and keep to their share, for two seconds after the start.
@@ -81,14 +82,14 @@ it('claims only the jobs that get a transaction, and leaves the other slots to o
 it('returns claimed jobs to their places when quick ones turn slow, and finds them again without a poll', async () => {
   const jobs = heldJobs();
   const settings = { name: 'report', transactional: true, sendTimeout: '1m' } as const;
-  const app = await stage.start(
+  const app = await fixture.start(
     [handlerOf(orderPaid, settings, ({ orderId }) => (orderId === 'quick' ? undefined : jobs.run(orderId)))],
     // A later event can pass one whose recorded lease is still being confirmed.
     { handlerTransactions: 1, concurrency: 6, pollInterval: '1h', wakeUps: true, leases: false },
   );
-  stage.keep(jobs);
+  fixture.keep(jobs);
   await record(app, ...orders(30).map(() => orderPaid({ orderId: 'quick' })));
-  await stage.ended();
+  await fixture.ended();
   for (const order of orders(12)) await record(app, order);
   await until('the first one runs', () => jobs.started.length === 1);
   // Longer than a claimed job waits for a transaction.
@@ -97,17 +98,17 @@ it('returns claimed jobs to their places when quick ones turn slow, and finds th
   for (let n = 1; n < 12; n += 1) await jobs.next();
   await jobs.close();
   expect(jobs.started).toEqual(orders(12).map((_, n) => String(n)));
-  expect((await stage.ended()).filter(({ attempts }) => attempts !== 1)).toEqual([]);
+  expect((await fixture.ended()).filter(({ attempts }) => attempts !== 1)).toEqual([]);
 });
 
 it('lets more handlers than transactions take turns, and claims for none before its turn', async () => {
   const jobs = heldJobs();
   const names = ['a', 'b', 'c', 'd', 'e', 'f'];
-  const app = await stage.start(
+  const app = await fixture.start(
     names.map((name) => handlerOf(orderPaid, { name, transactional: true, sendTimeout: '1m' }, () => jobs.run(name))),
     { handlerTransactions: 2, pollInterval: '1h', wakeUps: true },
   );
-  stage.keep(jobs);
+  fixture.keep(jobs);
   await record(app, ...orders(10));
   await until('only two are claimed', async () => jobs.running.length === 2 && (await claimed()) === 2);
   const claims: number[] = [];
@@ -122,14 +123,14 @@ it('lets more handlers than transactions take turns, and claims for none before 
 it('gives others the transactions that a handler with a low concurrency cannot use', async () => {
   const jobs = heldJobs();
   const settings = { transactional: true, sendTimeout: '1m' } as const;
-  const app = await stage.start(
+  const app = await fixture.start(
     [
       handlerOf(orderPaid, { name: 'single', concurrency: 1, ...settings }, () => jobs.run('single')),
       handlerOf(orderPaid, { name: 'many', ...settings }, () => jobs.run('many')),
     ],
     { handlerTransactions: 5, pollInterval: '1h', wakeUps: true },
   );
-  stage.keep(jobs);
+  fixture.keep(jobs);
   await record(app, ...orders(20));
   for (let n = 0; n < 10; n += 1) {
     await until('all transactions are open', () => jobs.running.length === 5);

@@ -5,17 +5,18 @@ import { workloadSql } from '../../../libs/monitoring/src/due.sql';
 import { overdueSql } from '../../../libs/monitoring/src/overdue.sql';
 import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import { runCommand } from '../../commands/support';
-import { handlerOf, record, useStage } from '../support';
+import { handlerOf, useHandlers } from '../support';
 import { asked, priority, type Quote, quotes } from './priority-support';
 import { clockOf, noWorkers, sendAll } from './support';
+import { record } from '../../support/fixture';
 
-const stage = useStage();
+const fixture = useHandlers();
 const key = ({ n }: Quote) => n % 12;
-const show = async (id: string) => (await runCommand(['show', id], stage.database.url)).stdout;
+const show = async (id: string) => (await runCommand(['show', id], fixture.database.url)).stdout;
 
 /** Returns the text of pages, without their tags. */
 async function dashboard(): Promise<(path: string) => Promise<string>> {
-  const { url } = stage.keep(await startDashboardApp(stage.database.url));
+  const { url } = fixture.keep(await startDashboardApp(fixture.database.url));
   return async (path) => {
     const answer = await fetch(url + path, { headers: { cookie: 'operator=grace' } });
     expect(answer.status).toBe(200);
@@ -31,14 +32,14 @@ describe('a level', () => {
       { name: 'quotes', priority },
       (_, { delivery }) => void tenants.push(delivery.tenant),
     );
-    const app = await stage.start([handler], { imports: [DeliveriesTestingModule] });
+    const app = await fixture.start([handler], { imports: [DeliveriesTestingModule] });
     await record(app, asked({ n: 0, level: 1 }));
     const tester = app.module.get(DeliveriesTester);
     await tester.drain();
     const { id, tenant } = (await tester.settled())[0]!;
     expect([...tenants, tenant]).toEqual(['quotes', 'quotes']);
     expect(await app.operations.show(id)).toMatchObject({ priority: 1, customer: null });
-    expect(await stage.database.query(`SELECT FROM deliveries.delivery_subjects WHERE kind = 'account'`)).toEqual([]);
+    expect(await fixture.database.query(`SELECT FROM deliveries.delivery_subjects WHERE kind = 'account'`)).toEqual([]);
     expect(await show(id)).toMatch(/^priority +1$/m);
 
     const page = await dashboard();
@@ -49,15 +50,15 @@ describe('a level', () => {
   });
 
   it('has a column in the list of what is due', async () => {
-    const app = await stage.start([handlerOf(asked, { name: 'quotes', priority })], noWorkers);
+    const app = await fixture.start([handlerOf(asked, { name: 'quotes', priority })], noWorkers);
     await record(app, asked({ n: 0, level: 7 }));
     expect(await (await dashboard())('messages?state=due')).toMatch(/Status Priority Time .* 7 for /s);
   });
 
   it('is not mistaken for a tenant with such a name', async () => {
-    const app = await stage.start([handlerOf(asked, { name: 'quotes', tenant: () => 'priority:01' })], noWorkers);
+    const app = await fixture.start([handlerOf(asked, { name: 'quotes', tenant: () => 'priority:01' })], noWorkers);
     await record(app, asked({ n: 0 }));
-    const shown = await app.operations.show((await stage.deliveries())[0]!.id);
+    const shown = await app.operations.show((await fixture.deliveries())[0]!.id);
     expect(shown).toMatchObject({ customer: 'priority:01' });
     expect(shown).not.toHaveProperty('priority');
   });
@@ -65,13 +66,13 @@ describe('a level', () => {
 
 describe('postponed deliveries', () => {
   it('say until when they wait', async () => {
-    const app = await stage.start(
+    const app = await fixture.start(
       [handlerOf(asked, { name: 'render' }, () => postponed('1h', { onlyThis: true }))],
       noWorkers,
     );
     await record(app, asked({ n: 0 }));
     await sendAll(app);
-    const { id } = (await stage.deliveries())[0]!;
+    const { id } = (await fixture.deliveries())[0]!;
     const page = await dashboard();
     expect(await page('messages?status=pending')).toMatch(/Postponed until .*\d\d:\d\d/);
     expect(await page(`messages/${id}`)).toMatch(/postponed until .*\d\d:\d\d/);
@@ -86,7 +87,7 @@ describe('postponed deliveries', () => {
     ['with ordering keys', { orderingKey: key }, 0],
     ['with latestOnly, after errors', { latestOnly: key }, 3],
   ])('%s: no backlog, failure or missing worker until they are late', async (_, options, errors) => {
-    await stage.database.truncate('deliveries.delivery_receivers');
+    await fixture.database.truncate('deliveries.delivery_receivers');
     const handler = handlerOf(
       asked,
       { name: 'render', retry: ['1s', '1s', '1s'], ...options },
@@ -97,7 +98,7 @@ describe('postponed deliveries', () => {
     );
     /** A worker has stored its counts when it has stopped. */
     async function work(events: DeliveryEvent[], ...times: Duration[]): Promise<void> {
-      const app = await stage.start([handler], noWorkers);
+      const app = await fixture.start([handler], noWorkers);
       if (events.length > 0) await record(app, ...events);
       for (const time of times) {
         await clockOf(app)
@@ -107,7 +108,7 @@ describe('postponed deliveries', () => {
       await app.close();
     }
     const findings = async () => {
-      const app = await stage.start([handler], { pollInterval: '1h' });
+      const app = await fixture.start([handler], { pollInterval: '1h' });
       const situation = await app.operations.situation();
       await app.close();
       return [situation, ...situation.further].filter(({ severity, backlog }) => severity !== 'ok' || backlog);
@@ -117,7 +118,7 @@ describe('postponed deliveries', () => {
     await work([asked({ n: -1 })], '2s');
     await work([], '10m');
 
-    const first = async (text: string, values?: unknown[]) => (await stage.database.query(text, values))[0];
+    const first = async (text: string, values?: unknown[]) => (await fixture.database.query(text, values))[0];
     expect({
       findings: await findings(),
       channel: await first(`SELECT (${workloadSql('deliveries', `'handlers'::text`)})::integer AS due`),

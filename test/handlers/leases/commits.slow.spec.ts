@@ -7,9 +7,9 @@ import { lineTo } from '../../queue/faults/support/line';
 import { grantsOf } from '../../support/documented-grants';
 import { until } from '../../support/until';
 import { handlerOf, increment } from '../support';
-import { order, ranOnce, untouched, useLeases } from './stage';
+import { order, ranOnce, untouched, useLeases } from './fixture';
 
-const { stage, ran, handler, connect, start, rows } = useLeases();
+const { fixture, ran, handler, connect, start, rows } = useLeases();
 const ignore = (): void => undefined;
 /** Like Prisma, it doesn't show its connection. */
 const hidden = (tx: Client) => ({ query: (text: string, values: unknown[]) => tx.query(text, values) });
@@ -34,13 +34,13 @@ it('runs plain and transactional handlers of one event without a claim', async (
       app.starts.count = 0;
       events += 1;
       await record();
-      await stage.ended();
+      await fixture.ended();
       return app.starts.count === 2;
     });
   }
   expect(await rows()).toEqual(Array(2 * events).fill(ranOnce));
-  expect([ran.length, await stage.counter()]).toEqual([2 * events, events]);
-  const names = await stage.database.query('SELECT DISTINCT name FROM deliveries.delivery_subjects ORDER BY 1');
+  expect([ran.length, await fixture.counter()]).toEqual([2 * events, events]);
+  const names = await fixture.database.query('SELECT DISTINCT name FROM deliveries.delivery_subjects ORDER BY 1');
   expect(names).toEqual([{ name: 'order 2' }, { name: 'order 4' }]);
 });
 
@@ -91,7 +91,7 @@ describe.each([
     const tx = await app.begin();
     expect(await app.record(handleOf(tx), order(1))).toBe(true);
     await tx.query('SAVEPOINT after; ROLLBACK TO after; COMMIT');
-    await stage.ended();
+    await fixture.ended();
     expect([ran, await rows()]).toEqual([['1'], [ranOnce]]);
   });
 
@@ -104,7 +104,7 @@ describe.each([
     const committing = await tx.query('SELECT claim_token, attempts FROM deliveries.deliveries');
     expect(committing.rows).toEqual([{ claim_token: null, attempts: 0 }]);
     await tx.query('COMMIT');
-    await stage.ended();
+    await fixture.ended();
     expect([ran, await rows()]).toEqual([['1'], [ranOnce]]);
   });
 
@@ -131,24 +131,24 @@ it.each([
   const release = jest.spyOn(runner, 'release').mockResolvedValue();
   const create = jest.spyOn(app.dataSource, 'createQueryRunner').mockReturnValue(runner);
   await app.recorder.emit(order('before'));
-  await stage.ended();
+  await fixture.ended();
   await runner.query('BEGIN');
   await app.recorder.emit(order('inside'));
   await runner.query(end);
   for (const spy of [release, create]) spy.mockRestore();
   await runner.release();
   await app.decided();
-  await stage.ended();
+  await fixture.ended();
   expect(ran).toEqual(expected);
 });
 
 it('emits on a connection whose session the application resets', async () => {
-  const app = await stage.start([handler()], {}, 1);
+  const app = await fixture.start([handler()], {}, 1);
   for (const n of [1, 2, 3, 4]) {
     await app.recorder.emit(order(n));
     await app.dataSource.query('DISCARD ALL');
   }
-  await stage.ended();
+  await fixture.ended();
   expect(await rows()).toEqual(Array(4).fill(ranOnce));
 });
 
@@ -157,7 +157,7 @@ it('returns an old lease that its commit has kept', async () => {
   const tx = await app.begin();
   expect(await app.record(tx, order(1))).toBe(true);
   await tx.query('SET CONSTRAINTS ALL IMMEDIATE; SELECT pg_sleep(1); COMMIT');
-  await stage.ended();
+  await fixture.ended();
   expect([app.starts.count, await rows()]).toEqual([0, [ranOnce]]);
 });
 
@@ -171,7 +171,7 @@ it('returns the lease of a statement whose answer was lost', async () => {
   };
   await expect(app.recorder.record({ query }, order(1))).rejects.toThrow('timed out');
   await tx.query('COMMIT');
-  await stage.ended();
+  await fixture.ended();
   expect([ran, await rows()]).toEqual([['1'], [ranOnce]]);
 });
 
@@ -197,13 +197,13 @@ it.each([
   await tx.query('RESET ROLE');
   expect((await tx.query('SELECT attempts = 1 AS "isLeased" FROM deliveries.deliveries')).rows).toEqual([{ isLeased }]);
   await tx.query(`DROP OWNED BY ${role}; DROP ROLE ${role}; COMMIT`);
-  await stage.ended();
+  await fixture.ended();
   expect(await rows()).toEqual([ranOnce]);
 });
 
 it('runs a delivery once if the reply to its COMMIT arrives after it has run', async () => {
   const app = await start();
-  const line = stage.keep(await lineTo(stage.database.url));
+  const line = fixture.keep(await lineTo(fixture.database.url));
   const tx = await connect(line.url);
   await tx.query('BEGIN');
   await app.recorder.record(tx, order('never committed'));
@@ -213,7 +213,7 @@ it('runs a delivery once if the reply to its COMMIT arrives after it has run', a
   const frozen = line.freezeReplyTo('COMMIT');
   const committed = tx.query('COMMIT');
   await frozen;
-  await stage.ended();
+  await fixture.ended();
   line.thaw();
   await committed;
   await app.decided();

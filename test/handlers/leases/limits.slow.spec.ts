@@ -6,9 +6,9 @@ import { RecordedLeases } from '../../../libs/queue/src/lease/recorded-leases';
 import { startTcpProxy } from '../../support/tcp-proxy';
 import { gate, until } from '../../support/until';
 import { handlerOf, increment, orders } from '../support';
-import { order, ranOnce, untouched, useLeases } from './stage';
+import { order, ranOnce, untouched, useLeases } from './fixture';
 
-const { stage, ran, handler, connect, start, rows } = useLeases();
+const { fixture, ran, handler, connect, start, rows } = useLeases();
 
 /** As the command line of any release stores it. */
 const pause = (channel: string, lane = ''): string =>
@@ -36,7 +36,7 @@ it.each([
 });
 
 it('recognizes a copy by the same condition as a claim', async () => {
-  const [stored] = await stage.database.query<{ prosrc: string }>(
+  const [stored] = await fixture.database.query<{ prosrc: string }>(
     `SELECT prosrc FROM pg_proc WHERE proname = 'closed_handlers'`,
   );
   expect(stored!.prosrc.replaceAll(/\s/g, '')).toContain(isUncheckedCopy('"deliveries"').replaceAll(/\s/g, ''));
@@ -51,8 +51,8 @@ it.each([{ orderingKey: () => 'all' }, { tenant: () => 'acme' }, { perSecond: 10
 );
 
 it('leases nothing in the first seconds, or under the testing kit', async () => {
-  const young = await stage.start([handler()], { leases: 'later' });
-  const tested = await stage.start([handler()], { imports: [DeliveriesTestingModule.withWorkers()] });
+  const young = await fixture.start([handler()], { leases: 'later' });
+  const tested = await fixture.start([handler()], { imports: [DeliveriesTestingModule.withWorkers()] });
   const areOpen = (after: number): boolean[] =>
     [young, tested].map(({ module }) => {
       const leases = module.get(RecordedLeases);
@@ -79,7 +79,7 @@ it.each(['before', 'while'])(
     await app.decided();
     expect([ran, await rows()]).toEqual([[], [untouched]]);
     await app.operations.resume({ channel: 'handlers', lane: 'crm' }, { actor: 'test' });
-    await stage.ended();
+    await fixture.ended();
     expect(await rows()).toEqual([ranOnce]);
   },
 );
@@ -127,10 +127,10 @@ it('rolls back a transactional handler that is cancelled while it runs', async (
   ]);
   expect(await app.dataSource.transaction((tx) => app.record(tx, order(1)))).toBe(true);
   await until('it runs', () => ran.length === 1);
-  await app.operations.cancel((await stage.deliveries())[0]!.id, { actor: 'test' });
+  await app.operations.cancel((await fixture.deliveries())[0]!.id, { actor: 'test' });
   cancelled.open();
   await app.close();
-  expect([await stage.counter(), await rows()]).toEqual([0, [{ ...ranOnce, status: 'cancelled' }]]);
+  expect([await fixture.counter(), await rows()]).toEqual([0, [{ ...ranOnce, status: 'cancelled' }]]);
 });
 
 /** Leases one event in each of several transactions, and then commits them together. */
@@ -154,7 +154,7 @@ it.each([
   );
   expect(ran).toHaveLength(2);
   done.open();
-  await stage.ended();
+  await fixture.ended();
   expect(await rows()).toEqual(Array(4).fill(ranOnce));
 });
 
@@ -167,7 +167,7 @@ it.each([
     for (const n of [1, 2, 3]) await app.recorder.record(tx, order(n));
     await tx.query('SELECT pg_sleep(0.1)');
   });
-  await stage.ended();
+  await fixture.ended();
   expect(ran).toEqual(['1', '2', '3']);
 });
 
@@ -190,7 +190,7 @@ it('starts no more than the share of a handler beside another one that runs', as
 it('does not take the slot that a claim on its way was promised, and does not wait for one that hangs', async () => {
   const done = gate();
   const app = await start([handler({ concurrency: 2 }, () => done.passed)]);
-  const other = await stage.start([handler()], { workers: 0, listen: false });
+  const other = await fixture.start([handler()], { workers: 0, listen: false });
   const [tx, blocker] = [await app.begin(), await connect()];
   await app.recorder.emit(order('first'));
   await until('one slot is left', () => ran.length === 1);
@@ -200,14 +200,14 @@ it('does not take the slot that a claim on its way was promised, and does not wa
   await blocker.query('BEGIN; LOCK deliveries.delivery_attempts');
   app.workers['workers'].idlest('handlers')!.wake(['lane']);
   const waiting = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`;
-  await until('the claim waits', async () => (await stage.database.query(waiting)).length);
+  await until('the claim waits', async () => (await fixture.database.query(waiting)).length);
   await tx.query('COMMIT');
   await until('the lease is returned', async () => (await rows()).filter(({ isLeased }) => isLeased).length === 1);
   await blocker.query('COMMIT');
   await until('the claim has started', () => ran.includes('claimed'));
   expect(ran).toEqual(['first', 'claimed']);
   done.open();
-  await stage.ended();
+  await fixture.ended();
 });
 
 it('spreads a burst to another process', async () => {
@@ -221,7 +221,7 @@ it('spreads a burst to another process', async () => {
   await burst(apps[0]!, 6);
   await until('both are busy', () => apps.every(({ workers }) => workers.inFlight > 0));
   done.open();
-  await stage.ended();
+  await fixture.ended();
   expect(await rows()).toEqual(Array(6).fill(ranOnce));
 });
 
@@ -246,7 +246,7 @@ it('lets no new event overtake a backlog', async () => {
   next.open();
   await until('all have run in that slot', () => ran.length === 9);
   long.open();
-  await stage.ended();
+  await fixture.ended();
   expect(ran).toEqual(['0', '1', '2', '3', '4', 'new', 'new', 'new', 'new']);
 });
 
@@ -255,7 +255,7 @@ it('leaves the shares to the scans while another handler has a backlog', async (
   const app = await start([handler({ concurrency: 1 }, () => done.passed), handlerOf(viewed, { name: 'views' })]);
   const isLeased = () => app.dataSource.transaction((tx) => app.record(tx, viewed()));
   expect(await isLeased()).toBe(true);
-  await stage.ended();
+  await fixture.ended();
   await app.recorder.emit(orders(50));
   await until('the backlog runs', () => ran.length === 1);
   expect(await isLeased()).toBe(false);
@@ -263,7 +263,7 @@ it('leaves the shares to the scans while another handler has a backlog', async (
 });
 
 it('leases nothing while only the workers have lost PostgreSQL', async () => {
-  const { hostname: host, port } = new URL(stage.database.url);
+  const { hostname: host, port } = new URL(fixture.database.url);
   const proxy = await startTcpProxy({ host, port: Number(port) });
   const app = await start([handler()], { connection: { port: proxy.port } });
   const tx = await app.begin();
@@ -277,10 +277,10 @@ it('leases nothing while the workers have no connection on which an exit could r
   const tx = await connect();
   await tx.query('BEGIN');
   const open = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'nest-deliveries'`;
-  await until('the idle connections are closed', async () => (await stage.database.query(open)).length === 0);
+  await until('the idle connections are closed', async () => (await fixture.database.query(open)).length === 0);
   expect(await app.record(tx, order(1))).toBe(false);
   await tx.query('COMMIT');
-  await stage.ended();
+  await fixture.ended();
   expect(await rows()).toEqual([ranOnce]);
 });
 

@@ -3,18 +3,18 @@ import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import { runCommand } from '../../commands/support';
 import { type ExportApp, useExports } from './support';
 
-const stage = useExports();
+const fixture = useExports();
 const hostile = '<img src=x onerror=alert(1)>\u001b[2J\u009b\u202e';
 
 /** Runs an export with each output, and returns the ids of the deliveries. */
 async function withOutputs(outputs: readonly unknown[]): Promise<{ app: ExportApp; ids: string[] }> {
-  const app = await stage.startExports(({ set, payload }) => set(outputs[payload.version!]));
+  const app = await fixture.startExports(({ set, payload }) => set(outputs[payload.version!]));
   const ends = await Promise.all(outputs.map(async (_, version) => app.endOf(await app.ask({ version }))));
   return { app, ids: ends.map(({ id }) => id) };
 }
 
 async function dashboard(): Promise<(user: string, path: string) => Promise<string>> {
-  const { url } = stage.keep(await startDashboardApp(stage.database.url));
+  const { url } = fixture.keep(await startDashboardApp(fixture.database.url));
   return async (user, path) => {
     const answer = await fetch(url + path, { headers: { cookie: `operator=${user}` } });
     expect(answer.status).toBe(200);
@@ -51,7 +51,7 @@ it('draws a bar only for a numeric percent, and keeps it between 0 and 100', asy
 
 it('prints the output in `show` only with --payload, where it cannot act on the terminal', async () => {
   const { ids } = await withOutputs([{ file: 'orders.csv' }, `${hostile}\nstatus failed`, null]);
-  const show = async (...args: string[]) => (await runCommand(['show', ...args], stage.database.url)).stdout;
+  const show = async (...args: string[]) => (await runCommand(['show', ...args], fixture.database.url)).stdout;
   expect(await show(ids[0]!, '--payload')).toMatch(/^output +\{"file":"orders\.csv"\}$/m);
   expect(JSON.parse(await show(ids[0]!, '--payload', '--json')).output).toEqual({ file: 'orders.csv' });
   expect(await show(ids[0]!)).not.toMatch(/orders\.csv|^output/m);
@@ -61,7 +61,7 @@ it('prints the output in `show` only with --payload, where it cannot act on the 
 });
 
 it('gives the output to the testing kit, if there is one', async () => {
-  const app = await stage.startExports(
+  const app = await fixture.startExports(
     ({ set, payload }) => payload.version && void set({ percent: 100 }),
     {},
     { imports: [DeliveriesTestingModule] },

@@ -21,16 +21,18 @@ import { clockOf } from '../jobs/support';
 import { handlerOf, increment, orderPaid } from '../support';
 import { by, exportAsked, type Job, outputWrites, useExports, useStatements } from './support';
 
-const stage = useExports();
+const fixture = useExports();
 const writes = useStatements(outputWrites);
 beforeEach(() => void jest.spyOn(Logger.prototype, 'warn').mockClear());
 const warnings = () => jest.spyOn(Logger.prototype, 'warn').mock.calls.map(([text]) => String(text));
 
 /** Starts an export that runs until the test ends it. */
-async function runningJob(...options: Parameters<typeof stage.startExports> extends [unknown, ...infer R] ? R : never) {
+async function runningJob(
+  ...options: Parameters<typeof fixture.startExports> extends [unknown, ...infer R] ? R : never
+) {
   const jobs: Job[] = [];
   const end = gate();
-  const app = await stage.startExports((job) => (jobs.push(job), end.passed), ...options);
+  const app = await fixture.startExports((job) => (jobs.push(job), end.passed), ...options);
   const eventId = await app.ask();
   return { app, eventId, jobs, job: await until('the handler runs', () => jobs[0]), end: end.open };
 }
@@ -50,7 +52,7 @@ it('shows each value while the handler runs, and keeps the last one as the resul
 });
 
 it('stores no return value, and sends no statement without an output', async () => {
-  const app = await stage.startExports(() => ({ token: 'secret' }));
+  const app = await fixture.startExports(() => ({ token: 'secret' }));
   expect(await app.endOf(await app.ask())).toMatchObject({ status: 'succeeded', output: null });
   expect(writes.count).toBe(0);
 });
@@ -62,7 +64,7 @@ it.each([
   ['postpones', () => postponed('1h'), { status: 'pending' }],
 ])('stores the last value, as it was at the call, before the outcome of a handler that %s', async (_, result, ends) => {
   writes.before = () => delay(100);
-  const app = await stage.startExports(
+  const app = await fixture.startExports(
     async ({ set }) => {
       const output = { step: 1 };
       void set(output);
@@ -94,12 +96,12 @@ it('lets the next attempt resume, after an error, a shutdown and a retry by an o
     if (attempt === 3) return failed('disk_full');
     throw signal.reason ?? new Error('once');
   };
-  let started = stage.startExports(run, {}, { shutdownGrace: 10 });
+  let started = fixture.startExports(run, {}, { shutdownGrace: 10 });
   let current = await started;
   const eventId = await current.ask();
   await until('the second attempt runs', () => began.length === 2);
   await current.close();
-  started = stage.startExports(run, {}, { pollInterval: '1h' });
+  started = fixture.startExports(run, {}, { pollInterval: '1h' });
   current = await started;
   current.workers.wake();
   await current.operations.retry((await current.endOf(eventId)).id, by);
@@ -124,7 +126,7 @@ describe('does nothing', () => {
     await clockOf(app).advance('1m');
     await (await until('the second attempt runs', () => jobs[1])).set('new');
     await job.set('old');
-    expect(await stage.storedOutput(job.delivery)).toBe('new');
+    expect(await fixture.storedOutput(job.delivery)).toBe('new');
     end();
   });
 
@@ -157,12 +159,12 @@ describe('refuses', () => {
       await expect(job.set(output)).rejects.toThrow(InvalidRequestError);
       await expect(job.set(output)).rejects.toThrow(message);
     }
-    expect(await stage.storedOutput(job.delivery)).toBe(largest);
+    expect(await fixture.storedOutput(job.delivery)).toBe(largest);
     end();
   });
 
   it('a value that is not awaited with one warning, which has nothing of the value', async () => {
-    const app = await stage.startExports(async ({ set }) => {
+    const app = await fixture.startExports(async ({ set }) => {
       for (let n = 0; n < 3; n += 1) void set({ 'ada@example.com': Number.NaN });
       await nextTurn();
     });
@@ -187,41 +189,44 @@ describe('refuses', () => {
       { name: 'credits', maxAttempts: 1 },
       (body, { delivery }): Promise<void> => app.get(DeliveryOperations).setOutput(delivery, body),
     );
-    const app = stage.keep(await startInboxApp(stage.database.url, [handler]));
+    const app = fixture.keep(await startInboxApp(fixture.database.url, [handler]));
     await post(await app.getUrl(), 'stripe', invoicePaid());
-    const [delivery] = await stage.ended();
-    expect(stage.errors.join()).toContain('must not be a message of the inbox');
-    expect(await stage.storedOutput(delivery!)).toBeNull();
+    const [delivery] = await fixture.ended();
+    expect(fixture.errors.join()).toContain('must not be a message of the inbox');
+    expect(await fixture.storedOutput(delivery!)).toBeNull();
   });
 });
 
 describe('a write that fails', () => {
   it.each(['ECONNRESET', '42501'])('with %s is repeated before the success is stored', async (code) => {
     writes.before = async () => writes.count <= 3 && Promise.reject(Object.assign(new Error('refused'), { code }));
-    const app = await stage.startExports(({ set }) => void set('result'));
+    const app = await fixture.startExports(({ set }) => void set('result'));
     expect(await app.endOf(await app.ask())).toMatchObject({ status: 'succeeded', attempts: 1, output: 'result' });
     expect(warnings().filter((text) => text.includes('refused its output (42501)'))).toHaveLength(+(code === '42501'));
   });
 
   it('until a shutdown leaves the delivery for another attempt', async () => {
     writes.before = () => Promise.reject(Object.assign(new Error('refused'), { code: '42501' }));
-    const app = await stage.startExports(({ set }) => void set('result'), {}, { shutdownGrace: 10 });
+    const app = await fixture.startExports(({ set }) => void set('result'), {}, { shutdownGrace: 10 });
     await app.ask();
     await until('a write has failed', () => writes.count > 1);
     await app.close();
-    expect(await stage.deliveries()).toMatchObject([{ status: 'pending', error: 'shutdown' }]);
+    expect(await fixture.deliveries()).toMatchObject([{ status: 'pending', error: 'shutdown' }]);
   });
 
   it('on a locked row blocks neither its handler nor the outputs of others', async () => {
     const { app, eventId, job, jobs, end } = await runningJob();
-    const locker = new Client(stage.database.url);
+    const locker = new Client(fixture.database.url);
     await locker.connect();
-    stage.keep({ close: () => locker.end() });
+    fixture.keep({ close: () => locker.end() });
     await locker.query(`BEGIN; SELECT FROM deliveries.deliveries FOR UPDATE`);
     await app.ask();
     const other = await until('the other handler runs', () => jobs[1]);
     await Promise.all([job.set('locked'), other.set('free')]);
-    expect([await stage.storedOutput(job.delivery), await stage.storedOutput(other.delivery)]).toEqual([null, 'free']);
+    expect([await fixture.storedOutput(job.delivery), await fixture.storedOutput(other.delivery)]).toEqual([
+      null,
+      'free',
+    ]);
     end();
     await locker.query('COMMIT');
     expect(await app.endOf(eventId)).toMatchObject({ status: 'succeeded', output: 'locked' });
@@ -241,12 +246,12 @@ describe('a transactional handler', () => {
       void job.set({ percent: 100 });
       end();
       expect(await app.endOf(eventId)).toMatchObject({ status: 'succeeded', attempts: 1, output: { percent: 100 } });
-      expect([await stage.counter(), writes.count]).toEqual([1, 0]);
+      expect([await fixture.counter(), writes.count]).toEqual([1, 0]);
     },
   );
 
   it('stores its output with a skip, and drops that of an attempt that is rolled back', async () => {
-    const app = await stage.startExports(async ({ set, payload, attempt }) => {
+    const app = await fixture.startExports(async ({ set, payload, attempt }) => {
       if (attempt === 2) return undefined;
       await set('first');
       if (payload.version === 1) return skipped('empty');
@@ -264,7 +269,7 @@ describe('a transactional handler', () => {
   it('drops the output of a transaction that the option `transaction` has run again', async () => {
     let runs = 0;
     const transaction = (run: any) => app.dataSource.transaction(run).catch(() => app.dataSource.transaction(run));
-    const app = await stage.startExports(
+    const app = await fixture.startExports(
       ({ set }) => (runs += 1) === 1 && set('rolled back').then(() => Promise.reject(new Error('conflict'))),
       transactional,
       { transaction },
@@ -274,7 +279,7 @@ describe('a transactional handler', () => {
   });
 
   it('stores its output after it has switched to a role without rights on the queue', async () => {
-    const app = await stage.startExports(async ({ set, tx }) => {
+    const app = await fixture.startExports(async ({ set, tx }) => {
       await tx.query('SET LOCAL ROLE pg_monitor');
       await set('result');
     }, transactional);
@@ -283,12 +288,12 @@ describe('a transactional handler', () => {
 
   it.each(Object.entries(openers(require)))('stores any text with %s', async (_, open) => {
     const output = { text: `'; -- \\' $1 $& ? :name "ü" \\u0000`, list: [1.5] };
-    const client = stage.keep(await open(stage.database.url));
+    const client = fixture.keep(await open(fixture.database.url));
     const handler = handlerOf(exportAsked, { name: 'export', ...transactional }, (__, { delivery }): Promise<void> =>
       app.get(DeliveryOperations).setOutput(delivery, output),
     );
-    const app = stage.keep(
-      await startWith(stage.database.url, [handler], { transaction: (run: any) => client.transaction(run) }),
+    const app = fixture.keep(
+      await startWith(fixture.database.url, [handler], { transaction: (run: any) => client.transaction(run) }),
     );
     const { eventId } = await app.get(DeliveryRecorder).emit(exportAsked({ accountId: 'ada' }));
     const found = await app.get(DeliveryOperations).waitFor(eventId, 'export', { timeout: '30s' });
@@ -323,7 +328,7 @@ describe('under load', () => {
   });
 
   it('takes one connection for all handlers, and stores the last value of each', async () => {
-    const app = await stage.startExports(async ({ set, payload }) => {
+    const app = await fixture.startExports(async ({ set, payload }) => {
       for (let row = 1; row <= 50; row += 1, await delay(1)) void set({ ...payload, row });
     });
     const versions = Array.from({ length: 20 }, (_, version) => version);
@@ -335,7 +340,7 @@ describe('under load', () => {
 
 describe('no table has the output', () => {
   async function tablesWith(text: string): Promise<string[]> {
-    const found = await stage.database.query<{ name: string }>(
+    const found = await fixture.database.query<{ name: string }>(
       `SELECT tablename AS name FROM pg_tables
         WHERE schemaname = 'deliveries' AND strpos(query_to_xml(format('TABLE deliveries.%I', tablename), false, false, '')::text, $1) > 0`,
       [text],
@@ -358,24 +363,24 @@ describe('no table has the output', () => {
   });
 
   it('after the retention, and no log has it', async () => {
-    const app = await stage.startExports(
+    const app = await fixture.startExports(
       ({ set, payload }) => set('personal').then(() => payload.version && Promise.reject(new Error('bug'))),
       { maxAttempts: 1 },
       { providers: [reaction], errorDetails: true },
     );
     for (const version of [0, 1]) await app.endOf(await app.ask({ version }));
-    expect(await stage.ended()).toHaveLength(3);
+    expect(await fixture.ended()).toHaveLength(3);
     expect(await tablesWith('personal')).toEqual(['deliveries']);
     await clockOf(app).advance('40d');
     await app.cleaner.runOnce();
     expect(await tablesWith('personal')).toEqual([]);
-    expect([...stage.errors, ...warnings()].join()).not.toContain('personal');
+    expect([...fixture.errors, ...warnings()].join()).not.toContain('personal');
   });
 });
 
 it('says to pass the delivery if it gets its id', async () => {
   const warn = jest.spyOn(Logger.prototype, 'warn').mockImplementation();
-  const { operations } = await stage.startExports(() => undefined);
+  const { operations } = await fixture.startExports(() => undefined);
   const refused = operations.setOutput(randomUUID() as never, { percent: 1 });
   warn.mockRestore();
   await expect(refused).rejects.toThrow('not its id. Write setOutput(delivery, …)');

@@ -2,7 +2,7 @@ import { callbackify } from 'node:util';
 import { type Delivery, deliveryEvent, type DeliveryHandlerOptions, type Handling } from 'nest-deliveries';
 import { Client } from 'pg';
 import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
-import { handlerOf, useStage } from '../support';
+import { handlerOf, useHandlers } from '../support';
 
 export interface Asked {
   readonly accountId: string;
@@ -26,11 +26,11 @@ export interface ExportApp extends DeliveriesApp {
   endOf(eventId: string): ReturnType<ExportApp['statusOf']>;
 }
 
-/** A stage whose applications have the handler `export`. */
+/** `useHandlers` for applications with the handler `export`. */
 export function useExports() {
-  const stage = useStage();
+  const fixture = useHandlers();
   // Otherwise the options of one test's handler would apply to the next.
-  afterEach(() => stage.database.truncate('deliveries.delivery_handlers, deliveries.delivery_processes'));
+  afterEach(() => fixture.database.truncate('deliveries.delivery_handlers, deliveries.delivery_processes'));
   async function start(
     run: (job: Job) => unknown,
     options: Partial<DeliveryHandlerOptions<Asked>> = {},
@@ -40,7 +40,7 @@ export function useExports() {
       const set = (output: unknown) => app.operations.setOutput(handling.delivery, output);
       return run(Object.assign(handling, { payload, set }));
     });
-    const app = await stage.start([handler, ...providers], moduleOptions);
+    const app = await fixture.start([handler, ...providers], moduleOptions);
     const statusOf = (eventId: string, timeout = 0) => app.operations.waitFor(eventId, 'export', { timeout });
     return {
       ...app,
@@ -50,8 +50,8 @@ export function useExports() {
     };
   }
   const storedOutput = async ({ id }: Pick<Delivery, 'id'>) =>
-    (await stage.database.query('SELECT output FROM deliveries.deliveries WHERE id = $1', [id]))[0]!.output;
-  return Object.assign(stage, { startExports: start, storedOutput });
+    (await fixture.database.query('SELECT output FROM deliveries.deliveries WHERE id = $1', [id]))[0]!.output;
+  return Object.assign(fixture, { startExports: start, storedOutput });
 }
 
 /**

@@ -8,7 +8,7 @@ import { gate, until } from '../../support/until';
 import { noWorkers, sendAll } from '../jobs/support';
 import { type ExportApp, statusReads, useExports, useStatements } from './support';
 
-const stage = useExports();
+const fixture = useExports();
 const reads = useStatements(statusReads);
 
 const seenPending = { status: 'pending', state: 'due', payload: { accountId: 'ada' } };
@@ -24,20 +24,20 @@ interface Scene {
 }
 
 async function startScene(): Promise<Scene> {
-  const worker = await stage.startExports(() => undefined, {}, noWorkers);
-  const url = new URL(stage.database.url);
-  const proxy = stage.keep(await startTcpProxy({ host: url.hostname, port: Number(url.port) }));
+  const worker = await fixture.startExports(() => undefined, {}, noWorkers);
+  const url = new URL(fixture.database.url);
+  const proxy = fixture.keep(await startTcpProxy({ host: url.hostname, port: Number(url.port) }));
   url.port = String(proxy.port);
-  const api = stage.keep(await startDeliveriesApp(url.href, [], noWorkers));
-  stage.keep({ close: async () => (proxy.accept(), proxy.thaw()) });
+  const api = fixture.keep(await startDeliveriesApp(url.href, [], noWorkers));
+  fixture.keep({ close: async () => (proxy.accept(), proxy.thaw()) });
   return { worker, api, proxy, eventId: await worker.ask() };
 }
 
 /** Locks the events until the test ends, or until it closes the returned connection. */
 async function lockEvents(): Promise<Client> {
-  const client = new Client(stage.database.url);
+  const client = new Client(fixture.database.url);
   await client.connect();
-  stage.keep({ close: () => client.end() });
+  fixture.keep({ close: () => client.end() });
   await client.query('BEGIN; LOCK deliveries.events');
   return client;
 }
@@ -157,15 +157,15 @@ describe('it throws', () => {
   });
 
   it('at once for a role that only records', async () => {
-    const url = new URL(stage.database.url);
-    const role = `${stage.database.name}_web`;
-    await stage.database.query(
+    const url = new URL(fixture.database.url);
+    const role = `${fixture.database.name}_web`;
+    await fixture.database.query(
       [`CREATE ROLE ${role} LOGIN`, ...grantsOf('rights-of-recording', 'web', role)].join(';'),
     );
-    stage.keep({ close: () => stage.database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`) });
+    fixture.keep({ close: () => fixture.database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`) });
     url.username = role;
     const options = { ...noWorkers, migrate: false, cleanUpInterval: false, metrics: false } as const;
-    const { operations } = stage.keep(await startDeliveriesApp(url.href, [], options));
+    const { operations } = fixture.keep(await startDeliveriesApp(url.href, [], options));
     await expect(operations.waitFor(randomUUID(), 'export', { timeout: '1h' })).rejects.toMatchObject({
       code: '42501',
     });
@@ -180,7 +180,7 @@ describe('it throws', () => {
 
 describe('a read that waits for a locked table', () => {
   const blockedWorkerConnections = async (): Promise<number> => {
-    const blocked = await stage.database.query(
+    const blocked = await fixture.database.query(
       `SELECT FROM pg_stat_activity
         WHERE datname = current_database() AND application_name = 'nest-deliveries' AND wait_event = 'relation'`,
     );
@@ -191,7 +191,7 @@ describe('a read that waits for a locked table', () => {
     [3, 1],
     [1, 0],
   ])('takes, of %i connections of the workers, %i', async (poolSize, taken) => {
-    const app = await stage.startExports(() => undefined, {}, { ...noWorkers, poolSize });
+    const app = await fixture.startExports(() => undefined, {}, { ...noWorkers, poolSize });
     const eventId = await app.ask();
     const lock = await lockEvents();
     const waiting = [app.endOf(eventId)];

@@ -18,16 +18,16 @@ import { clockOf, noWorkers, sendAll } from '../jobs/support';
 import { handlerOf, orderPaid } from '../support';
 import { type Asked, by, exportAsked, type Job, statusReads, useExports, useStatements } from './support';
 
-const stage = useExports();
+const fixture = useExports();
 const reads = useStatements(statusReads);
 const echo = ({ set, payload }: Job) => set(payload);
 const recipient = ({ accountId }: Asked) => ({ accountId });
 
 it('resolves with exactly these fields when the handler has ended', async () => {
-  const app = await stage.startExports(echo, {}, { providers: [handlerOf(exportAsked, { name: 'export-audit' })] });
+  const app = await fixture.startExports(echo, {}, { providers: [handlerOf(exportAsked, { name: 'export-audit' })] });
   const found = await app.endOf(await app.ask());
   expect(found).toStrictEqual({
-    id: (await stage.deliveries()).find(({ lane }) => lane === 'export')!.id,
+    id: (await fixture.deliveries()).find(({ lane }) => lane === 'export')!.id,
     status: 'succeeded',
     state: null,
     attempts: 1,
@@ -39,24 +39,24 @@ it('resolves with exactly these fields when the handler has ended', async () => 
 
 it('waits through retries, and resolves with the code of a failure but not its message', async () => {
   const fail = () => Promise.reject(Object.assign(new Error('db.internal is down'), { code: 'ECONNREFUSED' }));
-  const app = await stage.startExports(fail, { maxAttempts: 3 }, { errorDetails: true });
+  const app = await fixture.startExports(fail, { maxAttempts: 3 }, { errorDetails: true });
   const found = await app.endOf(await app.ask());
-  expect(found).toMatchObject({ status: 'failed', attempts: 3, error: (await stage.deliveries())[0]!.error });
+  expect(found).toMatchObject({ status: 'failed', attempts: 3, error: (await fixture.deliveries())[0]!.error });
   expect(JSON.stringify(found)).not.toContain('db.internal');
 });
 
 it('has no error after an interruption, but that of a failed attempt while it waits for a retry', async () => {
   const began = gate();
   const hang = ({ signal }: Job) => (began.open(), sleep(60_000, undefined, { signal }));
-  const old = await stage.startExports(hang, {}, { shutdownGrace: 10 });
+  const old = await fixture.startExports(hang, {}, { shutdownGrace: 10 });
   const eventId = await old.ask();
   await began.passed;
   await old.close();
   const end = gate();
-  stage.keep({ close: async () => end.open() });
-  const app = await stage.startExports(() => end.passed.then(() => retry(503)), { retry: ['1h'] });
+  fixture.keep({ close: async () => end.open() });
+  const app = await fixture.startExports(() => end.passed.then(() => retry(503)), { retry: ['1h'] });
   await until('it runs again', async () => (await app.statusOf(eventId)).attempts === 2);
-  expect(await stage.deliveries()).toMatchObject([{ error: 'shutdown' }]);
+  expect(await fixture.deliveries()).toMatchObject([{ error: 'shutdown' }]);
   expect(await app.statusOf(eventId)).toMatchObject({ status: 'pending', error: null });
   end.open();
   await until('it has failed', async () => (await app.statusOf(eventId)).state !== 'running');
@@ -65,7 +65,7 @@ it('has no error after an interruption, but that of a failed attempt while it wa
 
 it('resolves when the delivery is cancelled, and never runs the handler', async () => {
   const run = jest.fn();
-  const app = await stage.startExports(run, {}, noWorkers);
+  const app = await fixture.startExports(run, {}, noWorkers);
   const eventId = await app.ask();
   const waiting = app.endOf(eventId);
   await until('it has polled', () => reads.count > 2);
@@ -75,7 +75,7 @@ it('resolves when the delivery is cancelled, and never runs the handler', async 
 });
 
 it('takes one statement with a timeout of 0, and reads an id as people paste it', async () => {
-  const app = await stage.startExports(echo, {}, noWorkers);
+  const app = await fixture.startExports(echo, {}, noWorkers);
   const pasted = ` ${(await app.ask()).toUpperCase()}\n`;
   expect(await app.statusOf(pasted)).toMatchObject({ status: 'pending', state: 'due', payload: { accountId: 'ada' } });
   expect(reads.count).toBe(1);
@@ -84,9 +84,9 @@ it('takes one statement with a timeout of 0, and reads an id as people paste it'
 describe('resolves with `pending` and the newest progress', () => {
   async function start() {
     const end = gate();
-    stage.keep({ close: async () => end.open() });
+    fixture.keep({ close: async () => end.open() });
     const jobs: Job[] = [];
-    const app = await stage.startExports((job) => (jobs.push(job), end.passed));
+    const app = await fixture.startExports((job) => (jobs.push(job), end.passed));
     const eventId = await app.ask();
     const job = await until('the handler runs', () => jobs[0]);
     return { app, eventId, job, end: end.open };
@@ -128,7 +128,7 @@ describe('resolves with `pending` and the newest progress', () => {
       }
     }
     const api = (
-      await compileDeliveriesApp(stage.database.url, [], { controllers: [Exports] })
+      await compileDeliveriesApp(fixture.database.url, [], { controllers: [Exports] })
     ).createNestApplication();
     await api.listen(0, '127.0.0.1');
     const answer = fetch(`${await api.getUrl()}/${eventId}`, { headers: { connection: 'close' } });
@@ -144,7 +144,7 @@ describe('if PostgreSQL fails', () => {
   const reset = () => Promise.reject(Object.assign(new Error('reset'), { code: 'ECONNRESET' }));
 
   it('goes on waiting, and resolves with what it last saw at the timeout', async () => {
-    const app = await stage.startExports(echo, {}, noWorkers);
+    const app = await fixture.startExports(echo, {}, noWorkers);
     const eventId = await app.ask();
     reads.before = async () => reads.count > 1 && reset();
     expect(await app.statusOf(eventId, 200)).toMatchObject({ status: 'pending', payload: { accountId: 'ada' } });
@@ -158,7 +158,7 @@ describe('if PostgreSQL fails', () => {
   });
 
   it('throws with a timeout of 0', async () => {
-    const app = await stage.startExports(echo, {}, noWorkers);
+    const app = await fixture.startExports(echo, {}, noWorkers);
     reads.before = reset;
     await expect(app.statusOf(await app.ask())).rejects.toThrow('reset');
   });
@@ -166,7 +166,7 @@ describe('if PostgreSQL fails', () => {
 
 describe('throws DeliveryNotFoundError', () => {
   it('for unknown events and handlers and for text that is no id, without failing the others of its poll', async () => {
-    const app = await stage.startExports(echo, {}, noWorkers);
+    const app = await fixture.startExports(echo, {}, noWorkers);
     const eventId = await app.ask();
     const { id: deliveryId } = await app.statusOf(eventId);
     const wrong = [randomUUID(), deliveryId, '', 'latest', `'; --`, 'a\0', undefined as never];
@@ -180,8 +180,8 @@ describe('throws DeliveryNotFoundError', () => {
   });
 
   it('with the nearest name for a handler that no process has', async () => {
-    const eventId = await (await stage.startExports(echo, {}, noWorkers)).ask();
-    const { operations } = await stage.start([], noWorkers);
+    const eventId = await (await fixture.startExports(echo, {}, noWorkers)).ask();
+    const { operations } = await fixture.start([], noWorkers);
     const wait = (id: string, name: string) => operations.waitFor(id, name, { timeout: 0 });
     await expect(wait(eventId, 'exprot')).rejects.toThrow('No known handler has this name (did you mean "export"?).');
     expect(reads.count).toBe(1);
@@ -189,13 +189,13 @@ describe('throws DeliveryNotFoundError', () => {
   });
 
   it('before the commit, and says so', async () => {
-    const app = await stage.startExports(echo);
+    const app = await fixture.startExports(echo);
     const early = app.recorder.transaction(async () => app.endOf(await app.ask()));
     await expect(early).rejects.toThrow(/for handler "export".*after the commit/);
   });
 
   it('if the delivery is purged during the wait', async () => {
-    const app = await stage.startExports(echo, { recipient }, noWorkers);
+    const app = await fixture.startExports(echo, { recipient }, noWorkers);
     const waiting = app.endOf(await app.ask()).catch((error: unknown) => error);
     await until('it has polled', () => reads.count > 2);
     await app.recorder.transaction((tx) => app.operations.purge(tx, 'handlers', { recipient: { accountId: 'ada' } }));
@@ -204,7 +204,7 @@ describe('throws DeliveryNotFoundError', () => {
 });
 
 it('refuses invalid arguments before any statement', async () => {
-  const { operations } = await stage.startExports(echo, {}, noWorkers);
+  const { operations } = await fixture.startExports(echo, {}, noWorkers);
   for (const [handler, options, message] of [
     ['export', undefined, 'timeout must be milliseconds or a string'],
     ['export', { timeout: -1 }, 'timeout must be'],
@@ -224,7 +224,7 @@ describe('with latestOnly', () => {
   const latestOnly = ({ accountId }: Asked) => accountId;
 
   it('follows a chain of replacements to the delivery that does the work', async () => {
-    const app = await stage.startExports(echo, { latestOnly, delay: '1m' }, noWorkers);
+    const app = await fixture.startExports(echo, { latestOnly, delay: '1m' }, noWorkers);
     const first = await app.ask({ version: 1 });
     const waiting = app.endOf(first);
     for (const version of [2, 3, 4]) {
@@ -233,11 +233,16 @@ describe('with latestOnly', () => {
       expect(await app.statusOf(first)).toMatchObject({ status: 'pending', payload: { version } });
       await sendAll(app);
     }
-    expect(await stage.deliveries()).toMatchObject([{ error: 'replaced' }, { error: 'replaced' }, {}, { attempts: 0 }]);
+    expect(await fixture.deliveries()).toMatchObject([
+      { error: 'replaced' },
+      { error: 'replaced' },
+      {},
+      { attempts: 0 },
+    ]);
     await clockOf(app).advance('1m');
     await sendAll(app);
     const last = {
-      id: (await stage.deliveries())[3]!.id,
+      id: (await fixture.deliveries())[3]!.id,
       error: null,
       payload: { version: 4 },
       output: { version: 4 },
@@ -249,7 +254,7 @@ describe('with latestOnly', () => {
   });
 
   it('returns a replaced delivery with its reason if its successor is not stored', async () => {
-    const app = await stage.startExports(echo, { latestOnly, recipient: ({ version }) => ({ version }) }, noWorkers);
+    const app = await fixture.startExports(echo, { latestOnly, recipient: ({ version }) => ({ version }) }, noWorkers);
     const first = await app.ask({ version: 1 });
     await app.ask({ version: 2 });
     await app.recorder.transaction((tx) => app.operations.purge(tx, 'handlers', { recipient: { version: 2 } }));
@@ -258,7 +263,7 @@ describe('with latestOnly', () => {
 
   it('stays with a delivery that was already running', async () => {
     const end = gate();
-    const app = await stage.startExports((job) => echo(job).then(() => end.passed), { latestOnly });
+    const app = await fixture.startExports((job) => echo(job).then(() => end.passed), { latestOnly });
     const first = await app.ask({ version: 1 });
     await until('it runs', async () => (await app.statusOf(first)).output);
     await app.ask({ version: 2 });
@@ -269,12 +274,12 @@ describe('with latestOnly', () => {
 });
 
 it('reads the newest delivery after a replay, which starts without an output', async () => {
-  const app = await stage.startExports(({ set, delivery }) => set(delivery.id), {}, noWorkers);
+  const app = await fixture.startExports(({ set, delivery }) => set(delivery.id), {}, noWorkers);
   const eventId = await app.ask();
   await sendAll(app);
   const first = await app.statusOf(eventId);
   await app.operations.replay({ handler: 'export', eventId, again: true }, by);
-  await until('the replay has queued it', async () => (await stage.deliveries()).length === 2);
+  await until('the replay has queued it', async () => (await fixture.deliveries()).length === 2);
   const replayed = await app.statusOf(eventId);
   expect(replayed).toMatchObject({ status: 'pending', output: null });
   await sendAll(app);
@@ -290,16 +295,16 @@ it('waits for an email handler, unless a @DeliveryHandler with its name has the 
       return { from: 'shop@shop.example', to: 'ada@shop.example', subject: 'Export', text: 'Ready' };
     }
   }
-  const relay = stage.keep(await startRelay({}));
+  const relay = fixture.keep(await startRelay({}));
   const imports = [MailerModule.forRoot({ transport: { host: '127.0.0.1', port: relay.port } }), EmailModule.forRoot()];
-  const app = await stage.startExports(echo, {}, { providers: [Notices], imports });
+  const app = await fixture.startExports(echo, {}, { providers: [Notices], imports });
   const { eventId } = await app.recorder.emit(orderPaid({ orderId: '1' }));
   expect(await app.endOf(eventId)).toMatchObject({ status: 'succeeded', output: 'of the email' });
   expect(await app.endOf(await app.ask())).toMatchObject({ output: { accountId: 'ada' } });
 });
 
 it('answers a thousand waits with one statement for each poll, and leaves connections for operators', async () => {
-  const app = await stage.startExports(echo, {}, noWorkers);
+  const app = await fixture.startExports(echo, {}, noWorkers);
   const events = Array.from({ length: 1_000 }, (_, version) => exportAsked({ accountId: 'ada', version }));
   const recorded = await app.recorder.emit(events);
   const waiting = Promise.all(recorded.map(({ eventId }) => app.statusOf(eventId, 120_000)));
@@ -319,8 +324,8 @@ it('answers a thousand waits with one statement for each poll, and leaves connec
 });
 
 it('waits for a subscribed handler, for which emit returns no delivery', async () => {
-  const worker = await stage.startExports(echo, {}, { ...noWorkers, handlers: { subscribe: true } });
-  const api = await stage.start([]);
+  const worker = await fixture.startExports(echo, {}, { ...noWorkers, handlers: { subscribe: true } });
+  const api = await fixture.start([]);
   const { eventId, deliveries } = await api.recorder.emit(exportAsked({ accountId: 'ada' }));
   expect(deliveries).toEqual([]);
   const waiting = api.operations.waitFor(eventId, 'export', { timeout: '30s' });

@@ -8,8 +8,8 @@ import { asApplication, report as reportProcesses } from '../subscriptions/suppo
 import { commandsOn } from './command';
 import { by, daily, tick, useSchedules } from './support';
 
-const { stage, runs, report, start, recorded } = useSchedules();
-const command = commandsOn(stage);
+const { fixture, runs, report, start, recorded } = useSchedules();
+const command = commandsOn(fixture);
 const situation = async () => JSON.parse((await command('situation', '--json')).stdout) as unknown;
 
 const off = { handlers: { schedules: false } } as const;
@@ -59,7 +59,7 @@ describe('a schedule that is off', () => {
     const { clock, operations } = await start([Emails, on], { withWorkers: true, imports: mailer() });
     await clock.advance('1d');
     await start([Emails, on], { imports: mailer() });
-    expect(await stage.ended()).toMatchObject([{ lane: 'report' }]);
+    expect(await fixture.ended()).toMatchObject([{ lane: 'report' }]);
     expect((await operations.schedules()).map((each) => each.off)).toEqual([true, undefined]);
   });
 
@@ -70,7 +70,7 @@ describe('a schedule that is off', () => {
       new RegExp(`report .*${daily(1).replaceAll('*', '\\*')} .* off\\n`),
     );
     expect((await command('handlers')).stdout).toMatch(/report +Off .*UTC, off/);
-    const { url } = stage.keep(await startDashboardApp(stage.database.url));
+    const { url } = fixture.keep(await startDashboardApp(fixture.database.url));
     const page = async (path: string) => (await fetch(url + path, { headers: { cookie: 'operator=ada' } })).text();
     const table = await page('handlers');
     expect(table).toMatch(/>\s*off\s*</);
@@ -122,7 +122,7 @@ describe('switching a schedule off in a deployment', () => {
   it('works without shutdown hooks', async () => {
     const old = await oldWorker();
     await old.close();
-    await stage.database.query(
+    await fixture.database.query(
       `UPDATE deliveries.delivery_processes SET stopped_at = NULL, live_until = now() + interval '3 min'`,
     );
     const successor = await start([report()], off);
@@ -200,7 +200,7 @@ describe('a web server with schedules off', () => {
     ['that only records', 'shop', { ...off, run: [] }],
     ['of another application', 'web', off],
   ])('%s neither hides that the worker is down, nor its missed tick', async (_, application, options) => {
-    const startWeb = () => asApplication(application, () => stage.start([report()], options));
+    const startWeb = () => asApplication(application, () => fixture.start([report()], options));
     const startWorker = () => asApplication('shop', () => start([report()]));
     let web = await startWeb();
     const worker = await startWorker();
@@ -224,14 +224,16 @@ describe('a web server with schedules off', () => {
   it('does not count as the successor of a worker that has crashed', async () => {
     const old = await oldWorker();
     await old.close();
-    await stage.database.query('UPDATE deliveries.delivery_processes SET stopped_at = NULL, has_shutdown_hooks = true');
+    await fixture.database.query(
+      'UPDATE deliveries.delivery_processes SET stopped_at = NULL, has_shutdown_hooks = true',
+    );
     await pass('1d', await start([report()], off));
     expect(await situation()).toMatchObject(late);
   });
 
   it('does not keep a worker from changing the expression, or from ticking', async () => {
     const web = await start([report()], off);
-    await stage.database.query(`UPDATE deliveries.delivery_processes SET started_at = now() + interval '1 min'`);
+    await fixture.database.query(`UPDATE deliveries.delivery_processes SET started_at = now() + interval '1 min'`);
     for (const later of [1, 2]) {
       const worker = await start([report({}, undefined, scheduled(daily(later)))]);
       await web.tester.drain();

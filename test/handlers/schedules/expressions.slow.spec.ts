@@ -5,7 +5,7 @@ import { compileApp } from '../../support/deliveries-app';
 import { handlerOf, orderPaid } from '../support';
 import { day, useSchedules } from './support';
 
-const { stage, start } = useSchedules();
+const { fixture, start } = useSchedules();
 
 it('takes the expressions of @Cron(), also as they are pasted, and reads them in UTC', async () => {
   const pasted = [' 0  6\t* * *\n', '0\u00a06 * * *', ' @Daily ', '0 9 * * MON-FRI', '0 0 * * 7', '0/15 * * * *'];
@@ -40,7 +40,7 @@ it("plans by the database's clock, even if the host's is decades off", async () 
 
 describe('the start is refused', () => {
   async function refusal(event: unknown, options = {}): Promise<string> {
-    const imports = [DeliveriesModule.forRoot({ connection: stage.database.url })];
+    const imports = [DeliveriesModule.forRoot({ connection: fixture.database.url })];
     const app = await compileApp({ imports, providers: [handlerOf(event as never, { name: 'report', ...options })] });
     const error: unknown = await app.init().catch((thrown: unknown) => thrown);
     await app.close().catch(() => undefined);

@@ -12,28 +12,28 @@ import { by, daily, tick, useSchedules } from './support';
 
 // What the owner of a method that was moved from `@Cron()` is told.
 
-const { stage, runs, report, start } = useSchedules();
-const command = commandsOn(stage);
+const { fixture, runs, report, start } = useSchedules();
+const command = commandsOn(fixture);
 const situation = async () => JSON.parse((await command('situation', '--json')).stdout) as { severity: string };
 
 describe('ScheduleModule with cronJobs: false', () => {
   async function startWith(cron: object, provider: Type, handlers: DeliveriesOptions['handlers'] = {}) {
     const app = await startApp({
       imports: [
-        hostDatabase(stage.database.url),
+        hostDatabase(fixture.database.url),
         ScheduleModule.forRootAsync({ useFactory: () => cron }),
         DeliveriesModule.forRoot({ ...testPace, handlers }),
         DeliveriesTestingModule,
       ],
       providers: [provider],
     });
-    return stage.keep(app).get(DeliveriesTester);
+    return fixture.keep(app).get(DeliveriesTester);
   }
 
   it('causes a warning that names both switches, and the handler keeps running', async () => {
     await (await startWith({ cronJobs: false }, report())).drain({ until: '1d' });
     expect(runs).toEqual([tick(0)]);
-    expect(stage.warnings).toEqual([
+    expect(fixture.warnings).toEqual([
       expect.stringMatching(/cronJobs: false.*"report".*schedules: false.*disabled: true/),
     ]);
   });
@@ -44,7 +44,7 @@ describe('ScheduleModule with cronJobs: false', () => {
     await startWith({ cronJobs: false }, report({}, undefined, scheduled(daily(), { disabled: true })));
     await startWith({ cronJobs: false }, handlerOf(orderPaid, { name: 'crm' }));
     await startWith({ intervals: false }, report());
-    expect(stage.warnings).toEqual([]);
+    expect(fixture.warnings).toEqual([]);
   });
 });
 
@@ -68,7 +68,7 @@ describe('a tick that was missed by more than maxAge', () => {
     );
     expect((await command('schedules')).stdout).toContain('report has skipped its run of');
     expect(await operations.handlers()).toMatchObject([{ name: 'report', severity: 'warning', label: 'Skipped' }, {}]);
-    const { url } = stage.keep(await asApplication('admin', () => startDashboardApp(stage.database.url)));
+    const { url } = fixture.keep(await asApplication('admin', () => startDashboardApp(fixture.database.url)));
     const page = await fetch(`${url}handler?name=report`, { headers: { cookie: 'operator=ada' } });
     expect(await page.text()).toContain('report has skipped its run of');
 
@@ -87,10 +87,10 @@ describe('a tick that was missed by more than maxAge', () => {
     await first.close();
     expect((await command('schedules')).stdout).toContain('skipped');
 
-    await stage.database.query('UPDATE deliveries.deliveries SET due_at = now()');
-    const { operations } = await stage.start([report({ maxAge: '10m' })]);
+    await fixture.database.query('UPDATE deliveries.deliveries SET due_at = now()');
+    const { operations } = await fixture.start([report({ maxAge: '10m' })]);
     await until('the warning has ended', async () => !(await operations.schedules())[0]!.skippedAt);
-    expect(await stage.ended()).toMatchObject([{ status: 'succeeded' }]);
+    expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
   });
 });
 
@@ -109,8 +109,8 @@ describe('in the first deployment', () => {
 
   it('a startup hook can run a schedule now', async () => {
     const { Startup, results } = atBootstrap((operations) => operations.runNow('report', by));
-    const { operations } = await stage.start([Startup, report()]);
-    expect(await stage.ended()).toMatchObject([{ lane: 'report', status: 'succeeded' }]);
+    const { operations } = await fixture.start([Startup, report()]);
+    expect(await fixture.ended()).toMatchObject([{ lane: 'report', status: 'succeeded' }]);
     expect(results).toEqual([{ channel: 'handlers', handler: 'report', deliveryId: expect.any(String) }]);
     expect(await operations.schedules()).toMatchObject([{ lastAt: null, nextAt: new Date(tick(0)) }]);
   });
@@ -121,7 +121,7 @@ describe('in the first deployment', () => {
       await operations.replay({ handler: 'crm', from: new Date(Date.now() - 60_000) }, by),
     ]);
     await (await start([])).recorder.emit(orderPaid({ orderId: 'A-1' }));
-    await stage.start([Startup, handlerOf(orderPaid, { name: 'crm' })]);
+    await fixture.start([Startup, handlerOf(orderPaid, { name: 'crm' })]);
     expect(results).toEqual([[undefined, expect.anything()]]);
   });
 

@@ -7,9 +7,9 @@ import { handlerOf, orderPaid } from '../support';
 import { commandsOn } from './command';
 import { by, daily, tick, useSchedules } from './support';
 
-const { stage, runs, report, start, recorded } = useSchedules();
+const { fixture, runs, report, start, recorded } = useSchedules();
 const lane = { channel: 'handlers', lane: 'report' };
-const command = commandsOn(stage);
+const command = commandsOn(fixture);
 
 describe('a pause by name', () => {
   const email = { from: 'shop@example.com', to: 'team@example.com', subject: 'Sales', text: 'Good' };
@@ -63,11 +63,11 @@ describe('a pause by name', () => {
 
 describe('run now', () => {
   it('runs the handler with the current time, leaves the schedule as it is, and is audited', async () => {
-    const { operations } = await stage.start([report()]);
+    const { operations } = await fixture.start([report()]);
     const before = Date.now();
     const { deliveryId, warning } = await operations.runNow('report', by);
     expect(warning).toBeUndefined();
-    expect(await stage.ended()).toMatchObject([{ id: deliveryId, status: 'succeeded' }]);
+    expect(await fixture.ended()).toMatchObject([{ id: deliveryId, status: 'succeeded' }]);
     expect(Date.parse(runs[0]!)).toBeGreaterThanOrEqual(before);
     expect(Date.parse(runs[0]!)).toBeLessThanOrEqual(Date.now());
     expect(await operations.schedules()).toMatchObject([{ lastAt: null, nextAt: new Date(tick(0)) }]);
@@ -75,7 +75,7 @@ describe('run now', () => {
   });
 
   it('says why the run has to wait', async () => {
-    const { operations } = await stage.start([report()], { run: [] });
+    const { operations } = await fixture.start([report()], { run: [] });
     expect((await operations.runNow('report', by)).warning).toContain('No worker');
     await operations.pause(lane, by);
     expect((await operations.runNow('report', by)).warning).toContain('paused');
@@ -105,7 +105,7 @@ describe('run now', () => {
 
   it('works through the API, for those who may act', async () => {
     const { tester } = await start([report()]);
-    const { url } = stage.keep(await startDashboardApp(stage.database.url));
+    const { url } = fixture.keep(await startDashboardApp(fixture.database.url));
     const call = async (user: string, path: string, body?: object) => {
       const headers = { cookie: `operator=${user}`, 'content-type': 'application/json' };
       const answer = await fetch(url + path, { headers, ...(body && { method: 'POST', body: JSON.stringify(body) }) });

@@ -11,17 +11,17 @@ import { reminderSet } from '../subscriptions/reminders';
 import { useApplications } from '../subscriptions/support';
 import { handlerOf } from '../support';
 
-const stage = useApplications();
-const query = <Row extends object>(sql: string) => stage.database.query<Row>(sql);
+const fixture = useApplications();
+const query = <Row extends object>(sql: string) => fixture.database.query<Row>(sql);
 
 /** With the rights that the guide lists. */
 async function restrictedUrl(): Promise<string> {
-  const role = `${stage.database.name}_role`;
+  const role = `${fixture.database.name}_role`;
   await query(`CREATE ROLE ${role} LOGIN PASSWORD 'x'; ${grantsOf('rights', 'application', role).join(';')};
     CREATE TABLE runs (id uuid DEFAULT gen_random_uuid(), handler text, at timestamptz, began timestamptz DEFAULT clock_timestamp(), ended timestamptz);
     GRANT ALL ON runs TO ${role}`);
-  stage.afterwards(() => query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
-  return Object.assign(new URL(stage.database.url), { username: role, password: 'x' }).href;
+  fixture.onCleanup(() => query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
+  return Object.assign(new URL(fixture.database.url), { username: role, password: 'x' }).href;
 }
 
 async function load(url: string, skew: number, spawn: typeof spawnTs = spawnTs) {
@@ -30,14 +30,14 @@ async function load(url: string, skew: number, spawn: typeof spawnTs = spawnTs) 
   const answer = () =>
     Promise.race([once(child, 'message'), ended.then(({ stderr }) => Promise.reject(new Error(stderr)))]);
   const kill = () => (child.kill('SIGKILL'), ended);
-  stage.afterwards(kill);
+  fixture.onCleanup(kill);
   await answer();
   return { kill, start: () => (child.send('start'), answer()) };
 }
 
 /** In seconds since 1970. */
 async function ticksOf(handler: string): Promise<number[]> {
-  const rows = await stage.rows(`lane = '${handler}'`);
+  const rows = await fixture.rows(`lane = '${handler}'`);
   return rows.map(({ payload }) => Date.parse(payload.at) / 1_000).toSorted((a, b) => a - b);
 }
 
@@ -51,9 +51,9 @@ const steps = (ticks: number[]) => [...new Set(ticks.slice(1).map((at, n) => at 
 async function playKills(): Promise<void> {
   const direct = await restrictedUrl();
   const pooler = await startPgBouncer(direct, { serverConnections: 6 });
-  stage.afterwards(() => pooler.close());
-  const old = releaseProcess('1.1.0', 'reminders.child.ts', [stage.database.url]);
-  stage.afterwards(old.stop);
+  fixture.onCleanup(() => pooler.close());
+  const old = releaseProcess('1.1.0', 'reminders.child.ts', [fixture.database.url]);
+  fixture.onCleanup(old.stop);
   const [, last, ...replicas] = await Promise.all([
     old.started(),
     load(pooler.url, -90_000),
@@ -107,7 +107,7 @@ async function playKills(): Promise<void> {
   expect(
     await query('SELECT * FROM runs a JOIN runs b USING (handler) WHERE b.began > a.began AND b.began < a.ended'),
   ).toEqual([]);
-  expect(await stage.rows(`status IN ('failed', 'cancelled')`)).toEqual([]);
+  expect(await fixture.rows(`status IN ('failed', 'cancelled')`)).toEqual([]);
 }
 
 testWithPgBouncer(
@@ -117,11 +117,11 @@ testWithPgBouncer(
 
 async function playSwitches(): Promise<void> {
   const pooler = await startPgBouncer(await restrictedUrl(), { serverConnections: 6 });
-  stage.afterwards(() => pooler.close());
+  fixture.onCleanup(() => pooler.close());
   const every = handlerOf(scheduled('* * * * * *'), { name: 'every', orderingKey: () => 'all' });
   const options = { handlers: { schedules: false }, migrate: false, listen: false };
   const [web, old] = await Promise.all([
-    stage.start('web', [every], options, pooler.url),
+    fixture.start('web', [every], options, pooler.url),
     load(pooler.url, 0, (file, given) => spawnRelease('1.2.0', file, given)),
   ]);
   const schedule = async () => (await web.operations.schedules()).find(({ handler }) => handler === 'every');
@@ -134,12 +134,12 @@ async function playSwitches(): Promise<void> {
   await old.kill();
   expect(steps((await ticksOf('every')).slice(1))).toEqual([1]);
 
-  await stage.advance('1h');
+  await fixture.advance('1h');
   await web.module.get(DeliveryDrainer).drain();
   expect(await schedule()).not.toHaveProperty('off');
   const situation = await web.operations.situation();
   expect([situation, ...situation.further]).toContainEqual(expect.objectContaining({ handler: 'every', harm: 'late' }));
-  expect(stage.logged('PostgreSQL refuses')).toEqual([]);
+  expect(fixture.logged('PostgreSQL refuses')).toEqual([]);
 }
 
 testWithPgBouncer('a process with schedules off neither stops a worker of 1.2.0, nor hides its crash', playSwitches);

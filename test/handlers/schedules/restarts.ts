@@ -4,9 +4,9 @@ import { between, ticksIn } from './expected-ticks';
 import { hour, type useSchedules } from './support';
 
 /** Plays three hours around both changes of each zone's clocks, with restarts 15 and 45 minutes after the change. */
-export function testRestartsIn(zones: readonly string[], { stage, start }: ReturnType<typeof useSchedules>): void {
+export function testRestartsIn(zones: readonly string[], { fixture, start }: ReturnType<typeof useSchedules>): void {
   it.each(zones)('restarts inside the changed hours of %s neither repeat nor skip a tick', async (timeZone) => {
-    const { changes, expected } = await ticksIn(stage.database, timeZone);
+    const { changes, expected } = await ticksIn(fixture.database, timeZone);
     const providers = expected.map(([text], n) => handlerOf(scheduled(text, { timeZone }), { name: String(n) }));
     let app = await start(providers);
     for (const change of changes) {

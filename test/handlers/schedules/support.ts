@@ -1,8 +1,8 @@
 import type { Type } from '@nestjs/common';
 import { type DeliveryHandlerOptions, type Handling, scheduled } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
-import { startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
-import { handlerOf, useStage } from '../support';
+import type { TestOptions } from '../../support/deliveries-app';
+import { handlerOf, useHandlers } from '../support';
 
 export type Tick = { at: string };
 
@@ -24,7 +24,7 @@ export const daily = (later = 0): string => `0 ${new Date(first + later * hour).
 export const tick = (nth: number, later = 0): string => new Date(first + nth * day + later * hour).toISOString();
 
 export function useSchedules() {
-  const stage = useStage();
+  const fixture = useHandlers();
   /** The planned times with which `report` was called. */
   const runs: string[] = [];
   beforeEach(async () => {
@@ -39,10 +39,10 @@ export function useSchedules() {
       'delivery_orderings',
       'events',
     ];
-    await stage.database.query(tables.map((table) => `DELETE FROM deliveries.${table}`).join(';'));
+    await fixture.database.query(tables.map((table) => `DELETE FROM deliveries.${table}`).join(';'));
   });
   return {
-    stage,
+    fixture,
     runs,
     report: (
       options: Partial<DeliveryHandlerOptions<Tick>> = {},
@@ -56,18 +56,17 @@ export function useSchedules() {
     /** Starts an application with the testing kit. */
     start: async (providers: Type[], { withWorkers, ...options }: TestOptions & { withWorkers?: true } = {}) => {
       const kit = withWorkers ? DeliveriesTestingModule.withWorkers() : DeliveriesTestingModule;
-      const app = await startDeliveriesApp(stage.database.url, providers, {
+      const app = await fixture.start(providers, {
         ...options,
         imports: [kit, ...(options.imports ?? [])],
       });
-      let closed: Promise<void> | undefined;
       const tester = app.module.get(DeliveriesTester);
-      return stage.keep({ ...app, tester, clock: tester.clock, close: () => (closed ??= app.close()) });
+      return { ...app, tester, clock: tester.clock };
     },
     /** The planned times of all recorded ticks. */
     recorded: async (): Promise<string[]> => {
       const sql = `SELECT payload->>'at' AS at FROM deliveries.events WHERE type = 'delivery_tick' ORDER BY 1`;
-      return (await stage.database.query<Tick>(sql)).map(({ at }) => at);
+      return (await fixture.database.query<Tick>(sql)).map(({ at }) => at);
     },
   };
 }

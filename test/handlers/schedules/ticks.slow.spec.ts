@@ -10,7 +10,7 @@ import { clockOf, gate } from '../jobs/support';
 import { handlerOf, increment, orderPaid } from '../support';
 import { by, daily, type Tick, tick, useSchedules } from './support';
 
-const { stage, runs, report, start, recorded } = useSchedules();
+const { fixture, runs, report, start, recorded } = useSchedules();
 const ordered = { orderingKey: () => 'all' };
 const everySecond = scheduled('* * * * * *');
 const reportAt = (later: number) => report({}, undefined, scheduled(daily(later)));
@@ -25,7 +25,7 @@ describe('a tick', () => {
   });
 
   it('needs no poll', async () => {
-    await stage.start([report({}, undefined, everySecond)], { pollInterval: '1h' });
+    await fixture.start([report({}, undefined, everySecond)], { pollInterval: '1h' });
     await ran(2);
     expect(runs[0]).toMatch(/:\d\d\.000Z$/);
   });
@@ -47,7 +47,7 @@ describe('a tick', () => {
       }),
     ]);
     await tester.drain({ until: '1d' });
-    expect([runs, await stage.counter()]).toEqual([[tick(0), tick(0)], 1]);
+    expect([runs, await fixture.counter()]).toEqual([[tick(0), tick(0)], 1]);
   });
 
   it('reaches an email handler', async () => {
@@ -83,33 +83,35 @@ describe('a tick', () => {
   it('is recorded once by processes that have all found it due', async () => {
     const apps = [await start([report(ordered)]), await start([report(ordered)]), await start([report(ordered)])];
     await apps[0]!.clock.advance('1d');
-    await stage.database.query('BEGIN; SELECT FROM deliveries.delivery_schedules FOR UPDATE');
+    await fixture.database.query('BEGIN; SELECT FROM deliveries.delivery_schedules FOR UPDATE');
     const drains = Promise.all(apps.map(({ tester }) => tester.drain()));
     const waiting = `SELECT FROM pg_locks WHERE relation = 'deliveries.delivery_schedules'::regclass AND mode = 'RowExclusiveLock'
       AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`;
-    await until('all wait for the row', async () => (await stage.database.query(waiting)).length === 3);
-    await stage.database.query('COMMIT');
+    await until('all wait for the row', async () => (await fixture.database.query(waiting)).length === 3);
+    await fixture.database.query('COMMIT');
     await drains;
     expect(await recorded()).toEqual([tick(0)]);
   });
 
   it('is not lost while PostgreSQL refuses to store it, or when the process then loses a race', async () => {
-    await stage.database.query(`ALTER TABLE deliveries.events ADD CONSTRAINT no_ticks CHECK (type <> 'delivery_tick')`);
-    const { operations } = await stage.start([report(ordered, undefined, everySecond)]);
+    await fixture.database.query(
+      `ALTER TABLE deliveries.events ADD CONSTRAINT no_ticks CHECK (type <> 'delivery_tick')`,
+    );
+    const { operations } = await fixture.start([report(ordered, undefined, everySecond)]);
     const { nextAt } = (await operations.schedules())[0]!;
     await until('two ticks are due', () => Date.now() > nextAt.getTime() + 1_100);
     await until('the situation names the problem', async () =>
       (await operations.situation()).problem?.includes('get no ticks'),
     );
-    await stage.database.query(`BEGIN; ALTER TABLE deliveries.events DROP CONSTRAINT no_ticks;
+    await fixture.database.query(`BEGIN; ALTER TABLE deliveries.events DROP CONSTRAINT no_ticks;
       UPDATE deliveries.delivery_schedules SET version = version + 1`);
     await until('it tries again', async () => {
-      await stage.database.query('SELECT pg_stat_clear_snapshot()');
-      const waiting = await stage.database.query(`SELECT FROM pg_stat_activity
+      await fixture.database.query('SELECT pg_stat_clear_snapshot()');
+      const waiting = await fixture.database.query(`SELECT FROM pg_stat_activity
         WHERE datname = current_database() AND wait_event_type = 'Lock' AND query LIKE '%save_schedules%'`);
       return waiting.length > 0;
     });
-    await stage.database.query('COMMIT');
+    await fixture.database.query('COMMIT');
     await ran(2);
     expect(runs.slice(0, 2).map(Date.parse)).toEqual([nextAt.getTime(), nextAt.getTime() + 1_000]);
   });
@@ -120,8 +122,8 @@ describe('of missed ticks', () => {
     const old = await start([report(options)]);
     await old.clock.advance('400d');
     await old.close();
-    await stage.start([report(options)]);
-    await stage.ended();
+    await fixture.start([report(options)]);
+    await fixture.ended();
     expect([runs, await recorded()]).toEqual([[tick(399)], [tick(399)]]);
   });
 
@@ -129,7 +131,7 @@ describe('of missed ticks', () => {
     const { tester, clock } = await start([report({ maxAge: '1h' })]);
     await clock.advance('2d');
     expect(await tester.drain()).toEqual([]);
-    expect(stage.warnings).toEqual([expect.stringContaining(`"report" skips its missed tick of ${tick(1)}`)]);
+    expect(fixture.warnings).toEqual([expect.stringContaining(`"report" skips its missed tick of ${tick(1)}`)]);
     await tester.drain({ until: '1d' });
     expect(runs).toEqual([tick(2)]);
   });
@@ -167,7 +169,7 @@ describe('overlap and failure', () => {
     await clock.advance('1d');
     const second = tester.drain();
     await ran(2);
-    expect(await stage.deliveries()).toMatchObject([{ error: 'replaced' }, { status: 'pending' }]);
+    expect(await fixture.deliveries()).toMatchObject([{ error: 'replaced' }, { status: 'pending' }]);
     const during = await situation().finally(open);
     expect(during).toMatchObject({ severity: 'warning', handler: 'report' });
     await second;
@@ -204,7 +206,7 @@ describe('a changed expression', () => {
 
   it("repeats no tick after the database's clock was set back", async () => {
     await start([report()]);
-    await stage.database.query(`UPDATE deliveries.delivery_schedules SET last_at = $1, next_at = $2`, [
+    await fixture.database.query(`UPDATE deliveries.delivery_schedules SET last_at = $1, next_at = $2`, [
       tick(0),
       tick(1),
     ]);
@@ -220,7 +222,7 @@ describe('no ticks are recorded, and one on resuming,', () => {
       const { operations, tester } = await start([report(ordered)]);
       await operations.pause(target, by);
       await tester.drain({ until: '3d' });
-      const worker = await stage.start([report(ordered)], { pollInterval: '1h' });
+      const worker = await fixture.start([report(ordered)], { pollInterval: '1h' });
       expect(await recorded()).toEqual([]);
       await worker.operations.resume(target, by);
       await ran(1);
@@ -229,10 +231,10 @@ describe('no ticks are recorded, and one on resuming,', () => {
   );
 
   it.each([{ run: [] }, { workers: 0 }])('with %j', async (options) => {
-    await clockOf(await stage.start([report()], options)).advance('3d');
-    await stage.start([report()], options);
+    await clockOf(await fixture.start([report()], options)).advance('3d');
+    await fixture.start([report()], options);
     expect(await recorded()).toEqual([]);
-    await stage.start([report()]);
+    await fixture.start([report()]);
     expect(await recorded()).toEqual([tick(2)]);
   });
 
@@ -244,8 +246,8 @@ describe('no ticks are recorded, and one on resuming,', () => {
     await clockOf(app).advance('3d');
     await app.close();
     const copy = await createTestDatabase({ copyOf: original });
-    stage.keep({ close: () => Promise.all([original.drop(), copy.drop()]) });
-    const { operations } = stage.keep(await startDeliveriesApp(copy.url, [report()]));
+    fixture.keep({ close: () => Promise.all([original.drop(), copy.drop()]) });
+    const { operations } = fixture.keep(await startDeliveriesApp(copy.url, [report()]));
     expect(await operations.schedules()).toMatchObject([{ paused: true, lastAt: null }]);
     await operations.resume({ channel: '*' }, by);
     await ran(1);
@@ -255,7 +257,7 @@ describe('no ticks are recorded, and one on resuming,', () => {
 
 describe('drain', () => {
   it('records and runs the due tick of its channels', async () => {
-    const app = await stage.start([report()], { workers: 0 });
+    const app = await fixture.start([report()], { workers: 0 });
     const drainer = app.module.get(DeliveryDrainer);
     await clockOf(app).advance('2d');
     await drainer.drain({ channels: [] });
@@ -292,14 +294,14 @@ it("the testing kit's clock reaches the ticks of workers, and reset() sets it ba
 });
 
 it('a role that only records starts without an error, and stores no schedule', async () => {
-  const role = `${stage.database.name}_web`;
-  await stage.database.query(
+  const role = `${fixture.database.name}_web`;
+  await fixture.database.query(
     `CREATE ROLE ${role} LOGIN PASSWORD 'x'; ${grantsOf('rights-of-recording', 'web', role).join(';')}`,
   );
-  stage.keep({ close: () => stage.database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`) });
-  const { href } = Object.assign(new URL(stage.database.url), { username: role, password: 'x' });
-  stage.keep(await startDeliveriesApp(href, [report()], { workers: 0, migrate: false }));
-  expect([stage.errors, await stage.database.query('SELECT FROM deliveries.delivery_schedules')]).toEqual([[], []]);
+  fixture.keep({ close: () => fixture.database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`) });
+  const { href } = Object.assign(new URL(fixture.database.url), { username: role, password: 'x' });
+  fixture.keep(await startDeliveriesApp(href, [report()], { workers: 0, migrate: false }));
+  expect([fixture.errors, await fixture.database.query('SELECT FROM deliveries.delivery_schedules')]).toEqual([[], []]);
 });
 
 it('200 schedules take as many statements as one, and an application without any takes none', async () => {
@@ -307,7 +309,7 @@ it('200 schedules take as many statements as one, and an application without any
   const realNow = performance.now.bind(performance);
   let skipped = 0;
   const now = jest.spyOn(performance, 'now').mockImplementation(() => realNow() + skipped);
-  stage.keep({ close: async () => [query, now].map((spy) => spy.mockRestore()) });
+  fixture.keep({ close: async () => [query, now].map((spy) => spy.mockRestore()) });
   const sent = (pattern: RegExp) => query.mock.calls.filter(([first]) => pattern.test(JSON.stringify(first))).length;
   const ofSchedules = () => sent(/_schedules|deliveries_clock/);
 
@@ -316,7 +318,7 @@ it('200 schedules take as many statements as one, and an application without any
     const providers = [handlerOf(orderPaid, { name: 'crm' }), ...some];
     await (await start(providers)).close();
     query.mockClear();
-    const app = await startDeliveriesApp(stage.database.url, providers, { runsOperations: false });
+    const app = await startDeliveriesApp(fixture.database.url, providers, { runsOperations: false });
     const counts = [ofSchedules()];
     for (const ms of [0, 61_000]) {
       skipped += ms;

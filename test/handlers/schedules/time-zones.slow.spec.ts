@@ -10,7 +10,7 @@ const schedules = useSchedules();
 it.each(zones)(
   'ticks in %s are right around both changes of the clocks, and monthly ones all year',
   async (timeZone) => {
-    const { changes, expected } = await ticksIn(schedules.stage.database, timeZone);
+    const { changes, expected } = await ticksIn(schedules.fixture.database, timeZone);
     expect(changes).toHaveLength(2);
     for (const [expression, ticks] of expected) {
       const schedule = new Schedule(expression, new TimeZone(timeZone));

@@ -8,7 +8,7 @@ const schedules = useSchedules();
 testRestartsIn(zones, schedules);
 
 it.each(zones)('a year of ticks in %s matches the time zones of PostgreSQL', async (zone) => {
-  const { changes, expected } = await ticksIn(schedules.stage.database, zone);
+  const { changes, expected } = await ticksIn(schedules.fixture.database, zone);
   for (const [expression, ticks] of expected) {
     const schedule = new Schedule(expression, new TimeZone(zone));
     expect(schedule.ticksUntil(schedule.after(yearBegins - 1), yearEnds)).toEqual(ticks);

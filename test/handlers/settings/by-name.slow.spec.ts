@@ -15,8 +15,8 @@ import { handlerOf, orderPaid, orders } from '../support';
 
 type ByName = NonNullable<DeliveriesOptions['handlers']>['byName'];
 
-const stage = useApplications();
-const start = (providers: Type[], byName: ByName) => stage.start('shop', providers, { handlers: { byName } });
+const fixture = useApplications();
+const start = (providers: Type[], byName: ByName) => fixture.start('shop', providers, { handlers: { byName } });
 const settingsOf = async (operations: DeliveryOperations) =>
   Object.fromEntries((await operations.handlers()).map(({ name, settings }) => [name, settings]));
 
@@ -50,7 +50,7 @@ describe('handlers.byName', () => {
     };
     const app = await startApp({
       imports: [
-        hostDatabase(stage.database.url),
+        hostDatabase(fixture.database.url),
         ConfigModule.forRoot({ isGlobal: true, ignoreEnvFile: true, load: [() => env] }),
         DeliveriesModule.forRootAsync({
           inject: [ConfigService],
@@ -65,7 +65,7 @@ describe('handlers.byName', () => {
         handlerOf(orderPaid, { name: 'video', ...declared, retry: ['5s'] }),
       ],
     });
-    stage.afterwards(() => app.close());
+    fixture.onCleanup(() => app.close());
 
     expect(await settingsOf(app.get(DeliveryOperations))).toMatchObject({
       export: {
@@ -82,9 +82,9 @@ describe('handlers.byName', () => {
   });
 
   it("applies '*' only to handlers without an entry, and never to email handlers", async () => {
-    const { withEmail } = await stage.mail();
+    const { withEmail } = await fixture.mail();
     const names = ['own', 'empty', 'unset', 'constructor'];
-    const { operations } = await stage.start(
+    const { operations } = await fixture.start(
       'shop',
       [...names.map((name) => handlerOf(orderPaid, { name })), emailHandlerOf('receipt')],
       {
@@ -116,11 +116,11 @@ describe('handlers.byName', () => {
       { export: { concurrency: 2 }, crm: { sendTimeout: 50, retry: { first: 1 }, maxAttempts: 2 } },
     );
     await recorder.emit(orders(5));
-    await stage.reach(5, 'failed');
+    await fixture.reach(5, 'failed');
     slow.open();
-    await stage.reach(5);
+    await fixture.reach(5);
     expect(most).toBe(2);
-    expect(await stage.rows(`status = 'failed' AND attempts = 2`)).toHaveLength(5);
+    expect(await fixture.rows(`status = 'failed' AND attempts = 2`)).toHaveLength(5);
   });
 
   it.each<[unknown, string]>([
@@ -155,9 +155,9 @@ describe('handlers.byName', () => {
   });
 
   it("stops the start for an email handler's name, and in an application without handlers", async () => {
-    const { withEmail } = await stage.mail();
+    const { withEmail } = await fixture.mail();
     const options = { ...withEmail(), handlers: { byName: { receipt: { concurrency: 0 } } } };
-    await expect(stage.start('shop', [emailHandlerOf('receipt')], options)).rejects.toThrow(
+    await expect(fixture.start('shop', [emailHandlerOf('receipt')], options)).rejects.toThrow(
       `names "receipt", which is an @EmailHandler. All of those share their settings. Set them in channels['email.handlers']`,
     );
     await expect(start([], { video: {} })).rejects.toThrow(DeliveriesOptionsError);
@@ -171,18 +171,18 @@ describe('handlers.byName', () => {
     }
     const app = await startApp({
       imports: [
-        hostDatabase(stage.database.url),
+        hostDatabase(fixture.database.url),
         DeliveriesModule.forRoot({ ...testPace, handlers: { byName: { video: { concurrency: 2 } } } }),
       ],
       providers: [Videos],
       overrides: [[Videos, { render: jest.fn() }]],
     });
-    stage.afterwards(() => app.close());
+    fixture.onCleanup(() => app.close());
     expect(await app.get(DeliveryOperations).handlers()).toEqual([]);
   });
 
   it("is what the error for run: ['video'] shows", async () => {
-    await expect(stage.start('shop', [handlerOf(orderPaid, { name: 'video' })], { run: ['video'] })).rejects.toThrow(
+    await expect(fixture.start('shop', [handlerOf(orderPaid, { name: 'video' })], { run: ['video'] })).rejects.toThrow(
       `write handlers: { byName: { '*': { concurrency: 0 }, 'video': { concurrency: 2 } } }`,
     );
   });
@@ -199,7 +199,7 @@ describe('setConcurrency', () => {
       signal.throwIfAborted();
       running -= 1;
     });
-    const { recorder, workers } = await stage.start('shop', [video], {
+    const { recorder, workers } = await fixture.start('shop', [video], {
       pollInterval: '1h',
       wakeUps: true,
       listen: false,
@@ -211,12 +211,12 @@ describe('setConcurrency', () => {
     await until('four run', () => running === 4);
     workers.setConcurrency('video', '2' as never);
     gates[0]!.open();
-    await stage.reach(4);
+    await fixture.reach(4);
     await until('two run', () => running === 2);
     gates[1]!.open();
-    await stage.reach(9);
+    await fixture.reach(9);
     expect(Math.max(...runningAtStart.slice(4))).toBe(2);
-    expect(await stage.rows('attempts = 1')).toHaveLength(9);
+    expect(await fixture.rows('attempts = 1')).toHaveLength(9);
   });
 
   it('limits a handler without a limit, also if it is called while Nest creates providers, and reports the change', async () => {
@@ -225,7 +225,7 @@ describe('setConcurrency', () => {
       inject: [DeliveryWorkers],
       useFactory: (workers: DeliveryWorkers) => workers.setConcurrency('video', 3) ?? true,
     };
-    const { workers, operations } = await stage.start('shop', [
+    const { workers, operations } = await fixture.start('shop', [
       handlerOf(orderPaid, { name: 'video' }),
       early as never,
     ]);
@@ -233,8 +233,8 @@ describe('setConcurrency', () => {
 
     workers.setConcurrency('video', 20);
     const sql = `SELECT FROM deliveries.delivery_handlers WHERE settings->'shown'->>'concurrency' = '20'`;
-    await until('it is reported', async () => (await stage.database.query(sql)).length);
-    const admin = await stage.start('admin');
+    await until('it is reported', async () => (await fixture.database.query(sql)).length);
+    const admin = await fixture.start('admin');
     expect(await settingsOf(admin.operations)).toMatchObject({ video: { concurrency: 20 } });
   });
 
@@ -250,7 +250,7 @@ describe('setConcurrency', () => {
     expect(() => workers.setConcurrency('vidoe', 1)).toThrow('did you mean "video"?');
     expect(() => workers.setConcurrency('export', 1)).toThrow('handlers.byName gives it concurrency: 0');
     for (const options of [{ run: [] }, { workers: 0 }]) {
-      const api = await stage.start('api', handlers, options);
+      const api = await fixture.start('api', handlers, options);
       expect(() => api.workers.setConcurrency('video', 1)).toThrow('handler must run in this process; got "video"');
     }
   });

@@ -10,7 +10,7 @@ import { handlerOf, orderPaid, orders } from '../support';
 const videoAsked = deliveryEvent<{ id: string }>('video_asked');
 const videos = (count: number) => Array.from({ length: count }, (_, n) => videoAsked({ id: String(n) }));
 
-const stage = useApplications();
+const fixture = useApplications();
 /** Such as `api video`. */
 const ran: string[] = [];
 beforeEach(() => void (ran.length = 0));
@@ -31,28 +31,28 @@ describe('a handler with concurrency: 0', () => {
     ['with an ordering key', { orderingKey: () => 'all' }],
     ['with tenants', { tenant: ({ id }) => id }],
   ])('is not claimed, leased or drained, %s', async (_, options) => {
-    const api = await stage.start('api', handlersOf('api', options), withoutVideo);
+    const api = await fixture.start('api', handlersOf('api', options), withoutVideo);
     skipWarmUp(api.module);
     for (const event of [...videos(3), ...orders(1)]) await api.recorder.emit(event);
-    await stage.reach(1);
+    await fixture.reach(1);
     expect(await api.module.get(DeliveryDrainer).drain()).toMatchObject({ succeeded: 0, complete: true });
 
     expect(ran).toEqual(['api crm']);
-    expect(await stage.rows(`lane = 'video' AND attempts = 0 AND lease_expires_at IS NULL`)).toHaveLength(3);
-    expect(stage.logged('has no handler')).toEqual([]);
-    await stage.start('worker', handlersOf('worker', options), onlyVideo);
-    await stage.reach(4);
+    expect(await fixture.rows(`lane = 'video' AND attempts = 0 AND lease_expires_at IS NULL`)).toHaveLength(3);
+    expect(fixture.logged('has no handler')).toEqual([]);
+    await fixture.start('worker', handlersOf('worker', options), onlyVideo);
+    await fixture.reach(4);
   });
 
   it('runs in another process without a poll, in both directions', async () => {
-    const api = await stage.start('api', handlersOf('api'), { ...withoutVideo, ...withoutPolls });
-    const worker = await stage.start('worker', handlersOf('worker'), { ...onlyVideo, ...withoutPolls });
+    const api = await fixture.start('api', handlersOf('api'), { ...withoutVideo, ...withoutPolls });
+    const worker = await fixture.start('worker', handlersOf('worker'), { ...onlyVideo, ...withoutPolls });
     // The first ones may be found when a listener connects.
     for (let round = 1; round <= 3; round += 1) {
       await api.recorder.emit([...videos(1), ...orders(1)]);
-      await stage.reach(3 * round - 1);
+      await fixture.reach(3 * round - 1);
       await worker.recorder.emit(orders(1));
-      await stage.reach(3 * round);
+      await fixture.reach(3 * round);
     }
     expect(new Set(ran)).toEqual(new Set(['api crm', 'worker video']));
   });
@@ -60,15 +60,15 @@ describe('a handler with concurrency: 0', () => {
   it('gets no tick, in a worker, a drain or the testing kit', async () => {
     const providers = [...handlersOf('api'), handlerOf(scheduled('@hourly'), { name: 'report' })];
     const handlers = { byName: { report: { concurrency: 0 } } };
-    const kit = await stage.start('api', providers, { handlers, imports: [DeliveriesTestingModule] });
+    const kit = await fixture.start('api', providers, { handlers, imports: [DeliveriesTestingModule] });
     await kit.module.get(DeliveriesTester).drain({ until: '3h' });
-    const api = await stage.start('api', providers, { handlers });
-    await stage.advance('3h');
+    const api = await fixture.start('api', providers, { handlers });
+    await fixture.advance('3h');
     await api.module.get(DeliveryDrainer).drain();
-    expect(await stage.rows()).toEqual([]);
+    expect(await fixture.rows()).toEqual([]);
 
-    await stage.start('worker', providers);
-    await stage.reach(1);
+    await fixture.start('worker', providers);
+    await fixture.reach(1);
   });
 
   it('keeps its subscription and its reactions', async () => {
@@ -79,15 +79,15 @@ describe('a handler with concurrency: 0', () => {
       handlerOf(gaveUp(orderPaid, 'crm'), { name: 'tell' }, () => void ran.push(`${process} tell`)),
     ];
     const handlers = { subscribe: true, byName: { '*': { concurrency: 0 }, crm: {} } };
-    await stage.start('api', providers('api'), { handlers });
-    const other = await stage.start('other');
+    await fixture.start('api', providers('api'), { handlers });
+    const other = await fixture.start('other');
     await other.recorder.emit([...videos(1), ...orders(1)]);
-    await stage.reach(1, 'failed');
-    await stage.reach(2, 'pending');
+    await fixture.reach(1, 'failed');
+    await fixture.reach(2, 'pending');
     expect(ran).toEqual([]);
 
-    await stage.start('worker', providers('worker'));
-    await stage.reach(2);
+    await fixture.start('worker', providers('worker'));
+    await fixture.reach(2);
     expect(ran.toSorted()).toEqual(['worker tell', 'worker video']);
   });
 
@@ -95,39 +95,39 @@ describe('a handler with concurrency: 0', () => {
     const slow = gate();
     let running = 0;
     const crm = handlerOf(orderPaid, { name: 'crm' }, () => ((running += 1), slow.passed));
-    const api = await stage.start('api', [handlersOf('api')[0]!, crm], {
+    const api = await fixture.start('api', [handlersOf('api')[0]!, crm], {
       handlers: { ...withoutVideo.handlers, concurrency: 8 },
     });
-    stage.afterwards(slow.open);
+    fixture.onCleanup(slow.open);
     await api.recorder.emit([...videos(50), ...orders(20)]);
     await until('crm has all slots', () => running === 8);
-    expect(await stage.rows(`lane = 'video' AND attempts = 0`)).toHaveLength(50);
+    expect(await fixture.rows(`lane = 'video' AND attempts = 0`)).toHaveLength(50);
   });
 
   it('expires only after the maxAge of the process that runs it', async () => {
     const ordered = { maxAge: '1h', latestOnly: ({ id }: { id: string }) => id } as const;
-    const worker = await stage.start('worker', handlersOf('worker', ordered), {
+    const worker = await fixture.start('worker', handlersOf('worker', ordered), {
       handlers: { byName: { video: { maxAge: '10d' } } },
     });
     await worker.close();
-    const api = await stage.start('api', handlersOf('api', ordered), withoutVideo);
+    const api = await fixture.start('api', handlersOf('api', ordered), withoutVideo);
     await api.recorder.emit(videos(1));
-    await stage.advance('9d');
+    await fixture.advance('9d');
     await api.module.get(DeliveryDrainer).drain();
-    expect(await stage.rows()).toMatchObject([{ status: 'pending', attempts: 0 }]);
+    expect(await fixture.rows()).toMatchObject([{ status: 'pending', attempts: 0 }]);
 
-    await stage.advance('2d');
-    await stage.reach(1, 'failed');
-    expect(await stage.rows()).toMatchObject([{ last_error: 'expired' }]);
+    await fixture.advance('2d');
+    await fixture.reach(1, 'failed');
+    expect(await fixture.rows()).toMatchObject([{ last_error: 'expired' }]);
     expect(ran).toEqual([]);
   });
 
   it('is reported as not run, with the usual warning, and later with the settings of its worker', async () => {
-    const api = await stage.start('shop', handlersOf('api'), withoutVideo);
+    const api = await fixture.start('shop', handlersOf('api'), withoutVideo);
     await api.recorder.emit(videos(1));
-    await stage.advance('10m');
+    await fixture.advance('10m');
     await api.recorder.emit(orders(1));
-    await stage.reach(1);
+    await fixture.reach(1);
     await report(api);
     expect((await api.operations.processes())[0]!.handlers).toMatchObject([
       { name: 'crm', runs: true },
@@ -140,21 +140,21 @@ describe('a handler with concurrency: 0', () => {
       advice: expect.stringContaining('handlers.byName'),
     });
 
-    await stage.start('shop', handlersOf('worker'), onlyVideo);
-    await stage.reach(2);
-    const newerApi = await stage.start('shop', handlersOf('api'), withoutVideo);
+    await fixture.start('shop', handlersOf('worker'), onlyVideo);
+    await fixture.reach(2);
+    const newerApi = await fixture.start('shop', handlersOf('api'), withoutVideo);
     const video = (await newerApi.operations.handlers()).find(({ name }) => name === 'video');
     expect(video).toMatchObject({ hasWorker: true, settings: { concurrency: 2 } });
-    expect(stage.logged('seems to replace')).toEqual([]);
+    expect(fixture.logged('seems to replace')).toEqual([]);
   });
 
   it('leaves a process without workers if all handlers have it', async () => {
-    const api = await stage.start('api', handlersOf('api'), {
+    const api = await fixture.start('api', handlersOf('api'), {
       handlers: { byName: { '*': { concurrency: '0' as never } } },
     });
     await api.recorder.emit(videos(1));
     expect(await api.module.get(DeliveryDrainer).drain()).toMatchObject({ succeeded: 0, complete: true });
     expect(api.workers.pulses()).toEqual([]);
-    expect(await stage.rows()).toMatchObject([{ status: 'pending', attempts: 0 }]);
+    expect(await fixture.rows()).toMatchObject([{ status: 'pending', attempts: 0 }]);
   });
 });

@@ -1,17 +1,18 @@
 import { execFileSync } from 'node:child_process';
 import { DeliveryDrainer } from 'nest-deliveries';
 import { readMismatches } from '../../../libs/queue/src';
-import { handlerOf, orderPaid, orders, record } from '../support';
+import { handlerOf, orderPaid, orders } from '../support';
 import type { DeliveriesApp } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { report, subscribe, useApplications } from './support';
 
-const stage = useApplications();
+const fixture = useApplications();
 const by = { actor: 'test' };
 const byHand = { ...subscribe, workers: 0 };
 const crm = handlerOf(orderPaid, { name: 'crm' });
-const purges = () => stage.database.query('TABLE deliveries.delivery_purges');
+const purges = () => fixture.database.query('TABLE deliveries.delivery_purges');
 const advice = async () =>
-  (await readMismatches((sql, values) => stage.database.query<any>(sql, values as unknown[]), 'deliveries')).map(
+  (await readMismatches((sql, values) => fixture.database.query<any>(sql, values as unknown[]), 'deliveries')).map(
     ({ action }) => action,
   );
 
@@ -27,14 +28,14 @@ describe('a purge', () => {
         { name, recipient: ({ accountId }) => ({ shop: 1, to: [null, { id: accountId!, tags: [] }] }) },
         ({ orderId }) => void ran.push(orderId),
       );
-    if (history === 'was renamed') await (await stage.start('worker', [personal('old')], byHand)).close();
-    const api = await stage.start('api');
+    if (history === 'was renamed') await (await fixture.start('worker', [personal('old')], byHand)).close();
+    const api = await fixture.start('api');
     await record(api, ...['ada@x', 'bob@x'].map((id) => orderPaid({ orderId: id, accountId: id })));
     await purge(api);
     await record(api, orderPaid({ orderId: 'afterwards', accountId: 'ada@x' }));
     if (history === 'was renamed') await api.operations.unsubscribe('old', by);
-    await stage.advance('20d');
-    const worker = await stage.start('worker', [personal('new')], byHand);
+    await fixture.advance('20d');
+    const worker = await fixture.start('worker', [personal('new')], byHand);
     await worker.cleaner.runOnce();
     await report(worker);
     await worker.operations.replay({ handler: 'new' }, by);
@@ -43,15 +44,15 @@ describe('a purge', () => {
   });
 
   it('is remembered without the readable recipient, until the earlier events are gone', async () => {
-    const api = await stage.start('api');
+    const api = await fixture.start('api');
     await record(api, ...orders(1));
     await purge(api);
-    await stage.advance('20d');
+    await fixture.advance('20d');
     await record(api, ...orders(1));
     await report(api);
     expect(await purges()).toHaveLength(1);
     expect(JSON.stringify(await purges())).not.toContain('ada@x');
-    await stage.advance('20d');
+    await fixture.advance('20d');
     await api.cleaner.runOnce();
     await report(api);
     expect(await purges()).toEqual([]);
@@ -60,12 +61,12 @@ describe('a purge', () => {
 
 describe('missed events', () => {
   async function miss(handler = crm) {
-    const [worker, api] = [await stage.start('worker', [handler]), await stage.start('api')];
+    const [worker, api] = [await fixture.start('worker', [handler]), await fixture.start('api')];
     await record(api, ...orders(1));
     await report(api);
     const before = await advice();
     await worker.close();
-    await stage.start('worker', [handler], subscribe);
+    await fixture.start('worker', [handler], subscribe);
     return { api, before };
   }
 
@@ -73,12 +74,12 @@ describe('missed events', () => {
     const { api, before } = await miss();
     const later = new Date();
     await record(api, ...orders(1));
-    await stage.reach(1);
+    await fixture.reach(1);
     await api.operations.replay({ handler: 'crm', from: later }, by);
     const command = /replay --handler crm --channel handlers --from (\S+Z)/;
     expect([...before, ...(await advice())]).toEqual([expect.stringMatching(command), expect.stringMatching(command)]);
     await api.operations.replay({ handler: 'crm', from: new Date(command.exec(before[0]!)![1]!) }, by);
-    await stage.reach(2);
+    await fixture.reach(2);
     expect(await advice()).toEqual([]);
   });
 
@@ -95,25 +96,25 @@ describe('missed events', () => {
   });
 
   it('are not reported if the worker subscribed between the start of the API and its first event', async () => {
-    const api = await stage.start('api');
-    await (await stage.start('worker', [crm])).close();
-    await stage.start('worker', [crm], subscribe);
+    const api = await fixture.start('api');
+    await (await fixture.start('worker', [crm])).close();
+    await fixture.start('worker', [crm], subscribe);
     await record(api, ...orders(1));
     await report(api);
-    expect(stage.log).toEqual([]);
+    expect(fixture.log).toEqual([]);
   });
 });
 
 it.each([[[]], [['--inserts']]])('a data-only restore adds no deliveries, with the flags %j', async (flags) => {
-  const api = await stage.start('api');
+  const api = await fixture.start('api');
   await record(api, ...orders(1));
-  await (await stage.start('worker', [crm], byHand)).close();
+  await (await fixture.start('worker', [crm], byHand)).close();
   await record(api, ...orders(1));
   await api.close();
-  const [before, { url }] = [await stage.rows(), stage.database];
+  const [before, { url }] = [await fixture.rows(), fixture.database];
   const tables = ['deliveries.deliveries', 'deliveries.events'];
   const input = execFileSync('pg_dump', ['--data-only', ...flags, ...tables.map((name) => `--table=${name}`), url]);
-  await stage.database.query(`TRUNCATE ${tables.join(', ')} CASCADE`);
+  await fixture.database.query(`TRUNCATE ${tables.join(', ')} CASCADE`);
   execFileSync('psql', ['-X', '-v', 'ON_ERROR_STOP=1', url], { input });
-  expect(await stage.rows()).toEqual(before);
+  expect(await fixture.rows()).toEqual(before);
 });

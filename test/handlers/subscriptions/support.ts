@@ -6,10 +6,9 @@ import { OwnDatabase } from '../../../libs/queue/src/database/own-database';
 import { TestClock } from '../../../libs/testing/src/test-clock';
 import { from, receipt, templates } from '../../email/support/kinds';
 import { orderPaid } from '../support';
-import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
+import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
 import { startMailSink } from '../../support/mail-sink';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
-import { until } from '../../support/until';
+import { useApp } from '../../support/fixture';
 
 export const subscribe = { handlers: { subscribe: true } } as const;
 
@@ -40,24 +39,29 @@ export async function report(...apps: Pick<DeliveriesApp, 'module'>[]): Promise<
   for (const { module } of apps) await module.get(ProcessReports).report();
 }
 
-/** A new database for each test, on which it starts applications. */
+/** `useApp` for several named applications on one database. It collects their warnings and errors. */
 export function useApplications() {
-  const closing: (() => unknown)[] = [];
-  const stage = {
-    database: undefined as unknown as TestDatabase,
-    log: [] as string[],
-    logged: (part: string) => stage.log.filter((line) => line.includes(part)),
-    afterwards: (close: () => unknown) => closing.push(close),
-    async start(name: string, providers: Type[] = [], options: TestOptions = {}, url?: string): Promise<DeliveriesApp> {
-      const app = await asApplication(name, () => startDeliveriesApp(url ?? stage.database.url, providers, options));
-      let closed: Promise<void> | undefined;
-      const close = () => (closed ??= app.close());
-      closing.push(close);
-      return { ...app, close };
-    },
+  const fixture = useApp();
+  const { database, keep, onCleanup } = fixture;
+  const log: string[] = [];
+  beforeEach(() => {
+    log.length = 0;
+    onCleanup(() => jest.restoreAllMocks());
+    for (const level of ['warn', 'error'] as const) {
+      jest.spyOn(Logger.prototype, level).mockImplementation((entry) => {
+        // TypeORM warns of a second application in the same process.
+        if (!String(entry).startsWith('A data source')) log.push(String(entry));
+      });
+    }
+  });
+  return {
+    ...fixture,
+    log,
+    logged: (part: string) => log.filter((line) => line.includes(part)),
+    start: (name: string, providers?: Type[], options?: TestOptions, url = database.url) =>
+      asApplication(name, () => fixture.startAt(url, providers, options)),
     async mail() {
-      const sink = await startMailSink();
-      closing.push(() => sink.close());
+      const sink = keep(await startMailSink());
       return {
         sink,
         withEmail: () => ({
@@ -66,33 +70,9 @@ export function useApplications() {
       };
     },
     async advance(by: Parameters<TestClock['advance']>[0]) {
-      const own = new OwnDatabase({ connectionString: stage.database.url }, { max: 1, name: 'clock' });
-      closing.push(() => own.onApplicationShutdown());
+      const own = new OwnDatabase({ connectionString: database.url }, { max: 1, name: 'clock' });
+      onCleanup(() => own.onApplicationShutdown());
       await new TestClock(own, 'deliveries').advance(by);
     },
-    /** In the order of their events. The ids of subscribed deliveries are random within a millisecond. */
-    rows: (where = 'true') =>
-      stage.database.query<any>(`SELECT * FROM deliveries.deliveries WHERE ${where} ORDER BY event_id, id`),
-    reach: (count: number, status = 'succeeded') =>
-      until(
-        `${count} deliveries have ${status}`,
-        async () => (await stage.rows(`status = '${status}'`)).length === count,
-      ),
   };
-  beforeEach(async () => {
-    stage.database = await createTestDatabase();
-    stage.log.length = 0;
-    for (const level of ['warn', 'error'] as const) {
-      jest.spyOn(Logger.prototype, level).mockImplementation((entry) => {
-        // TypeORM warns of a second application in the same process.
-        if (!String(entry).startsWith('A data source')) stage.log.push(String(entry));
-      });
-    }
-  });
-  afterEach(async () => {
-    for (const close of closing.splice(0).toReversed()) await close();
-    jest.restoreAllMocks();
-    await stage.database.drop();
-  });
-  return stage;
 }

@@ -1,21 +1,22 @@
 import { hostname } from 'node:os';
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesModule, DeliveryDrainer } from 'nest-deliveries';
-import { handlerOf, orderPaid, orders, record } from '../support';
+import { handlerOf, orderPaid, orders } from '../support';
 import { startApp, testPace } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { emailHandlerOf, report, subscribe, useApplications } from './support';
 
-const stage = useApplications();
+const fixture = useApplications();
 const crm = handlerOf(orderPaid, { name: 'crm' });
 const processes = () =>
-  stage.database.query<any>(
+  fixture.database.query<any>(
     'SELECT *, live_until > now() AS is_live FROM deliveries.delivery_processes ORDER BY started_at',
   );
 
 describe('a process', () => {
   it('reports what it runs and records, and its shutdown, but not its arguments', async () => {
-    const app = await stage.start('worker', [crm]);
+    const app = await fixture.start('worker', [crm]);
     await record(app, ...orders(1));
     await until('the new type is reported', async () => (await processes())[0].recorded.order_paid);
     const { version } = require('../../../package.json');
@@ -39,31 +40,31 @@ describe('a process', () => {
   });
 
   it('stays live for an hour after a drain, and is forgotten after a day', async () => {
-    const app = await stage.start('cron', [crm], { workers: 0 });
+    const app = await fixture.start('cron', [crm], { workers: 0 });
     await app.module.get(DeliveryDrainer).drain();
     await app.close();
-    await stage.advance('55m');
+    await fixture.advance('55m');
     expect(await processes()).toMatchObject([{ is_live: true, handlers: [{ runs: true }] }]);
-    await stage.advance('1d');
-    await stage.start('api');
+    await fixture.advance('1d');
+    await fixture.start('api');
     expect(await processes()).toMatchObject([{ handlers: [] }]);
   });
 
   it('starts and sends although its report fails', async () => {
-    await stage.database.query('ALTER TABLE deliveries.delivery_processes ADD CHECK (false)');
-    await record(await stage.start('worker', [crm], subscribe), ...orders(1));
-    await stage.reach(1);
-    expect(stage.logged('could not report')).toHaveLength(1);
+    await fixture.database.query('ALTER TABLE deliveries.delivery_processes ADD CHECK (false)');
+    await record(await fixture.start('worker', [crm], subscribe), ...orders(1));
+    await fixture.reach(1);
+    expect(fixture.logged('could not report')).toHaveLength(1);
   });
 });
 
 describe('events that are recorded without a handler of another process', () => {
-  const warnings = () => stage.logged('does not get the events');
+  const warnings = () => fixture.logged('does not get the events');
   const inProduction = () => jest.replaceProperty(process, 'env', { ...process.env, NODE_ENV: 'production' });
 
   it('are reported at once outside production', async () => {
-    await stage.start('worker', [crm]);
-    await record(await stage.start('api'), ...orders(60));
+    await fixture.start('worker', [crm]);
+    await record(await fixture.start('api'), ...orders(60));
     await until('the log warns', () => warnings().length);
     expect(warnings()).toEqual([
       expect.stringMatching(/"crm" of .*worker.*"order_paid".*api.*subscribe: true.*replay/),
@@ -72,40 +73,40 @@ describe('events that are recorded without a handler of another process', () => 
 
   it('are reported after 15 minutes in production, across restarts, until the application has the handler', async () => {
     inProduction();
-    const worker = await stage.start('worker', [crm]);
+    const worker = await fixture.start('worker', [crm]);
     for (let starts = 0; starts < 2; starts += 1) {
-      const api = await stage.start('api');
+      const api = await fixture.start('api');
       await record(api, ...orders(1));
       await api.close();
       expect(warnings()).toEqual([]);
-      await stage.advance('8m');
+      await fixture.advance('8m');
       await report(worker, worker);
     }
     expect(warnings()).toHaveLength(1);
-    await report(await stage.start('api', [crm], { workers: 0 }));
+    await report(await fixture.start('api', [crm], { workers: 0 }));
     expect(warnings()).toHaveLength(1);
   });
 
   it('are reported if processes of one application differ for longer than a deployment', async () => {
-    const [worker, web] = [await stage.start('shop', [crm]), await stage.start('shop')];
+    const [worker, web] = [await fixture.start('shop', [crm]), await fixture.start('shop')];
     await record(web, ...orders(1));
     await report(web);
-    await stage.advance('16m');
+    await fixture.advance('16m');
     await report(web, worker);
     expect(warnings()).toEqual([expect.stringContaining('its other processes')]);
   });
 
   it('are not reported while deployments add a handler, remove it and add it again', async () => {
-    let old = await stage.start('shop');
+    let old = await fixture.start('shop');
     await record(old, ...orders(1));
     for (const handlers of [[crm], [], [crm]]) {
       await report(old);
-      await stage.advance('1h');
+      await fixture.advance('1h');
       await report(old);
-      const next = await stage.start('shop', handlers);
+      const next = await fixture.start('shop', handlers);
       for (const app of [old, next]) await record(app, ...orders(1));
       await report(old, next);
-      await stage.advance('10m');
+      await fixture.advance('10m');
       await report(old, next, old);
       await old.close();
       old = next;
@@ -114,61 +115,61 @@ describe('events that are recorded without a handler of another process', () => 
   });
 
   it('are not reported for a subscribed handler', async () => {
-    const [worker, api] = [await stage.start('worker', [crm], subscribe), await stage.start('api')];
+    const [worker, api] = [await fixture.start('worker', [crm], subscribe), await fixture.start('api')];
     await record(api, ...orders(1));
     await report(api, worker);
-    expect(stage.log).toEqual([]);
+    expect(fixture.log).toEqual([]);
   });
 });
 
 describe('applications with different schemas', () => {
   async function start(schema: string, handler = crm, options = {}) {
     const imports = [
-      TypeOrmModule.forRoot({ type: 'postgres', url: stage.database.url, schema }),
+      TypeOrmModule.forRoot({ type: 'postgres', url: fixture.database.url, schema }),
       DeliveriesModule.forRoot({ ...testPace, ...options }),
     ];
     const app = await startApp({ imports, providers: [handler] });
-    stage.afterwards(() => app.close());
+    fixture.onCleanup(() => app.close());
   }
 
   it('are reported if they share a handler', async () => {
     await start('production');
     await start('staging');
-    expect(stage.log).toEqual([expect.stringMatching(/"production".*"staging".*handler "crm".*option schema/)]);
+    expect(fixture.log).toEqual([expect.stringMatching(/"production".*"staging".*handler "crm".*option schema/)]);
   });
 
   it('are not reported with their own handlers or their own tables', async () => {
     await start('production');
     await start('billing', handlerOf(orderPaid, { name: 'invoices' }));
     await start('staging', crm, { schema: 'staging_deliveries' });
-    expect(stage.log).toEqual([]);
+    expect(fixture.log).toEqual([]);
   });
 });
 
 describe('deliveries without a handler', () => {
-  const warnings = () => stage.logged('which no running process has');
+  const warnings = () => fixture.logged('which no running process has');
 
   it('are reported after an email handler was renamed, although its emails keep being postponed', async () => {
-    const { withEmail } = await stage.mail();
-    const old = await stage.start('shop', [emailHandlerOf('receipt')], { ...withEmail(), run: [] });
+    const { withEmail } = await fixture.mail();
+    const old = await fixture.start('shop', [emailHandlerOf('receipt')], { ...withEmail(), run: [] });
     await record(old, ...orders(10));
     await old.close();
-    await stage.start('shop', [emailHandlerOf('receipts')], withEmail());
+    await fixture.start('shop', [emailHandlerOf('receipts')], withEmail());
     expect(warnings()).toEqual([]);
-    await stage.advance('2m');
+    await fixture.advance('2m');
     await until(
       'all were postponed again',
-      async () => (await stage.rows(`due_at > now() - interval '1 minute'`)).length === 10,
+      async () => (await fixture.rows(`due_at > now() - interval '1 minute'`)).length === 10,
     );
-    await stage.start('shop', [emailHandlerOf('receipts')], withEmail());
+    await fixture.start('shop', [emailHandlerOf('receipts')], withEmail());
     expect(warnings()).toEqual([expect.stringMatching(/"receipt \(order_paid\)".*restore it or cancel/)]);
   });
 
   it('are reported for each subscriber that is down, also behind the backlog of another', async () => {
-    await (await stage.start('worker', [crm, handlerOf(orderPaid, { name: 'search' })], subscribe)).close();
-    const api = await stage.start('api');
+    await (await fixture.start('worker', [crm, handlerOf(orderPaid, { name: 'search' })], subscribe)).close();
+    const api = await fixture.start('api');
     await record(api, ...orders(510));
-    await stage.advance('2m');
+    await fixture.advance('2m');
     await report(api);
     expect(warnings().toSorted()).toEqual([
       expect.stringContaining('unsubscribe crm'),
@@ -177,17 +178,17 @@ describe('deliveries without a handler', () => {
   });
 
   it('are not reported while a process that does not report has successes', async () => {
-    const old = await stage.start('shop', [crm], { workers: 0 });
+    const old = await fixture.start('shop', [crm], { workers: 0 });
     await record(old, ...orders(2));
     await old.close();
-    await stage.advance('2m');
-    await stage.database.query(
+    await fixture.advance('2m');
+    await fixture.database.query(
       `UPDATE deliveries.deliveries SET status = 'succeeded', settled_at = now() WHERE payload->>'orderId' = '0'`,
     );
-    const api = await stage.start('api');
+    const api = await fixture.start('api');
     await report(api);
     expect(warnings()).toEqual([]);
-    await stage.advance('2m');
+    await fixture.advance('2m');
     await report(api);
     expect(warnings()).toHaveLength(1);
   });

@@ -3,15 +3,15 @@ import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { post } from '../../handlers/inbox-app';
 import { until } from '../../support/until';
 import { booked, crm, posted, synced } from './support/crm';
-import { times, useFailures } from './support/stage';
+import { times, useFailures } from './support/fixture';
 
-const stage = useFailures();
-const { page, command, record } = stage;
+const fixture = useFailures();
+const { page, command, record } = fixture;
 const place = String.raw`CrmClient\.call \(test/operations/failures/support/crm\.ts:\d+\)`;
-const count = async (status: 'succeeded' | 'pending' | 'failed') => (await stage.operations.count({ status })).count;
+const count = async (status: 'succeeded' | 'pending' | 'failed') => (await fixture.operations.count({ status })).count;
 
 const api = async (path: string, operator: string): Promise<string> =>
-  (await fetch(`${stage.url}/admin/deliveries/api/${path}`, { headers: { cookie: `operator=${operator}` } })).text();
+  (await fetch(`${fixture.url}/admin/deliveries/api/${path}`, { headers: { cookie: `operator=${operator}` } })).text();
 
 describe('the page of a delivery', () => {
   it('says what the handler threw, and where', async () => {
@@ -24,13 +24,13 @@ describe('the page of a delivery', () => {
 
   it('shows the body that the sender sent, to those who may see payloads', async () => {
     const body = '{"id":"evt_1",\r\n "type":"invoice.paid", "total": 12345678901234567890, "to":"zoë"}\n';
-    await post(stage.url, 'stripe', body);
-    const [id] = await stage.attempted();
+    await post(fixture.url, 'stripe', body);
+    const [id] = await fixture.attempted();
     const shown = await page(`messages/${id}`);
     expect(shown.text).toContain('"total": 12345678901234567890, "to": "zoë"');
     expect(shown.html).toContain(Buffer.from(body).toString('base64'));
     expect(JSON.parse(await api(`deliveries/${id}`, 'grace')).body).toEqual({ text: body, encoding: 'utf8' });
-    expect((await stage.ownCommand('show', id!, '--raw')).stdout).toBe(body);
+    expect((await fixture.ownCommand('show', id!, '--raw')).stdout).toBe(body);
     expect(await command('show', id!, '--raw')).toMatchObject({ code: 2, stdout: '' });
     expect((await page(`messages/${id}`, 'anna')).html).not.toMatch(/zoë|base64/);
     expect(await api(`deliveries/${id}`, 'anna')).not.toContain('zoë');
@@ -38,9 +38,9 @@ describe('the page of a delivery', () => {
 
   it('keeps the bytes of a body that is not text', async () => {
     const body = Buffer.from([0xff, 0, 0xfe]);
-    await stage.app.get(WebhookInbox).store({ source: 'orders', id: 'a', body });
-    const [id] = await stage.attempted();
-    expect((await stage.operations.show(id!)).body).toEqual({ text: '/wD+', encoding: 'base64' });
+    await fixture.app.get(WebhookInbox).store({ source: 'orders', id: 'a', body });
+    const [id] = await fixture.attempted();
+    expect((await fixture.operations.show(id!)).body).toEqual({ text: '/wD+', encoding: 'base64' });
     expect((await page(`messages/${id}`)).html).toContain('base64,/wD+"');
   });
 });
@@ -94,7 +94,7 @@ describe('groups of failures', () => {
     const bugs = [...times(3, '503'), ...times(2, 'counted'), 'json'];
     await record(...bugs.map((bug) => synced({ bug })), booked({ bug: 'sql' }), ...times(4, posted({ bug: '503' })));
     const of = async (filter = {}) =>
-      (await stage.operations.failures(filter)).map((each) =>
+      (await fixture.operations.failures(filter)).map((each) =>
         [each.receiver.name, each.error, each.retrying, each.failed].join(' '),
       );
     const ofCrm = ['crm Error 3 0', 'crm Error 2 0', 'crm SyntaxError 1 0'];
@@ -106,33 +106,34 @@ describe('groups of failures', () => {
 
   it('are retried one by one, waiting and failed deliveries alike', async () => {
     const ids = await record(...times(3, synced({ bug: '503' })), ...times(2, synced({ bug: 'counted' })));
-    await stage.database.query(`UPDATE deliveries.deliveries SET status = 'failed', settled_at = now() WHERE id = $1`, [
-      ids[0],
-    ]);
+    await fixture.database.query(
+      `UPDATE deliveries.deliveries SET status = 'failed', settled_at = now() WHERE id = $1`,
+      [ids[0]],
+    );
     crm.isRepaired = true;
     await (await page('failures')).click('Retry 3');
     await until('the group has succeeded', async () => (await count('succeeded')) === 3);
-    expect(await stage.operations.failures()).toMatchObject([{ retrying: 2, failed: 0 }]);
+    expect(await fixture.operations.failures()).toMatchObject([{ retrying: 2, failed: 0 }]);
   });
 
   it('keep errors without a place apart', async () => {
     const [old] = await record(...times(3, posted({ bug: '503' })));
-    await stage.database.query('UPDATE deliveries.delivery_attempts SET place = NULL WHERE delivery_id = $1', [old]);
-    const [, group] = await stage.operations.failures();
+    await fixture.database.query('UPDATE deliveries.delivery_attempts SET place = NULL WHERE delivery_id = $1', [old]);
+    const [, group] = await fixture.operations.failures();
     expect(group).toMatchObject({ place: null, failed: 1 });
-    expect((await stage.operations.list(group!.conditions)).deliveries).toMatchObject([{ id: old }]);
+    expect((await fixture.operations.list(group!.conditions)).deliveries).toMatchObject([{ id: old }]);
   });
 
   it('are marked as incomplete if there are too many to read', async () => {
     await record(synced({ bug: '503' }), booked({ bug: '503' }));
-    await stage.database.query(`
+    await fixture.database.query(`
       DELETE FROM deliveries.delivery_attempts;
       INSERT INTO deliveries.deliveries (id, event_id, channel, destination, payload, lane, tenant, due_at, created_at, last_error)
       SELECT gen_random_uuid(), event_id, channel, destination, payload, lane, tenant, due_at, now(), 'Error'
         FROM deliveries.deliveries, generate_series(1, 2100) WHERE lane = 'crm'`);
-    const [all] = await stage.operations.failures({ channel: 'handlers', lane: 'crm' });
+    const [all] = await fixture.operations.failures({ channel: 'handlers', lane: 'crm' });
     expect(all).toMatchObject({ retrying: 2_000, capped: true });
-    expect(await stage.operations.failures({ channel: 'handlers', lane: 'ledger' })).toMatchObject([
+    expect(await fixture.operations.failures({ channel: 'handlers', lane: 'ledger' })).toMatchObject([
       { retrying: 1, capped: false },
     ]);
     expect((await page('failures')).text).toContain('At least 2,000 being retried');
@@ -142,9 +143,9 @@ describe('groups of failures', () => {
 describe('an operation', () => {
   it('does not call deliveries sent that failed again', async () => {
     await record(...times(2, synced({ bug: '503' })));
-    const { id } = await stage.operations.begin('send', { lane: 'crm' }, { actor: 'ops' });
-    await until('it has ended', async () => (await stage.operations.operation(id)).endedAt);
-    await stage.attempted();
+    const { id } = await fixture.operations.begin('send', { lane: 'crm' }, { actor: 'ops' });
+    await until('it has ended', async () => (await fixture.operations.operation(id)).endedAt);
+    await fixture.attempted();
     const { text } = await page('messages');
     expect(text).not.toContain('messages sent');
     expect(text).toContain('2 failed again');
@@ -182,7 +183,7 @@ describe('the commands', () => {
       ['--lane', 'crm'],
     ]) {
       const { id } = JSON.parse((await command('send-now', ...target, '--json')).stdout);
-      expect(id).toBe((await stage.attempted())[0]);
+      expect(id).toBe((await fixture.attempted())[0]);
     }
   });
 
@@ -190,10 +191,10 @@ describe('the commands', () => {
     await record(synced({ bug: '503' }), booked({ bug: '503' }));
     await until('both are reported', async () => {
       // The process may remember them as failing from an earlier test, and would then write them only later.
-      await stage.app.get(ReceiverReports).flush();
+      await fixture.app.get(ReceiverReports).flush();
       return (
         (
-          await stage.database.query(
+          await fixture.database.query(
             `SELECT FROM deliveries.delivery_receivers WHERE failures > 0 AND channel = 'handlers'`,
           )
         ).length === 2

@@ -15,8 +15,8 @@ import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import { runCommand } from '../../commands/support';
 import { by, countsWith, importAsked, Notices, noticeSent, rowRead, useImports } from './support';
 
-const stage = useImports();
-const { emit, split, row } = stage;
+const fixture = useImports();
+const { emit, split, row } = fixture;
 
 const laterOnes = (length: number): string[] => Array.from({ length }, (_, n) => `later ${n}`);
 
@@ -37,11 +37,11 @@ async function twoImports() {
     await emit(noticeSent({ to: [`later ${n}`] }));
     return undefined;
   });
-  const { operations } = await stage.startWith([split(), rows, Notices]);
+  const { operations } = await fixture.startWith([split(), rows, Notices]);
   const eventId = await emit(importAsked({ rows: 3 }));
   const otherId = await emit(importAsked({ rows: 3 }));
-  await stage.reach(6);
-  await stage.reach(2, 'failed');
+  await fixture.reach(6);
+  await fixture.reach(2, 'failed');
   const found = async (filter: DeliveryFilter): Promise<string[]> => {
     const { deliveries } = await operations.list(filter);
     expect(await operations.count(filter)).toEqual({ count: deliveries.length, capped: false });
@@ -90,7 +90,7 @@ describe('the condition eventId', () => {
   });
 
   it('refuses a bulk action whose eventId is undefined, because it would change all other events too', async () => {
-    const { operations } = await stage.startWith([Notices]);
+    const { operations } = await fixture.startWith([Notices]);
     const conditions = { eventId: undefined, status: 'pending' } as const;
     await expect(operations.begin('cancel', conditions, by)).rejects.toThrow(/eventId.* must be an id/);
     await expect(operations.preview('cancel', conditions)).rejects.toThrow(InvalidRequestError);
@@ -101,7 +101,7 @@ describe('the condition eventId', () => {
     const { operations, eventId, otherId, found } = await twoImports();
     const untouched = await found({ eventId: otherId });
     await finished(operations, operations.begin('retry', { eventId }, by));
-    await stage.reach(7);
+    await fixture.reach(7);
 
     const conditions = { eventId, status: 'pending' } as const;
     expect(await operations.preview('cancel', conditions)).toMatchObject({ count: 2 });
@@ -116,7 +116,7 @@ describe('the condition eventId', () => {
 
   it('leaves out of a bulk action what is recorded after its beginning', async () => {
     const recordsLater = row(async () => void (await emit(noticeSent({ to: ['later 2'] }))));
-    const { operations } = await stage.startWith([
+    const { operations } = await fixture.startWith([
       recordsLater,
       handlerOf(rowRead, { name: 'survey', delay: '30d' }),
       Notices,
@@ -126,8 +126,8 @@ describe('the condition eventId', () => {
     const begun = operations.begin('cancel', { eventId, status: 'pending' }, { ...by, startIn: '1h' });
     await begun;
     await operations.resume({ channel: 'handlers', lane: 'row' }, by);
-    await stage.reach(1);
-    await stage.advance('2h');
+    await fixture.reach(1);
+    await fixture.advance('2h');
     expect(await finished(operations, begun)).toMatchObject({ expected: 2, done: 1, skipped: 1 });
     expect((await operations.eventProgress(eventId, ['row', 'survey', 'notices'])).counts).toEqual({
       row: countsWith({ succeeded: 1 }),
@@ -137,9 +137,9 @@ describe('the condition eventId', () => {
   });
 
   it('pages through a large event, and finds one match among more deliveries than a page usually checks', async () => {
-    const { operations } = await stage.startWith([Notices], { run: [] });
+    const { operations } = await fixture.startWith([Notices], { run: [] });
     const eventId = await emit(noticeSent({ to: laterOnes(5_200) }));
-    await stage.database.query(`
+    await fixture.database.query(`
       UPDATE deliveries.deliveries SET status = 'succeeded', settled_at = now() - substr(destination, 7)::integer * interval '1 s'
        WHERE substr(destination, 7)::integer >= 100`);
     const ids: string[] = [];
@@ -159,13 +159,13 @@ describe('the condition eventId', () => {
 
 /** The dashboard, with an event of 1,200 pending and two ended deliveries, and another event beside it. */
 async function largeNotice() {
-  const app = await startDashboardApp(stage.database.url, { providers: [Notices] });
-  stage.afterwards(() => app.close());
+  const app = await startDashboardApp(fixture.database.url, { providers: [Notices] });
+  fixture.onCleanup(() => app.close());
   const recorder = app.nest.get(DeliveryRecorder);
   await recorder.emit({ type: 'notice_sent', payload: { to: ['later, of another event'] } });
   const { eventId } = await recorder.emit(noticeSent({ to: ['ada', 'fails', ...laterOnes(1_200)] }));
-  await stage.reach(1);
-  await stage.reach(1, 'failed');
+  await fixture.reach(1);
+  await fixture.reach(1, 'failed');
   return { ...app, eventId, recorder };
 }
 
@@ -190,7 +190,7 @@ describe('operators', () => {
 
   it('select by event on the command line', async () => {
     const { eventId } = await largeNotice();
-    const run = (...args: string[]) => runCommand(args, stage.database.url);
+    const run = (...args: string[]) => runCommand(args, fixture.database.url);
     expect((await run('list', '--event-id', eventId, '--count')).stdout).toMatch(/^1,?202\b/);
     expect((await run('cancel', '--event-id', eventId, '--status', 'pending', '--dry-run')).stdout).toMatch(
       /\b1,?200\b/,

@@ -29,16 +29,16 @@ import {
   useImports,
 } from './support';
 
-const stage = useImports();
-const { emit, split, row } = stage;
+const fixture = useImports();
+const { emit, split, row } = fixture;
 
 describe('what eventProgress counts', () => {
   it('counts each delivery of a channel under one status', async () => {
-    const { operations } = await stage.startWith([Notices]);
+    const { operations } = await fixture.startWith([Notices]);
     const eventId = await emit(noticeSent({ to: ['ada', 'bob', 'skips', 'fails', 'later 1', 'later 2'] }));
     await emit(noticeSent({ to: ['later, of another event'] }));
-    await stage.reach(3);
-    await stage.reach(1, 'failed');
+    await fixture.reach(3);
+    await fixture.reach(1, 'failed');
     const [first, second] = (await operations.list({ eventId, status: 'pending' })).deliveries;
     await operations.cancel(first!.id, by);
     expect(await operations.eventProgress(eventId, 'notices')).toEqual({
@@ -61,7 +61,7 @@ describe('what eventProgress counts', () => {
       },
       { transactional },
     );
-    const { operations } = await stage.startWith([split(), flaky]);
+    const { operations } = await fixture.startWith([split(), flaky]);
     const { counts } = await endedProgress(operations, await emit(importAsked({ rows: 3 })), ['split', 'row']);
     expect(counts.row).toEqual(countsWith({ succeeded: 2, skipped: 1 }));
   });
@@ -72,7 +72,7 @@ describe('what eventProgress counts', () => {
     const next = row(
       async ({ n }) => void (await emit(n < depth ? rowRead({ n: n + 1 }) : noticeSent({ to: ['ada'] }))),
     );
-    const { operations } = await stage.startWith([next, Notices]);
+    const { operations } = await fixture.startWith([next, Notices]);
     const eventId = await emit(rowRead({ n: 1 }));
     expect((await endedProgress(operations, eventId, ['row', 'notices'])).counts).toEqual({
       row: countsWith({ succeeded: depth }),
@@ -81,14 +81,14 @@ describe('what eventProgress counts', () => {
   });
 
   it('neither waits for other handlers nor follows their events', async () => {
-    const { operations } = await stage.startWith([
+    const { operations } = await fixture.startWith([
       split(),
       row(),
       handlerOf(importAsked, { name: 'survey', delay: '7d' }),
       handlerOf(importAsked, { name: 'split-sample' }, async () => void (await emit(rowRead({ n: 99 })))),
     ]);
     const eventId = await emit(importAsked({ rows: 2 }));
-    await stage.reach(5);
+    await fixture.reach(5);
     expect(await operations.eventProgress(eventId, ['split', 'row'])).toEqual({
       hasEnded: true,
       counts: { split: countsWith({ succeeded: 1 }), row: countsWith({ succeeded: 2 }) },
@@ -99,7 +99,7 @@ describe('what eventProgress counts', () => {
   });
 
   it('waits for a named reaction to a final failure', async () => {
-    const { operations } = await stage.startWith([
+    const { operations } = await fixture.startWith([
       row(() => failed('bad_row')),
       handlerOf(gaveUp(rowRead, 'row'), { name: 'row-failed', delay: '1h' }),
     ]);
@@ -112,17 +112,17 @@ describe('what eventProgress counts', () => {
   });
 
   it('counts the deliveries of a subscriber that is down as pending, also in a process without its code', async () => {
-    const subscriber = await stage.startWith([row()], subscribe, 'worker');
+    const subscriber = await fixture.startWith([row()], subscribe, 'worker');
     await subscriber.close();
-    const { operations } = await stage.startWith([split()]);
+    const { operations } = await fixture.startWith([split()]);
     const eventId = await emit(importAsked({ rows: 2 }));
-    await stage.reach(1);
+    await fixture.reach(1);
     expect(await operations.eventProgress(eventId, ['split', 'row'])).toMatchObject({
       hasEnded: false,
       counts: { row: countsWith({ pending: 2 }) },
     });
 
-    await stage.startWith([row()], subscribe, 'worker');
+    await fixture.startWith([row()], subscribe, 'worker');
     expect((await endedProgress(operations, eventId, ['split', 'row'])).counts.row.succeeded).toBe(2);
   });
 
@@ -130,11 +130,11 @@ describe('what eventProgress counts', () => {
     ['with a lane', 'receipt'],
     ['without a lane, as 1.3.0 records them', ''],
   ])('counts the emails of a handler %s', async (_, lane) => {
-    const { withEmail } = await stage.mail();
+    const { withEmail } = await fixture.mail();
     const handlers = [emailHandlerOf('receipt'), emailHandlerOf('receipt-copy')];
-    const { operations } = await stage.startWith(handlers, { ...withEmail(), run: [] });
+    const { operations } = await fixture.startWith(handlers, { ...withEmail(), run: [] });
     const eventId = await emit(orderPaid({ orderId: '1' }));
-    await stage.database.query(
+    await fixture.database.query(
       `UPDATE deliveries.deliveries SET lane = $1, tenant = $1 WHERE destination = 'receipt (order_paid)'`,
       [lane],
     );
@@ -142,12 +142,12 @@ describe('what eventProgress counts', () => {
       receipt: countsWith({ pending: 1 }),
     });
 
-    await stage.startWith(handlers, withEmail());
+    await fixture.startWith(handlers, withEmail());
     expect((await endedProgress(operations, eventId, 'receipt')).counts.receipt).toEqual(countsWith({ succeeded: 1 }));
   });
 
   it('has an entry for a name without deliveries, and counts a repeated name once', async () => {
-    const { operations } = await stage.startWith([split(), row(), Notices]);
+    const { operations } = await fixture.startWith([split(), row(), Notices]);
     const eventId = await emit(importAsked({ rows: 0 }));
     expect((await endedProgress(operations, eventId, ['split', 'row', 'split'])).counts).toEqual({
       split: countsWith({ succeeded: 1 }),
@@ -156,9 +156,9 @@ describe('what eventProgress counts', () => {
   });
 
   it('reports a channel without deliveries as ended, also in a process without that channel', async () => {
-    const sender = await stage.startWith([Notices], {}, 'sender');
+    const sender = await fixture.startWith([Notices], {}, 'sender');
     const eventId = await emit(noticeSent({ to: [] }));
-    const other = await stage.startWith([]);
+    const other = await fixture.startWith([]);
     for (const { operations } of [sender, other]) {
       expect(await operations.eventProgress(eventId, 'notices')).toEqual({
         hasEnded: true,
@@ -182,19 +182,19 @@ describe('a delivery that latestOnly has replaced', () => {
       { latestOnly: () => 'one key' },
     );
     const handlers = [latest, handlerOf(pictureFound, { name: 'picture' }, () => pictureMayEnd.passed)];
-    const { operations } = await stage.startWith(handlers, { run: [] });
+    const { operations } = await fixture.startWith(handlers, { run: [] });
     const eventId = await emit(rowRead({ n: 1 }));
     await emit(rowRead({ n: 2 }));
     const progress = () => operations.eventProgress(eventId, ['row', 'picture']);
     expect((await progress()).counts.row).toEqual(countsWith({ pending: 1 }));
 
-    await stage.startWith(handlers);
+    await fixture.startWith(handlers);
     await until('the successor runs', () => ran.length === 1);
-    await stage.reach(1);
+    await fixture.reach(1);
     expect(await progress()).toMatchObject({ hasEnded: false, counts: { row: countsWith({ pending: 1 }) } });
 
     rowMayEnd.open();
-    await stage.reach(2);
+    await fixture.reach(2);
     expect(await progress()).toMatchObject({
       hasEnded: false,
       counts: { row: countsWith({ succeeded: 1 }), picture: countsWith({ pending: 1 }) },
@@ -207,7 +207,7 @@ describe('a delivery that latestOnly has replaced', () => {
 
   it('counts once if its successor belongs to the same event, whose events count once too', async () => {
     const latest = row(async ({ n }) => void (await emit(pictureFound({ n }))), { latestOnly: () => 'one key' });
-    const { operations } = await stage.startWith([split(), latest, handlerOf(pictureFound, { name: 'picture' })]);
+    const { operations } = await fixture.startWith([split(), latest, handlerOf(pictureFound, { name: 'picture' })]);
     const eventId = await emit(importAsked({ rows: 5 }));
     const { counts } = await endedProgress(operations, eventId, ['split', 'row', 'picture']);
     expect(counts.row).toEqual(countsWith({ succeeded: 5 }));
@@ -215,7 +215,7 @@ describe('a delivery that latestOnly has replaced', () => {
   });
 
   it('counts as failed if its successor fails', async () => {
-    const { operations } = await stage.startWith([
+    const { operations } = await fixture.startWith([
       split(),
       row(() => failed('bad_row'), { latestOnly: () => 'one key' }),
     ]);
@@ -232,7 +232,7 @@ describe('hasEnded', () => {
       await mayRecord.passed;
       await emit(noticeSent({ to: ['later'] }));
     });
-    const { operations } = await stage.startWith([slow, Notices], { lease: '10m' });
+    const { operations } = await fixture.startWith([slow, Notices], { lease: '10m' });
     const eventId = await emit(rowRead({ n: 1 }));
     await started.passed;
     await operations.cancel((await operations.list({ eventId })).deliveries[0]!.id, by);
@@ -242,8 +242,8 @@ describe('hasEnded', () => {
     });
 
     mayRecord.open();
-    await stage.reach(1, 'pending');
-    await stage.advance('11m');
+    await fixture.reach(1, 'pending');
+    await fixture.advance('11m');
     expect((await operations.eventProgress(eventId, 'row')).hasEnded).toBe(true);
     expect((await operations.eventProgress(eventId, ['row', 'notices'])).hasEnded).toBe(false);
   });
@@ -255,7 +255,7 @@ describe('hasEnded', () => {
       return progress.hasEnded ? void seen.push(progress) : postponed('1s', { onlyThis: true });
     });
     const failsOnce = row(({ n }, { attempt }) => (n === 0 && attempt === 1 ? failed('bad_row') : undefined));
-    const { operations } = await stage.startWith([split(), failsOnce, done]);
+    const { operations } = await fixture.startWith([split(), failsOnce, done]);
     const eventId = await emit(importAsked({ rows: 2 }));
     await operations.waitFor(eventId, 'done', { timeout: '1m' });
     const rowHandler = { channel: 'handlers', lane: 'row' };
@@ -288,7 +288,7 @@ describe('hasEnded', () => {
 describe('deleted deliveries', () => {
   it('are counted after a purge, whatever their name', async () => {
     const survey = handlerOf(noticeSent, { name: 'survey', delay: '7d', recipient: () => ({ accountId: 'later 1' }) });
-    const { operations, recorder } = await stage.startWith([Notices, survey]);
+    const { operations, recorder } = await fixture.startWith([Notices, survey]);
     const eventId = await emit(noticeSent({ to: ['later 1', 'later 2'] }));
     for (const channel of ['notices', 'handlers']) {
       await recorder.transaction((tx) => operations.purge(tx, channel, { recipient: { accountId: 'later 1' } }));
@@ -302,10 +302,10 @@ describe('deleted deliveries', () => {
 
   it('still lead to what they recorded, until their event is deleted too', async () => {
     const retention = { succeeded: '1h', events: '2d' } as const;
-    const { operations, cleaner } = await stage.startWith([split(), row(undefined, { delay: '30d' })], { retention });
+    const { operations, cleaner } = await fixture.startWith([split(), row(undefined, { delay: '30d' })], { retention });
     const eventId = await emit(importAsked({ rows: 2 }));
-    await stage.reach(1);
-    await stage.advance('2h');
+    await fixture.reach(1);
+    await fixture.advance('2h');
     await cleaner.runOnce();
     expect(await operations.eventProgress(eventId, ['split', 'row'])).toEqual({
       hasEnded: false,
@@ -313,19 +313,19 @@ describe('deleted deliveries', () => {
       deleted: 1,
     });
 
-    await stage.advance('3d');
+    await fixture.advance('3d');
     await cleaner.runOnce();
     await expect(operations.eventProgress(eventId, ['split', 'row'])).rejects.toThrow(DeliveryNotFoundError);
   });
 
   it('are counted for a tick, which has no event type to match the name with', async () => {
     const nightly = handlerOf(scheduled('0 0 29 2 *'), { name: 'nightly' });
-    const { operations, cleaner } = await stage.startWith([nightly], { retention: { succeeded: '1h' } });
+    const { operations, cleaner } = await fixture.startWith([nightly], { retention: { succeeded: '1h' } });
     await operations.runNow('nightly', by);
-    await stage.reach(1);
+    await fixture.reach(1);
     const { eventId } = (await operations.list()).deliveries[0]!;
     expect((await operations.eventProgress(eventId, 'nightly')).counts.nightly.succeeded).toBe(1);
-    await stage.advance('2h');
+    await fixture.advance('2h');
     await cleaner.runOnce();
     expect(await operations.eventProgress(eventId, 'nightly')).toMatchObject({ hasEnded: true, deleted: 1 });
   });
@@ -333,7 +333,7 @@ describe('deleted deliveries', () => {
 
 describe('mistakes', () => {
   it('throws for an event that is not stored', async () => {
-    const { operations, recorder } = await stage.startWith([row(undefined, { delay: '1h' })]);
+    const { operations, recorder } = await fixture.startWith([row(undefined, { delay: '1h' })]);
     const eventId = await emit(rowRead({ n: 1 }));
     const [delivery] = (await operations.list()).deliveries;
     await operations.cancel(delivery!.id, by);
@@ -352,9 +352,9 @@ describe('mistakes', () => {
   });
 
   it('throws for names that would read as ended, and lists the known ones', async () => {
-    const { operations } = await stage.startWith([split(), row(), Notices]);
+    const { operations } = await fixture.startWith([split(), row(), Notices]);
     const eventId = await emit(importAsked({ rows: 1 }));
-    await stage.reach(2);
+    await fixture.reach(2);
     const known = 'Known names: notices, row, split.';
     const cases: [names: unknown, ...words: string[]][] = [
       [[], 'got none', known],
@@ -399,22 +399,22 @@ describe('mistakes', () => {
         progress = await this.operations.eventProgress(eventId, ['split', 'row']);
       }
     }
-    await stage.startWith([split(), row(), Seeder], { run: [] });
+    await fixture.startWith([split(), row(), Seeder], { run: [] });
     expect(progress?.counts).toEqual({ split: countsWith({ pending: 1 }), row: countsWith() });
   });
 
   it('throws a timeout when PostgreSQL cancels its statement, whose limit is 30 seconds', async () => {
-    const { operations } = await stage.startWith([Notices]);
+    const { operations } = await fixture.startWith([Notices]);
     const eventId = await emit(noticeSent({ to: [] }));
-    const locker = new Client({ connectionString: stage.database.url });
+    const locker = new Client({ connectionString: fixture.database.url });
     await locker.connect();
-    stage.afterwards(() => locker.end());
+    fixture.onCleanup(() => locker.end());
     await locker.query('BEGIN; LOCK deliveries.delivery_causes');
     const refusal = operations.eventProgress(eventId, 'notices').catch((error: unknown) => error);
     // A cancel has the same error code as statement_timeout, and saves the wait.
     const cancelSql = `SELECT pg_cancel_backend(pid) FROM pg_stat_activity
       WHERE datname = current_database() AND wait_event_type = 'Lock' AND query LIKE '%RECURSIVE walk%'`;
-    await until('the statement waits', async () => (await stage.database.query(cancelSql)).length);
+    await until('the statement waits', async () => (await fixture.database.query(cancelSql)).length);
     expect(await refusal).toBeInstanceOf(RequestTimeoutError);
     expect(String(await refusal)).toContain('30 s');
   });

@@ -86,13 +86,13 @@ export function endedProgress<Name extends string>(
  * last.
  */
 export function useImports() {
-  const stage = useApplications();
+  const fixture = useApplications();
   let newest: DeliveriesApp;
   const emit = async (event: DeliveryEvent): Promise<string> => (await newest.recorder.emit(event)).eventId;
-  return Object.assign(stage, {
+  return Object.assign(fixture, {
     emit,
     async startWith(providers: Type[], options?: TestOptions, name = 'shop'): Promise<DeliveriesApp> {
-      newest = await stage.start(name, providers, options);
+      newest = await fixture.start(name, providers, options);
       return newest;
     },
     /** Records one event for each row. */

@@ -2,13 +2,14 @@ import { join } from 'node:path';
 import { seriousFindings } from '../../admin/browser/support/axe';
 import { describeInBrowser, TestBrowser } from '../../admin/browser/support/browser';
 import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
-import { handlerOf, orderPaid, record } from '../../handlers/support';
-import { changes, useReplayStage } from './support';
+import { handlerOf, orderPaid } from '../../handlers/support';
+import { changes, useReplays } from './support';
+import { record } from '../../support/fixture';
 
 const folder = join(__dirname, '../../admin/browser/screenshots');
 
 describeInBrowser('the pages of processes and replays', () => {
-  const stage = useReplayStage();
+  const fixture = useReplays();
   let browser: TestBrowser;
 
   beforeAll(async () => void (browser = await TestBrowser.launch()));
@@ -18,14 +19,14 @@ describeInBrowser('the pages of processes and replays', () => {
     [1100, 'light'],
     [390, 'dark'],
   ] as const)('work in %i px and %s mode, without serious findings of axe', async (width, colorScheme) => {
-    await (await stage.start([handlerOf(orderPaid, { name: 'crm' })], { handlers: { subscribe: true } })).close();
-    await stage.database.query(
+    await (await fixture.start([handlerOf(orderPaid, { name: 'crm' })], { handlers: { subscribe: true } })).close();
+    await fixture.database.query(
       `UPDATE deliveries.delivery_processes SET application = repeat('<b>', 40), host = repeat('h', 90)`,
     );
-    const app = await stage.start([stage.index()]);
+    const app = await fixture.start([fixture.index()]);
     await record(app, ...changes(12));
-    await stage.settled();
-    const { url } = stage.keep(await startDashboardApp(stage.database.url));
+    await fixture.settled();
+    const { url } = fixture.keep(await startDashboardApp(fixture.database.url));
     const context = await browser.context({
       viewport: { width, height: 700 },
       colorScheme,

@@ -1,10 +1,10 @@
 import { MailerModule } from '@nestjs-modules/mailer';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { startRelay } from '../../email/support/relay';
-import { record } from '../../handlers/support';
-import { by, changed, changes, useReplayStage } from './support';
+import { by, changed, changes, useReplays } from './support';
+import { record } from '../../support/fixture';
 
-const stage = useReplayStage();
+const fixture = useReplays();
 
 class Notices {
   @EmailHandler(changed, { name: 'index' })
@@ -18,16 +18,16 @@ it('sends the emails that an email handler has missed once, and warns before it 
   const relay = await startRelay({ onMessage: () => void (received += 1) });
   const imports = [MailerModule.forRoot({ transport: { host: '127.0.0.1', port: relay.port } }), EmailModule.forRoot()];
   // A plain handler of the same name has got these events.
-  const api = await stage.start([stage.index()]);
+  const api = await fixture.start([fixture.index()]);
   await record(api, ...changes(2));
-  await stage.start([Notices], { imports });
-  stage.keep(relay);
+  await fixture.start([Notices], { imports });
+  fixture.keep(relay);
   await expect(api.operations.replay({ handler: 'index' }, by)).rejects.toThrow(
     'channel must be one of email.handlers, handlers',
   );
   const request = { handler: 'index', channel: 'email.handlers' };
-  await stage.replay(api, request);
-  expect(await stage.replay(api, request)).toMatchObject({ queued: 0, skipped: { handled: 2 } });
+  await fixture.replay(api, request);
+  expect(await fixture.replay(api, request)).toMatchObject({ queued: 0, skipped: { handled: 2 } });
   expect(received).toBe(2);
   expect((await api.operations.previewReplay({ ...request, again: true })).warnings).toEqual([
     'Emails that were already sent are sent again.',

@@ -2,35 +2,35 @@ import { hostname } from 'node:os';
 import { Logger } from '@nestjs/common';
 import { ServedPage } from '../../admin/support/pages';
 import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
-import { record } from '../../handlers/support';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
-import { by, changes, useReplayStage } from './support';
+import { by, changes, useReplays } from './support';
 
-const stage = useReplayStage();
+const fixture = useReplays();
 const subscribes = { handlers: { subscribe: true } };
 const lane = { channel: 'handlers', lane: 'index' };
-const dashboard = async () => stage.keep(await startDashboardApp(stage.database.url));
+const dashboard = async () => fixture.keep(await startDashboardApp(fixture.database.url));
 
 /** Three events that `index` has missed. */
 async function missEvents(): Promise<void> {
-  await record(await stage.start(), ...changes(3));
-  await stage.start([stage.index()]);
+  await record(await fixture.start(), ...changes(3));
+  await fixture.start([fixture.index()]);
 }
 
 it('replays from the command line', async () => {
   await missEvents();
-  const replay = (...args: string[]) => stage.command('replay', '--handler', 'index', ...args);
+  const replay = (...args: string[]) => fixture.command('replay', '--handler', 'index', ...args);
   expect((await replay('--from', '2020-03-01', '--dry-run')).stdout).toMatch(
     /^The handler would get 3 events\.\n.*reach back only to .*\nNothing was changed\.\n$/,
   );
   expect(await replay('--from', '')).toMatchObject({ code: 2 });
-  expect(await stage.command('replay')).toMatchObject({ code: 2, stderr: expect.stringContaining('one of index') });
+  expect(await fixture.command('replay')).toMatchObject({ code: 2, stderr: expect.stringContaining('one of index') });
   expect(await replay()).toMatchObject({ code: 0, stdout: expect.stringContaining('Queued 3 events for index.') });
-  await stage.settled();
-  expect(stage.got).toHaveLength(3);
+  await fixture.settled();
+  expect(fixture.got).toHaveLength(3);
   const { id } = JSON.parse((await replay('--again', '--over', '1h', '--json')).stdout) as { id: string };
-  expect((await stage.command('replays', id, '--stop', '--actor', 'ada')).stdout).toContain('stopped by ada');
-  expect((await stage.command('replays')).stdout).toMatch(/index +stopped .*\n.*index +done +3 +3/);
+  expect((await fixture.command('replays', id, '--stop', '--actor', 'ada')).stdout).toContain('stopped by ada');
+  expect((await fixture.command('replays')).stdout).toMatch(/index +stopped .*\n.*index +done +3 +3/);
 });
 
 it('replays through the API, for those who may act', async () => {
@@ -85,25 +85,25 @@ it('replays from the page of a handler, and logs it', async () => {
 });
 
 it('shows overdue events above the button that replays them', async () => {
-  await record(await stage.start(), ...changes(3));
-  await stage.start([stage.index({ delay: 1 })]);
+  await record(await fixture.start(), ...changes(3));
+  await fixture.start([fixture.index({ delay: 1 })]);
   const page = await ServedPage.open(`${(await dashboard()).url}replay?handler=index&channel=handlers&preview=true`);
   expect(page.text).toMatch(/3 events are overdue.*Replay over an hour/s);
 });
 
 it('lists processes, with their names as text', async () => {
-  await (await stage.start([stage.index()], subscribes)).close();
-  const api = await stage.start();
+  await (await fixture.start([fixture.index()], subscribes)).close();
+  const api = await fixture.start();
   await record(api, ...changes(1));
   await until('the type is reported', async () => (await api.operations.processes())[0]!.records.length);
   expect(await api.operations.processes()).toMatchObject([
     { status: 'live', host: hostname(), pid: process.pid, handlers: [], records: ['product_changed'] },
     { status: 'stopped', handlers: [{ name: 'index', types: ['product_changed'], subscribed: true, runs: true }] },
   ]);
-  await stage.database.query('UPDATE deliveries.delivery_processes SET application = $1, stopped_at = NULL', [
+  await fixture.database.query('UPDATE deliveries.delivery_processes SET application = $1, stopped_at = NULL', [
     '<i>\u001b[2J',
   ]);
-  expect((await stage.command('processes')).stdout).toMatch(/^<i>\\u001b\[2J .* silent .* index \(subscribed\) +-$/m);
+  expect((await fixture.command('processes')).stdout).toMatch(/^<i>\\u001b\[2J .* silent .* index \(subscribed\) +-$/m);
   const page = await ServedPage.open(`${(await dashboard()).url}processes`);
   expect(page.html).not.toContain('<i>');
   expect(page.rows('Earlier processes')).toEqual([expect.stringMatching(/^<i>.* Silent /)]);
@@ -113,24 +113,24 @@ it('lists processes, with their names as text', async () => {
 });
 
 it('unsubscribes a handler once its process is gone, and a replay fills the gap if it returns', async () => {
-  const [api, worker] = [await stage.start(), await stage.start([stage.index()], subscribes)];
+  const [api, worker] = [await fixture.start(), await fixture.start([fixture.index()], subscribes)];
   await expect(api.operations.unsubscribe('index', by)).rejects.toThrow('still subscribed by a live process');
   await worker.close();
   await record(api, ...changes(2));
-  expect((await stage.command('unsubscribe', 'index')).stdout).toMatch(
+  expect((await fixture.command('unsubscribe', 'index')).stdout).toMatch(
     /^Unsubscribed from product_changed\. Cancelled 2 waiting deliveries\.\n.*can't be retried.*\n.*purged.*\n.*prepared stay.*\n.*cancel --destination.*\n$/,
   );
   await record(api, ...changes(1));
-  expect(await stage.count('deliveries')).toBe(2);
+  expect(await fixture.count('deliveries')).toBe(2);
   expect((await api.operations.audit()).events).toMatchObject([{ type: 'handler_unsubscribed' }]);
-  await stage.database.query(`DELETE FROM deliveries.deliveries WHERE payload = '{"n": 0}'`);
-  await stage.start([stage.index()], subscribes);
-  expect(await stage.replay(api)).toMatchObject({ queued: 3 });
+  await fixture.database.query(`DELETE FROM deliveries.deliveries WHERE payload = '{"n": 0}'`);
+  await fixture.start([fixture.index()], subscribes);
+  expect(await fixture.replay(api)).toMatchObject({ queued: 3 });
 });
 
 it('shows what waits for a stopped worker under its handler', async () => {
-  await (await stage.start([stage.index()], subscribes)).close();
-  await record(await stage.start(), ...changes(3));
+  await (await fixture.start([fixture.index()], subscribes)).close();
+  await record(await fixture.start(), ...changes(3));
   const { operations, url } = await dashboard();
   const { deliveries } = await operations.list(lane);
   expect(deliveries).toMatchObject(Array(3).fill({ ...lane, status: 'pending', orderingKey: null }));
@@ -160,21 +160,21 @@ it('shows what waits for a stopped worker under its handler', async () => {
     expect([path, status, html.match(/.{0,80}incoming/g)]).toEqual([path, 200, null]);
   }
   expect(await operations.begin('cancel', lane, { ...by, startIn: 0 })).toMatchObject({ expected: 2 });
-  await stage.settled();
+  await fixture.settled();
 });
 
 it('shows and retries under its handler what could not be prepared', async () => {
   jest.spyOn(Logger.prototype, 'error').mockImplementation();
   let key: unknown = {};
-  await stage.start([stage.index({ orderingKey: () => key as string })], subscribes);
-  const api = await stage.start();
+  await fixture.start([fixture.index({ orderingKey: () => key as string })], subscribes);
+  const api = await fixture.start();
   await record(api, ...changes(2));
-  await stage.settled();
+  await fixture.settled();
   for (const filter of [{}, { channel: 'handlers' }, lane]) {
     expect(await api.operations.failures(filter)).toMatchObject([{ receiver: lane, failed: 2 }]);
   }
   expect(await api.operations.receiver(lane)).toMatchObject({ failed: 2 });
   key = 'all';
   await api.operations.begin('retry', (await api.operations.failures())[0]!.conditions, by);
-  await until('both have run', () => stage.got.length === 2);
+  await until('both have run', () => fixture.got.length === 2);
 });

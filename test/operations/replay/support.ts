@@ -9,8 +9,8 @@ import {
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { runCommand } from '../../commands/support';
 import { handlerOf } from '../../handlers/support';
-import { startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { TestOptions } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 
 export const changed = deliveryEvent<{ n: number }>('product_changed', { subject: ({ n }) => `product_${n % 3}` });
@@ -18,54 +18,48 @@ export const upTo = (count: number) => Array.from({ length: count }, (_, n) => n
 export const changes = (count: number) => upTo(count).map((n) => changed({ n }));
 export const by = { actor: 'ada' };
 
-/** A new database for each test, because it remembers handlers. */
-export function useReplayStage() {
-  const open = new Set<{ close(): Promise<unknown> }>();
-  const stage = {
-    database: undefined as unknown as TestDatabase,
+/** `useApp` with a handler to replay for. Each test needs a new database, because it remembers handlers. */
+export function useReplays() {
+  const base = useApp();
+  const fixture = {
+    ...base,
     /** What the handler `index` got. */
     got: [] as number[],
     index: (options: Partial<DeliveryHandlerOptions<{ n: number }>> = {}) =>
-      handlerOf(changed, { name: 'index', ...options }, ({ n }) => void stage.got.push(n)),
-    keep<App extends { close(): Promise<unknown> }>(app: App): App {
-      open.add(app);
-      return { ...app, close: () => (open.delete(app), app.close()) };
-    },
+      handlerOf(changed, { name: 'index', ...options }, ({ n }) => void fixture.got.push(n)),
     async start(providers: Type[] = [], options?: TestOptions) {
-      const processes = () => stage.count('delivery_processes');
+      const processes = () => fixture.count('delivery_processes');
       const before = await processes();
-      const app = stage.keep(await startDeliveriesApp(stage.database.url, providers, options));
+      const app = await base.start(providers, options);
       await until('the process has reported', async () => (await processes()) > before);
       return app;
     },
     count: async (rows: string) =>
-      (await stage.database.query<{ n: number }>(`SELECT count(*)::integer AS n FROM deliveries.${rows}`))[0]!.n,
+      (await fixture.database.query<{ n: number }>(`SELECT count(*)::integer AS n FROM deliveries.${rows}`))[0]!.n,
     settled: () =>
-      until('nothing is pending', async () => (await stage.count(`deliveries WHERE status = 'pending'`)) === 0, 90_000),
+      until(
+        'nothing is pending',
+        async () => (await fixture.count(`deliveries WHERE status = 'pending'`)) === 0,
+        90_000,
+      ),
     /** Replays for `index`, and waits for the handler. */
     async replay({ operations }: { operations: DeliveryOperations }, request: Partial<ReplayRequest> = {}) {
       const { id } = await operations.replay({ handler: 'index', ...request }, by);
       await until('the replay has ended', async () => (await operations.replayProgress(id)).endedAt);
-      await stage.settled();
+      await fixture.settled();
       return operations.replayProgress(id);
     },
     /** Runs a command in a process that has no handlers. */
     command(...args: string[]) {
       @Module({
-        imports: [DeliveriesModule.forRoot({ connection: stage.database.url }), DeliveriesCommandModule.forRoot()],
+        imports: [DeliveriesModule.forRoot({ connection: fixture.database.url }), DeliveriesCommandModule.forRoot()],
       })
       class Commands {}
-      return runCommand(args, stage.database.url, Commands);
+      return runCommand(args, fixture.database.url, Commands);
     },
   };
-  beforeEach(async () => {
-    stage.database = await createTestDatabase();
-    stage.got = [];
+  beforeEach(() => {
+    fixture.got = [];
   });
-  afterEach(async () => {
-    for (const app of open) await app.close();
-    open.clear();
-    await stage.database.drop();
-  });
-  return stage;
+  return fixture;
 }

@@ -17,8 +17,8 @@ import { received, WebhookInbox, Webhooks, WebhooksModule } from 'nest-deliverie
 import { type DashboardApp, startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import { from, receipt, templates } from '../../email/support/kinds';
 import { startMailSink } from '../../support/mail-sink';
-import { startTestReceiver } from '../../webhooks/support/receiver';
-import { catalogOf } from '../../webhooks/support/stage';
+import { startTestReceiver } from '../../support/receiver';
+import { catalogOf } from '../../webhooks/support/sender-app';
 import { newKeyring } from '../../webhooks/support/webhooks-app';
 
 interface Order {

@@ -1,8 +1,8 @@
 import { transformSync, type TransformOptions } from 'esbuild';
 import { runInNewContext } from 'node:vm';
-import { handlerOf, orderPaid, useStage } from '../../handlers/support';
+import { handlerOf, orderPaid, useHandlers } from '../../handlers/support';
 
-const stage = useStage();
+const fixture = useHandlers();
 
 /** Each source is the body of a function that returns an error. */
 const evaluate = (source: string): unknown => runInNewContext(`(() => { ${source} })()`);
@@ -46,10 +46,10 @@ test('the code of a thrown error is its name only if a bundler has renamed its c
   const fails = handlerOf(orderPaid, { name: 'charge', maxAttempts: 1 }, ({ orderId }) => {
     throw evaluate(cases[Number(orderId)]![1]);
   });
-  const { recorder } = await stage.start([fails]);
+  const { recorder } = await fixture.start([fails]);
   for (const index of cases.keys()) {
     await recorder.emit(orderPaid({ orderId: String(index) }));
   }
-  const codes = (await stage.ended()).map(({ error }, index) => [cases[index]![0], error]);
+  const codes = (await fixture.ended()).map(({ error }, index) => [cases[index]![0], error]);
   expect(codes).toEqual(cases.map(([title, , code]) => [title, code]));
 });

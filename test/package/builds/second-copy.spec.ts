@@ -1,8 +1,8 @@
 import * as first from 'nest-deliveries';
-import { handlerOf, orderPaid, useStage } from '../../handlers/support';
+import { handlerOf, orderPaid, useHandlers } from '../../handlers/support';
 import { until } from '../../support/until';
 
-const stage = useStage();
+const fixture = useHandlers();
 
 // `tools.long.spec.ts` has two copies that pnpm has installed.
 let second: typeof first;
@@ -14,7 +14,7 @@ test('schedules and reactions of another copy work', async () => {
   expect(second.DeliveryRecorder).not.toBe(first.DeliveryRecorder);
   const errors: string[] = [];
   const nightly = second.scheduled('0 3 * * *');
-  const { recorder, operations } = await stage.start([
+  const { recorder, operations } = await fixture.start([
     handlerOf(nightly, { name: 'report' }),
     handlerOf(second.gaveUp(nightly, 'report'), { name: 'report-failed' }),
     handlerOf(orderPaid, { name: 'charge' }, () => second.failed('declined')),
@@ -37,7 +37,7 @@ test("a channel can return another copy's query", async () => {
       return Promise.resolve(second.succeeded());
     }
   }
-  const { recorder } = await stage.start([Letters]);
+  const { recorder } = await fixture.start([Letters]);
   await recorder.emit(orderPaid({ orderId: '1' }));
-  expect(await stage.ended()).toMatchObject([{ status: 'succeeded' }]);
+  expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
 });

@@ -28,7 +28,7 @@ import { createTestCa } from '../../support/certificates';
 import { from, receipt, templates } from '../../email/support/kinds';
 import { startRawRelay } from '../../email/support/raw-relay';
 import { until } from '../../support/until';
-import { startTestReceiver } from '../../webhooks/support/receiver';
+import { startTestReceiver } from '../../support/receiver';
 
 // An application that uses `pg`, and every entry point of this package. Prints what it saw as JSON.
 

@@ -1,5 +1,6 @@
-import { handlerOf, orderPaid, orders, record } from '../../handlers/support';
+import { handlerOf, orderPaid, orders } from '../../handlers/support';
 import { startDeliveriesApp } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { startTcpProxy } from '../../support/tcp-proxy';
 import { createTestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';

@@ -2,10 +2,11 @@ import { type Delivery, DeliveryChannel, type Outcome, postponed, succeeded } fr
 import { Client } from 'pg';
 import { asked, priority, steps } from '../../handlers/jobs/priority-support';
 import { countStarts, leasesDecided, skipWarmUp } from '../../handlers/leases/support';
-import { handlerOf, orderPaid, orders, record } from '../../handlers/support';
+import { handlerOf, orderPaid, orders } from '../../handlers/support';
 import { poolerLineTo } from '../pooler/pooler-line';
 import { kindOf, watchRoundTrips } from '../pooler/round-trips';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 
 /**

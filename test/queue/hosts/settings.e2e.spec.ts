@@ -9,7 +9,7 @@ import { poolerLineTo } from '../pooler/pooler-line';
 import { compileDeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase, databaseUrl, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
-import { startTestReceiver } from '../../webhooks/support/receiver';
+import { startTestReceiver } from '../../support/receiver';
 import { newKeyring, oneEventType } from '../../webhooks/support/webhooks-app';
 
 let closing: (() => unknown)[] = [];

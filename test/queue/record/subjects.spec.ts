@@ -10,10 +10,11 @@ import {
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { WebhookConfig, WebhookDestination, WebhookOutboxes, Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
-import { handlerOf, record } from '../../handlers/support';
+import { handlerOf } from '../../handlers/support';
 import { createTestCa } from '../../support/certificates';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
+import { record } from '../../support/fixture';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { countRoundTrips } from '../../webhooks/support/round-trips';
 import { newKeyring, newSigningKey, oneEventType } from '../../webhooks/support/webhooks-app';

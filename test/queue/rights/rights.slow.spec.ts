@@ -28,7 +28,7 @@ import { handlerOf, orderPaid } from '../../handlers/support';
 import { startDeliveriesApp, type DeliveriesApp } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
-import { startTestReceiver, type TestReceiver } from '../../webhooks/support/receiver';
+import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 import {
   newKeyring,
   newSigningKey,

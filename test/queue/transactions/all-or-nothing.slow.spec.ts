@@ -3,13 +3,14 @@ import { DeliveryRecorder } from 'nest-deliveries';
 import { DataSource, Repository } from 'typeorm';
 import { Propagation, runInTransaction } from 'typeorm-transactional';
 import { startWith } from '../../handlers/clients';
-import { handlerOf, orderPaid, record } from '../../handlers/support';
+import { handlerOf, orderPaid } from '../../handlers/support';
+import { record } from '../../support/fixture';
 import { gate } from '../../support/until';
 import { clientNames, note, outcomeOf, paid, runnerOf, undo, Undone, useNotes } from './support';
 
-const stage = useNotes();
+const fixture = useNotes();
 const inTransaction = () =>
-  stage.database.query(
+  fixture.database.query(
     "SELECT query FROM pg_stat_activity WHERE datname = current_database() AND state LIKE 'idle in%' AND application_name NOT LIKE 'nest-deliveries%'",
   );
 
@@ -28,15 +29,15 @@ describe.each(clientNames)('with %s', (name) => {
   const run = runnerOf(name);
 
   it('rejects if a failing listener would undo an event or a write of its caller', async () => {
-    const recorder = await stage.client(name);
+    const recorder = await fixture.client(name);
     for (const work of [(tx: any) => recorder.record(tx, paid), (tx: any) => run(tx, note('order'))]) {
       await expect(besideFailingListener(recorder, work)).rejects.toThrow(/undone alone.*recorder\.outside/);
     }
-    expect(await stage.stored()).toEqual([]);
+    expect(await fixture.stored()).toEqual([]);
   });
 
   it('rejects and says why if a failed statement was caught, awaited or not', async () => {
-    const recorder = await stage.client(name);
+    const recorder = await fixture.client(name);
     for (const awaits of [true, false]) {
       const order = recorder.transaction(async (tx) => {
         await run(tx, note('order'));
@@ -45,11 +46,11 @@ describe.each(clientNames)('with %s', (name) => {
       });
       await expect(order).rejects.toThrow(/earlier statement.*failed.*caught/);
     }
-    expect(await stage.stored()).toEqual([]);
+    expect(await fixture.stored()).toEqual([]);
   });
 
   it('undoes all of a joined call that fails, and nothing else', async () => {
-    const recorder = await stage.client(name);
+    const recorder = await fixture.client(name);
     await recorder.transaction(async (tx) => {
       const failing = (work: () => unknown) =>
         expect(recorder.transaction(() => run(tx, note('undone')).then(work))).rejects.toBeDefined();
@@ -67,12 +68,12 @@ describe.each(clientNames)('with %s', (name) => {
       await failing(() => Promise.all([inner(), begun.passed.then(undo)]));
       await run(tx, note('after'));
     });
-    expect(await stage.stored()).toEqual(['after', 'before']);
+    expect(await fixture.stored()).toEqual(['after', 'before']);
   });
 
   it('commits the statements and events whose await was forgotten', async () => {
     const ordered = handlerOf(orderPaid, { name: 'ordered', orderingKey: () => 'key' });
-    const recorder = await stage.client(name, [ordered], { workers: 0 });
+    const recorder = await fixture.client(name, [ordered], { workers: 0 });
     let forgotten!: Promise<unknown>;
     await recorder.transaction(async (tx) => {
       forgotten = outcomeOf(
@@ -82,16 +83,16 @@ describe.each(clientNames)('with %s', (name) => {
       );
     });
     expect(await forgotten).toBe('resolved');
-    expect(await stage.stored()).toEqual(['a', 'b', 'event']);
-    expect(await stage.deliveries()).toHaveLength(1);
+    expect(await fixture.stored()).toEqual(['a', 'b', 'event']);
+    expect(await fixture.deliveries()).toHaveLength(1);
   });
 });
 
 it("sees the operations of Prisma's models, and tx.query of its TransactionHost", async () => {
-  await stage.database.query(
+  await fixture.database.query(
     'CREATE TABLE IF NOT EXISTS account (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), handle text)',
   );
-  const { recorder } = await stage.application('Prisma and @nestjs-cls/transactional');
+  const { recorder } = await fixture.application('Prisma and @nestjs-cls/transactional');
   for (const work of [(tx: any) => tx.account.deleteMany(), (tx: any) => tx.query(note('order'))]) {
     await expect(besideFailingListener(recorder, work)).rejects.toThrow(/undone alone/);
   }
@@ -103,9 +104,9 @@ it("doesn't commit if a failed call has changed what MikroORM would flush", asyn
     name: 'notes',
     properties: { text: { type: 'string', primary: true } },
   });
-  const orm = stage.keep(await MikroORM.init({ clientUrl: stage.database.url, entities: [Note] }));
-  const app = await startWith(stage.database.url, [], { transaction: (run) => orm.em.fork().transactional(run) });
-  const recorder = stage.keep(app).get(DeliveryRecorder);
+  const orm = fixture.keep(await MikroORM.init({ clientUrl: fixture.database.url, entities: [Note] }));
+  const app = await startWith(fixture.database.url, [], { transaction: (run) => orm.em.fork().transactional(run) });
+  const recorder = fixture.keep(app).get(DeliveryRecorder);
   const order = (text: string, flushes: boolean, inner: (em: any) => unknown) =>
     recorder.transaction(async (em: any) => {
       em.create(Note, { text });
@@ -117,14 +118,14 @@ it("doesn't commit if a failed call has changed what MikroORM would flush", asyn
   await order('c', false, () => undefined);
   await order('d', true, (em) => (em.create(Note, { text: 'undone' }), em.flush()));
   await order('e', true, (em) => em.findAll(Note));
-  expect(await stage.stored()).toEqual(['c', 'd', 'e']);
+  expect(await fixture.stored()).toEqual(['c', 'd', 'e']);
 });
 
 it.each([
   ['returns', () => undefined, /nested tx\.transaction was still open/],
   ['throws', undo, Undone],
 ])('rolls back if the callback %s while a nested transaction of TypeORM is open', async (_, then, error) => {
-  const { recorder } = await stage.application('TypeORM');
+  const { recorder } = await fixture.application('TypeORM');
   const [begun, over] = [gate(), gate()];
   const order = recorder.transaction(async (tx) => {
     await tx.query(note('order'));
@@ -134,7 +135,7 @@ it.each([
   await expect(order).rejects.toThrow(error);
   over.open();
   expect(await inTransaction()).toEqual([]);
-  expect(await stage.stored()).toEqual([]);
+  expect(await fixture.stored()).toEqual([]);
 });
 
 /** Writes in the current transaction of typeorm-transactional, whose version 0.1 patches only repositories. */
@@ -157,19 +158,19 @@ it.each(['times out', 'rolls back'])('a REQUIRES_NEW method ends its transaction
     late = transfer.then(() => requiresNew(() => writeWith(source, 'late')));
     await (how === 'times out' ? transfer : debited.passed.then(undo));
   });
-  const app = await stage.application('typeorm-transactional', [handler]);
+  const app = await fixture.application('typeorm-transactional', [handler]);
   const source: DataSource = app.module.get(DataSource);
   await record(app, paid);
-  await stage.ended();
+  await fixture.ended();
   over.open();
   expect(String(await late)).toMatch(/rolled back or has timed out/);
   expect(await inTransaction()).toEqual([]);
   await writeWith(source, 'unrelated');
-  expect(['event unrelated', 'credit debit event unrelated']).toContain((await stage.stored()).join(' '));
+  expect(['event unrelated', 'credit debit event unrelated']).toContain((await fixture.stored()).join(' '));
 });
 
 it('a joined call keeps its transaction beside a REQUIRES_NEW method, and its timer leaves it at the commit', async () => {
-  const { recorder, module } = await stage.application('typeorm-transactional');
+  const { recorder, module } = await fixture.application('typeorm-transactional');
   const write = (text: string) => writeWith(module.get(DataSource), text);
   const [begun, over] = [gate(), gate()];
   const order = recorder.transaction(async () => {
@@ -183,11 +184,11 @@ it('a joined call keeps its transaction beside a REQUIRES_NEW method, and its ti
   );
   over.open();
   await Promise.all(later);
-  expect(await stage.stored()).toEqual(['later']);
+  expect(await fixture.stored()).toEqual(['later']);
 });
 
 it('a REQUIRES_NEW method that is not awaited commits nothing of its caller', async () => {
-  const { recorder, module } = await stage.application('typeorm-transactional');
+  const { recorder, module } = await fixture.application('typeorm-transactional');
   const write = (text: string) => writeWith(module.get(DataSource), text);
   const [begun, over] = [gate(), gate()];
   const order = recorder.transaction(async () => {
@@ -201,5 +202,5 @@ it('a REQUIRES_NEW method that is not awaited commits nothing of its caller', as
     await audit.then(undo);
   });
   await expect(order).rejects.toThrow(Undone);
-  expect(await stage.stored()).toEqual(['audit']);
+  expect(await fixture.stored()).toEqual(['audit']);
 });

@@ -16,7 +16,7 @@ import { startApp } from '../../support/deliveries-app';
 import { gate } from '../../support/until';
 import { outcomeOf, paid, undo, useNotes } from './support';
 
-const stage = useNotes();
+const fixture = useNotes();
 const plain = handlerOf(orderPaid, { name: 'plain' });
 
 const textOf = (query: any): string => query.text ?? query;
@@ -46,18 +46,18 @@ class Reading {
 it.each(['TypeORM', 'pg', 'Prisma', 'typeorm-transactional'] as const)(
   'takes one round trip outside a transaction and wakes the workers, with %s',
   async (name) => {
-    const { recorder } = await stage.application(name, [plain, Reading], { pollInterval: '30m' });
+    const { recorder } = await fixture.application(name, [plain, Reading], { pollInterval: '30m' });
     expect(await roundTrips(() => recorder.emit(paid))).toBe(1);
-    await stage.ended();
+    await fixture.ended();
     expect(await roundTrips(() => recorder.emit([paid, { ...paid, subject: 'order 1' }]))).toBe(1);
-    expect(await stage.ended()).toMatchObject(Array(3).fill({ status: 'succeeded' }));
+    expect(await fixture.ended()).toMatchObject(Array(3).fill({ status: 'succeeded' }));
   },
 );
 
 it.each(['typeorm', 'pg', 'knex', 'kysely', 'sequelize'] as const)(
   'adds no check to a transaction of %s in which nothing fails',
   async (name) => {
-    const recorder = await stage.client(name, [plain], { workers: 0 });
+    const recorder = await fixture.client(name, [plain], { workers: 0 });
     const order = () => recorder.transaction((tx) => recorder.record(tx, paid));
     await order();
     // BEGIN, entering a transaction that has not written, the insert and COMMIT.
@@ -67,19 +67,19 @@ it.each(['typeorm', 'pg', 'knex', 'kysely', 'sequelize'] as const)(
 
 it('opens a transaction for keys, queries and channels that read', async () => {
   const ordered = handlerOf(orderPaid, { name: 'ordered', orderingKey: () => 'key' });
-  const { recorder } = await stage.application('TypeORM', [ordered, Reading]);
+  const { recorder } = await fixture.application('TypeORM', [ordered, Reading]);
   const inserted = { deliveries: [{ state: 'inserted' }] };
   expect(await recorder.emit(paid)).toMatchObject(inserted);
   expect(await recorder.emit({ type: 'queried' })).toMatchObject({ queried: 1 });
   expect(await recorder.emit([paid, { type: 'read' }])).toMatchObject([inserted, inserted]);
   for (let n = 0; n < 2; n += 1) expect(await recorder.emit({ type: 'read' })).toMatchObject(inserted);
   expect(await recorder.emit([])).toEqual([]);
-  expect(await stage.ended()).toHaveLength(6);
-  expect(await stage.stored()).toHaveLength(6);
+  expect(await fixture.ended()).toHaveLength(6);
+  expect(await fixture.stored()).toHaveLength(6);
 });
 
 it('rejects invalid input like record, and stores nothing', async () => {
-  const { recorder } = await stage.application('TypeORM', [plain]);
+  const { recorder } = await fixture.application('TypeORM', [plain]);
   for (const given of [
     undefined,
     'order_paid',
@@ -92,11 +92,11 @@ it('rejects invalid input like record, and stores nothing', async () => {
     await expect(recorder.emit(given)).rejects.toEqual(expected);
     await recorder.transaction(() => expect(recorder.emit(given)).rejects.toEqual(expected));
   }
-  expect(await stage.stored()).toEqual([]);
+  expect(await fixture.stored()).toEqual([]);
 });
 
 it('commits with its transaction without await, stands alone after a commit, and is refused after a rollback', async () => {
-  const { recorder } = await stage.application('Prisma', [plain]);
+  const { recorder } = await fixture.application('Prisma', [plain]);
   const over = gate();
   const later: Promise<unknown>[] = [];
   const order = (then: () => unknown) =>
@@ -107,21 +107,21 @@ it('commits with its transaction without await, stands alone after a commit, and
     });
   await order(() => undefined);
   await outcomeOf(order(undo));
-  expect(await stage.stored()).toHaveLength(1);
+  expect(await fixture.stored()).toHaveLength(1);
   over.open();
   expect(await Promise.all(later)).toEqual(['resolved', expect.stringContaining('recorder.outside')]);
-  expect(await stage.stored()).toHaveLength(2);
+  expect(await fixture.stored()).toHaveLength(2);
 });
 
 it('each module has its own transactions and mode, and outside leaves those of all', async () => {
-  const common = { connection: stage.database.url, metrics: false } as const;
+  const common = { connection: fixture.database.url, metrics: false } as const;
   const named = DeliveriesModule.forRoot({
     ...common,
     name: 'billing',
     schema: 'billing',
     nestedTransactions: 'separate',
   });
-  const app = stage.keep(
+  const app = fixture.keep(
     await startApp({ imports: [ScheduleModule.forRoot(), DeliveriesModule.forRoot(common), named] }),
   );
   const shop = app.get<DeliveryRecorder>(deliveriesToken(DeliveryRecorder));
@@ -135,7 +135,7 @@ it('each module has its own transactions and mode, and outside leaves those of a
     await undo();
   };
   await outcomeOf(shop.transaction(() => billing.transaction(work)));
-  const typesIn = (schema: string) => stage.database.query(`SELECT type FROM ${schema}.events ORDER BY 1`);
+  const typesIn = (schema: string) => fixture.database.query(`SELECT type FROM ${schema}.events ORDER BY 1`);
   expect(await typesIn('deliveries')).toEqual([{ type: 'outside' }]);
   expect(await typesIn('billing')).toEqual([{ type: 'nested' }, { type: 'outside' }]);
 });
@@ -147,11 +147,11 @@ it('stubRecorder has emit and outside', async () => {
 });
 
 it('records events without a payload in a transaction that turns off triggers, as seed scripts do', async () => {
-  const { recorder } = await stage.application('TypeORM', [plain]);
+  const { recorder } = await fixture.application('TypeORM', [plain]);
   await recorder.transaction(async (tx: any) => {
     await tx.query('SET LOCAL session_replication_role = replica');
     await recorder.emit({ type: paid.type });
     await recorder.emit([{ type: paid.type }, paid]);
   });
-  expect(await stage.ended()).toMatchObject(Array(3).fill({ status: 'succeeded' }));
+  expect(await fixture.ended()).toMatchObject(Array(3).fill({ status: 'succeeded' }));
 });

@@ -5,7 +5,7 @@ import { startWith } from '../../handlers/clients';
 import { handlerOf, orderPaid } from '../../handlers/support';
 import { outcomeOf, paid, undo, Undone, useNotes } from './support';
 
-const stage = useNotes();
+const fixture = useNotes();
 const key = ({ orderId }: { orderId: string }) => orderId;
 const recipient = ({ orderId }: { orderId: string }) => ({ orderId });
 const latest = handlerOf(orderPaid, { name: 'latest', latestOnly: key, recipient });
@@ -13,9 +13,9 @@ const ordered = handlerOf(orderPaid, { name: 'ordered', orderingKey: key, recipi
 const second = orderPaid({ orderId: '2' });
 
 async function start(name: 'knex' | 'sequelize' | 'pg' | 'typeorm', handlers = [latest]) {
-  const client = stage.keep(await openers(require)[name](stage.database.url));
+  const client = fixture.keep(await openers(require)[name](fixture.database.url));
   const transaction = (run: (tx: any) => Promise<unknown>) => client.transaction(run);
-  const app = stage.keep(await startWith(stage.database.url, handlers, { transaction, workers: 0 }));
+  const app = fixture.keep(await startWith(fixture.database.url, handlers, { transaction, workers: 0 }));
   const recorder = app.get(DeliveryRecorder);
   return {
     recorder,
@@ -28,7 +28,7 @@ async function start(name: 'knex' | 'sequelize' | 'pg' | 'typeorm', handlers = [
 
 async function storedOrders(): Promise<string[]> {
   const all = "SELECT payload->>'orderId' AS id FROM deliveries.deliveries ORDER BY 1";
-  return (await stage.database.query<{ id: string }>(all)).map(({ id }) => id);
+  return (await fixture.database.query<{ id: string }>(all)).map(({ id }) => id);
 }
 
 describe('a callback that commits', () => {

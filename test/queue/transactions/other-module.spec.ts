@@ -1,16 +1,16 @@
 import { Logger } from '@nestjs/common';
 import { DeliveriesModule, deliveriesToken, DeliveryRecorder } from 'nest-deliveries';
-import { handlerOf, orderPaid, useStage } from '../../handlers/support';
+import { handlerOf, orderPaid, useHandlers } from '../../handlers/support';
 import { testPace } from '../../support/deliveries-app';
 import { gate } from '../../support/until';
 
-const stage = useStage();
+const fixture = useHandlers();
 
 async function start(): Promise<{ shop: DeliveryRecorder; billing: DeliveryRecorder; warnings: () => string[] }> {
   const warn = jest.spyOn(Logger.prototype, 'warn').mockClear();
-  const { module } = await stage.start([handlerOf(orderPaid, { name: 'invoice' })], {
+  const { module } = await fixture.start([handlerOf(orderPaid, { name: 'invoice' })], {
     imports: [
-      DeliveriesModule.forRoot({ ...testPace, name: 'billing', schema: 'billing', connection: stage.database.url }),
+      DeliveriesModule.forRoot({ ...testPace, name: 'billing', schema: 'billing', connection: fixture.database.url }),
     ],
   });
   return {
@@ -35,7 +35,7 @@ test.each([
     });
     await expect(rolledBack).rejects.toThrow('rolled back');
   }
-  expect(await stage.ended()).toMatchObject([{ status: 'succeeded' }, { status: 'succeeded' }]);
+  expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }, { status: 'succeeded' }]);
   expect(warnings()).toEqual([expect.stringMatching(/other-module\.spec\.ts.*commits by itself.*recorder\.outside/)]);
 });
 
@@ -51,6 +51,6 @@ test('there is no warning in recorder.outside, in a transaction of the same modu
   });
   committed.open();
   await later;
-  expect(await stage.ended()).toHaveLength(3);
+  expect(await fixture.ended()).toHaveLength(3);
   expect(warnings()).toEqual([]);
 });

@@ -3,7 +3,7 @@ import { Pool } from 'pg';
 import { handlerOf, orderPaid } from '../../handlers/support';
 import { outcomeOf, paid, useNotes } from './support';
 
-const stage = useNotes();
+const fixture = useNotes();
 const handler = () => handlerOf(orderPaid, { name: 'mail' }, () => undefined);
 
 const resets: Record<string, (query: (text: string) => Promise<any>) => Promise<unknown>> = {
@@ -18,16 +18,16 @@ const resets: Record<string, (query: (text: string) => Promise<any>) => Promise<
 /** Each runs all of its statements on one connection. */
 const sessions = {
   async TypeORM() {
-    const app = await stage.start([handler()], {}, 1);
+    const app = await fixture.start([handler()], {}, 1);
     return {
       query: (text: string) => app.dataSource.query(text),
       record: () => app.dataSource.transaction((tx) => app.recorder.record(tx, paid)),
     };
   },
   async pg() {
-    const { recorder } = await stage.start([handler()]);
-    const pool = new Pool({ connectionString: stage.database.url, max: 1 });
-    stage.keep({ close: () => pool.end() });
+    const { recorder } = await fixture.start([handler()]);
+    const pool = new Pool({ connectionString: fixture.database.url, max: 1 });
+    fixture.keep({ close: () => pool.end() });
     return {
       query: (text: string) => pool.query(text),
       record: async () => {
@@ -59,7 +59,7 @@ describe.each(Object.entries(sessions))('with %s', (_, open) => {
       await reset(query);
       await record();
     }
-    expect(await stage.stored()).toHaveLength(5);
+    expect(await fixture.stored()).toHaveLength(5);
   });
 
   it('fails only once after a function has dropped the statements unseen', async () => {
@@ -67,6 +67,6 @@ describe.each(Object.entries(sessions))('with %s', (_, open) => {
     await query(`DO $$ BEGIN EXECUTE 'DEALLOCATE ALL'; END $$`);
     expect(await outcomeOf(record())).toMatchObject({ code: '26000' });
     await record();
-    expect(await stage.stored()).toHaveLength(4);
+    expect(await fixture.stored()).toHaveLength(4);
   });
 });

@@ -3,7 +3,7 @@ import { type DeliveriesOptions, DeliveryRecorder } from 'nest-deliveries';
 import { openers } from './clients/clients';
 import { type ApplicationName, startApplication } from '../../handlers/applications';
 import { startWith } from '../../handlers/clients';
-import { orderPaid, useStage } from '../../handlers/support';
+import { orderPaid, useHandlers } from '../../handlers/support';
 
 export class Undone extends Error {}
 export const undo = () => Promise.reject(new Undone());
@@ -34,34 +34,34 @@ export type ClientName = keyof typeof runners;
 export const clientNames = Object.keys(runners) as ClientName[];
 export const runnerOf = (name: ClientName) => async (tx: unknown, text: string) => await runners[name](tx, text);
 
-/** The stage of the handlers' tests, with a table of unique texts. */
+/** `useHandlers` with a table of unique texts. */
 export function useNotes() {
-  const stage = useStage();
+  const fixture = useHandlers();
   const warnings: string[] = [];
   beforeAll(async () => {
-    await stage.database.query('CREATE TABLE notes (text text PRIMARY KEY)');
+    await fixture.database.query('CREATE TABLE notes (text text PRIMARY KEY)');
     jest.spyOn(Logger.prototype, 'warn').mockImplementation((text) => void warnings.push(String(text)));
   });
   beforeEach(async () => {
-    await stage.database.query('DELETE FROM notes; DELETE FROM deliveries.events');
+    await fixture.database.query('DELETE FROM notes; DELETE FROM deliveries.events');
     warnings.length = 0;
   });
-  return Object.assign(stage, {
+  return Object.assign(fixture, {
     warned: (pattern: RegExp) => warnings.filter((text) => pattern.test(text)),
     /** The notes, and `event` for each event, in alphabetical order. */
     async stored() {
       const all = "SELECT text FROM notes UNION ALL SELECT 'event' FROM deliveries.events ORDER BY 1";
-      return (await stage.database.query<{ text: string }>(all)).map(({ text }) => text);
+      return (await fixture.database.query<{ text: string }>(all)).map(({ text }) => text);
     },
     application: async (name: ApplicationName, providers: Type[] = [], options: DeliveriesOptions = {}) =>
-      stage.keep(await startApplication(name, stage.database.url, providers, options)),
+      fixture.keep(await startApplication(name, fixture.database.url, providers, options)),
     /** An application whose option `transaction` uses this client, on a pool of one connection. */
     async client(name: ClientName, providers: Type[] = [], options: DeliveriesOptions = {}) {
-      const client = stage.keep(await openers(require)[name === 'other' ? 'pg' : name](stage.database.url));
+      const client = fixture.keep(await openers(require)[name === 'other' ? 'pg' : name](fixture.database.url));
       const transaction: DeliveriesOptions['transaction'] = (run) =>
         client.transaction((tx: any) => run(name === 'other' ? { query: tx.query.bind(tx) } : tx));
-      return stage
-        .keep(await startWith(stage.database.url, providers, { transaction, ...options }))
+      return fixture
+        .keep(await startWith(fixture.database.url, providers, { transaction, ...options }))
         .get(DeliveryRecorder);
     },
   });

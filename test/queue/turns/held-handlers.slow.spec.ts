@@ -3,14 +3,15 @@ import { Claimer } from '../../../libs/queue/src/claim/claimer';
 import { workloadSql } from '../../../libs/monitoring/src/due.sql';
 import { overdueSql } from '../../../libs/monitoring/src/overdue.sql';
 import { hindrancesSql } from '../../../libs/operations/src/find/hindrances.sql';
-import { handlerOf, record, useStage } from '../../handlers/support';
+import { handlerOf, useHandlers } from '../../handlers/support';
 import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { endHoldsIn, isHeld, range } from './support/holds';
 
 type Order = { n: number; shop: string };
 
-const stage = useStage();
+const fixture = useHandlers();
 const placed = deliveryEvent<Order>('order_placed');
 const place = (app: DeliveriesApp, numbers: number[], shop = 'large') =>
   record(app, ...numbers.map((n) => placed({ n, shop })));
@@ -33,9 +34,9 @@ async function held(options: Partial<DeliveryHandlerOptions<Order>>, settings?: 
     ran.push(n);
     return answers.later;
   });
-  const app = await stage.start([handler, ...others], settings);
+  const app = await fixture.start([handler, ...others], settings);
   await place(app, [-1]);
-  await isHeld(stage.database);
+  await isHeld(fixture.database);
   return { app, ran, answers };
 }
 
@@ -45,7 +46,7 @@ async function scannedAgain(): Promise<void> {
 }
 
 const age = (time: string, columns = ['created_at', 'waiting_since', 'due_at'], where = 'true') =>
-  stage.database.query(
+  fixture.database.query(
     `UPDATE deliveries.deliveries SET ${columns.map((each) => `${each} = ${each} - interval '${time}'`).join()}
       WHERE lane = 'sync' AND payload->>'n' <> '-1' AND ${where}`,
   );
@@ -57,7 +58,7 @@ describe('after a hold', () => {
     await place(app, [400], 'small');
     await scannedAgain();
     answers.later = undefined;
-    await endHoldsIn(stage.database, '0');
+    await endHoldsIn(fixture.database, '0');
     await until('ten have run', () => ran.length >= 10);
     expect(ran.slice(0, 4)).toContain(400);
   });
@@ -79,11 +80,11 @@ describe('during a hold', () => {
   it('so does a retry that has only just become due', async () => {
     const { app, ran } = await held({ maxAge: '1h' });
     await place(app, [0, 1]);
-    await stage.database.query(
+    await fixture.database.query(
       `UPDATE deliveries.deliveries SET attempts = 1, last_error = '503' WHERE payload->>'n' = '1'`,
     );
     await age('56 min', ['waiting_since'], 'last_error IS NOT NULL');
-    await stage.database.query(
+    await fixture.database.query(
       `UPDATE deliveries.deliveries SET created_at = waiting_since, ready_at = now() WHERE last_error IS NOT NULL`,
     );
     await until('it has run', () => ran.length > 0);
@@ -117,7 +118,7 @@ describe('during a hold', () => {
   it('one delivery probes the handler when that is due, and its success ends the hold', async () => {
     const { app, ran, answers } = await held({ tenant, retry: ['1h'] }, { retry: ['1h'] });
     const probeNow = () =>
-      stage.database.query('UPDATE deliveries.delivery_lanes SET turn_at = now(), look_at = now()');
+      fixture.database.query('UPDATE deliveries.delivery_lanes SET turn_at = now(), look_at = now()');
     answers.later = retry(429, { retryAfter: 3_600_000 });
     await probeNow();
     // The workers find no probe at first.
@@ -135,7 +136,7 @@ describe('during a hold', () => {
     const { app, ran } = await held({ tenant });
     await place(app, [0], 'zeta');
     await place(app, [1], 'alpha');
-    await stage.database.query('UPDATE deliveries.delivery_lanes SET turn_at = now(), look_at = now()');
+    await fixture.database.query('UPDATE deliveries.delivery_lanes SET turn_at = now(), look_at = now()');
     await until('the probe has run', () => ran.length > 0);
     expect(ran[0]).toBe(0);
   });
@@ -146,10 +147,10 @@ describe('during a hold', () => {
     await age('10 min');
     await scannedAgain();
     await app.close();
-    const { database } = stage;
+    const { database } = fixture;
     const overdue = async () =>
       (await database.query<{ overdue: number | null }>(overdueSql('deliveries'), ['handlers']))[0]!.overdue;
-    const ids = (await stage.deliveries()).map(({ id }) => id);
+    const ids = (await fixture.deliveries()).map(({ id }) => id);
     const hindrances = await database.query<{ isHeld: boolean }>(hindrancesSql('deliveries'), [ids]);
     expect(hindrances.filter(({ isHeld: is }) => is)).toHaveLength(21);
     expect(await database.query(`SELECT (${workloadSql('deliveries', `'handlers'::text`)})::integer AS due`)).toEqual([

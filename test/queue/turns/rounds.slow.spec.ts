@@ -1,11 +1,12 @@
 import { deliveryEvent, type DeliveryHandlerOptions, postponed } from 'nest-deliveries';
-import { handlerOf, record, useStage } from '../../handlers/support';
+import { handlerOf, useHandlers } from '../../handlers/support';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { range } from './support/holds';
 
 type Order = { id: string };
 
-const stage = useStage();
+const fixture = useHandlers();
 const changed = deliveryEvent<Order>('order_changed');
 const order = (n: number) => changed({ id: String(100_000 + n) });
 const byId = ({ id }: Order) => id;
@@ -17,13 +18,13 @@ it.each<[string, Partial<DeliveryHandlerOptions<Order>>]>([
   ['tenants', { tenant: byId }],
 ])('an earlier order waits for about one backlog while %s keep rising', async (_, options) => {
   const [backlog, ran] = [15, [] as string[]];
-  const api = await stage.start([handlerOf(changed, { name: 'sync', ...options })], { workers: 0 });
+  const api = await fixture.start([handlerOf(changed, { name: 'sync', ...options })], { workers: 0 });
   await record(api, ...range(backlog).map(order));
   const handler = handlerOf(changed, { name: 'sync', ...options }, async ({ id }) => {
     if (ran.push(id) > 60) return;
     await record(api, order(backlog + ran.length), ...(ran.length === 5 ? [order(0)] : []));
   });
-  await stage.start([handler], oneSlot);
+  await fixture.start([handler], oneSlot);
   await until('60 have run', () => ran.length >= 60);
   expect(ran.slice(5, 5 + 2 * backlog)).toContain('100000');
 });
@@ -33,7 +34,7 @@ it('a key that is always postponed in its place doesn’t stop the other keys', 
   const handler = handlerOf(changed, { name: 'sync', orderingKey: byId }, ({ id }) =>
     id === '100001' ? postponed(1, { keepPlace: true }) : void ran.push(id),
   );
-  await record(await stage.start([handler], oneSlot), ...range(4).map(order));
+  await record(await fixture.start([handler], oneSlot), ...range(4).map(order));
   await until('the others have run', () => ran.length === 3);
   expect(ran.toSorted()).toEqual(['100000', '100002', '100003']);
 });

@@ -1,6 +1,7 @@
 // These cases need attempts that end before the next scan, which takes gates. The others are in ../simulation/turns.e2e.spec.ts.
 import { type Delivery, DeliveryChannel, type DeliveryEvent, deliveryEvent, succeeded } from 'nest-deliveries';
-import { record, useStage } from '../../handlers/support';
+import { useHandlers } from '../../handlers/support';
+import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { range } from './support/holds';
 
@@ -10,7 +11,7 @@ type Run = (report: Report) => Promise<void>;
 /** Slow attempts get three quarters of the 20 slots. */
 const slowSlots = 15;
 
-const stage = useStage();
+const fixture = useHandlers();
 const asked = deliveryEvent<Report>('report_asked');
 
 function channelOf(run: Run) {
@@ -60,9 +61,9 @@ async function attemptsOf(names: string[], count: number, together: number): Pro
       else if (running.length === slowSlots) void endOldest();
       most = Math.max(most, running.length);
     });
-  const api = await stage.start(channelOf(run), { workers: 0, run: [] });
+  const api = await fixture.start(channelOf(run), { workers: 0, run: [] });
   await record(api, ...names.flatMap((to) => range(50).map(() => asked({ to }))));
-  await stage.start(channelOf(run));
+  await fixture.start(channelOf(run));
   await until(`${total} have started`, () => started.length >= total || most > slowSlots, 60_000);
   for (const end of running.splice(0)) end();
   expect(most).toBe(slowSlots);

@@ -8,7 +8,7 @@ import { range } from '../turns/support/holds';
 import { becomesIdle, useReplicas, workersOf } from './replicas';
 import { watchStatements } from './statements';
 
-const { stage, startWorker, startWebServer } = useReplicas();
+const { fixture, startWorker, startWebServer } = useReplicas();
 const videoAsked = deliveryEvent<{ orderId: string }>('video_asked');
 const order = (orderId: string | number) => orderPaid({ orderId: String(orderId) });
 const hasClaimed = (...apps: DeliveriesApp[]) =>
@@ -55,7 +55,7 @@ describe.each(['the same', 'another'])('beyond half of the slots, events of %s p
     const providers = [crm, ...others].map(({ provider }) => provider);
     const worker = await startWorker('worker', providers);
     const { recorder } = process === 'another' ? await startWebServer(providers) : worker;
-    for (const { open } of [crm, ...others]) stage.afterwards(open);
+    for (const { open } of [crm, ...others]) fixture.onCleanup(open);
     await warmUp(worker, crm);
     const heard = jest.spyOn(ChannelWorker.prototype, 'wakeFor');
     /** Resolves when the worker has started the event, or has decided not to. */
@@ -117,7 +117,7 @@ describe.each(['the same', 'another'])('beyond half of the slots, events of %s p
 it('a new event passes no waiting delivery when the room of its handler has grown with time', async () => {
   const [crm, video] = [held('crm'), held('video', videoAsked)];
   const worker = await startWorker('worker', [crm.provider, video.provider]);
-  stage.afterwards(crm.open);
+  fixture.onCleanup(crm.open);
   // A handler that is not known to be quick keeps to its share for two seconds after another one has run.
   await warmUp(worker, video, videoAsked({ orderId: '1' }));
   await worker.recorder.emit(orders(20));
@@ -139,9 +139,9 @@ describe('a scan that finds its choice locked by another process', () => {
     const crm = handlerOf(orderPaid, { name: 'crm', concurrency: 1, ...options });
     const worker = await startWorker('worker', [crm], { listen: false });
     await (await startWebServer([crm])).recorder.emit(orders(2));
-    const rival = new Client(stage.database.url);
+    const rival = new Client(fixture.database.url);
     await rival.connect();
-    stage.afterwards(() => rival.end());
+    fixture.onCleanup(() => rival.end());
     await rival.query('BEGIN; SELECT FROM deliveries.deliveries FOR UPDATE');
     let scans = 0;
     watchStatements(async (_, name) => {
@@ -154,13 +154,13 @@ describe('a scan that finds its choice locked by another process', () => {
 
   it('tries again, also after nine other replicas were first', async () => {
     expect(await scansUntilIdle(9)).toBeGreaterThan(9);
-    await stage.reach(2);
+    await fixture.reach(2);
   });
 
   it('also if that was the only delivery of its priority', async () => {
     const priority = ({ orderId }: { orderId: string }) => 1 + Number(orderId);
     expect(await scansUntilIdle(1, { priority })).toBeGreaterThan(1);
-    await stage.reach(2);
+    await fixture.reach(2);
   });
 
   it('leaves a row that stays locked to the polls', async () => {

@@ -2,17 +2,18 @@ import { DeliveryWorkers, type DeliveryChannelOptions, postponed, retry, succeed
 import { Client } from 'pg';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
 import { type ScriptedChannel, scriptedChannel } from '../faults/support/scripted-channel';
-import { handlerOf, orderPaid, record, useStage } from '../../handlers/support';
+import { handlerOf, orderPaid, useHandlers } from '../../handlers/support';
 import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
+import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { buffersOf, watchStatements } from './statements';
 
-const stage = useStage();
+const fixture = useHandlers();
 const noPolls: TestOptions = { pollInterval: '1h', wakeUps: true, listen: false, runsOperations: false };
 
 afterEach(async () => {
   jest.restoreAllMocks();
-  await stage.database.query('DELETE FROM deliveries.delivery_pauses');
+  await fixture.database.query('DELETE FROM deliveries.delivery_pauses');
 });
 
 const mail = (options: Partial<DeliveryChannelOptions> = {}) =>
@@ -22,7 +23,7 @@ const workersOf = (app: DeliveriesApp): any[] => [...app.module.get(DeliveryWork
 const isIdle = (...apps: DeliveriesApp[]) => apps.flatMap(workersOf).every((worker) => worker.isIdle);
 
 async function startIdle(providers: unknown[], options: TestOptions = {}) {
-  const app = await stage.start(providers, { ...noPolls, ...options });
+  const app = await fixture.start(providers, { ...noPolls, ...options });
   await until('it listens', () => !options.listen || app.module.get(WakeUps).state === 'listening');
   await until('its first scans have ended', () => isIdle(app));
   return app;
@@ -52,7 +53,7 @@ describe.each([
     const statements = watchStatements();
     const id = await commit(app, channel, {}, place);
     expect([sent(channel), statements.claims().length, statements.scans()]).toEqual([[id], 1, []]);
-    expect(await stage.ended()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
+    expect(await fixture.ended()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
   });
 
   it('waits while its channel is paused, and in a copy of the database', async () => {
@@ -62,11 +63,11 @@ describe.each([
     await commit(app, channel, {}, place);
     expect(sent(channel)).toEqual([]);
     await app.operations.resume({ channel: 'mail' }, { actor: 'ada' });
-    await stage.ended();
+    await fixture.ended();
     await until('it is idle', () => isIdle(app));
 
     const move = (by: number) =>
-      stage.database.query(
+      fixture.database.query(
         `UPDATE deliveries.database_identity SET database_oid = (database_oid::bigint + ${by})::oid`,
       );
     await move(1);
@@ -81,20 +82,20 @@ describe.each([
   it('reads less than 100 buffers after 20,000 others were sent during a backup', async () => {
     const channel = mail();
     const app = await startIdle([channel.type]);
-    const backup = stage.keep({
-      client: new Client(stage.database.url),
+    const backup = fixture.keep({
+      client: new Client(fixture.database.url),
       close: (): Promise<void> => backup.client.end(),
     });
     await backup.client.connect();
     await backup.client.query('BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1');
-    await stage.database.query(
+    await fixture.database.query(
       `INSERT INTO deliveries.deliveries (id, event_id, channel, destination, payload, lane, tenant, ordering_key, ordinal, due_at, created_at)
        SELECT gen_random_uuid(), gen_random_uuid(), 'mail', 'test', '{}', coalesce($1::jsonb->>'lane', ''), coalesce($1::jsonb->>'tenant', ''),
               ($1::jsonb->>'orderingKey') || n, CASE WHEN $1::jsonb ? 'orderingKey' THEN 1 END, now(), now()
          FROM generate_series(1, 20000) n`,
       [JSON.stringify(place)],
     );
-    await stage.database.query(
+    await fixture.database.query(
       `UPDATE deliveries.deliveries SET status = 'succeeded', settled_at = now(), attempts = 1`,
     );
     const buffers: number[] = [];
@@ -124,7 +125,10 @@ describe.each([{ lane: 'a' }, { lane: 'a', orderingKey: 'k' }])('a new delivery 
     const [app, second] = [await startIdle([channel.type]), await startIdle([theirs.type])];
     theirs.on('later', () => postponed('1h'));
     await commit(second, theirs, { script: 'later' }, { lane: 'a' });
-    await until('it is held', async () => (await stage.database.query('SELECT FROM deliveries.delivery_lanes')).length);
+    await until(
+      'it is held',
+      async () => (await fixture.database.query('SELECT FROM deliveries.delivery_lanes')).length,
+    );
     await commit(app, channel, {}, place);
     const other = await commit(app, channel, {}, elsewhere);
     expect(sent(channel)).toEqual([other]);
@@ -139,7 +143,7 @@ it('a new delivery never passes an earlier one of its key', async () => {
   const first = await commit(app, channel, { script: 'gated' }, { orderingKey: 'k' });
   await commit(app, channel, {}, { orderingKey: 'k' });
   held.open();
-  await until('it waits for its retry', async () => (await stage.deliveries())[0]!.error);
+  await until('it waits for its retry', async () => (await fixture.deliveries())[0]!.error);
   await commit(app, channel, {}, { orderingKey: 'k' });
   expect(sent(channel)).toEqual([first]);
 });
@@ -162,7 +166,7 @@ it('a tenant gets no more than its share, although its deliveries come one by on
   } finally {
     held.open();
   }
-  expect(await stage.ended()).toHaveLength(12);
+  expect(await fixture.ended()).toHaveLength(12);
 });
 
 it('a handler runs no more often at once than its concurrency', async () => {
@@ -182,7 +186,7 @@ it('a handler runs no more often at once than its concurrency', async () => {
   } finally {
     held.open();
   }
-  expect(await stage.ended()).toHaveLength(6);
+  expect(await fixture.ended()).toHaveLength(6);
 });
 
 it('a scan finds the deliveries of an event that were due earlier than it was told, and those of many events', async () => {
@@ -191,20 +195,20 @@ it('a scan finds the deliveries of an event that were due earlier than it was to
   const draft = { destination: 'test', payload: {} };
   const overdue = { ...draft, notBefore: new Date(0) };
   await app.recorder.transaction((tx) => app.recorder.enqueue(tx, channel.type, [draft, overdue, overdue]));
-  expect(await stage.ended()).toHaveLength(3);
+  expect(await fixture.ended()).toHaveLength(3);
   await app.recorder.transaction(async (tx) => {
     for (let n = 0; n < 51; n += 1) await app.recorder.enqueue(tx, channel.type, draft);
   });
-  expect(await stage.ended()).toHaveLength(54);
+  expect(await fixture.ended()).toHaveLength(54);
 });
 
 describe('a connection of pg', () => {
   async function withClient(work: (client: Client, add: () => Promise<string>) => Promise<void>) {
     const channel = mail();
     const app = await startIdle([channel.type]);
-    const client = new Client(stage.database.url);
+    const client = new Client(fixture.database.url);
     await client.connect();
-    stage.keep({ close: () => client.end() });
+    fixture.keep({ close: () => client.end() });
     const statements = watchStatements();
     const wakeUps = jest.spyOn(app.module.get(WakeUps), 'committed');
     const listeners = () => (client as any).connection.listenerCount('readyForQuery');
@@ -213,7 +217,7 @@ describe('a connection of pg', () => {
       client,
       async () => (await app.recorder.enqueue(client, channel.type, { destination: 'test', payload: {} })).id,
     );
-    await stage.ended();
+    await fixture.ended();
     expect(listeners()).toBe(before);
     expect(statements.all.filter(({ name }) => name.includes('xact_status'))).toEqual([]);
     return { sent: sent(channel), wakeUps: wakeUps.mock.calls.length };
@@ -260,5 +264,5 @@ it('all channels of a process share one poll', async () => {
     polls().some(({ values }) => (values[0] as string[]).length === 5),
   );
   await enqueue(app, channels[3]!, [{}], { lane: 'a' });
-  expect(await stage.ended()).toHaveLength(1);
+  expect(await fixture.ended()).toHaveLength(1);
 });

@@ -11,16 +11,16 @@ export const becomesIdle = (app: DeliveriesApp) =>
 
 /** Applications on one database that only wake-ups make claim. */
 export function useReplicas() {
-  const stage = useApplications();
+  const fixture = useApplications();
   return {
-    stage,
+    fixture,
     startWorker: async (name: string, handlers: Type[], options: TestOptions = {}) => {
-      const app = await stage.start(name, handlers, { ...noPolls, ...options });
+      const app = await fixture.start(name, handlers, { ...noPolls, ...options });
       await until('it listens', () => options.listen === false || app.module.get(WakeUps).state === 'listening');
       await becomesIdle(app);
       return app;
     },
     /** A process that records and notifies, and runs nothing. */
-    startWebServer: (handlers: Type[]) => stage.start('api', handlers, { ...noPolls, workers: 0 }),
+    startWebServer: (handlers: Type[]) => fixture.start('api', handlers, { ...noPolls, workers: 0 }),
   };
 }

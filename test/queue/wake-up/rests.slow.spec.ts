@@ -8,7 +8,7 @@ import { gate, until } from '../../support/until';
 import { becomesIdle, noPolls, useReplicas, workersOf } from './replicas';
 import { watchStatements } from './statements';
 
-const { stage, startWorker } = useReplicas();
+const { fixture, startWorker } = useReplicas();
 const videoAsked = deliveryEvent<{ id: string }>('video_asked');
 const videos = (count: number) => Array.from({ length: count }, (_, n) => videoAsked({ id: String(n) }));
 const crm = handlerOf(orderPaid, { name: 'crm' });
@@ -16,7 +16,7 @@ const video = handlerOf(videoAsked, { name: 'video' });
 
 /** A process that only records. The test sends its notifications, as late as it likes. */
 async function startRecorder(handlers: Type[]) {
-  const { recorder } = await stage.start('api', handlers, { ...noPolls, workers: 0, listen: false });
+  const { recorder } = await fixture.start('api', handlers, { ...noPolls, workers: 0, listen: false });
   return async (events: DeliveryEvent[]) => (await recorder.emit(events)).map(({ eventId }) => eventId);
 }
 
@@ -26,7 +26,7 @@ async function announce(worker: DeliveriesApp, events: string[], path = 'lane') 
   for (const event of events) {
     heard.mockClear();
     const payload = { from: 'api', work: [{ channel: 'handlers', path, count: 1, events: [event] }] };
-    await stage.database.query('SELECT pg_notify($1, $2)', [
+    await fixture.database.query('SELECT pg_notify($1, $2)', [
       notificationChannel('deliveries'),
       JSON.stringify(payload),
     ]);
@@ -38,7 +38,7 @@ async function announce(worker: DeliveriesApp, events: string[], path = 'lane') 
 /** Does what a poll does, until this many deliveries have succeeded. */
 async function scan(worker: DeliveriesApp, succeeded: number) {
   worker.module.get(DeliveryWorkers).wake();
-  await stage.reach(succeeded);
+  await fixture.reach(succeeded);
   await becomesIdle(worker);
 }
 
@@ -46,7 +46,7 @@ async function scan(worker: DeliveriesApp, succeeded: number) {
 async function claimsFor(worker: DeliveriesApp, events: string[], path?: string) {
   const statements = watchStatements();
   await announce(worker, events, path);
-  await until('all have succeeded', async () => (await stage.rows(`status <> 'succeeded'`)).length === 0);
+  await until('all have succeeded', async () => (await fixture.rows(`status <> 'succeeded'`)).length === 0);
   await becomesIdle(worker);
   statements.stop();
   return { byId: statements.claims().length - statements.scans().length, scans: statements.scans().length };
@@ -112,7 +112,7 @@ it('a process whose handler has no room calls the others once, although it has f
     handlerOf(orderPaid, { name: 'crm', concurrency: 2 }, () => (running.push(process), held.passed));
   const first = await startWorker('worker', [limited('first')]);
   const second = await startWorker('worker', [limited('second')]);
-  stage.afterwards(() => held.open());
+  fixture.onCleanup(() => held.open());
   const calls = jest.spyOn(first.module.get(WakeUps), 'overflow');
   const scanAgain = async () => {
     first.module.get(DeliveryWorkers).wake();
@@ -127,7 +127,7 @@ it('a process whose handler has no room calls the others once, although it has f
   expect(calls.mock.calls).toEqual([['handlers', ['lane']]]);
 
   held.open();
-  await stage.reach(8);
+  await fixture.reach(8);
   await Promise.all([first, second].map(becomesIdle));
   held = gate();
   calls.mockClear();

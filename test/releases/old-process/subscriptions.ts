@@ -1,7 +1,8 @@
-import { handlerOf, orderPaid, record } from '../../handlers/support';
+import { handlerOf, orderPaid } from '../../handlers/support';
 import { subscribe, useApplications } from '../../handlers/subscriptions/support';
 import { type Release, withBookings } from '../support/checkout';
 import type { StartOld } from '../support/release-process';
+import { record } from '../../support/fixture';
 
 const crm = handlerOf(
   orderPaid,
@@ -12,12 +13,13 @@ const crm = handlerOf(
 );
 
 export function testSubscriptions(release: Release, start: StartOld): void {
-  const stage = useApplications();
+  const fixture = useApplications();
   const handledBy = async (handler: string) =>
     (
-      await stage.database.query<{ order_id: string }>('SELECT order_id FROM handled WHERE handler = $1 ORDER BY id', [
-        handler,
-      ])
+      await fixture.database.query<{ order_id: string }>(
+        'SELECT order_id FROM handled WHERE handler = $1 ORDER BY id',
+        [handler],
+      )
     )
       .map((row) => row.order_id)
       .join('');
@@ -26,20 +28,20 @@ export function testSubscriptions(release: Release, start: StartOld): void {
     ['without its code', 'own', '1245'],
     ['with its code', 'crm', ''],
   ])('records, sends and drains %s', async (_, handler, own) => {
-    await stage.database.query('CREATE TABLE handled (id serial, handler text, order_id text)');
-    await (await stage.start('worker', [crm], subscribe)).close();
-    const old = await start('orders.hosted', [stage.database.url, handler]);
-    stage.afterwards(old.stop);
+    await fixture.database.query('CREATE TABLE handled (id serial, handler text, order_id text)');
+    await (await fixture.start('worker', [crm], subscribe)).close();
+    const old = await start('orders.hosted', [fixture.database.url, handler]);
+    fixture.onCleanup(old.stop);
     await old.ask(['1', '2']);
-    await record(await stage.start('api'), orderPaid({ orderId: '3' }));
+    await record(await fixture.start('api'), orderPaid({ orderId: '3' }));
     // A release that knows subscriptions runs the subscriber's deliveries if it has the code.
-    await stage.reach(withBookings.includes(release) && handler === 'crm' ? 0 : 3, 'pending');
-    await stage.advance('40d');
+    await fixture.reach(withBookings.includes(release) && handler === 'crm' ? 0 : 3, 'pending');
+    await fixture.advance('40d');
     expect(await old.ask(['4'])).toMatchObject({ complete: true, failed: 0 });
 
-    await stage.start('worker', [crm], subscribe);
+    await fixture.start('worker', [crm], subscribe);
     expect(await old.ask(['5'])).toMatchObject({ complete: true, failed: 0 });
-    await stage.reach(0, 'pending');
+    await fixture.reach(0, 'pending');
     expect([await handledBy('crm'), await handledBy('own')]).toEqual(['12345', own]);
   });
 }

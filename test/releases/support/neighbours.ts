@@ -1,5 +1,6 @@
 import { applyMigrations } from 'nest-deliveries/migrations';
 import { Client } from 'pg';
+import { useCleanup } from '../../support/fixture';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
 /** Inserts `count` events with a delivery each. It works from version 1 on. */
@@ -22,25 +23,22 @@ export type Connection = Client & { readonly pid: number };
 
 /** Databases and connections that are closed after each test. */
 export function useNeighbours() {
-  const cleanUps: (() => unknown)[] = [];
-  afterEach(async () => {
-    for (const cleanUp of cleanUps.splice(0).toReversed()) await cleanUp();
-  });
+  const { onCleanup } = useCleanup();
 
   async function connect(url: string, name = 'shop'): Promise<Connection> {
     const client = new Client({ connectionString: url, application_name: name }).on('error', () => {});
     await client.connect();
-    cleanUps.push(() => client.end());
+    onCleanup(() => client.end());
     return Object.assign(client, (await client.query<{ pid: number }>('SELECT pg_backend_pid() AS pid')).rows[0]!);
   }
 
   /** @param version 0 for no tables */
   async function databaseAt(version: number): Promise<TestDatabase> {
     const database = await createTestDatabase({ empty: true });
-    cleanUps.push(() => database.drop());
+    onCleanup(() => database.drop());
     if (version > 0) await migrateTo(await connect(database.url), version);
     return database;
   }
 
-  return { connect, databaseAt, afterTest: (cleanUp: () => unknown): void => void cleanUps.push(cleanUp) };
+  return { connect, databaseAt, afterTest: onCleanup };
 }

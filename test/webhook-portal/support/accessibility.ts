@@ -4,7 +4,7 @@ import type { NewEndpoint } from 'nest-deliveries/webhooks';
 import type { BrowserContextOptions, Page } from 'playwright-core';
 import { seriousFindings } from '../../admin/browser/support/axe';
 import { gate, until } from '../../support/until';
-import { startTestReceiver, type TestReceiver } from '../../webhooks/support/receiver';
+import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 import type { PortalStage } from './portal-stage';
 import { answering } from './visitor';
 

@@ -5,7 +5,7 @@ import { Webhook } from 'standardwebhooks';
 import type { MailSink } from '../../support/mail-sink';
 import { until } from '../../support/until';
 import type { TestDatabase } from '../../support/test-database';
-import type { Arrival, TestReceiver } from '../../webhooks/support/receiver';
+import type { Arrival, TestReceiver } from '../../support/receiver';
 import type { PortalApp } from './portal-app';
 
 /** A customer with the portal open, and a receiver for the webhooks. */

@@ -2,7 +2,7 @@ import type { BrowserContextOptions } from 'playwright-core';
 import { TestBrowser } from '../../admin/browser/support/browser';
 import { type MailSink, startMailSink } from '../../support/mail-sink';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
-import { startTestReceiver } from '../../webhooks/support/receiver';
+import { startTestReceiver } from '../../support/receiver';
 import { type EmbeddingPage, startEmbeddingPage } from './embedding-page';
 import type { Customer } from './journeys';
 import { type PortalApp, type PortalAppOptions, startPortalApp } from './portal-app';

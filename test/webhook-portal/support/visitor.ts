@@ -7,14 +7,14 @@ import {
 } from 'nest-deliveries/webhook-portal';
 import type { WebhooksOptions } from 'nest-deliveries/webhooks';
 import { listen } from '../../outbound-http/listen';
-import { Stage } from '../../webhooks/support/stage';
+import { SenderApp } from '../../webhooks/support/sender-app';
 
 /** An application with workers and the portal. A failed message waits for an hour. */
 export const startWithPortal = (
   url: string,
   { portal, webhooks }: { portal?: Partial<WebhookPortalOptions>; webhooks?: WebhooksOptions } = {},
-): Promise<Stage> =>
-  Stage.start(url, {
+): Promise<SenderApp> =>
+  SenderApp.start(url, {
     workers: true,
     webhooks: { endpoints: { responses: true }, ...webhooks },
     deliveries: {
@@ -104,13 +104,13 @@ export class Seen {
   }
 }
 
-export async function portalUrl({ app }: Stage, link: PortalLink, path: string): Promise<string> {
+export async function portalUrl({ app }: SenderApp, link: PortalLink, path: string): Promise<string> {
   const { pathname } = new URL(app.get(WebhookPortal).link({ timeZone: 'UTC', ...link }));
   return (await app.getUrl()) + pathname.replace(/endpoints$/, '') + path;
 }
 
-export const open = async (stage: Stage, link: PortalLink, path: string, init?: RequestInit): Promise<Seen> =>
-  Seen.at(await portalUrl(stage, link, path), init);
+export const open = async (sender: SenderApp, link: PortalLink, path: string, init?: RequestInit): Promise<Seen> =>
+  Seen.at(await portalUrl(sender, link, path), init);
 
 /** A receiver that always gives the same answer, with a body. Close its server. */
 export async function answering(status: number, body: string): Promise<{ url: string; server: Server }> {

@@ -42,14 +42,14 @@ it.each([
   ['headers', 'sets Content-Length', ({ body }) => ({ 'Content-Length': body.length }), /"Content-Length"/],
 ])('if %s %s, nothing is sent or lost, and the log says why once', async (part, _, broken, cause) => {
   const format = { ...acme };
-  const stage = await start({ formats: { acme: format } });
-  const { own, id, tenant, receiver } = await stage.customer({ format: 'acme', secret: canarySecret });
+  const sender = await start({ formats: { acme: format } });
+  const { own, id, tenant, receiver } = await sender.customer({ format: 'acme', secret: canarySecret });
   const errors = logged('error');
 
   format[part] = broken;
-  const message = await publishMessage(stage, tenant, { data: canaryData });
-  await publishMessage(stage, tenant, { data: canaryData });
-  await stage.tester.drain();
+  const message = await publishMessage(sender, tenant, { data: canaryData });
+  await publishMessage(sender, tenant, { data: canaryData });
+  await sender.tester.drain();
 
   expect(receiver.arrivals).toEqual([]);
   expect((await withAttempt(own, message)).endpoints).toMatchObject([
@@ -61,20 +61,20 @@ it.each([
   expect(errors[0]).not.toContain('canary');
 
   format[part] = acme[part];
-  await stage.tester.clock.advance('1m');
-  await stage.tester.drain();
+  await sender.tester.clock.advance('1m');
+  await sender.tester.drain();
   expect(receiver.arrivals).toHaveLength(2);
 });
 
 it('the log names a broken format again after a minute', async () => {
-  const stage = await start({ formats: { acme: { filter: () => undefined as never } } });
-  const { publish } = await stage.customer({ format: 'acme' });
+  const sender = await start({ formats: { acme: { filter: () => undefined as never } } });
+  const { publish } = await sender.customer({ format: 'acme' });
   const errors = logged('error');
   const now = Date.now();
   const failAfter = async (ms: number) => {
     const clock = jest.spyOn(Date, 'now').mockReturnValue(now + ms);
     await publish();
-    await stage.tester.drain();
+    await sender.tester.drain();
     clock.mockRestore();
     return errors.length;
   };
@@ -102,12 +102,12 @@ it.each([
 });
 
 it('a test of a broken format ends, and its message has no body', async () => {
-  const stage = await start({ formats: { acme: { body: ({ data }) => data.order.id } } });
-  const { own, id } = await stage.customer({ format: 'acme' });
+  const sender = await start({ formats: { acme: { body: ({ data }) => data.order.id } } });
+  const { own, id } = await sender.customer({ format: 'acme' });
   logged('error');
 
   const { messageId } = await own.sendTest(id);
-  await stage.tester.drain();
+  await sender.tester.drain();
 
   expect(await withAttempt(own, messageId)).toMatchObject({
     body: undefined,
@@ -117,25 +117,25 @@ it('a test of a broken format ends, and its message has no body', async () => {
 });
 
 describe('a format that stays broken', () => {
-  const lineOf = async (stage) => {
-    const situation = await stage.operations.situation();
+  const lineOf = async (sender) => {
+    const situation = await sender.operations.situation();
     return [situation, ...situation.further].map((each) => JSON.stringify(explain(each)));
   };
   const blamesApplication = [expect.stringMatching(/application.*format.*not at fault/s)];
 
   it('never warns or disables the customer, and recover sends what has failed', async () => {
     const format = { ...acme, body: () => '' };
-    const stage = await start({ formats: { acme: format } });
-    const { own, id, receiver, publish, stateOf } = await stage.customer({ format: 'acme' });
+    const sender = await start({ formats: { acme: format } });
+    const { own, id, receiver, publish, stateOf } = await sender.customer({ format: 'acme' });
     logged('error');
 
     const messages = [];
     for (let day = 0; day < 7; day += 1) {
       messages.push(await publish());
-      await stage.tester.drain();
-      await stage.tester.clock.advance('1d');
+      await sender.tester.drain();
+      await sender.tester.clock.advance('1d');
     }
-    await stage.tester.drain();
+    await sender.tester.drain();
 
     expect((await stateOf(messages[0])).state).toBe('failed');
     expect(await own.endpoint(id)).toMatchObject({ status: 'enabled', failingSince: undefined });
@@ -143,7 +143,7 @@ describe('a format that stays broken', () => {
     Object.assign(format, acme);
     await own.recover(id, { spreadOver: 0 });
     await until('all are accepted', async () => {
-      await stage.app.get(DeliveryDrainer).drain({ for: '1m' });
+      await sender.app.get(DeliveryDrainer).drain({ for: '1m' });
       return (await own.recovery(id))?.state === 'done';
     });
     expect(receiver.arrivals).toHaveLength(7);
@@ -155,27 +155,27 @@ describe('a format that stays broken', () => {
     ['some messages', 1, ({ data }) => (data.n % 2 === 0 ? '' : '{}')],
   ])('for %s is blamed on the application, also after the last attempt', async (_, customers, body) => {
     const deliveries = { channels: { webhooks: { retry: ['1m', '10m', '10m', '10m', '1h'] } } };
-    const stage = await start({ formats: { acme: { body } } }, { deliveries });
+    const sender = await start({ formats: { acme: { body } } }, { deliveries });
     logged('error');
     for (let count = 0; count < customers; count += 1) {
-      const { tenant } = await stage.customer({ format: 'acme' });
-      await stage.publish(tenant, 'order.paid', customers > 1 ? 1 : 6);
+      const { tenant } = await sender.customer({ format: 'acme' });
+      await sender.publish(tenant, 'order.paid', customers > 1 ? 1 : 6);
     }
 
-    await stage.tester.drain({ until: '45m' });
-    expect(await lineOf(stage)).toEqual(blamesApplication);
-    await stage.tester.drain({ until: '3h' });
-    expect(await lineOf(stage)).toEqual(blamesApplication);
+    await sender.tester.drain({ until: '45m' });
+    expect(await lineOf(sender)).toEqual(blamesApplication);
+    await sender.tester.drain({ until: '3h' });
+    expect(await lineOf(sender)).toEqual(blamesApplication);
   });
 });
 
 describe('legacyHeaders', () => {
   async function sendWith(legacyHeaders) {
-    const stage = await start({ legacyHeaders });
-    const customer = await stage.customer({ headers: { 'X-Team': 'theirs' } });
+    const sender = await start({ legacyHeaders });
+    const customer = await sender.customer({ headers: { 'X-Team': 'theirs' } });
     const errors = logged('error');
     const message = await customer.publish();
-    await stage.tester.drain();
+    await sender.tester.drain();
     return { ...customer, errors, message };
   }
 

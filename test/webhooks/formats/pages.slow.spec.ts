@@ -23,17 +23,17 @@ const start = (format = acme, more = {}) =>
     },
   );
 
-const operationOf = (stage) => stage.webhooks.openApi().webhooks['order.paid'].post;
+const operationOf = (sender) => sender.webhooks.openApi().webhooks['order.paid'].post;
 
 describe('the catalogue, OpenAPI and the page of events', () => {
   it('show the body and the names of the headers of the default format, without a schema', async () => {
-    const stage = await start({ ...acme, headers: ({ secret }) => ({ 'X-Secret': secret, 'User-Agent': 'Acme' }) });
+    const sender = await start({ ...acme, headers: ({ secret }) => ({ 'X-Secret': secret, 'User-Agent': 'Acme' }) });
 
     const example = { event: 'order.paid', payload: { n: 1 } };
-    expect(stage.webhooks.catalog).toMatchObject([{ example: { n: 1 }, exampleBody: JSON.stringify(example) }]);
-    expect(operationOf(stage).requestBody.content).toEqual({ 'application/json': { example } });
-    expect(operationOf(stage).parameters).toEqual([{ name: 'X-Secret', in: 'header', schema: { type: 'string' } }]);
-    const { text } = await open(stage, { tenant: 'a' }, 'events');
+    expect(sender.webhooks.catalog).toMatchObject([{ example: { n: 1 }, exampleBody: JSON.stringify(example) }]);
+    expect(operationOf(sender).requestBody.content).toEqual({ 'application/json': { example } });
+    expect(operationOf(sender).parameters).toEqual([{ name: 'X-Secret', in: 'header', schema: { type: 'string' } }]);
+    const { text } = await open(sender, { tenant: 'a' }, 'events');
     expect(text).toContain('{ "event": "order.paid", "payload": { "n": 1 } }');
     expect(text).toContain('Content-Type: application/json X-Secret: …');
     expect(text).not.toMatch(/timestamp|OrderSchema|example-secret/);
@@ -41,12 +41,12 @@ describe('the catalogue, OpenAPI and the page of events', () => {
 
   it('show a body that is no JSON with its content type', async () => {
     const headers = () => ({ 'content-type': 'application/x-www-form-urlencoded' });
-    const stage = await start({ body: ({ data }) => `n=${data.n}&<b>`, headers });
+    const sender = await start({ body: ({ data }) => `n=${data.n}&<b>`, headers });
 
-    expect(operationOf(stage).requestBody.content).toEqual({
+    expect(operationOf(sender).requestBody.content).toEqual({
       'application/x-www-form-urlencoded': { example: 'n=1&<b>' },
     });
-    expect((await open(stage, { tenant: 'a' }, 'events')).html).toContain('n=1&amp;&lt;b&gt;');
+    expect((await open(sender, { tenant: 'a' }, 'events')).html).toContain('n=1&amp;&lt;b&gt;');
   });
 
   it('keep the envelope and its schema, or the standard headers, if the format has none of its own', async () => {
@@ -65,11 +65,11 @@ describe('the catalogue, OpenAPI and the page of events', () => {
 
   it('only leave out the example if the format throws for it', async () => {
     const errors = logged('error');
-    const stage = await start({ ...acme, body: ({ endpoint }) => endpoint.metadata.template!.trim() });
+    const sender = await start({ ...acme, body: ({ endpoint }) => endpoint.metadata.template!.trim() });
 
-    expect(operationOf(stage)).toMatchObject({ summary: 'Paid', parameters: [{ name: 'X-Acme-Signature' }] });
-    expect(operationOf(stage).requestBody.content).toEqual({ 'application/json': {} });
-    const { text } = await open(stage, { tenant: 'a' }, 'events');
+    expect(operationOf(sender)).toMatchObject({ summary: 'Paid', parameters: [{ name: 'X-Acme-Signature' }] });
+    expect(operationOf(sender).requestBody.content).toEqual({ 'application/json': {} });
+    const { text } = await open(sender, { tenant: 'a' }, 'events');
     expect(text).toContain('Paid');
     expect(text).not.toContain('Example');
     expect(errors).toEqual([]);
@@ -78,10 +78,10 @@ describe('the catalogue, OpenAPI and the page of events', () => {
 
 describe('the portal', () => {
   it('creates an endpoint in the default format, with the secret as it was typed and no standard samples', async () => {
-    const stage = await start();
-    const receiver = await stage.receiver();
+    const sender = await start();
+    const receiver = await sender.receiver();
     const secret = 'sixteen or more characters ';
-    const form = await open(stage, { tenant: 'a' }, 'endpoints/new');
+    const form = await open(sender, { tenant: 'a' }, 'endpoints/new');
     expect(form.text).toContain('any text of at least 16 characters');
 
     const refused = await form.press('Add endpoint', { url: receiver.url, which: 'all', secret: 'short' });
@@ -100,10 +100,10 @@ describe('the portal', () => {
   });
 
   it('says that the old secret signs until the overlap ends, and offers to switch', async () => {
-    const stage = await start();
-    const { own, id, tenant } = await stage.customer();
+    const sender = await start();
+    const { own, id, tenant } = await sender.customer();
 
-    const rotated = await (await open(stage, { tenant }, `endpoints/${id}/rotate`)).press('Rotate secret');
+    const rotated = await (await open(sender, { tenant }, `endpoints/${id}/rotate`)).press('Rotate secret');
 
     expect(rotated.text).toMatch(/The old secret signs until .+\. Accept both, or switch now\./);
     expect((await rotated.follow('Continue')).text).toContain('The old secret signs until');
@@ -112,14 +112,14 @@ describe('the portal', () => {
   });
 
   it('shows the body of one endpoint, and links to those of the others', async () => {
-    const stage = await start();
-    const { own, tenant, receiver } = await stage.customer({ description: 'Old' });
+    const sender = await start();
+    const { own, tenant, receiver } = await sender.customer({ description: 'Old' });
     const { endpoint } = await own.create({ url: receiver.url, description: 'New', format: null });
-    const message = await publishMessage(stage, tenant, { data: { n: 7 } });
+    const message = await publishMessage(sender, tenant, { data: { n: 7 } });
 
-    const first = await open(stage, { tenant }, `messages/${message}`);
+    const first = await open(sender, { tenant }, `messages/${message}`);
     expect(first.html).toContain(`messages/${message}?endpoint=${endpoint.id}`);
-    const second = await open(stage, { tenant }, `messages/${message}?endpoint=${endpoint.id}`);
+    const second = await open(sender, { tenant }, `messages/${message}?endpoint=${endpoint.id}`);
     await own.remove(endpoint.id);
 
     expect(first.text).toMatch(/As it is sent to Old\. Show it for New\..*"payload"/);
@@ -128,11 +128,11 @@ describe('the portal', () => {
   });
 
   it('tells the customer that a test of a broken format is not their fault', async () => {
-    const stage = await start({ body: () => '' });
-    const { id, tenant } = await stage.customer();
+    const sender = await start({ body: () => '' });
+    const { id, tenant } = await sender.customer();
     logged('error');
 
-    const tested = await (await open(stage, { tenant }, `endpoints/${id}`)).press('Send test');
+    const tested = await (await open(sender, { tenant }, `endpoints/${id}`)).press('Send test');
 
     const page = await until('the page has the result', async () => {
       const again = await tested.reload();
@@ -143,45 +143,43 @@ describe('the portal', () => {
   });
 
   it('does not say that a resent message is on its way if the format filters it', async () => {
-    const stage = await start();
-    const { tenant } = await stage.customer({ metadata: { shop: 'a' } });
-    const message = await publishMessage(stage, tenant, { data: { shop: 'b' } });
-    await stage.tester.settled();
+    const sender = await start();
+    const { tenant } = await sender.customer({ metadata: { shop: 'a' } });
+    const message = await publishMessage(sender, tenant, { data: { shop: 'b' } });
+    await sender.tester.settled();
 
-    const resent = await (await open(stage, { tenant }, `messages/${message}`)).press('Resend');
-    await stage.tester.settled();
+    const resent = await (await open(sender, { tenant }, `messages/${message}`)).press('Resend');
+    await sender.tester.settled();
 
     expect((await resent.reload()).text).not.toContain('on its way');
   });
 
   it('names the days of disableAfter', async () => {
-    const stage = await start(acme, { disableAfter: '30d' });
-    const { id, tenant } = await stage.customer();
-    await formats
-      .database()
-      .query(
-        "UPDATE deliveries.webhook_endpoints SET status = 'disabled', disabled_reason = 'failing', disabled_at = now()",
-      );
+    const sender = await start(acme, { disableAfter: '30d' });
+    const { id, tenant } = await sender.customer();
+    await formats.database.query(
+      "UPDATE deliveries.webhook_endpoints SET status = 'disabled', disabled_reason = 'failing', disabled_at = now()",
+    );
 
-    expect((await open(stage, { tenant }, `endpoints/${id}`)).text).toContain('Every attempt failed for 30 days');
+    expect((await open(sender, { tenant }, `endpoints/${id}`)).text).toContain('Every attempt failed for 30 days');
   });
 });
 
 it('the JSON API uses the default format, takes a secret at a rotation, and shows the body of an endpoint', async () => {
-  const stage = await start();
-  const { url } = await stage.receiver();
+  const sender = await start();
+  const { url } = await sender.receiver();
   const call = async (path: string, body?: object) => {
     const init = body && {
       method: 'POST',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify(body),
     };
-    return (await fetch(`${await stage.app.getUrl()}/api/webhooks/${path}`, init)).json();
+    return (await fetch(`${await sender.app.getUrl()}/api/webhooks/${path}`, init)).json();
   };
 
   const { endpoint } = await call('endpoints', { url });
-  const { endpoint: standard } = await stage.webhooks.of('a').create({ url, format: null });
-  const message = await publishMessage(stage, 'a', { data: 1 });
+  const { endpoint: standard } = await sender.webhooks.of('a').create({ url, format: null });
+  const message = await publishMessage(sender, 'a', { data: 1 });
 
   expect(endpoint).toMatchObject({ format: 'acme', schemes: [] });
   expect(await call('endpoints', { url, format: null })).toMatchObject({ statusCode: 400 });
@@ -193,25 +191,25 @@ it('the JSON API uses the default format, takes a secret at a rotation, and show
 });
 
 it('operators see the body that was sent', async () => {
-  const stage = await start();
-  const { tenant } = await stage.customer();
-  await publishMessage(stage, tenant, { data: 1 });
-  const { deliveries } = await stage.operations.list({ channel: 'webhooks' });
+  const sender = await start();
+  const { tenant } = await sender.customer();
+  await publishMessage(sender, tenant, { data: 1 });
+  const { deliveries } = await sender.operations.list({ channel: 'webhooks' });
 
-  const { body } = await stage.operations.show(deliveries[0]!.id);
+  const { body } = await sender.operations.show(deliveries[0]!.id);
 
   expect(body).toEqual({ text: '{"event":"order.paid","payload":1}', encoding: 'utf8' });
 });
 
 it('the list of receivers does not call an endpoint failing if its format fails', async () => {
-  const stage = await start({ body: () => '' });
-  const { publish } = await stage.customer();
+  const sender = await start({ body: () => '' });
+  const { publish } = await sender.customer();
   logged('error');
 
   await publish();
 
   const page = await until('the list has the endpoint', async () => {
-    const html = await (await fetch(`${await stage.app.getUrl()}/admin/deliveries/receivers`)).text();
+    const html = await (await fetch(`${await sender.app.getUrl()}/admin/deliveries/receivers`)).text();
     return /format_failed|your format fails/.test(html) && html;
   });
   expect(page).toContain('your format fails since');

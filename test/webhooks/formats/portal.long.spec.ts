@@ -15,22 +15,22 @@ describeInBrowser('the portal of an imported endpoint', () => {
   ] as const)('shows a message, a test, the events and a rotation on a %s', async (device, options) => {
     mkdirSync(folder, { recursive: true });
     const [database, browser] = [await createTestDatabase(), await TestBrowser.launch()];
-    const stage = await startWithPortal(database.url, {
+    const sender = await startWithPortal(database.url, {
       webhooks: { endpoints: { formats: { acme }, defaultFormat: 'acme' } },
     });
     try {
-      const { own, id, tenant, receiver } = await stage.customer({
+      const { own, id, tenant, receiver } = await sender.customer({
         description: 'Accounting',
         secret: 'imported text',
       });
       await own.create({ url: receiver.url, description: 'Warehouse', format: null });
-      const message = await publishMessage(stage, tenant, {
+      const message = await publishMessage(sender, tenant, {
         data: { orderId: 'ord_1', total: 4_200 },
         subject: 'ord_1',
       });
-      await stage.tester.settled();
+      await sender.tester.settled();
       const page = await browser.page(await browser.context({ reducedMotion: 'reduce', ...options }));
-      const open = async (path: string) => page.goto(await portalUrl(stage, { tenant }, path));
+      const open = async (path: string) => page.goto(await portalUrl(sender, { tenant }, path));
       const findings: string[] = [];
       async function look(name: string, text: string) {
         await page.getByText(text).first().waitFor();
@@ -58,7 +58,7 @@ describeInBrowser('the portal of an imported endpoint', () => {
       expect(findings).toEqual([]);
     } finally {
       await browser.close();
-      await stage.close();
+      await sender.close();
       await database.drop();
     }
   });

@@ -8,13 +8,13 @@ const { start } = useFormats();
 
 describe('the body', () => {
   it('is the one of the format in a send, a test and the log of messages', async () => {
-    const stage = await start({ formats: { acme } });
-    const { own, id, tenant, receiver } = await stage.customer({ format: 'acme' });
+    const sender = await start({ formats: { acme } });
+    const { own, id, tenant, receiver } = await sender.customer({ format: 'acme' });
 
-    const message = await publishMessage(stage, tenant, { data: { total: 42, note: 'Grüße 🎁' } });
-    await stage.tester.drain();
+    const message = await publishMessage(sender, tenant, { data: { total: 42, note: 'Grüße 🎁' } });
+    await sender.tester.drain();
     const test = await own.sendTest(id, 'order.refunded');
-    await stage.tester.drain();
+    await sender.tester.drain();
 
     const sent = [
       '{"event":"order.paid","payload":{"total":42,"note":"Grüße 🎁"}}',
@@ -25,11 +25,11 @@ describe('the body', () => {
   });
 
   it('is signed by Standard Webhooks if the format has no headers', async () => {
-    const stage = await start({ formats: { plain: { body: acme.body } } });
-    const { own, id, secret, receiver, publish } = await stage.customer({ format: 'plain' });
+    const sender = await start({ formats: { plain: { body: acme.body } } });
+    const { own, id, secret, receiver, publish } = await sender.customer({ format: 'plain' });
 
     await publish();
-    await stage.tester.drain();
+    await sender.tester.drain();
 
     const { body, headers } = receiver.arrivals[0]!;
     expect(new Webhook(secret).verify(body.toString(), headers)).toEqual({ event: 'order.paid', payload: { n: 0 } });
@@ -37,11 +37,11 @@ describe('the body', () => {
   });
 
   it('is the usual envelope if the format has no body', async () => {
-    const stage = await start({ formats: { signed: { headers: acme.headers } } });
-    const { receiver, publish } = await stage.customer({ format: 'signed' });
+    const sender = await start({ formats: { signed: { headers: acme.headers } } });
+    const { receiver, publish } = await sender.customer({ format: 'signed' });
 
     await publish();
-    await stage.tester.drain();
+    await sender.tester.drain();
 
     expect(JSON.parse(bodiesAt(receiver)[0]!)).toEqual({
       type: 'order.paid',
@@ -55,12 +55,12 @@ describe('the body', () => {
     ['the usual envelope', () => JSON.stringify({ type: 'order.paid', timestamp: new Date(), data: { shop: 'a' } })],
   ])('is sent unchanged if it was published as bytes of %s, and data is its parsed JSON', async (_, make) => {
     const headers = jest.fn(() => ({}));
-    const stage = await start({ formats: { acme: { body: acme.body, headers } } });
-    const { own, tenant, receiver } = await stage.customer({ format: 'acme' });
+    const sender = await start({ formats: { acme: { body: acme.body, headers } } });
+    const { own, tenant, receiver } = await sender.customer({ format: 'acme' });
     const body = make();
 
-    const id = await publishMessage(stage, tenant, { body: Buffer.from(body) });
-    await stage.tester.drain();
+    const id = await publishMessage(sender, tenant, { body: Buffer.from(body) });
+    await sender.tester.drain();
 
     expect(bodiesAt(receiver)).toEqual([body]);
     expect(headers).toHaveBeenLastCalledWith(expect.objectContaining({ id, body, data: JSON.parse(body) }));
@@ -68,28 +68,28 @@ describe('the body', () => {
   });
 
   it('is formatted if it is too large for the batch that reads endpoints', async () => {
-    const stage = await start({ formats: { acme } });
-    const { tenant, receiver } = await stage.customer({ format: 'acme', metadata: { shop: 'a' } });
+    const sender = await start({ formats: { acme } });
+    const { tenant, receiver } = await sender.customer({ format: 'acme', metadata: { shop: 'a' } });
     const text = 'x'.repeat(100_000);
 
-    await publishMessage(stage, tenant, { data: { shop: 'b', text } });
-    await publishMessage(stage, tenant, { data: { shop: 'a', text } });
-    await stage.tester.drain();
+    await publishMessage(sender, tenant, { data: { shop: 'b', text } });
+    await publishMessage(sender, tenant, { data: { shop: 'a', text } });
+    await sender.tester.drain();
 
     expect(bodiesAt(receiver)).toEqual([JSON.stringify({ event: 'order.paid', payload: { shop: 'a', text } })]);
   });
 
   it('stays the same in a retry, and follows a changed URL or metadata', async () => {
-    const stage = await start({ formats: { echo: { body: (message) => JSON.stringify(message) } } });
-    const { own, id, tenant, receiver, publish } = await stage.customer({ format: 'echo', metadata: { v: '1' } });
+    const sender = await start({ formats: { echo: { body: (message) => JSON.stringify(message) } } });
+    const { own, id, tenant, receiver, publish } = await sender.customer({ format: 'echo', metadata: { v: '1' } });
     receiver.answer(() => 500);
 
     const message = await publish();
-    await stage.tester.drain();
-    await stage.tester.clock.advance('1m');
-    await stage.tester.drain();
+    await sender.tester.drain();
+    await sender.tester.clock.advance('1m');
+    await sender.tester.drain();
     await own.update(id, { url: `${receiver.url}/2`, metadata: { v: '2' } });
-    await stage.tester.drain();
+    await sender.tester.drain();
 
     const [first, retry, changed] = bodiesAt(receiver);
     expect(JSON.parse(first!)).toEqual({
@@ -106,15 +106,15 @@ describe('the body', () => {
   });
 
   it('is that of the given endpoint in `message`, and by default that of the first', async () => {
-    const stage = await start({ formats: { acme } });
-    const { own, id, receiver, publish } = await stage.customer({ format: 'acme' });
+    const sender = await start({ formats: { acme } });
+    const { own, id, receiver, publish } = await sender.customer({ format: 'acme' });
     const { endpoint: standard } = await own.create({ url: receiver.url });
     const message = await publish();
 
     expect((await own.message(message)).body).toMatch(/^\{"event":/);
     expect((await own.message(message, { endpoint: id })).body).toMatch(/^\{"event":/);
     expect((await own.message(message, { endpoint: standard.id })).body).toMatch(/^\{"type":/);
-    const { id: foreign } = await stage.customer({ format: 'acme' });
+    const { id: foreign } = await sender.customer({ format: 'acme' });
     await expect(own.message(message, { endpoint: foreign })).rejects.toMatchObject({ code: 'WEBHOOK_NOT_FOUND' });
   });
 
@@ -142,22 +142,22 @@ it('each function gets its own copy of the message, and a method gets its object
       return JSON.stringify([this.prefix, data, endpoint.metadata, createdAt.getTime() > 0]);
     }
   }
-  const stage = await start({ formats: { meddling: new Meddling() } });
-  const { receiver, publish } = await stage.customer({ format: 'meddling', metadata: { v: '1' } });
+  const sender = await start({ formats: { meddling: new Meddling() } });
+  const { receiver, publish } = await sender.customer({ format: 'meddling', metadata: { v: '1' } });
 
   await publish();
-  await stage.tester.drain();
+  await sender.tester.drain();
 
   expect(bodiesAt(receiver)).toEqual(['["v1",{"n":0},{"v":"1"},true]']);
 });
 
 describe('the headers', () => {
   it('replace our signatures and legacyHeaders', async () => {
-    const stage = await start({ formats: { acme }, legacyHeaders: () => ({ 'X-Legacy': '1' }) });
-    const { own, id, receiver, publish } = await stage.customer({ format: 'acme' });
+    const sender = await start({ formats: { acme }, legacyHeaders: () => ({ 'X-Legacy': '1' }) });
+    const { own, id, receiver, publish } = await sender.customer({ format: 'acme' });
 
     await publish();
-    await stage.tester.drain();
+    await sender.tester.drain();
 
     const names = Object.keys(receiver.arrivals[0]!.headers).filter((name) => /^(x|webhook)-/.test(name));
     expect(names).toEqual(['x-acme-signature']);
@@ -173,16 +173,16 @@ describe('the headers', () => {
       'X-Attempt': attempt,
       'X-Test': test ? 'yes' : undefined,
     });
-    const stage = await start({ formats: { own: { headers } } });
-    const customer = await stage.customer({ format: 'own', headers: { 'X-Api-Key': 'theirs', 'X-Team': 'a' } });
+    const sender = await start({ formats: { own: { headers } } });
+    const customer = await sender.customer({ format: 'own', headers: { 'X-Api-Key': 'theirs', 'X-Team': 'a' } });
     customer.receiver.answer(() => 500);
 
     await customer.publish();
-    await stage.tester.drain();
-    await stage.tester.clock.advance('1m');
-    await stage.tester.drain();
+    await sender.tester.drain();
+    await sender.tester.clock.advance('1m');
+    await sender.tester.drain();
     await customer.own.sendTest(customer.id);
-    await stage.tester.drain();
+    await sender.tester.drain();
 
     const [first, retry, test] = customer.receiver.arrivals.map((arrival) => arrival.headers);
     expect(first).toMatchObject({
@@ -196,12 +196,12 @@ describe('the headers', () => {
   });
 
   it('have no values in the details of a failed attempt', async () => {
-    const stage = await start({ formats: { token: { headers: ({ secret }) => ({ 'X-Secret': secret }) } } });
-    const { own, receiver, publish } = await stage.customer({ format: 'token', secret: 'the-customers-secret' });
+    const sender = await start({ formats: { token: { headers: ({ secret }) => ({ 'X-Secret': secret }) } } });
+    const { own, receiver, publish } = await sender.customer({ format: 'token', secret: 'the-customers-secret' });
     receiver.answer(() => 500);
 
     const id = await publish();
-    await stage.tester.drain();
+    await sender.tester.drain();
 
     const message = await withAttempt(own, id);
     expect(message.endpoints[0]!.attempts[0]!.requestHeaders).toContainEqual({ name: 'X-Secret', value: undefined });
@@ -210,12 +210,12 @@ describe('the headers', () => {
 
   it('come beside our signature if the format had none when the endpoint was created', async () => {
     const growing = { body: acme.body };
-    const stage = await start({ formats: { growing } });
-    const { secret, receiver, publish } = await stage.customer({ format: 'growing' });
+    const sender = await start({ formats: { growing } });
+    const { secret, receiver, publish } = await sender.customer({ format: 'growing' });
 
     Object.assign(growing, { headers: acme.headers });
     await publish();
-    await stage.tester.drain();
+    await sender.tester.drain();
 
     const { body, headers } = receiver.arrivals[0]!;
     expect(headers['x-acme-signature']).toBe(hmac(secret, body));
@@ -225,13 +225,13 @@ describe('the headers', () => {
 
 describe('a secret of a format with headers', () => {
   it('signs as the text that was imported or shown', async () => {
-    const stage = await start({ formats: { acme } });
+    const sender = await start({ formats: { acme } });
     const imported = [`whsec_${randomBytes(32).toString('hex')}`, randomUUID(), ' pass wörd\n', '', 'x'.repeat(1_024)];
 
     for (const given of [...imported, undefined]) {
-      const { secret, receiver, publish } = await stage.customer({ format: 'acme', secret: given });
+      const { secret, receiver, publish } = await sender.customer({ format: 'acme', secret: given });
       await publish();
-      await stage.tester.drain();
+      await sender.tester.drain();
 
       const { body, headers } = receiver.arrivals[0]!;
       expect(secret).toBe(given ?? /^whsec_.{44}$/.exec(secret)?.[0]);
@@ -240,11 +240,11 @@ describe('a secret of a format with headers', () => {
   });
 
   it('keeps signing until its overlap ends or is revoked', async () => {
-    const stage = await start({ formats: { acme } });
-    const { own, id, receiver, publish } = await stage.customer({ format: 'acme', secret: 'first' });
+    const sender = await start({ formats: { acme } });
+    const { own, id, receiver, publish } = await sender.customer({ format: 'acme', secret: 'first' });
     const signer = async (...secrets: string[]) => {
       await publish();
-      await stage.tester.drain();
+      await sender.tester.drain();
       const { body, headers } = receiver.arrivals.at(-1)!;
       return secrets.find((secret) => headers['x-acme-signature'] === hmac(secret, body));
     };
@@ -258,9 +258,9 @@ describe('a secret of a format with headers', () => {
   });
 
   it('is refused if it is no text, too long, or too short for a customer', async () => {
-    const stage = await start({ formats: { acme }, defaultFormat: 'acme' });
-    const { url } = await stage.receiver();
-    const [own, limited] = [stage.webhooks.of('a'), stage.webhooks.of('a', { limited: true })];
+    const sender = await start({ formats: { acme }, defaultFormat: 'acme' });
+    const { url } = await sender.receiver();
+    const [own, limited] = [sender.webhooks.of('a'), sender.webhooks.of('a', { limited: true })];
     const refusal = { name: 'WebhookInputError', field: 'secret' };
 
     for (const secret of ['x'.repeat(1_025), null, 42, Buffer.from('x'), 'half \ud83c']) {
@@ -275,8 +275,8 @@ describe('a secret of a format with headers', () => {
 
 describe('a secret without a format', () => {
   it('can be chosen at a rotation, and a repeat with another secret is another rotation', async () => {
-    const stage = await start({});
-    const { own, id, receiver, publish } = await stage.customer();
+    const sender = await start({});
+    const { own, id, receiver, publish } = await sender.customer();
     const [one, two] = [1, 2].map(() => `whsec_${randomBytes(32).toString('base64')}`);
 
     await own.rotateSecret(id, { secret: one, idempotencyKey: 'k' });
@@ -285,28 +285,28 @@ describe('a secret without a format', () => {
     expect((await own.endpoint(id)).secretId).toBe(secretId);
     expect(await own.rotateSecret(id, { secret: two, idempotencyKey: 'k' })).toEqual({ secret: two });
     await publish();
-    await stage.tester.drain();
+    await sender.tester.drain();
 
     const { body, headers } = receiver.arrivals[0]!;
     expect(() => new Webhook(two!).verify(body.toString(), headers)).not.toThrow();
   });
 
   it('is refused in another form, with a pointer to formats that customers do not get', async () => {
-    const stage = await start({});
-    const given = { url: (await stage.receiver()).url, secret: randomUUID() };
+    const sender = await start({});
+    const given = { url: (await sender.receiver()).url, secret: randomUUID() };
 
-    await expect(stage.webhooks.of('a').create(given)).rejects.toThrow(/whsec_.*endpoints\.formats/);
-    await expect(stage.webhooks.of('a', { limited: true }).create(given)).rejects.toThrow(/75 bytes\. Nothing/);
+    await expect(sender.webhooks.of('a').create(given)).rejects.toThrow(/whsec_.*endpoints\.formats/);
+    await expect(sender.webhooks.of('a', { limited: true }).create(given)).rejects.toThrow(/75 bytes\. Nothing/);
   });
 
   it('gets one warning if it looks like hexadecimal text, which would sign with other bytes', async () => {
-    const stage = await start({});
+    const sender = await start({});
     const warnings = logged('warn');
 
-    await stage.customer({ secret: `whsec_${randomBytes(32).toString('base64')}` });
+    await sender.customer({ secret: `whsec_${randomBytes(32).toString('base64')}` });
     expect(warnings).toEqual([]);
-    await stage.customer({ secret: `whsec_${'ab12'.repeat(16)}` });
-    await stage.customer({ secret: `whsec_${'cd34'.repeat(16)}` });
+    await sender.customer({ secret: `whsec_${'ab12'.repeat(16)}` });
+    await sender.customer({ secret: `whsec_${'cd34'.repeat(16)}` });
 
     expect(warnings).toEqual([expect.stringMatching(/hexadecimal.*endpoints\.formats/s)]);
     expect(warnings[0]).not.toContain('ab12');
@@ -315,9 +315,9 @@ describe('a secret without a format', () => {
 
 describe('the format of an endpoint', () => {
   it('is defaultFormat unless the call names another one, or null', async () => {
-    const stage = await start({ formats: { acme, other: {} }, defaultFormat: 'acme' });
+    const sender = await start({ formats: { acme, other: {} }, defaultFormat: 'acme' });
     const formatOf = async (given) => {
-      const { own, id } = await stage.customer(given);
+      const { own, id } = await sender.customer(given);
       return (await own.endpoint(id)).format;
     };
 
@@ -327,14 +327,16 @@ describe('the format of an endpoint', () => {
   });
 
   it('is refused if it is unknown, or has headers beside schemes', async () => {
-    const stage = await start({ formats: { acme } });
+    const sender = await start({ formats: { acme } });
 
-    await expect(stage.customer({ format: 'acne' })).rejects.toMatchObject({
+    await expect(sender.customer({ format: 'acne' })).rejects.toMatchObject({
       field: 'format',
       message: expect.stringContaining('did you mean "acme"'),
     });
-    await expect(stage.customer({ format: 'constructor' })).rejects.toMatchObject({ field: 'format' });
-    await expect(stage.customer({ format: 'acme', schemes: ['standard'] })).rejects.toMatchObject({ field: 'schemes' });
+    await expect(sender.customer({ format: 'constructor' })).rejects.toMatchObject({ field: 'format' });
+    await expect(sender.customer({ format: 'acme', schemes: ['standard'] })).rejects.toMatchObject({
+      field: 'schemes',
+    });
   });
 
   it.each([
@@ -354,8 +356,8 @@ describe('the format of an endpoint', () => {
     ['format', null, /another endpoint/],
     ['schemes', ['ed25519'], /another endpoint/],
   ])('stays when update is given %s, with one warning', async (name, value, advice) => {
-    const stage = await start({ formats: { acme } });
-    const { own, id } = await stage.customer({ format: 'acme' });
+    const sender = await start({ formats: { acme } });
+    const { own, id } = await sender.customer({ format: 'acme' });
     const before = await own.update(id, {});
     const warnings = logged('warn');
 
@@ -375,20 +377,20 @@ it.each([
   ['order.Partly Refunded', /"order\.Partly Refunded" is not; the nearest is "order\.refunded"/],
   [undefined, /undefined is not/],
 ])('publish names the unknown type %s', async (type, message) => {
-  const stage = await start({});
+  const sender = await start({});
 
-  const published = stage.app
+  const published = sender.app
     .get(DataSource)
-    .transaction((tx) => stage.webhooks.publish(tx, { tenant: 'a', type: type!, data: {} }));
+    .transaction((tx) => sender.webhooks.publish(tx, { tenant: 'a', type: type!, data: {} }));
 
   await expect(published).rejects.toThrow(message);
 });
 
 it('create warns once that it ignores a field that would switch the endpoint off', async () => {
-  const stage = await start({});
+  const sender = await start({});
   const warnings = logged('warn');
 
-  for (let count = 0; count < 2; count += 1) await stage.customer({ disabled: true } as never);
+  for (let count = 0; count < 2; count += 1) await sender.customer({ disabled: true } as never);
 
   expect(warnings).toEqual([expect.stringMatching(/ignores disabled.*disable\(id\)/)]);
 });

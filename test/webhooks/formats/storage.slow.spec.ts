@@ -9,15 +9,15 @@ const endpoints = { formats: { acme }, defaultFormat: 'acme' };
 const secret = 'the secret of a customer';
 
 it('the table shows neither the secret nor the URL, and a changed version of the seal sends nothing', async () => {
-  const stage = await start(endpoints);
-  const { id, receiver, publish } = await stage.customer({ secret });
-  const rows = await database().query('SELECT * FROM deliveries.webhook_endpoints');
+  const sender = await start(endpoints);
+  const { id, receiver, publish } = await sender.customer({ secret });
+  const rows = await database.query('SELECT * FROM deliveries.webhook_endpoints');
   expect(foundIn(JSON.stringify(rows), { secret, url: receiver.url })).toEqual([]);
 
-  await database().query(`UPDATE deliveries.webhook_endpoints SET sealed = sealed || '{"v": 1}' WHERE id = $1`, [id]);
+  await database.query(`UPDATE deliveries.webhook_endpoints SET sealed = sealed || '{"v": 1}' WHERE id = $1`, [id]);
   await publish();
 
-  expect(await stage.tester.drain()).toMatchObject([{ outcome: 'retried', error: 'seal_broken' }]);
+  expect(await sender.tester.drain()).toMatchObject([{ outcome: 'retried', error: 'seal_broken' }]);
 });
 
 it('reseal moves an endpoint to the new storage key with its format, so that the old key can go', async () => {
@@ -28,7 +28,7 @@ it('reseal moves an endpoint to the new storage key with its format, so that the
   const rotating = await start(endpoints, { webhooks: { keyring: new WebhookKeyring(newKey, oldKey) } });
   expect(await rotating.app.get(WebhookStorage).reseal()).not.toContainEqual(expect.objectContaining({ endpoints: 1 }));
   // Without the remembered keys, the start must recognize the new key by the endpoint.
-  await database().query('DELETE FROM deliveries.webhook_storage_keys');
+  await database.query('DELETE FROM deliveries.webhook_storage_keys');
   const after = await start(endpoints, { webhooks: { keyring: new WebhookKeyring(newKey) } });
   await after.publish(tenant, 'order.paid', 1);
   await after.tester.drain();
@@ -38,24 +38,24 @@ it('reseal moves an endpoint to the new storage key with its format, so that the
 });
 
 it('forget deletes the endpoint with its sent and filtered messages', async () => {
-  const stage = await start(endpoints);
-  const { own, tenant, receiver, publish } = await stage.customer({ secret });
+  const sender = await start(endpoints);
+  const { own, tenant, receiver, publish } = await sender.customer({ secret });
   await own.create({ url: receiver.url, metadata: { shop: 'other' } });
   await publish();
-  expect(await stage.tester.drain()).toHaveLength(2);
+  expect(await sender.tester.drain()).toHaveLength(2);
 
-  await stage.webhooks.forget(tenant);
+  await sender.webhooks.forget(tenant);
 
   for (const table of ['webhook_endpoints', 'webhook_messages', 'deliveries']) {
-    expect(await database().query(`SELECT * FROM deliveries.${table} WHERE tenant = $1`, [tenant])).toEqual([]);
+    expect(await database.query(`SELECT * FROM deliveries.${table} WHERE tenant = $1`, [tenant])).toEqual([]);
   }
 });
 
 it('the API of 0.1.0 still registers endpoints with Standard Webhooks', async () => {
-  const stage = await start(endpoints);
-  const { url } = await stage.receiver();
+  const sender = await start(endpoints);
+  const { url } = await sender.receiver();
 
-  const { endpoint } = await stage.app.get(WebhookEndpoints).register({ tenant: 'a', url, kinds: ['*'] });
+  const { endpoint } = await sender.app.get(WebhookEndpoints).register({ tenant: 'a', url, kinds: ['*'] });
 
-  expect(await stage.webhooks.of('a').endpoint(endpoint.id)).not.toHaveProperty('format');
+  expect(await sender.webhooks.of('a').endpoint(endpoint.id)).not.toHaveProperty('format');
 });

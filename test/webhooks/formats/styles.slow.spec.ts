@@ -1,7 +1,7 @@
 import { createHmac, randomBytes, randomUUID } from 'node:crypto';
 import type { WebhookFormat } from 'nest-deliveries/webhooks';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
-import { Stage } from '../support/stage';
+import { SenderApp } from '../support/sender-app';
 import { receivers } from './receivers';
 import { hmac, publishMessage } from './support';
 
@@ -148,16 +148,16 @@ const metadata = { survey: 'a', session: 's-1', oldId: 'old-17', template: 'trig
 const ofHttp = /^(host|connection|content-length)$/;
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 
 beforeAll(async () => {
   database = await createTestDatabase();
   const formats = Object.fromEntries(Object.entries(styles).map(([name, { format }]) => [name, format]));
-  stage = await Stage.start(database.url, { webhooks: { endpoints: { formats } } });
+  sender = await SenderApp.start(database.url, { webhooks: { endpoints: { formats } } });
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
@@ -165,12 +165,12 @@ it.each(Object.keys(receivers))(
   'a receiver gets its exact request through a retry, a test and a rotation: %s',
   async (name) => {
     const { secret, format } = styles[name]!;
-    const { own, id, tenant, receiver } = await stage.customer({ format: name, secret, metadata });
+    const { own, id, tenant, receiver } = await sender.customer({ format: name, secret, metadata });
     const json = '{"survey":"a","z":1.5,"note":"Grüße \\"🎁\\"\\n","list":[null,true]}';
-    const send = () => publishMessage(stage, tenant, { data: JSON.parse(json) });
+    const send = () => publishMessage(sender, tenant, { data: JSON.parse(json) });
     let seen = 0;
     async function expectRequest(messageId: string, known: { secret: string; json: string; attempt: number }) {
-      await stage.tester.drain();
+      await sender.tester.drain();
       expect(receiver.arrivals).toHaveLength((seen += 1));
       const { body, headers } = receiver.arrivals.at(-1)!;
       const { type, createdAt } = await own.message(messageId);
@@ -191,7 +191,7 @@ it.each(Object.keys(receivers))(
     await database.query('UPDATE deliveries.deliveries SET due_at = now() WHERE lane = $1', [id]);
     await expectRequest(first, { secret, json, attempt: 2 });
 
-    if (format.filter) await publishMessage(stage, tenant, { data: { survey: 'b' } });
+    if (format.filter) await publishMessage(sender, tenant, { data: { survey: 'b' } });
     await expectRequest((await own.sendTest(id)).messageId, { secret, json: '{"test":true}', attempt: 1 });
 
     const rotated = await own.rotateSecret(id);

@@ -2,10 +2,10 @@ import { createHmac } from 'node:crypto';
 import { Logger } from '@nestjs/common';
 import type { EndpointOptions, TenantWebhooks, WebhookFormat } from 'nest-deliveries/webhooks';
 import { DataSource } from 'typeorm';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
-import type { TestReceiver } from '../support/receiver';
-import { Stage, type StageOptions } from '../support/stage';
+import type { TestReceiver } from '../../support/receiver';
+import { SenderApp, type SenderAppOptions } from '../support/sender-app';
 
 export const hmac = (secret: string, text: string | Buffer) => createHmac('sha256', secret).update(text).digest('hex');
 
@@ -20,40 +20,30 @@ export const bodiesAt = ({ arrivals }: TestReceiver) => arrivals.map(({ body }) 
 
 /** Starts an application for each call of `start`, on a database that the tests of a file share. */
 export function useFormats() {
-  let database: TestDatabase;
-  const running: Stage[] = [];
-  const stop = () => Promise.all(running.splice(0).map((stage) => stage.close()));
-  beforeAll(async () => {
-    database = await createTestDatabase();
-  });
+  const { database, keep } = useApp({ database: 'shared' });
   afterEach(async () => {
-    await stop();
     jest.restoreAllMocks();
     await database.query(
       'TRUNCATE deliveries.webhook_endpoints, deliveries.deliveries, deliveries.delivery_receivers, deliveries.delivery_lanes CASCADE',
     );
   });
-  afterAll(() => database.drop());
   return {
-    database: () => database,
-    start: async (endpoints: EndpointOptions, options: StageOptions = {}) => {
-      const stage = await Stage.start(database.url, { ...options, webhooks: { endpoints, ...options.webhooks } });
-      running.push(stage);
-      return stage;
-    },
+    database,
+    start: async (endpoints: EndpointOptions, options: SenderAppOptions = {}) =>
+      keep(await SenderApp.start(database.url, { ...options, webhooks: { endpoints, ...options.webhooks } })),
   };
 }
 
 /** Publishes a message of the type `order.paid`, and returns its id. */
 export async function publishMessage(
-  stage: Stage,
+  sender: SenderApp,
   tenant: string,
   content: { data?: unknown; body?: Buffer; subject?: string },
 ) {
   const message = { tenant, type: 'order.paid', ...content } as never;
-  const { id } = await stage.app
+  const { id } = await sender.app
     .get(DataSource)
-    .transaction((tx) => stage.webhooks.publish(tx, message as { tenant: string; type: string; data: unknown }));
+    .transaction((tx) => sender.webhooks.publish(tx, message as { tenant: string; type: string; data: unknown }));
   return id!;
 }
 

@@ -16,7 +16,7 @@ import {
 import { Received, received, type ReceivedMessage, VerifyWebhook, WebhookInbox } from 'nest-deliveries/webhooks';
 import { allowOnly } from '../../docs/guides/allow-list';
 import { secrets } from '../../handlers/inbox-app';
-import { handlerOf, useStage } from '../../handlers/support';
+import { handlerOf, useHandlers } from '../../handlers/support';
 import { behindParser, express, type Host, lambda, likeVercel, node, reading } from './hosts';
 import { fromGitHub, jsonOf, type Platform, platforms, serve, type Setup } from './support';
 
@@ -24,7 +24,7 @@ const serverlessHttp = require('serverless-http');
 const serverlessExpress = (app: unknown) => require('@codegenie/serverless-express')({ app });
 const fastifyLambda = (app: unknown) => require('@fastify/aws-lambda')(app, { decorateRequest: false });
 
-const stage = useStage();
+const fixture = useHandlers();
 const limit = 200_000;
 const paths = ['/hooks/github', '/own'];
 /** The bodies that handlers and middleware got, in base64, and what `@Body()` was. */
@@ -54,13 +54,13 @@ class OwnRoute {
 
 async function start(platform: Platform, setup: Partial<Setup> = {}): Promise<INestApplication> {
   const all = received('github', undefined, { parse: base64 });
-  const app = await serve(stage.database.url, platform, {
+  const app = await serve(fixture.database.url, platform, {
     receive: { github: { github: [secrets.github], path: 'hooks/github', limit } },
     providers: [handlerOf(all, { name: 'all' }, (body) => handled.push(body))],
     controllers: [OwnRoute],
     ...setup,
   });
-  stage.keep({ close: () => (app.getHttpServer().closeAllConnections(), app.close()) });
+  fixture.keep({ close: () => (app.getHttpServer().closeAllConnections(), app.close()) });
   return app;
 }
 
@@ -155,7 +155,7 @@ describe.each(platforms)('on %s', (platform) => {
         expect(await answered(post(path, json, fromGitHub('{}')))).toBe(401);
         expect(await answered(post(path, large, fromGitHub(large), true))).toBe(413);
       }
-      await stage.ended();
+      await fixture.ended();
       expect(handled.toSorted()).toEqual(paths.flatMap(() => requests.map(([body]) => base64(body))).toSorted());
     },
   );
@@ -200,7 +200,7 @@ describe.each(platforms)('on %s', (platform) => {
   ])('answers 500 if the bytes are gone, and logs "%s"', async (cause, host) => {
     const post = host(await start(platform, { main: (app) => app.use(withEvents) }));
     for (const path of paths) expect(await answered(post(path, json, fromGitHub(json)))).toBe(500);
-    expect(stage.errors[0]).toContain(cause);
+    expect(fixture.errors[0]).toContain(cause);
   });
 
   it('runs the allow-list of the guide, but a module’s middleware for its own route only on Fastify', async () => {
@@ -215,7 +215,7 @@ describe.each(platforms)('on %s', (platform) => {
     const allowed = new Set<string>();
     const post = node(await start(platform, { imports: [WithMiddleware], main: (app) => allowOnly(app, allowed) }));
     expect(await post(paths[0]!, json, fromGitHub(json))).toBe(403);
-    expect(await stage.deliveries()).toEqual([]);
+    expect(await fixture.deliveries()).toEqual([]);
     allowed.add('127.0.0.1');
     for (const path of paths) expect(await post(path, json, fromGitHub(json))).toBe(200);
     expect(seen).toEqual(platform === 'fastify' ? paths : ['/own']);

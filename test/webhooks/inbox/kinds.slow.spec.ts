@@ -2,13 +2,13 @@ import type { Type } from '@nestjs/common';
 import { DeliveryOperations } from 'nest-deliveries';
 import { received, WebhookInbox } from 'nest-deliveries/webhooks';
 import { post, startInboxApp } from '../../handlers/inbox-app';
-import { handlerOf, useStage } from '../../handlers/support';
+import { handlerOf, useHandlers } from '../../handlers/support';
 import { fromGitHub } from './support';
 
-const stage = useStage();
+const fixture = useHandlers();
 
 async function start(handlers: Type[]) {
-  const app = stage.keep(await startInboxApp(stage.database.url, handlers));
+  const app = fixture.keep(await startInboxApp(fixture.database.url, handlers));
   const store = async (kind: string | undefined, body = '{}') => {
     const message = { source: 'orders', id: crypto.randomUUID(), kind, body: Buffer.from(body), orderingKey: 'a' };
     return (await app.get(WebhookInbox).store(message)).state;
@@ -41,7 +41,7 @@ describe('wildcards', () => {
       ),
     );
     for (const kind of kinds) await store(kind);
-    await stage.ended();
+    await fixture.ended();
     expect(got).toEqual(expected);
   });
 
@@ -53,7 +53,7 @@ describe('wildcards', () => {
     const { store } = await start([handlerOf(list, { name: 'list' }, (kind) => got.push(kind))]);
     for (const kind of ['b.paid', 'b.zürich', 'b']) await store(kind);
     for (const kind of ['a', 'a.b.c', 'x.'.repeat(50_000)]) expect(await store(kind)).toBe('ignored');
-    await stage.ended();
+    await fixture.ended();
     expect(got).toEqual(['b.*', 'b.*', 'b.#']);
   });
 
@@ -74,12 +74,12 @@ describe('a message whose kind can’t be read', () => {
       ['paid', 'refunded'].map((name) => handlerOf(received('stripe', name, { parse }), { name }, handle)),
     );
     expect(await post(base, 'stripe', withNaN)).toMatchObject({ state: 'stored' });
-    const kept = await stage.ended();
+    const kept = await fixture.ended();
     expect(kept).toMatchObject([invalid, invalid]);
 
     isLenient = true;
     for (const { id } of kept) await app.get(DeliveryOperations).retry(id, { actor: 'ops' });
-    expect(await stage.ended()).toMatchObject([{ error: null }, { status: 'succeeded', error: 'other_kind' }]);
+    expect(await fixture.ended()).toMatchObject([{ error: null }, { status: 'succeeded', error: 'other_kind' }]);
     expect(handle.mock.calls).toMatchObject([[{ rate: null }, { message: { kind: 'paid' } }]]);
   });
 
@@ -87,7 +87,7 @@ describe('a message whose kind can’t be read', () => {
     const names = ['issues.opened', 'member.added', 'push'];
     const { base } = await start(names.map((name) => handlerOf(received('github', name), { name })));
     await post(base, 'github', withNaN, fromGitHub(withNaN, { 'x-github-event': 'issues' }));
-    expect(await stage.ended()).toMatchObject([{ ...invalid, lane: 'issues.opened' }]);
+    expect(await fixture.ended()).toMatchObject([{ ...invalid, lane: 'issues.opened' }]);
   });
 
   it('neither reaches a handler that takes any bytes, nor blocks its later messages', async () => {
@@ -95,7 +95,7 @@ describe('a message whose kind can’t be read', () => {
     const { store } = await start([handlerOf(received('orders', 'paid', { parse: String }), { name: 'a' }, handle)]);
     await store(undefined, '{"type":"refunded"');
     await store('paid');
-    expect(await stage.ended()).toMatchObject([invalid, { status: 'succeeded' }]);
+    expect(await fixture.ended()).toMatchObject([invalid, { status: 'succeeded' }]);
     expect(handle).toHaveBeenCalledTimes(1);
   });
 
@@ -105,6 +105,6 @@ describe('a message whose kind can’t be read', () => {
     expect(await store(undefined, '\uFEFF{"type":"other"}')).toBe('ignored');
     expect(await store('other', withNaN)).toBe('ignored');
     expect(await store(undefined, '')).toBe('ignored');
-    expect(await stage.ended()).toMatchObject([{ status: 'succeeded', error: null }]);
+    expect(await fixture.ended()).toMatchObject([{ status: 'succeeded', error: null }]);
   });
 });

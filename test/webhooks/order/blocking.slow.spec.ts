@@ -2,16 +2,16 @@ import { DeliveryCleaner } from 'nest-deliveries';
 import { EndpointChannel, WebhookInputError, WebhookNotFoundError, WebhookStateError } from 'nest-deliveries/webhooks';
 import request from 'supertest';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
-import { type Customer, Stage } from '../support/stage';
+import { type Customer, SenderApp } from '../support/sender-app';
 import { arriving, inTransaction, messageOf, namesAt, publish, reject } from './shop';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 let shop: Customer;
 
 beforeAll(async () => {
   database = await createTestDatabase();
-  stage = await Stage.start(database.url, {
+  sender = await SenderApp.start(database.url, {
     webhooks: {
       api: { path: 'api', guards: [{ canActivate: () => true }], tenantOf: ({ headers }) => headers['x-tenant'] },
     },
@@ -20,34 +20,34 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
-beforeEach(async () => (shop = await stage.customer({ ordered: true })));
-afterEach(() => stage.webhooks.forget(shop.tenant));
+beforeEach(async () => (shop = await sender.customer({ ordered: true })));
+afterEach(() => sender.webhooks.forget(shop.tenant));
 
-const drain = (until?: `${number}${'d' | 'h' | 'm'}`) => stage.tester.drain({ until });
-const cleanUp = () => stage.app.get(DeliveryCleaner).runOnce();
+const drain = (until?: `${number}${'d' | 'h' | 'm'}`) => sender.tester.drain({ until });
+const cleanUp = () => sender.app.get(DeliveryCleaner).runOnce();
 const blocking = async (filter = {}) =>
   (await shop.own.messages({ state: 'blocking', ...filter })).items.map(({ id }) => id);
 
 /** `a1` has failed, and `a2` and `a3` wait for it. The receiver accepts everything else. */
 async function block(): Promise<[string, string, string]> {
   reject(shop, 'a1');
-  const ids = await publish(stage, shop, 'a1', 'a2', 'a3');
+  const ids = await publish(sender, shop, 'a1', 'a2', 'a3');
   await drain('4d');
   expect(await shop.stateOf(ids[0]!)).toMatchObject({ state: 'failed', blocks: 2 });
   return ids as never;
 }
 
 it('a blocked subject delays no other subject, no message without one, and no other endpoint', async () => {
-  const [ordered, unordered] = [await stage.receiver(), await stage.receiver()];
+  const [ordered, unordered] = [await sender.receiver(), await sender.receiver()];
   await shop.own.create({ url: ordered.url, ordered: true });
   await shop.own.create({ url: unordered.url });
   reject(shop, 'a1', '1');
   unordered.answer(() => 500);
-  await publish(stage, shop, 'a1', 'a2', 'b1', 'b2', '1', '2');
+  await publish(sender, shop, 'a1', 'a2', 'b1', 'b2', '1', '2');
   await drain();
   expect(namesAt(shop.receiver).toSorted()).toEqual(['1', '2', 'a1', 'b1', 'b2']);
   expect(namesAt(ordered).toSorted()).toEqual(['1', '2', 'a1', 'a2', 'b1', 'b2']);
@@ -56,7 +56,7 @@ it('a blocked subject delays no other subject, no message without one, and no ot
 
 it('shows which message blocks how many, and which one a message waits for', async () => {
   reject(shop, 'a1', 'b1', 'c1');
-  const [a1, a2, a3, b1, , c1] = await publish(stage, shop, 'a1', 'a2', 'a3', 'b1', 'b2', 'c1');
+  const [a1, a2, a3, b1, , c1] = await publish(sender, shop, 'a1', 'a2', 'a3', 'b1', 'b2', 'c1');
   // Nothing has failed yet.
   expect(await blocking()).toEqual([]);
   await drain();
@@ -77,8 +77,8 @@ it('shows which message blocks how many, and which one a message waits for', asy
 it('lists blocking messages page by page, however many newer messages there are', async () => {
   const subjects = Array.from({ length: 55 }, (_, n) => `order_${n}_`);
   const all = (names: string[]) =>
-    inTransaction(stage, (tx) =>
-      stage.webhooks.publish(
+    inTransaction(sender, (tx) =>
+      sender.webhooks.publish(
         tx,
         names.map((name) => messageOf(shop.tenant, name)),
       ),
@@ -116,12 +116,12 @@ describe('skip', () => {
 
   it('can’t reach another tenant’s message, or one that is not in order', async () => {
     const [a1] = await block();
-    const other = await stage.customer({ ordered: true });
+    const other = await sender.customer({ ordered: true });
     await expect(other.own.skip(a1, shop.id)).rejects.toThrow(WebhookNotFoundError);
     await expect(other.own.skip(a1, other.id)).rejects.toThrow(WebhookNotFoundError);
     await expect(shop.own.skip('no id', shop.id)).rejects.toThrow(WebhookNotFoundError);
     expect((await other.own.messages({ state: 'blocking' })).items).toEqual([]);
-    const [plain] = await publish(stage, shop, '1');
+    const [plain] = await publish(sender, shop, '1');
     await expect(shop.own.skip(plain!, shop.id)).rejects.toThrow(WebhookStateError);
     expect(await blocking()).toEqual([a1]);
   });
@@ -136,7 +136,7 @@ it('resending the failed message sends all, in order and unmarked', async () => 
 });
 
 it('an accepted message is sent again outside the order, and marked', async () => {
-  const [a0] = await publish(stage, shop, 'a0');
+  const [a0] = await publish(sender, shop, 'a0');
   await block();
   await shop.own.resend(a0!, shop.id);
   expect(await arriving(shop, drain)).toEqual(['a0']);
@@ -148,7 +148,7 @@ it('a message has all its attempts, however long it has waited behind another', 
   await drain('20d');
   reject(shop, 'a2');
   // Ends the countdown to disabling the endpoint.
-  await publish(stage, shop, 'b1');
+  await publish(sender, shop, 'b1');
   await drain();
   await shop.own.skip(a1, shop.id);
   expect(await arriving(shop, () => drain('4d'))).toEqual(Array(4).fill('a2'));
@@ -160,7 +160,7 @@ it('an old message still waits for the pause that the receiver asked for', async
   const [a1] = await block();
   await drain('5d');
   shop.receiver.answer(() => ({ status: 429, headers: { 'retry-after': '3600' } }));
-  await publish(stage, shop, 'b1');
+  await publish(sender, shop, 'b1');
   await drain();
   await shop.own.skip(a1, shop.id);
   expect(await arriving(shop, drain)).toEqual([]);
@@ -168,9 +168,9 @@ it('an old message still waits for the pause that the receiver asked for', async
 
 it('a repair sends the first message of each subject at once', async () => {
   reject(shop, 'a1');
-  await publish(stage, shop, 'a1', 'a2');
+  await publish(sender, shop, 'a1', 'a2');
   await drain('1h');
-  const moved = await stage.receiver();
+  const moved = await sender.receiver();
   await shop.own.update(shop.id, { url: moved.url });
   await drain();
   expect(namesAt(moved)).toEqual(['a1', 'a2']);
@@ -178,9 +178,9 @@ it('a repair sends the first message of each subject at once', async () => {
 
 it('a message that the endpoint no longer subscribes to blocks nothing', async () => {
   reject(shop, 'a1');
-  await publish(stage, shop, 'a1');
+  await publish(sender, shop, 'a1');
   const refund = { ...messageOf(shop.tenant, 'a2'), type: 'order.refunded' };
-  await inTransaction(stage, (tx) => stage.webhooks.publish(tx, refund));
+  await inTransaction(sender, (tx) => sender.webhooks.publish(tx, refund));
   await drain();
   await shop.own.update(shop.id, { eventTypes: ['order.refunded'] });
   expect(await arriving(shop, () => drain('1m'))).toEqual(['a2']);
@@ -201,11 +201,11 @@ describe('turning order', () => {
   it('on applies to later messages, and marks the earlier ones', async () => {
     await shop.own.update(shop.id, { ordered: false });
     reject(shop, 'a1', 'a2');
-    await publish(stage, shop, 'a1');
+    await publish(sender, shop, 'a1');
     await drain();
     await shop.own.update(shop.id, { ordered: true });
     await shop.own.update(shop.id, { description: 'Stays ordered' });
-    await publish(stage, shop, 'a2', 'a3');
+    await publish(sender, shop, 'a2', 'a3');
     expect(await arriving(shop, drain)).toEqual(['a2']);
     reject(shop);
     const names = await arriving(shop, () => drain('1m'));
@@ -241,10 +241,10 @@ it.each<[string, () => Promise<void>]>([
   shop.receiver.answer(() => 500);
   for (let day = 1; day <= 6; day += 1) {
     // The subjects of the last day begin after the endpoint was disabled.
-    await publish(stage, shop, `a${day}`, `day_${day}_1`, `b${day}`, `day_${day}_2`);
+    await publish(sender, shop, `a${day}`, `day_${day}_1`, `b${day}`, `day_${day}_2`);
     await drain('1d');
   }
-  await publish(stage, shop, 'late1', 'late2');
+  await publish(sender, shop, 'late1', 'late2');
   await drain();
   expect(await shop.own.endpoint(shop.id)).toMatchObject({ status: 'disabled', disabledReason: 'failing' });
   reject(shop);
@@ -264,24 +264,24 @@ describe('clean-up', () => {
   it('deletes a failed message after 30 days, and those behind it are sent', async () => {
     await block();
     // It failed about a day ago, give or take the variation of its delays.
-    await stage.tester.clock.advance('28d');
+    await sender.tester.clock.advance('28d');
     await cleanUp();
     expect(await arriving(shop, drain)).toEqual([]);
-    await stage.tester.clock.advance('2d');
+    await sender.tester.clock.advance('2d');
     await cleanUp();
     expect(await arriving(shop, drain)).toEqual(['a2', 'a3']);
   });
 
   it('lets nothing wait for ever at a disabled endpoint', async () => {
     await shop.own.disable(shop.id);
-    const [, , a3] = await publish(stage, shop, 'a1', 'a2', 'a3');
+    const [, , a3] = await publish(sender, shop, 'a1', 'a2', 'a3');
     const aMonthPasses = async () => {
       await drain();
-      await stage.tester.clock.advance('31d');
+      await sender.tester.clock.advance('31d');
       await cleanUp();
     };
     await aMonthPasses();
-    const [a4] = await publish(stage, shop, 'a4');
+    const [a4] = await publish(sender, shop, 'a4');
     expect(await shop.stateOf(a3!)).toMatchObject({ state: 'waiting' });
     await aMonthPasses();
     expect(await shop.stateOf(a3!)).toMatchObject({ state: 'not_sent' });
@@ -302,7 +302,7 @@ describe('erasing', () => {
       )
     ).map(({ tablename }) => tablename);
   const purge = (recipient: object) =>
-    inTransaction(stage, (tx) => stage.operations.purge(tx, EndpointChannel, { recipient }));
+    inTransaction(sender, (tx) => sender.operations.purge(tx, EndpointChannel, { recipient }));
 
   it('nothing waits after the endpoint is removed', async () => {
     await block();
@@ -312,8 +312,8 @@ describe('erasing', () => {
   });
 
   it('nor if a transaction that published to it commits afterwards', async () => {
-    await inTransaction(stage, async (tx) => {
-      await stage.webhooks.publish(tx, [messageOf(shop.tenant, 'a1'), messageOf(shop.tenant, 'a2')]);
+    await inTransaction(sender, async (tx) => {
+      await sender.webhooks.publish(tx, [messageOf(shop.tenant, 'a1'), messageOf(shop.tenant, 'a2')]);
       await shop.own.remove(shop.id);
     });
     await drain();
@@ -321,11 +321,11 @@ describe('erasing', () => {
   });
 
   it.each<[string, () => Promise<unknown>]>([
-    ['forget', () => stage.webhooks.forget(shop.tenant)],
+    ['forget', () => sender.webhooks.forget(shop.tenant)],
     ['purge by tenant', () => purge({ tenant: shop.tenant })],
     ['purge by endpoint', () => purge({ endpointId: shop.id })],
   ])('%s leaves no subject and no key', async (_, erase) => {
-    await publish(stage, shop, 'ada@example.com_1', 'ada@example.com_2');
+    await publish(sender, shop, 'ada@example.com_1', 'ada@example.com_2');
     await block();
     expect(await tablesWith('ada@example.com')).toEqual(['webhook_messages']);
     expect(await tablesWith(`subject/${shop.id}`)).toEqual(['deliveries']);
@@ -339,7 +339,7 @@ describe('erasing', () => {
 it('the JSON API turns order on and off, lists what blocks, and skips', async () => {
   const [a1, a2] = await block();
   const api = (method: 'get' | 'post' | 'patch', path: string, tenant = shop.tenant) =>
-    request(stage.app.getHttpServer())[method](`/api/${path}`).set('x-tenant', tenant);
+    request(sender.app.getHttpServer())[method](`/api/${path}`).set('x-tenant', tenant);
   const created = await api('post', 'endpoints').send({ url: shop.receiver.url, ordered: true }).expect(201);
   expect(created.body.endpoint.ordered).toBe(true);
   const changed = await api('patch', `endpoints/${created.body.endpoint.id}`).send({ ordered: false }).expect(200);

@@ -7,7 +7,7 @@ import { createTestDatabase } from '../../support/test-database';
 import { spawnTs } from '../../support/ts-child';
 import { gate, until } from '../../support/until';
 import { type PublisherProcess, startPublisher } from '../support/publisher-process';
-import { startTestReceiver } from '../support/receiver';
+import { startTestReceiver } from '../../support/receiver';
 import { oneEventType, startWebhooksApp } from '../support/webhooks-app';
 
 const [subjects, rounds] = [100, 6];

@@ -3,30 +3,30 @@ import { Client } from 'pg';
 import { readyInKey } from '../../../libs/queue/src/claim/scan.sql';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { gate, until } from '../../support/until';
-import { type Customer, Stage } from '../support/stage';
+import { type Customer, SenderApp } from '../support/sender-app';
 import { inTransaction, messageOf, nameOf, namesAt, publish, reject } from './shop';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 let shop: Customer;
 
 beforeAll(async () => {
   database = await createTestDatabase();
   const webhooks = { retry: ['1h'], sendTimeout: '2m', lease: '3m' } as const;
-  stage = await Stage.start(database.url, { workers: true, deliveries: { channels: { webhooks } } });
+  sender = await SenderApp.start(database.url, { workers: true, deliveries: { channels: { webhooks } } });
 });
 
 afterAll(async () => {
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
-beforeEach(async () => (shop = await stage.customer({ ordered: true })));
-afterEach(() => stage.webhooks.forget(shop.tenant), 60_000);
+beforeEach(async () => (shop = await sender.customer({ ordered: true })));
+afterEach(() => sender.webhooks.forget(shop.tenant), 60_000);
 
 const publishToEach = (subjects: number, number: number) =>
-  inTransaction(stage, (tx) =>
-    stage.webhooks.publish(
+  inTransaction(sender, (tx) =>
+    sender.webhooks.publish(
       tx,
       Array.from({ length: subjects }, (_, n) => messageOf(shop.tenant, `order_${n}_${number}`)),
     ),
@@ -41,8 +41,8 @@ const nothingToScan = () =>
   );
 
 async function othersGetTheirs(): Promise<void> {
-  for (const other of [await stage.customer({ ordered: true }), await stage.customer()]) {
-    await publish(stage, other, 'a1', 'a2', 'a3');
+  for (const other of [await sender.customer({ ordered: true }), await sender.customer()]) {
+    await publish(sender, other, 'a1', 'a2', 'a3');
     await until('the other customer has all', () => other.receiver.arrivals.length === 3);
   }
 }
@@ -58,14 +58,14 @@ it('other customers get their messages while an endpoint with 10,000 subjects ha
 }, 180_000);
 
 it('workers stop reading 10,000 blocked subjects, and each goes on when it is skipped', async () => {
-  await stage.operations.pause({ channel: 'webhooks' }, { actor: 'ada' });
+  await sender.operations.pause({ channel: 'webhooks' }, { actor: 'ada' });
   const firsts = await publishToEach(10_000, 1);
   await database.query(
     `UPDATE deliveries.deliveries SET status = 'failed', attempts = 1, last_error = '500', settled_at = now() WHERE tenant = $1`,
     [shop.tenant],
   );
   await publishToEach(10_000, 2);
-  await stage.operations.resume({ channel: 'webhooks' }, { actor: 'ada' });
+  await sender.operations.resume({ channel: 'webhooks' }, { actor: 'ada' });
   await nothingToScan();
   await othersGetTheirs();
   await shop.own.skip(firsts[7]!.id!, shop.id);
@@ -78,7 +78,7 @@ describe('what sleeps behind a message is sent when', () => {
 
   beforeEach(async () => {
     reject(shop, 'a1');
-    ids = await publish(stage, shop, 'a1', 'a2', 'a3', 'a4');
+    ids = await publish(sender, shop, 'a1', 'a2', 'a3', 'a4');
     await nothingToScan();
     reject(shop);
   });
@@ -91,7 +91,7 @@ describe('what sleeps behind a message is sent when', () => {
   const deliveryOf = (message: string) => message.slice('msg_'.length);
 
   it.each<[string, () => Promise<unknown>]>([
-    ['its retry is accepted', () => stage.tester.clock.advance('2h')],
+    ['its retry is accepted', () => sender.tester.clock.advance('2h')],
     ['it is resent', () => shop.own.resend(ids[0]!, shop.id)],
     ['the endpoint is repaired', () => shop.own.enable(shop.id)],
     ['the customer recovers', () => shop.own.recover(shop.id)],
@@ -101,7 +101,7 @@ describe('what sleeps behind a message is sent when', () => {
   });
 
   it.each<[string, () => Promise<unknown>]>([
-    ['an operator cancels it', () => stage.operations.cancel(uuid(deliveryOf(ids[0]!)), { actor: 'ada' })],
+    ['an operator cancels it', () => sender.operations.cancel(uuid(deliveryOf(ids[0]!)), { actor: 'ada' })],
     [
       'it is deleted by hand',
       () => database.query('DELETE FROM deliveries.deliveries WHERE id = $1', [deliveryOf(ids[0]!)]),
@@ -113,7 +113,7 @@ describe('what sleeps behind a message is sent when', () => {
           `UPDATE deliveries.deliveries SET status = 'failed', settled_at = now() - interval '31 days' WHERE id = $1`,
           [deliveryOf(ids[0]!)],
         );
-        await stage.app.get(DeliveryCleaner).runOnce();
+        await sender.app.get(DeliveryCleaner).runOnce();
       },
     ],
   ])('%s', async (_, act) => {

@@ -1,6 +1,6 @@
 import { DataSource, type EntityManager } from 'typeorm';
-import type { Arrival, TestReceiver } from '../support/receiver';
-import type { Customer, Stage } from '../support/stage';
+import type { Arrival, TestReceiver } from '../../support/receiver';
+import type { Customer, SenderApp } from '../support/sender-app';
 
 /** A message is named by its subject and a number, such as `a1`. One without a subject has only the number. */
 export const messageOf = (tenant: string, name: string) => ({
@@ -14,7 +14,7 @@ export const nameOf = ({ body }: Arrival): string => JSON.parse(body.toString())
 
 export const namesAt = ({ arrivals }: TestReceiver): string[] => arrivals.map(nameOf);
 
-export const inTransaction = <T>({ app }: Stage, work: (tx: EntityManager) => Promise<T>): Promise<T> =>
+export const inTransaction = <T>({ app }: SenderApp, work: (tx: EntityManager) => Promise<T>): Promise<T> =>
   app.get(DataSource).transaction(work);
 
 /**
@@ -22,10 +22,10 @@ export const inTransaction = <T>({ app }: Stage, work: (tx: EntityManager) => Pr
  *
  * @returns their ids
  */
-export async function publish(stage: Stage, { tenant }: Customer, ...names: string[]): Promise<string[]> {
+export async function publish(sender: SenderApp, { tenant }: Customer, ...names: string[]): Promise<string[]> {
   const ids: string[] = [];
   for (const name of names) {
-    ids.push((await inTransaction(stage, (tx) => stage.webhooks.publish(tx, messageOf(tenant, name)))).id!);
+    ids.push((await inTransaction(sender, (tx) => sender.webhooks.publish(tx, messageOf(tenant, name)))).id!);
   }
   return ids;
 }

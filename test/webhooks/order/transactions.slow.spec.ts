@@ -2,11 +2,11 @@ import { Client } from 'pg';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { countRoundTrips, type RoundTrips } from '../support/round-trips';
-import { type Customer, Stage } from '../support/stage';
+import { type Customer, SenderApp } from '../support/sender-app';
 import { inTransaction, messageOf, namesAt, publish } from './shop';
 
 let database: TestDatabase;
-let stage: Stage;
+let sender: SenderApp;
 let shop: Customer;
 let trips: RoundTrips;
 let first: Client;
@@ -14,7 +14,7 @@ let second: Client;
 
 beforeAll(async () => {
   database = await createTestDatabase();
-  stage = await Stage.start(database.url);
+  sender = await SenderApp.start(database.url);
   trips = await countRoundTrips(database.url);
   [first, second] = [new Client(trips.url), new Client(database.url)];
   await Promise.all([first.connect(), second.connect()]);
@@ -23,13 +23,13 @@ beforeAll(async () => {
 afterAll(async () => {
   await Promise.all([first.end(), second.end()]);
   trips.close();
-  await stage.close();
+  await sender.close();
   await database.drop();
 });
 
-beforeEach(async () => (shop = await stage.customer({ ordered: true })));
+beforeEach(async () => (shop = await sender.customer({ ordered: true })));
 
-const publishIn = (client: Client, name: string) => stage.webhooks.publish(client, messageOf(shop.tenant, name));
+const publishIn = (client: Client, name: string) => sender.webhooks.publish(client, messageOf(shop.tenant, name));
 
 /**
  * Sends everything.
@@ -37,7 +37,7 @@ const publishIn = (client: Client, name: string) => stage.webhooks.publish(clien
  * @returns what has arrived about a subject
  */
 async function arrived(subject = 'a'): Promise<string[]> {
-  await stage.tester.drain();
+  await sender.tester.drain();
   return namesAt(shop.receiver).filter((name) => name.startsWith(subject));
 }
 
@@ -53,7 +53,7 @@ const advisoryLocks = async (granted: boolean) =>
 it.each(['BEGIN', 'BEGIN ISOLATION LEVEL REPEATABLE READ', 'BEGIN; SET CONSTRAINTS ALL IMMEDIATE'])(
   'transactions that publish subjects in opposite order wait for nothing, and their commits decide (%s)',
   async (begin) => {
-    await publish(stage, shop, 'a0');
+    await publish(sender, shop, 'a0');
     for (const client of [first, second]) await client.query(`${begin}; SET LOCAL lock_timeout = '5s'`);
     await publishIn(first, 'a1');
     await publishIn(second, 'b2');
@@ -72,7 +72,7 @@ it('a commit waits for one with the same subject that has its place already', as
   await publishIn(first, 'a1');
   // Takes the step that otherwise belongs to COMMIT.
   await first.query('SET CONSTRAINTS ALL IMMEDIATE');
-  const later = publish(stage, shop, 'a2');
+  const later = publish(sender, shop, 'a2');
   await until('the second commit waits', () => advisoryLocks(false));
   expect(await arrived()).toEqual([]);
   await first.query('COMMIT');
@@ -85,9 +85,9 @@ it('concurrent commits of many subjects, each in another order, don’t deadlock
   await Promise.all(
     Array.from({ length: 8 }, async (_, writer) => {
       const own = [...subjects.slice(writer), ...subjects.slice(0, writer)];
-      await inTransaction(stage, async (tx) => {
+      await inTransaction(sender, async (tx) => {
         for (const subject of writer % 2 ? own : own.toReversed()) {
-          await stage.webhooks.publish(tx, messageOf(shop.tenant, `${subject}${writer}`));
+          await sender.webhooks.publish(tx, messageOf(shop.tenant, `${subject}${writer}`));
         }
       });
     }),
@@ -101,12 +101,12 @@ it('concurrent commits of many subjects, each in another order, don’t deadlock
 it('within a transaction, calls and lists keep their order, without duplicates and what was rolled back', async () => {
   const keyed = { ...messageOf(shop.tenant, 'a9'), key: 'once' };
   await first.query('BEGIN');
-  await stage.webhooks.publish(first, keyed);
+  await sender.webhooks.publish(first, keyed);
   await first.query('SAVEPOINT attempt');
   await publishIn(first, 'a0');
   await first.query('ROLLBACK TO attempt');
   const list = [messageOf(shop.tenant, 'a8'), keyed, messageOf(shop.tenant, 'b1'), messageOf(shop.tenant, 'a7')];
-  expect((await stage.webhooks.publish(first, list)).map(({ duplicate }) => duplicate)).toEqual([
+  expect((await sender.webhooks.publish(first, list)).map(({ duplicate }) => duplicate)).toEqual([
     false,
     true,
     false,
@@ -119,17 +119,17 @@ it('within a transaction, calls and lists keep their order, without duplicates a
 });
 
 it('keeps the order when the database’s clock is set back', async () => {
-  await publish(stage, shop, 'a1');
+  await publish(sender, shop, 'a1');
   await database.query('UPDATE deliveries.deliveries SET ordinal = ordinal + 3600e6 WHERE tenant = $1', [shop.tenant]);
-  await publish(stage, shop, 'a2');
+  await publish(sender, shop, 'a2');
   expect(await arrived()).toEqual(['a1', 'a2']);
 });
 
 it('order costs no round trip, and nothing at all without a subject or an ordered endpoint', async () => {
-  const unordered = await stage.customer();
+  const unordered = await sender.customer();
   const cost = async (tenant: string, name: string) => {
     await first.query('BEGIN; SELECT pg_current_xact_id()');
-    const { count } = await trips.of(() => stage.webhooks.publish(first, messageOf(tenant, name)));
+    const { count } = await trips.of(() => sender.webhooks.publish(first, messageOf(tenant, name)));
     await first.query('SET CONSTRAINTS ALL IMMEDIATE');
     const locks = await advisoryLocks(true);
     const { rows } = await first.query(

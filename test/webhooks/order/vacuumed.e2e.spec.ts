@@ -1,23 +1,23 @@
 import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
 import { createTestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
-import { Stage } from '../support/stage';
+import { SenderApp } from '../support/sender-app';
 import { inTransaction, messageOf, publish } from './shop';
 
 it('workers get past 10,000 blocked subjects in a table that was vacuumed when it was nearly empty', async () => {
   const database = await createTestDatabase();
   await database.query('ALTER TABLE deliveries.deliveries SET (autovacuum_enabled = false)');
-  const stage = await Stage.start(database.url, { workers: true });
+  const sender = await SenderApp.start(database.url, { workers: true });
   try {
-    const shop = await stage.customer({ ordered: true });
+    const shop = await sender.customer({ ordered: true });
     const publishToEach = (number: number) =>
-      inTransaction(stage, (tx) =>
-        stage.webhooks.publish(
+      inTransaction(sender, (tx) =>
+        sender.webhooks.publish(
           tx,
           Array.from({ length: 10_000 }, (_, n) => messageOf(shop.tenant, `order_${n}_${number}`)),
         ),
       );
-    await stage.operations.pause({ channel: 'webhooks' }, { actor: 'ada' });
+    await sender.operations.pause({ channel: 'webhooks' }, { actor: 'ada' });
     await publishToEach(0);
     await database.query(`UPDATE deliveries.deliveries SET status = 'succeeded', settled_at = now()`);
     await database.query(
@@ -32,18 +32,18 @@ it('workers get past 10,000 blocked subjects in a table that was vacuumed when i
     );
     await publishToEach(2);
     const statements = jest.spyOn(WorkerDatabase.prototype, 'query');
-    await stage.operations.resume({ channel: 'webhooks' }, { actor: 'ada' });
+    await sender.operations.resume({ channel: 'webhooks' }, { actor: 'ada' });
     const asleep = () => database.query('SELECT FROM deliveries.deliveries WHERE asleep LIMIT 1');
     await until('a scan has ended', async () => (await asleep()).length);
 
-    await publish(stage, shop, 'z1');
+    await publish(sender, shop, 'z1');
     await until('the last subject arrives', () => shop.receiver.arrivals.length, 120_000);
     // A new plan after a timeout may be better.
     const results = await Promise.allSettled(statements.mock.results.map(({ value }) => value as Promise<unknown>));
     expect(results.filter(({ status }) => status === 'rejected')).toEqual([]);
   } finally {
     jest.restoreAllMocks();
-    await stage.close();
+    await sender.close();
     await database.drop();
   }
 });

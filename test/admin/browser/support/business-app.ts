@@ -1,7 +1,7 @@
 import { DeliveryRecorder } from 'nest-deliveries';
 import { type WebhookKeyring, Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
 import { orderEvents } from '../../../bench/admin/fill-webhooks';
-import { startTestReceiver, type TestReceiver } from '../../../webhooks/support/receiver';
+import { startTestReceiver, type TestReceiver } from '../../../support/receiver';
 import { newKeyring } from '../../../webhooks/support/webhooks-app';
 import { type DashboardApp, startDashboardApp } from './dashboard-app';
 

@@ -1,10 +1,11 @@
 import { Webhooks } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
 import { type Postgres, startPostgres } from '../../../../scripts/postgres/start-postgres';
-import { handlerOf, orderPaid, record } from '../../../handlers/support';
+import { handlerOf, orderPaid } from '../../../handlers/support';
 import { startDeliveriesApp } from '../../../support/deliveries-app';
+import { record } from '../../../support/fixture';
 import { until } from '../../../support/until';
-import { startTestReceiver } from '../../../webhooks/support/receiver';
+import { startTestReceiver } from '../../../support/receiver';
 import { newKeyring, oneEventType, startWebhooksApp } from '../../../webhooks/support/webhooks-app';
 
 /** An application with one receiver, which awaits `onSend` for each delivery. */

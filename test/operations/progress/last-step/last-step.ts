@@ -15,15 +15,15 @@ import { type Fault, faults, importAsked, noteSql, rowsPerImport, settings, type
 
 type Counts = EventProgress<(typeof steps)[number]>['counts'];
 
-const stage = useApplications();
+const fixture = useApplications();
 const roundTimeoutMs = 150_000;
 
 /** Creates a role with the grants of a block in docs/operations/rights.md, and returns its URL. */
 async function roleUrl(marker: string, documentedName: string): Promise<string> {
-  const { database } = stage;
+  const { database } = fixture;
   const role = `${documentedName}_${randomBytes(4).toString('hex')}`;
   await database.query(`CREATE ROLE ${role} LOGIN PASSWORD 'of the test'`);
-  stage.afterwards(() => database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
+  fixture.onCleanup(() => database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
   for (const grant of [...grantsOf(marker, documentedName, role), `GRANT SELECT, INSERT ON notes TO ${role}`]) {
     await database.query(grant);
   }
@@ -51,7 +51,7 @@ async function startWorker(url: string, application: 'importer' | 'subscriber'):
     current.child.kill('SIGKILL');
     return current.exited;
   };
-  stage.afterwards(stop);
+  fixture.onCleanup(stop);
   await once(current.child, 'message');
   return stop;
 }
@@ -71,7 +71,7 @@ function firstRow(
 }
 
 async function finishedImports(): Promise<number[]> {
-  const rows = await stage.database.query<{ id: number }>(`SELECT import_id AS id FROM notes WHERE step = 'done'`);
+  const rows = await fixture.database.query<{ id: number }>(`SELECT import_id AS id FROM notes WHERE step = 'done'`);
   return rows.map(({ id }) => id);
 }
 
@@ -83,7 +83,7 @@ function expectedRows(fault: Fault): Counts['row'] {
 }
 
 async function expectOneLastStep(importId: number, fault: Fault): Promise<void> {
-  const notes = await stage.database.query<{ step: string; counts: Counts }>(
+  const notes = await fixture.database.query<{ step: string; counts: Counts }>(
     'SELECT step, counts FROM notes WHERE import_id = $1 ORDER BY at',
     [importId],
   );
@@ -109,21 +109,21 @@ async function expectOneLastStep(importId: number, fault: Fault): Promise<void> 
 
 /** Each round runs one import for each fault. All processes have the roles of docs/operations/rights.md. */
 export async function runImports({ rounds, isPooled }: { rounds: number; isPooled: boolean }): Promise<void> {
-  const { database } = stage;
+  const { database } = fixture;
   await database.query('CREATE TABLE notes (import_id integer, step text, counts jsonb, at timestamptz)');
   let url = await roleUrl('rights', 'application');
   if (isPooled) {
     const pooler = await startPgBouncer(url, { serverConnections: 10 });
-    stage.afterwards(() => pooler.close());
+    fixture.onCleanup(() => pooler.close());
     url = pooler.url;
   }
   const [stopFirstSubscriber] = await Promise.all([
     startWorker(url, 'subscriber'),
     ...[1, 2, 3].map(() => startWorker(url, 'importer')),
   ]);
-  const { operations } = await stage.start('operator', [], { ...settings, run: [] }, url);
+  const { operations } = await fixture.start('operator', [], { ...settings, run: [] }, url);
   const webHandlers = ['split', 'done'].map((name) => handlerOf(importAsked, { name, transactional: true }));
-  const web = await stage.start(
+  const web = await fixture.start(
     'web',
     webHandlers,
     { ...settings, workers: 0 },
@@ -162,9 +162,9 @@ export async function runImports({ rounds, isPooled }: { rounds: number; isPoole
     await until('all imports have finished', haveFinished(started), roundTimeoutMs);
   }
 
-  await stage.reach(0, 'pending');
+  await fixture.reach(0, 'pending');
   for (let importId = 0; importId < rounds * faults.length; importId += 1) {
     await expectOneLastStep(importId, faults[importId % faults.length]!);
   }
-  expect((await stage.rows('crashes > 0')).length).toBeGreaterThanOrEqual(3 * rounds);
+  expect((await fixture.rows('crashes > 0')).length).toBeGreaterThanOrEqual(3 * rounds);
 }

@@ -27,7 +27,7 @@ const sureSlots = 15;
  * delivery must start for which some process has room.
  */
 export function testRoom(seeds: number[], steps: number): void {
-  const { stage, startWorker, startWebServer } = useReplicas();
+  const { fixture, startWorker, startWebServer } = useReplicas();
 
   it.each(seeds)('no due delivery waits for a poll while a process has room, with seed %i', async (seed) => {
     const random = randomOf(`room ${seed}`);
@@ -57,7 +57,7 @@ export function testRoom(seeds: number[], steps: number): void {
       isOver = true;
       for (const { end } of running.splice(0)) end();
     };
-    stage.afterwards(endAll);
+    fixture.onCleanup(endAll);
 
     const overlooked = () =>
       kinds.flatMap(({ name, sure }) =>
@@ -83,6 +83,6 @@ export function testRoom(seeds: number[], steps: number): void {
       expect({ step, overlooked: overlooked() }).toEqual({ step, overlooked: [] });
     }
     endAll();
-    await stage.reach(recorded);
+    await fixture.reach(recorded);
   });
 }

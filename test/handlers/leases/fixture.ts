@@ -2,7 +2,7 @@ import type { Type } from '@nestjs/common';
 import { type DeliveryEvent, type DeliveryHandlerOptions, type Handling, openTransaction } from 'nest-deliveries';
 import { Client } from 'pg';
 import type { TestOptions } from '../../support/deliveries-app';
-import { handlerOf, orderPaid, useStage } from '../support';
+import { handlerOf, orderPaid, useHandlers } from '../support';
 import { countStarts, leasesDecided } from './support';
 
 type Order = { orderId: string };
@@ -11,12 +11,12 @@ export const order = (orderId: string | number): DeliveryEvent => orderPaid({ or
 
 /** Applications that lease at once. They don't poll, so a delivery runs only from memory or after a wake-up. */
 export function useLeases() {
-  const stage = useStage();
+  const fixture = useHandlers();
   /** The orders for which a handler has begun. */
   const ran: string[] = [];
   afterEach(async () => {
     ran.length = 0;
-    await stage.database.query('DELETE FROM deliveries.delivery_pauses; DELETE FROM deliveries.delivery_handlers');
+    await fixture.database.query('DELETE FROM deliveries.delivery_pauses; DELETE FROM deliveries.delivery_handlers');
   });
 
   const handler = (
@@ -28,15 +28,15 @@ export function useLeases() {
       return run?.(payload, handling);
     });
 
-  async function connect(url = stage.database.url): Promise<Client> {
+  async function connect(url = fixture.database.url): Promise<Client> {
     const client = new Client(url).on('error', () => undefined);
     await client.connect();
-    stage.keep({ close: () => client.end() });
+    fixture.keep({ close: () => client.end() });
     return client;
   }
 
   async function start(providers = [handler()], options: TestOptions = {}) {
-    const app = await stage.start(providers, {
+    const app = await fixture.start(providers, {
       pollInterval: '1h',
       wakeUps: true,
       leases: true,
@@ -64,10 +64,10 @@ export function useLeases() {
   }
 
   const rows = () =>
-    stage.database.query(
+    fixture.database.query(
       'SELECT status, attempts, crashes, claim_token IS NOT NULL AS "isLeased" FROM deliveries.deliveries ORDER BY id',
     );
-  return { stage, ran, handler, connect, start, rows };
+  return { fixture, ran, handler, connect, start, rows };
 }
 
 export const untouched = { status: 'pending', attempts: 0, crashes: 0, isLeased: false };

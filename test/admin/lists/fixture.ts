@@ -1,5 +1,5 @@
 import type { INestApplication, Type } from '@nestjs/common';
-import { type DeliveryEvent, deliveryEvent, DeliveryOperations, DeliveryRecorder, failed } from 'nest-deliveries';
+import { type DeliveryEvent, deliveryEvent, DeliveryOperations, failed } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { received } from 'nest-deliveries/webhooks';
@@ -10,7 +10,7 @@ import { asApplication, subscribe } from '../../handlers/subscriptions/support';
 import { handlerOf } from '../../handlers/support';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 import { startMailSink } from '../../support/mail-sink';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { record, useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { ServedPage } from '../support/pages';
 import { run } from '../input/support/commands';
@@ -31,7 +31,7 @@ export const jobs = (handler: string, count: number, job: Job = {}): DeliveryEve
 
 export const inDays = (days: number): string => new Date(Date.now() + days * 86_400_000).toISOString();
 
-/** What the scene leaves behind, by handler. */
+/** What the fixture leaves behind, by handler. */
 export const filled: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   export: { running: 1, succeeded: 1 },
   crm: { retrying: 2, failed: 1, succeeded: 3 },
@@ -68,8 +68,9 @@ function emailHandlerOf(name: string): Type {
 }
 
 /** An application with handlers of every kind, and deliveries in every state. The operator `reader` may not act. */
-export function useScene() {
+export function useFilledLists() {
   const end = gate();
+  const { database, keep } = useApp({ database: 'shared', tearDown: end.open });
   const work = async ({ does }: Job): Promise<unknown> => {
     if (does === 'throw') throw new TypeError('The CRM is closed');
     if (does === 'hang') await end.passed;
@@ -77,38 +78,34 @@ export function useScene() {
   };
   const handler = (name: string, options = {}): Type => handlerOf(jobOf(name), { name, ...options }, work);
   const keyOf = ({ key }: Job): string => key!;
-  let sink: Awaited<ReturnType<typeof startMailSink>>;
-  const scene = {
-    database: undefined as unknown as TestDatabase,
+  const fixture = {
+    database,
     app: undefined as unknown as INestApplication,
     operations: undefined as unknown as DeliveryOperations,
     root: '',
-    page: (path: string, operator = 'ada') => ServedPage.open(scene.root + path, `operator=${operator}`),
+    page: (path: string, operator = 'ada') => ServedPage.open(fixture.root + path, `operator=${operator}`),
     api: async (path: string, body?: object): Promise<any> => {
       const sent = body && {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
         body: JSON.stringify(body),
       };
-      return (await fetch(`${scene.root}api/${path}`, sent)).json();
+      return (await fetch(`${fixture.root}api/${path}`, sent)).json();
     },
     command: async (...args: string[]): Promise<string> =>
-      (await run({ app: scene.app, logged: [] } as never, ...args)).text,
-    async record(...events: DeliveryEvent[]): Promise<void> {
-      const recorder = scene.app.get(DeliveryRecorder);
-      await recorder.transaction((tx) => recorder.record(tx, events));
-    },
+      (await run({ app: fixture.app, logged: [] } as never, ...args)).text,
+    record: (...events: DeliveryEvent[]) => record(fixture.app, ...events),
     ids: async (where: string): Promise<string[]> =>
-      (
-        await scene.database.query<{ id: string }>(`SELECT id FROM deliveries.deliveries WHERE ${where} ORDER BY id`)
-      ).map(({ id }) => id),
+      (await database.query<{ id: string }>(`SELECT id FROM deliveries.deliveries WHERE ${where} ORDER BY id`)).map(
+        ({ id }) => id,
+      ),
     reach: (count: number, where: string) =>
-      until(`${count} deliveries have ${where}`, async () => (await scene.ids(where)).length === count),
+      until(`${count} deliveries have ${where}`, async () => (await fixture.ids(where)).length === count),
   };
 
   beforeAll(async () => {
-    [scene.database, sink] = await Promise.all([createTestDatabase(), startMailSink()]);
-    const { url } = scene.database;
+    const sink = keep(await startMailSink());
+    const { url } = database;
     await (await asApplication('worker', () => startDeliveriesApp(url, [handler('loyalty')], subscribe))).close();
     const handlers = [
       ...['export', 'crm', 'search'].map((name) => handler(name)),
@@ -119,7 +116,7 @@ export function useScene() {
       handlerOf(received('stripe'), { name: 'payments' }, (body) => work(body as Job)),
       ...['welcome', 'digest'].map(emailHandlerOf),
     ];
-    scene.app = await asApplication('shop', () =>
+    fixture.app = await asApplication('shop', () =>
       startInboxApp(url, handlers, {
         pollInterval: '1s',
         sendTimeout: '1h',
@@ -137,14 +134,15 @@ export function useScene() {
         ],
       }),
     );
-    scene.operations = scene.app.get(DeliveryOperations);
-    const base = await scene.app.getUrl();
-    scene.root = `${base}/admin/deliveries/`;
+    keep(fixture.app);
+    fixture.operations = fixture.app.get(DeliveryOperations);
+    const base = await fixture.app.getUrl();
+    fixture.root = `${base}/admin/deliveries/`;
 
-    await scene.operations.pause({ channel: 'handlers', lane: 'search' }, ada);
+    await fixture.operations.pause({ channel: 'handlers', lane: 'search' }, ada);
     await post(base, 'stripe', invoicePaid('evt_1'));
     await post(base, 'stripe', invoicePaid('evt_2', { does: 'throw' }));
-    await scene.record(
+    await fixture.record(
       ...jobs('export', 1),
       ...jobs('crm', 3),
       ...jobs('crm', 2, { does: 'throw' }),
@@ -162,25 +160,19 @@ export function useScene() {
       ...jobs('welcome', 1, { at: inDays(4) }),
       ...jobs('digest', 7, { at: '9000-01-01T00:00:00.001Z' }),
     );
-    await scene.reach(
+    await fixture.reach(
       totalOf('retrying') + totalOf('failed') + totalOf('succeeded'),
       'attempts > 0 AND claim_token IS NULL',
     );
-    await scene.record(
+    await fixture.record(
       ...jobs('export', 1, { does: 'hang' }),
       ...jobs('crm-eu', 1, { key: 'hooli', does: 'hang' }),
       ...jobs('reminder', 1, { key: 'a', at: inDays(3) }),
     );
-    await scene.reach(totalOf('running'), 'claim_token IS NOT NULL');
-    await scene.app.get(ReceiverReports).flush();
-    await scene.operations.cancel((await scene.ids(`lane = 'review-request'`))[0]!, ada);
+    await fixture.reach(totalOf('running'), 'claim_token IS NOT NULL');
+    await fixture.app.get(ReceiverReports).flush();
+    await fixture.operations.cancel((await fixture.ids(`lane = 'review-request'`))[0]!, ada);
   }, 120_000);
 
-  afterAll(async () => {
-    end.open();
-    await scene.app?.close();
-    await sink.close();
-    await scene.database.drop();
-  });
-  return scene;
+  return fixture;
 }

@@ -1,11 +1,11 @@
 import { type CanActivate, type ExecutionContext, type INestApplication, Module } from '@nestjs/common';
-import { type DeliveryEvent, DeliveriesModule, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
+import { type DeliveryEvent, DeliveriesModule, DeliveryOperations } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { WebhooksModule } from 'nest-deliveries/webhooks';
 import { ServedPage } from '../../../admin/support/pages';
 import { runCommand } from '../../../commands/support';
 import { keyringOf, receive, startInboxApp } from '../../../handlers/inbox-app';
-import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
+import { record, useApp } from '../../../support/fixture';
 import { until } from '../../../support/until';
 import { crm, CrmHandlers, PostChannel } from './crm';
 
@@ -22,28 +22,28 @@ class OperatorGuard implements CanActivate {
  * payloads.
  */
 export function useFailures() {
-  const stage = {
-    database: undefined as unknown as TestDatabase,
+  const { database, keep } = useApp({ database: 'shared' });
+  const fixture = {
+    database,
     app: undefined as unknown as INestApplication,
     operations: undefined as unknown as DeliveryOperations,
     url: '',
     page: (path: string, operator = 'grace') =>
-      ServedPage.open(`${stage.url}/admin/deliveries/${path}`, `operator=${operator}`),
-    command: (...args: string[]) => runCommand(args, stage.database.url, Commands),
-    ownCommand: (...args: string[]) => runCommand(args, stage.database.url, OwnCommands),
+      ServedPage.open(`${fixture.url}/admin/deliveries/${path}`, `operator=${operator}`),
+    command: (...args: string[]) => runCommand(args, database.url, Commands),
+    ownCommand: (...args: string[]) => runCommand(args, database.url, OwnCommands),
     /**
      * Resolves when each delivery has been attempted.
      *
      * @returns their ids
      */
     record: async (...events: DeliveryEvent[]): Promise<string[]> => {
-      const recorder = stage.app.get(DeliveryRecorder);
-      await recorder.transaction((tx) => recorder.record(tx, events));
-      return stage.attempted();
+      await record(fixture.app, ...events);
+      return fixture.attempted();
     },
     attempted: () =>
       until('each has been attempted', async () => {
-        const rows = await stage.database.query<{ id: string; done: boolean }>(
+        const rows = await database.query<{ id: string; done: boolean }>(
           `SELECT id, status <> 'pending' OR (claim_token IS NULL AND due_at > now()) AS done FROM deliveries.deliveries ORDER BY id`,
         );
         return rows.every(({ done }) => done) && rows.map(({ id }) => id);
@@ -53,7 +53,7 @@ export function useFailures() {
   /** Knows no channel, like `npx nest-deliveries`. */
   @Module({
     imports: [
-      DeliveriesModule.forRootAsync({ useFactory: () => ({ connection: stage.database.url }) }),
+      DeliveriesModule.forRootAsync({ useFactory: () => ({ connection: database.url }) }),
       DeliveriesCommandModule.forRoot(),
     ],
   })
@@ -66,28 +66,24 @@ export function useFailures() {
   class OwnCommands {}
 
   beforeAll(async () => {
-    stage.database = await createTestDatabase();
-    stage.app = await startInboxApp(stage.database.url, [CrmHandlers, PostChannel], {
+    fixture.app = await startInboxApp(database.url, [CrmHandlers, PostChannel], {
       errorDetails: true,
       sendTimeout: '30s',
       lease: '40s',
       channels: { handlers: { retry: ['1h', '1h'] }, post: { maxAttempts: 1 } },
       admin: { guards: [OperatorGuard], canSeePayload: ({ user }: any) => user.name === 'grace' },
     });
-    stage.operations = stage.app.get(DeliveryOperations);
-    stage.url = await stage.app.getUrl();
+    keep(fixture.app);
+    fixture.operations = fixture.app.get(DeliveryOperations);
+    fixture.url = await fixture.app.getUrl();
   });
   afterEach(async () => {
     crm.isRepaired = false;
     for (const table of ['deliveries', 'delivery_operations', 'delivery_lanes', 'delivery_receivers']) {
-      await stage.database.query(`DELETE FROM deliveries.${table}`);
+      await database.query(`DELETE FROM deliveries.${table}`);
     }
   });
-  afterAll(async () => {
-    await stage.app?.close();
-    await stage.database.drop();
-  });
-  return stage;
+  return fixture;
 }
 
 export const times = <T>(count: number, value: T): T[] => Array.from({ length: count }, () => value);

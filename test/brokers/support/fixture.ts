@@ -1,9 +1,9 @@
 import { once } from 'node:events';
 import type { DeliveryDraft } from 'nest-deliveries';
 import type { Broker } from 'nest-deliveries/brokers';
-import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
+import type { DeliveriesApp, TestOptions } from '../../support/deliveries-app';
 import { startTcpProxy, type TcpProxy } from '../../support/tcp-proxy';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { endOf, spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
 import type { Bus } from './buses';
@@ -16,33 +16,23 @@ export interface Row {
   readonly last_error: string | null;
 }
 
-/** The database and the applications of a test. A delivery gets one attempt, so that a counted failure ends it. */
-export class Scene {
-  database!: TestDatabase;
+/** `useApp` for applications that publish to a broker. A delivery gets one attempt, so that a counted failure ends it. */
+export class BrokerFixture {
+  private readonly fixture = useApp({ database: 'shared' });
+  readonly database = this.fixture.database;
+  readonly onCleanup = this.fixture.onCleanup;
   app!: DeliveriesApp;
-  private readonly toClose: (() => Promise<unknown>)[] = [];
 
   /** Call it at the top of a file. */
   constructor() {
-    beforeAll(async () => {
-      this.database = await createTestDatabase();
-    });
-    afterEach(async () => {
-      for (const close of this.toClose.splice(0).toReversed()) await close();
-      await this.database.truncate('deliveries.deliveries, deliveries.delivery_pauses, deliveries.webhook_senders');
-    });
-    afterAll(() => this.database.drop());
-  }
-
-  afterTest(close: () => Promise<unknown>): void {
-    this.toClose.push(close);
+    afterEach(() =>
+      this.database.truncate('deliveries.deliveries, deliveries.delivery_pauses, deliveries.webhook_senders'),
+    );
   }
 
   async start(broker: Broker, options: TestOptions = {}): Promise<void> {
     const settings = { sendTimeout: '20s', lease: '30s', channels: { bus: { maxAttempts: 1 } }, ...options } as const;
-    const app = await startDeliveriesApp(this.database.url, [busChannel(() => broker)], settings);
-    this.app = app;
-    this.afterTest(() => app.close());
+    this.app = await this.fixture.start([busChannel(() => broker)], settings);
   }
 
   /** Starts a process that publishes, and counts its messages. */
@@ -52,13 +42,13 @@ export class Scene {
     });
     const started = { published: 0, ended: endOf(child), ready: once(child, 'message') };
     child.on('message', (message) => (started.published += Number(message === 'published')));
-    this.afterTest(async () => child.kill('SIGKILL') && started.ended);
+    this.onCleanup(async () => child.kill('SIGKILL') && started.ended);
     return started;
   }
 
   async proxy({ port, url }: Pick<Server, 'port' | 'url'>): Promise<TcpProxy & { url: string }> {
     const proxy = await startTcpProxy({ host: '127.0.0.1', port });
-    this.afterTest(() => proxy.close());
+    this.onCleanup(() => proxy.close());
     return { ...proxy, url: url.replace(`:${port}`, `:${proxy.port}`) };
   }
 
