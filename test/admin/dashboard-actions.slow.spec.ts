@@ -1,22 +1,16 @@
 import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { QueueState } from '../../libs/operations/src/situation/queue-state';
 import { type DashboardApp, startDashboardApp } from './browser/support/dashboard-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import { ServedPage } from './support/pages';
 
 describe('the forms of the dashboard', () => {
-  let database: TestDatabase;
+  const { database, keep } = useApp({ database: 'shared' });
   let app: DashboardApp;
 
   beforeAll(async () => {
-    database = await createTestDatabase();
-    app = await startDashboardApp(database.url);
-  });
-
-  afterAll(async () => {
-    await app?.close();
-    await database?.drop();
+    app = keep(await startDashboardApp(database.url));
   });
 
   beforeEach(async () => {

@@ -1,16 +1,15 @@
 import { type BusinessApp, startBusinessApp } from './browser/support/business-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import { ServedPage } from './support/pages';
 
 describe('finding a webhook in the dashboard', () => {
-  let database: TestDatabase;
+  const { database, keep } = useApp({ database: 'shared' });
   let app: BusinessApp;
   let id: string;
 
   beforeAll(async () => {
-    database = await createTestDatabase();
-    app = await startBusinessApp(database.url);
+    app = keep(await startBusinessApp(database.url));
     await app.endpoint('cust-1', 'Shop', 204);
     await app.endpoint('cust-1', 'ERP', 500);
     const { server } = await app.endpoint('cust-10', 'Shop', 204);
@@ -21,11 +20,6 @@ describe('finding a webhook in the dashboard', () => {
     for (let nth = 0; nth < 22; nth++) await app.publish(`cust-${10 + (nth % 10)}`, 'order.shipped', `ord_${nth}`);
     const open = 'SELECT FROM deliveries.deliveries WHERE attempts = 0 OR claim_token IS NOT NULL';
     await until('all were tried', async () => (await database.query(open)).length === 0);
-  });
-
-  afterAll(async () => {
-    await app?.close();
-    await database?.drop();
   });
 
   const open = (path: string, operator = 'grace'): Promise<ServedPage> =>

@@ -1,23 +1,17 @@
 import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { QueueState } from '../../libs/operations/src/situation/queue-state';
 import { type BusinessApp, startBusinessApp } from './browser/support/business-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import { ServedPage } from './support/pages';
 
 describe('the first page of a webhook business', () => {
-  let database: TestDatabase;
+  const { database, keep } = useApp();
   let app: BusinessApp;
   let orders = 0;
 
   beforeEach(async () => {
-    database = await createTestDatabase();
-    app = await startBusinessApp(database.url);
-  });
-
-  afterEach(async () => {
-    await app?.close();
-    await database?.drop();
+    app = keep(await startBusinessApp(database.url));
   });
 
   async function publish(

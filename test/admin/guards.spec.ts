@@ -13,7 +13,7 @@ import {
 import { type AdminOptions, DeliveriesOptionsError } from 'nest-deliveries';
 import { scriptedChannel } from '../queue/faults/support/scripted-channel';
 import { compileDeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { quiet } from './support/table';
 
 /** Tokens and the names of their users. Only `UsersModule` provides it. */
@@ -55,17 +55,13 @@ class ProfileController {
 class UsersModule {}
 
 describe('guards whose dependencies only their own module provides', () => {
-  let database: TestDatabase;
+  const { database } = useApp({ database: 'shared' });
   let app: INestApplication | undefined;
 
-  beforeAll(async () => {
-    database = await createTestDatabase();
-  });
   afterEach(async () => {
     await app?.close();
     app = undefined;
   });
-  afterAll(() => database.drop());
 
   async function serve(admin: AdminOptions, modules: Type[] = [UsersModule]): Promise<string> {
     const module = await compileDeliveriesApp(database.url, [scriptedChannel({ name: 'mail', maxAge: '1d' }).type], {

@@ -1,26 +1,18 @@
 import { RequestTimeoutError } from 'nest-deliveries';
 import { Client } from 'pg';
 import { enqueue, enqueueOne } from '../queue/faults/support/enqueue';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { rowOf } from '../queue/faults/support/rows';
 import { scriptedChannel } from '../queue/faults/support/scripted-channel';
-import { type DeliveriesApp, startDeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import type { DeliveriesApp } from '../support/deliveries-app';
 import { quiet } from './support/table';
 
-let database: TestDatabase;
+const fixture = useApp();
+const { database } = fixture;
 let app: DeliveriesApp;
 const actor = 'ops@example.com';
 const mail = () => scriptedChannel({ name: 'mail', maxAge: '1d' });
-
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await app.close();
-  await database.drop();
-});
 
 describe('pause and resume', () => {
   it('apply to a channel or a lane in every process, don’t affect sends in progress, and are recorded', async () => {
@@ -30,7 +22,7 @@ describe('pause and resume', () => {
       await send.passed;
       return { type: 'succeeded' };
     });
-    app = await startDeliveriesApp(database.url, [channel.type], { cleanUpInterval: false });
+    app = await fixture.start([channel.type], { cleanUpInterval: false });
     const flying = await enqueueOne(app, channel, { script: 'gated' });
     await until('it is in flight', () => channel.inFlight().length === 1);
     const soon = new Date(Date.now() + 3_600_000);
@@ -119,7 +111,7 @@ describe('pause and resume', () => {
 describe('audit', () => {
   it('pages through actions, newest first, by delivery, actor and type', async () => {
     const channel = mail();
-    app = await startDeliveriesApp(database.url, [channel.type], quiet);
+    app = await fixture.start([channel.type], quiet);
     const ids = await enqueue(
       app,
       channel,
@@ -154,7 +146,7 @@ describe('audit', () => {
 });
 
 it('a slow query is cancelled with an error, and its connection can be used again', async () => {
-  app = await startDeliveriesApp(database.url, [mail().type], quiet, 1);
+  app = await fixture.start([mail().type], quiet, 1);
   const holder = new Client({ connectionString: database.url });
   await holder.connect();
   await holder.query('BEGIN; LOCK TABLE deliveries.deliveries IN ACCESS EXCLUSIVE MODE');

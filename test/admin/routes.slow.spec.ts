@@ -1,6 +1,6 @@
 import { Client } from 'pg';
 import { handlerOf, orderPaid } from '../handlers/support';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { ModulesContainer } from '@nestjs/core';
 import { until } from '../support/until';
 import { startDashboardApp, type DashboardApp } from './browser/support/dashboard-app';
@@ -59,29 +59,24 @@ const fields = {
 // Both platforms, because requests and responses go through Nest's adapters.
 describe.each(['express', 'fastify'] as const)('the routes on %s', (platform) => {
   const prefix = platform === 'express' ? 'v1/ops' : undefined;
-  let database: TestDatabase;
+  const { database, keep } = useApp({ database: 'shared' });
   let app: DashboardApp;
   let id: string;
   let script: string;
 
   beforeAll(async () => {
-    database = await createTestDatabase();
     app = await startDashboardApp(database.url, {
       platform,
       prefix,
       providers: [handlerOf(orderPaid, { name: 'crm' })],
     });
+    keep(app);
     await until('the handler is known', async () => (await app.operations.processes()).length);
     app.letters.manners.set('Ada', '410');
     [id] = (await app.record('letters', [{ payload: { text: 'a secret' }, recipient: 'a person' }])) as [string];
     await until('it failed', async () => (await app.operations.show(id)).status === 'failed');
     const page = await (await ask('GET', 'now', { cookie: 'operator=anna' })).text();
     script = /assets\/(dashboard-[0-9a-f]+\.js)/.exec(page)![1]!;
-  });
-
-  afterAll(async () => {
-    await app?.close();
-    await database?.drop();
   });
 
   const address = (path: string): string =>

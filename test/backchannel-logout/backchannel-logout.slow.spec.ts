@@ -12,12 +12,12 @@ import {
 } from 'nest-deliveries/backchannel-logout';
 import { OutboundHttpModule } from 'nest-deliveries/outbound-http';
 import { createTestCa, type TestCa } from '../support/certificates';
+import { useApp } from '../support/fixture';
 import { startRelyingParty, verify, type LogoutAnswer, type RelyingParty } from '../support/relying-party';
 import { OwnDatabase } from '../../libs/queue/src/database/own-database';
 import { TestClock } from '../../libs/testing/src/test-clock';
 import { until } from '../support/until';
-import { startApp, startDeliveriesApp, type DeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { startApp, type DeliveriesApp } from '../support/deliveries-app';
 import { Issuer, issuer } from './support/issuer';
 import { complaints, type Expected } from './support/strict-checker';
 
@@ -25,7 +25,8 @@ const keys = new Issuer();
 const session = { sub: 'account-1', sid: 'session-1' };
 const clientIdOf = (path: string): string => path.slice('/logout/'.length);
 
-let database: TestDatabase;
+const fixture = useApp({ database: 'shared' });
+const { database, keep } = fixture;
 let ca: TestCa;
 let party: RelyingParty;
 let app: DeliveriesApp;
@@ -34,13 +35,14 @@ let recorder: DeliveryRecorder;
 let clients: LoggedOutClient[] = [];
 
 beforeAll(async () => {
-  [database, ca] = await Promise.all([createTestDatabase(), createTestCa()]);
+  ca = await createTestCa();
   party = await startRelyingParty(await ca.issue({ hosts: ['127.0.0.1'] }), (path) => keys.trust(clientIdOf(path)));
+  keep(party);
   const logout = BackchannelLogoutModule.forRootAsync({
     imports: [OutboundHttpModule.forRoot({ testMode: { ca: ca.certificate } })],
     useFactory: () => ({ issuer, signingKeys: keys.signingKeys, clientsOf: () => clients }),
   });
-  app = await startDeliveriesApp(database.url, [], {
+  app = await fixture.start([], {
     imports: [logout],
     // Long enough for slow machines.
     sendTimeout: '10s',
@@ -50,12 +52,6 @@ beforeAll(async () => {
     logAttempts: 'none',
   });
   recorder = app.recorder;
-});
-
-afterAll(async () => {
-  await app?.close();
-  party?.close();
-  await database?.drop();
 });
 
 afterEach(() => {

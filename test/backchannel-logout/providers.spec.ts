@@ -13,7 +13,7 @@ import {
 import { OutboundHttpModule } from 'nest-deliveries/outbound-http';
 import { isFaultOf, readFailure } from '../../libs/monitoring/src';
 import { startApp, startDeliveriesApp, type DeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 
 const issuer = 'http://localhost:3000/oidc';
@@ -32,7 +32,6 @@ const keys = [
   { kid: 'ed', alg: 'Ed25519', privateKey: ed.privateKey },
 ] as const;
 
-let database: TestDatabase;
 let app: DeliveriesApp;
 let clients: Awaited<ReturnType<BackchannelLogoutOptions['clientsOf']>> = [];
 let answer: readonly [status: number, body: string] = [200, ''];
@@ -44,8 +43,15 @@ const server = createServer((request, response) => {
   });
 });
 
+const { database } = useApp({
+  database: 'shared',
+  async tearDown() {
+    await app?.close();
+    server.close();
+  },
+});
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const logout = BackchannelLogoutModule.forRoot({
     imports: [OutboundHttpModule.forRoot({ testMode: true })],
@@ -55,12 +61,6 @@ beforeAll(async () => {
   });
   const retry = { first: '30m', max: '30m' } as const;
   app = await startDeliveriesApp(database.url, [], { imports: [logout], sendTimeout: '10s', lease: '15s', retry });
-});
-
-afterAll(async () => {
-  await app?.close();
-  server.close();
-  await database?.drop();
 });
 
 async function logOut(client: Pick<LoggedOutClient, 'alg' | 'on400'>, status = 200, body = '') {

@@ -5,23 +5,19 @@ import { json } from 'node:stream/consumers';
 import { insertDeliveries } from '../admin/support/table';
 import { countOf } from '../queue/support/ended-rows';
 import { countByStatus } from '../queue/faults/support/rows';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { startTcpProxy } from '../support/tcp-proxy';
 import { runTs, runTsWithWait, spawnTs } from '../support/ts-child';
 import { expectEnds, expectOneLine, runCommand } from './support';
 
-let database: TestDatabase;
+const { database } = useApp({ database: 'shared' });
 
-beforeAll(async () => {
-  database = await createTestDatabase();
-});
 beforeEach(async () => {
   await database.truncate(
     'deliveries.deliveries, deliveries.delivery_attempts, deliveries.events, deliveries.delivery_pauses',
   );
 });
-afterAll(() => database.drop());
 
 /** Runs a command with `--json` that must succeed and print exactly one document. */
 async function answerOf<T>(...args: string[]): Promise<T> {

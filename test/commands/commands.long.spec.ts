@@ -1,13 +1,9 @@
 import { insertDeliveries } from '../admin/support/table';
 import { countByStatus } from '../queue/faults/support/rows';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { deliveries, expectEnds, expectOneLine, inTurn } from './support';
 
-let database: TestDatabase;
-beforeAll(async () => {
-  database = await createTestDatabase();
-});
-afterAll(() => database.drop());
+const { database } = useApp({ database: 'shared' });
 
 const id = '01a00000-0000-7000-8000-000000000000';
 

@@ -3,13 +3,11 @@ import { type AddressInfo, createServer } from 'node:net';
 import { DeliveriesModule } from 'nest-deliveries';
 import { findDatabase } from '../../libs/commands/src/find-database';
 import { startApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { runCommand } from './support';
 
-let database: TestDatabase;
+const { database } = useApp({ database: 'shared' });
 
-beforeAll(async () => void (database = await createTestDatabase()));
-afterAll(() => database.drop());
 afterEach(() => jest.restoreAllMocks());
 
 describe('the choice of a database', () => {

@@ -15,18 +15,12 @@ import { captureLog } from '../queue/faults/support/captured-log';
 import { enqueue } from '../queue/faults/support/enqueue';
 import { scriptedChannel } from '../queue/faults/support/scripted-channel';
 import { startApp, testPace } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 
-let database: TestDatabase;
 let app: TestingModule;
 
-beforeEach(async () => void (database = await createTestDatabase()));
-
-afterEach(async () => {
-  await app.close();
-  await database.drop();
-});
+const { database } = useApp({ tearDown: () => app.close() });
 
 async function start(providers: Provider[], imports: DynamicModule[] = [], options: DeliveriesOptions = {}) {
   const deliveries = DeliveriesModule.forRoot({ ...testPace, connection: database.url, ...options });

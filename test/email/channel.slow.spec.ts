@@ -2,43 +2,31 @@ import { Logger } from '@nestjs/common';
 import { ChannelPauses, DeliveriesHealthIndicator, InvalidRequestError, WakeUps } from 'nest-deliveries';
 import { EmailHealthIndicator, EmailModule, EmailSender, InvalidEmailError } from 'nest-deliveries/email';
 import { captureLog } from '../queue/faults/support/captured-log';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { startDeliveriesApp, type DeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { from, receipt, templates } from './support/kinds';
 import { startRawRelay, type RawRelay } from './support/raw-relay';
 import { News, ordered, Receipts, startEmailApp } from './support/receipts';
 import { startRelay, type RelayRules, type TestRelay } from './support/relay';
 
-let database: TestDatabase;
-const closing: (() => unknown)[] = [];
-
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  jest.restoreAllMocks();
-  // Close the applications before their relays.
-  for (const close of closing.splice(0).toReversed()) await close();
-  await database.drop();
-});
+const { database, onCleanup } = useApp({ tearDown: () => jest.restoreAllMocks() });
 
 async function relayWith(...given: Parameters<typeof startRelay>): Promise<TestRelay> {
   const relay = await startRelay(...given);
-  closing.push(() => relay.close());
+  onCleanup(() => relay.close());
   return relay;
 }
 
 async function rawRelay(...given: Parameters<typeof startRawRelay>): Promise<RawRelay> {
   const relay = await startRawRelay(...given);
-  closing.push(() => relay.close());
+  onCleanup(() => relay.close());
   return relay;
 }
 
 async function start(relay: number | undefined, options?: Parameters<typeof startEmailApp>[2]): Promise<DeliveriesApp> {
   const app = await startEmailApp(database.url, relay, options);
-  closing.push(() => app.close());
+  onCleanup(() => app.close());
   return app;
 }
 
@@ -158,7 +146,7 @@ it('slow announcements do not delay a message of another channel', async () => {
     },
   });
   const app = await start(relay.port, { sendTimeout: '60s', lease: '65s', email: { timeout: '60s' } });
-  closing.push(taken.open);
+  onCleanup(taken.open);
   const news = app.module.get(News);
   const drafts = Array.from({ length: 40 }, (_, index) => news.draft(`reader-${index}@example.com`));
   await app.recorder.transaction((tx) => app.recorder.enqueue(tx, News, drafts));
@@ -421,6 +409,6 @@ it('accepts options from a factory, and treats an empty url as no relay', async 
       EmailModule.forRootAsync({ useFactory: () => Promise.resolve({ from, kinds: [receipt], templates, url: '' }) }),
     ],
   });
-  closing.push(() => app.close());
+  onCleanup(() => app.close());
   expect(app.module.get(EmailSender).hasRelay).toBe(false);
 });

@@ -1,13 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { watchStatements } from '../queue/wake-up/statements';
-import { type DeliveriesApp, startDeliveriesApp } from '../support/deliveries-app';
-import { record } from '../support/fixture';
+import type { DeliveriesApp } from '../support/deliveries-app';
+import { record, useApp } from '../support/fixture';
 import { idle } from '../support/idle';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
 import { handlerOf, orderPaid, orders } from './support';
 
-let database: TestDatabase;
 let app: DeliveriesApp;
 let statements: ReturnType<typeof watchStatements>;
 let runs = 0;
@@ -33,12 +31,14 @@ async function raiseFloor(): Promise<void> {
   ).toContain('floors');
 }
 
+const fixture = useApp({ database: 'shared', tearDown: () => jest.restoreAllMocks() });
+const { database } = fixture;
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   statements = watchStatements();
   // With `recipient`, no delivery is recorded with its lease.
   const crm = handlerOf(orderPaid, { name: 'crm', recipient: (order) => order }, () => void runs++);
-  app = await startDeliveriesApp(database.url, [crm], {
+  app = await fixture.start([crm], {
     pollInterval: '1h',
     wakeUps: true,
     listen: false,
@@ -52,12 +52,6 @@ beforeAll(async () => {
 beforeEach(async () => {
   await database.query(`DELETE FROM deliveries.deliveries WHERE status = 'pending'`);
   runs = 0;
-});
-
-afterAll(async () => {
-  jest.restoreAllMocks();
-  await app.close();
-  await database.drop();
 });
 
 const reviveOldest = (columns: string) =>

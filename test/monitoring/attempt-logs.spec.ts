@@ -10,24 +10,20 @@ import {
   type EndedAttempt,
 } from 'nest-deliveries';
 import { enqueueOne } from '../queue/faults/support/enqueue';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { scriptedChannel, type ScriptedChannel } from '../queue/faults/support/scripted-channel';
 import { startDeliveriesApp, type DeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
 
-let database: TestDatabase;
+const { database } = useApp({ database: 'shared' });
 let app: DeliveriesApp;
 let mail: ScriptedChannel;
 
-beforeAll(async () => {
-  database = await createTestDatabase();
-});
 afterEach(async () => {
   jest.restoreAllMocks();
   await app.close();
   await database.query('DELETE FROM deliveries.deliveries');
 });
-afterAll(() => database.drop());
 
 type Level = 'debug' | 'log' | 'warn' | 'error';
 type Line = readonly [level: Level, message: unknown];

@@ -1,22 +1,19 @@
 import { DeliveriesHealthIndicator, type DeliveriesOptions, QueueCounter, WakeUps } from 'nest-deliveries';
 import { currentVersion } from 'nest-deliveries/migrations';
 import { enqueue } from '../queue/faults/support/enqueue';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { scriptedChannel, type ScriptedChannel } from '../queue/faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { startTcpProxy, type TcpProxy } from '../support/tcp-proxy';
 import { withWait } from '../support/waits';
 
-let database: TestDatabase;
+const { database } = useApp({ database: 'shared' });
 let app: DeliveriesApp;
 let health: DeliveriesHealthIndicator;
 let mail: ScriptedChannel;
 let proxy: TcpProxy | undefined;
 
-beforeAll(async () => {
-  database = await createTestDatabase();
-});
 afterEach(async () => {
   jest.restoreAllMocks();
   await app.close();
@@ -24,7 +21,6 @@ afterEach(async () => {
   proxy = undefined;
   await database.query('DELETE FROM deliveries.deliveries');
 });
-afterAll(() => database.drop());
 
 async function start(options: DeliveriesOptions = {}, url = database.url): Promise<void> {
   mail = scriptedChannel({ name: 'mail', maxAge: '1d' });

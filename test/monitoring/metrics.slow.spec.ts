@@ -15,28 +15,24 @@ import { handlerMetrics } from '../../libs/monitoring/src/handler-metrics';
 import { situationKinds } from '../../libs/operations/src/situation/situation';
 import { OwnDatabase } from '../../libs/queue/src/database/own-database';
 import { enqueue, enqueueOne } from '../queue/faults/support/enqueue';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { scriptedChannel, type ScriptedChannel } from '../queue/faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { countedIndexes, fillPending, planOfCount } from './support/count-plan';
 import { type Samples, samplesOf } from './support/samples';
 
-let database: TestDatabase;
+const { database } = useApp({ database: 'shared' });
 let app: DeliveriesApp;
 let registry: Registry;
 let mail: ScriptedChannel;
 let post: ScriptedChannel;
 
-beforeAll(async () => {
-  database = await createTestDatabase();
-});
 afterEach(async () => {
   jest.restoreAllMocks();
   await app.close();
   await database.query('DELETE FROM deliveries.deliveries');
 });
-afterAll(() => database.drop());
 
 async function start(options: DeliveriesOptions = {}): Promise<void> {
   registry = new Registry();

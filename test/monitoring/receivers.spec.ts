@@ -5,20 +5,15 @@ import type { Queue } from '../../libs/queue/src/queue';
 import type { AttemptObserver } from '../../libs/queue/src/attempt/attempt-observer';
 import { ReceiverReports, reportParameters } from '../../libs/monitoring/src/receiver-reports';
 import { ReceiverTally } from '../../libs/monitoring/src/receiver-tally';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 
 const observer = { subscribe: () => undefined, onFlush: () => undefined } as unknown as AttemptObserver;
-let database: TestDatabase;
 let own: OwnDatabase;
 
-beforeAll(async () => {
-  database = await createTestDatabase();
-  own = new OwnDatabase({ connectionString: database.url }, { max: 1, name: 'test' });
-});
+const { database } = useApp({ database: 'shared', tearDown: () => own.onApplicationShutdown() });
 
-afterAll(async () => {
-  await own.onApplicationShutdown();
-  await database.drop();
+beforeAll(() => {
+  own = new OwnDatabase({ connectionString: database.url }, { max: 1, name: 'test' });
 });
 
 const minute = 60_000;

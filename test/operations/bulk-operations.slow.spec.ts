@@ -8,22 +8,17 @@ import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { OperationRunner } from '../../libs/operations/src/background/operation-runner';
 import { insertDeliveries } from '../admin/support/table';
 import { type DeliveriesApp, startDeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import { acme, answers, arrived, count, hooli, Partners, record, startAgain } from './partners';
 
-let database: TestDatabase;
+const fixture = useApp({ database: 'shared' });
+const { database } = fixture;
 let app: DeliveriesApp;
 const actor = 'ada';
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  app = await startDeliveriesApp(database.url, [Partners]);
-});
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
+  app = await fixture.start([Partners]);
 });
 
 beforeEach(() => startAgain(app, database));

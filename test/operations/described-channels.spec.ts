@@ -15,24 +15,17 @@ import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { EmailChannel, emailChannel, EmailModule } from 'nest-deliveries/email';
 import { type CommandResult, runCommand } from '../commands/support';
 import { handlerOf, orderPaid } from '../handlers/support';
-import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import type { DeliveriesApp, TestOptions } from '../support/deliveries-app';
+import { useApp } from '../support/fixture';
 
 const actor = 'ada';
 const later = new Date(Date.now() + 3_600_000);
-let database: TestDatabase;
-let app: DeliveriesApp | undefined;
-
-beforeEach(async () => void (database = await createTestDatabase()));
-
-afterEach(async () => {
-  await app?.close();
-  app = undefined;
-  await database.drop();
-});
+const fixture = useApp();
+const { database } = fixture;
+let app: DeliveriesApp;
 
 const start = async (channels: Type[], options: TestOptions = { run: [] }): Promise<DeliveriesApp> =>
-  (app = await startDeliveriesApp(database.url, channels, options));
+  (app = await fixture.start(channels, options));
 
 const pay = ({ recorder }: DeliveriesApp, orderId: string, accountId = 'acc_1') =>
   recorder.transaction((tx) => recorder.record(tx, orderPaid({ orderId, accountId })));
@@ -95,7 +88,7 @@ it('describes and finds the messages of handlers, brokers, emails and an applica
   const imports = [EmailModule.forRoot({ from: { name: 'Shop', address: 'shop@example.com' }, kinds: [], templates })];
   const { operations } = await start([Warehouse, Orders, Receipts, loyalty], { run: [], imports });
   rmdirSync(templates);
-  await pay(app!, 'ord_1');
+  await pay(app, 'ord_1');
   const { deliveries } = await operations.list();
   const rows = deliveries.map(({ channel, title, subject, customer }) => [channel, title, subject, customer]);
   expect(rows.toSorted((a, b) => a[0]!.localeCompare(b[0]!))).toEqual([
@@ -104,7 +97,7 @@ it('describes and finds the messages of handlers, brokers, emails and an applica
     ['orders', 'orders.paid', 'ord_1', null],
     ['warehouse', 'pick list', 'ord_1', null],
   ]);
-  await pay(app!, 'ord_2');
+  await pay(app, 'ord_2');
   expect(channelsOf(await operations.search('ord_1'))).toEqual(['handlers', 'orders', 'warehouse']);
   expect(channelsOf(await operations.search('account 42'))).toEqual(['email', 'email']);
   const idOf = (channel: string): string => deliveries.find((each) => each.channel === channel)!.id;
@@ -116,7 +109,7 @@ it('describes and finds the messages of handlers, brokers, emails and an applica
 
 it('lists deliveries without descriptions if their channel throws', async () => {
   const { operations } = await start([Warehouse]);
-  await pay(app!, 'broken');
+  await pay(app, 'broken');
   expect((await operations.list()).deliveries).toMatchObject([{ title: 'order_paid', subject: null }]);
 });
 
@@ -128,7 +121,7 @@ it('finds ordering keys and event types in a process without channels', async ()
 
 it('retries a cancelled delivery in a process without channels, unless its channel forbids that', async () => {
   const { operations } = await start([Warehouse, Once], {});
-  await pay(app!, 'ord_1');
+  await pay(app, 'ord_1');
   const codes: Record<string, unknown> = {};
   for (const { id, channel } of (await operations.list()).deliveries) {
     await operations.cancel(id, { actor });
@@ -141,8 +134,8 @@ it('retries a cancelled delivery in a process without channels, unless its chann
 it('purges the deliveries of handlers by their recipient', async () => {
   const loyalty = handlerOf(orderPaid, { name: 'loyalty', recipient: ({ accountId }) => ({ accountId }) });
   const { operations, recorder } = await start([loyalty]);
-  await pay(app!, 'ord_1', 'acc_1');
-  await pay(app!, 'ord_2', 'acc_2');
+  await pay(app, 'ord_1', 'acc_1');
+  await pay(app, 'ord_2', 'acc_2');
   const purge = (channel: string): Promise<number> =>
     recorder.transaction((tx) => operations.purge(tx, channel, { recipient: { accountId: 'acc_1' } }));
   expect(await purge('handlers')).toBe(1);

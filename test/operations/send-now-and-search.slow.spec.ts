@@ -1,23 +1,18 @@
 import { failed, retry, succeeded } from 'nest-deliveries';
-import { type DeliveriesApp, startDeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import type { DeliveriesApp } from '../support/deliveries-app';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import { acme, answers, count, counted, hooli, Partners, record, startAgain } from './partners';
 
-let database: TestDatabase;
+const fixture = useApp({ database: 'shared' });
+const { database } = fixture;
 let app: DeliveriesApp;
 const actor = 'ada';
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  app = await startDeliveriesApp(database.url, [Partners], {
+  app = await fixture.start([Partners], {
     channels: { partners: { retry: { first: '1h', max: '1h' } } },
   });
-});
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
 });
 
 beforeEach(() => startAgain(app, database));

@@ -10,7 +10,7 @@ import { QueueState } from '../../libs/operations/src/situation/queue-state';
 import { ServedPage } from '../admin/support/pages';
 import { run } from '../admin/input/support/commands';
 import { samplesOf } from '../monitoring/support/samples';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { gate, type Gate, until } from '../support/until';
 import { publish } from '../webhooks/order/shop';
 import { type Customer, SenderApp } from '../webhooks/support/sender-app';
@@ -28,12 +28,11 @@ const tableOf = (marker: string): string[][] =>
 const channel = 'webhooks';
 const ada = { actor: 'ada' };
 const registry = new Registry();
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 let root: string;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   sender = await SenderApp.start(database.url, {
     deliveries: {
       admin: { guards: [{ canActivate: () => true }], actor: () => 'ada' },
@@ -45,12 +44,8 @@ beforeAll(async () => {
       ],
     },
   });
+  keep(sender);
   root = await sender.app.getUrl();
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
 });
 
 /** A message with the subject `a` at a customer's endpoint. */

@@ -4,24 +4,18 @@ import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { DataSource } from 'typeorm';
 import { describeWebhooks } from '../../libs/commands/src/describe-webhooks';
 import { type CommandResult, runCommand } from '../commands/support';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { endOf, spawnTs } from '../support/ts-child';
 import { SenderApp } from '../webhooks/support/sender-app';
 
 const letIn: CanActivate = { canActivate: () => true };
 const actor = 'ada';
-let database: TestDatabase;
+const { database, keep } = useApp();
 let sender: SenderApp;
 
 beforeEach(async () => {
-  database = await createTestDatabase();
   const canSeePayload = (request: { headers: Record<string, string> }): boolean => request.headers.role === 'admin';
-  sender = await SenderApp.start(database.url, { deliveries: { admin: { guards: [letIn], canSeePayload } } });
-});
-
-afterEach(async () => {
-  await sender.close();
-  await database.drop();
+  sender = keep(await SenderApp.start(database.url, { deliveries: { admin: { guards: [letIn], canSeePayload } } }));
 });
 
 async function endpoint(tenant: string, status: number, description?: string): Promise<string> {

@@ -5,7 +5,7 @@ import { DeliveriesModule } from 'nest-deliveries';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { WebhooksModule } from 'nest-deliveries/webhooks';
 import { compileDeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { newKeyring } from '../webhooks/support/webhooks-app';
 import { eventTypes } from '../webhook-portal/support/event-types';
 import { Seen } from '../webhook-portal/support/visitor';
@@ -19,15 +19,11 @@ interface Setup {
   readonly isSignedIn?: boolean;
 }
 
-let database: TestDatabase;
+const { database } = useApp({ database: 'shared' });
 let app: INestApplication;
 let origin: string;
 let warn: jest.SpyInstance;
 
-beforeAll(async () => {
-  database = await createTestDatabase();
-});
-afterAll(() => database.drop());
 beforeEach(() => {
   warn = jest.spyOn(Logger.prototype, 'warn');
 });

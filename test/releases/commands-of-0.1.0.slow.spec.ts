@@ -5,14 +5,10 @@ import { DeliveriesModule, DeliveriesOptionsError } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { insertDeliveries } from '../admin/support/table';
 import { runCommand } from '../commands/support';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 
-let database: TestDatabase;
-beforeAll(async () => {
-  database = await createTestDatabase();
-});
+const { database } = useApp({ database: 'shared' });
 beforeEach(() => database.truncate('deliveries.deliveries'));
-afterAll(() => database?.drop());
 
 const typeOrm = (name?: string) =>
   TypeOrmModule.forRoot({ type: 'postgres', url: database.url, manualInitialization: true, name });

@@ -1,11 +1,7 @@
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { runTs } from '../support/ts-child';
 
-let database: TestDatabase;
-beforeAll(async () => {
-  database = await createTestDatabase();
-});
-afterAll(() => database?.drop());
+const { database } = useApp({ database: 'shared' });
 
 const run = (program: string, ...args: string[]) =>
   runTs('test/releases/support/command-line-of-0.1.0.ts', {

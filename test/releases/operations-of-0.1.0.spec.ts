@@ -19,7 +19,7 @@ import { Client } from 'pg';
 import { insertDeliveries, quiet } from '../admin/support/table';
 import { scriptedChannel } from '../queue/faults/support/scripted-channel';
 import { compileDeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 
 @Injectable()
 class OperatorsGuard implements CanActivate {
@@ -33,13 +33,13 @@ class OperatorsGuard implements CanActivate {
 }
 
 const actor = 'ada';
-let database: TestDatabase;
 let app: INestApplication;
 let operations: DeliveryOperations;
 let root: string;
 
+const { database } = useApp({ database: 'shared', tearDown: () => app?.close() });
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   const channels = [scriptedChannel({ name: 'mail', maxAge: '1d' }).type];
   const module = await compileDeliveriesApp(database.url, channels, {
     ...quiet,
@@ -51,10 +51,6 @@ beforeAll(async () => {
   operations = app.get(DeliveryOperations);
 });
 beforeEach(() => database.truncate('deliveries.deliveries, deliveries.events, deliveries.delivery_pauses'));
-afterAll(async () => {
-  await app?.close();
-  await database?.drop();
-});
 
 /** Oldest first. */
 const statuses = async () =>

@@ -28,19 +28,10 @@ import { Issuer, issuer } from '../backchannel-logout/support/issuer';
 import { Receipts, startEmailApp } from '../email/support/receipts';
 import { createTestCa } from '../support/certificates';
 import { startApp, startDeliveriesApp, type TestOptions } from '../support/deliveries-app';
+import { useApp } from '../support/fixture';
 import { startRelyingParty } from '../support/relying-party';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
 
-let database: TestDatabase;
-const closing: (() => unknown)[] = [];
-
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-afterEach(async () => {
-  for (const close of closing.splice(0).toReversed()) await close();
-  await database.drop();
-});
+const { database, onCleanup } = useApp();
 
 async function start(imports: TestOptions['imports'] = []) {
   const app = await startDeliveriesApp(database.url, [], {
@@ -48,7 +39,7 @@ async function start(imports: TestOptions['imports'] = []) {
     sendTimeout: '10s',
     lease: '15s',
   });
-  closing.push(() => app.close());
+  onCleanup(() => app.close());
   return { ...app, tester: app.module.get(DeliveriesTester), channels: app.module.get(RuntimeChannels) };
 }
 
@@ -77,13 +68,13 @@ describe('dataSource and connectionOf', () => {
     });
     expect(() => channels.connectionOf(dataSource.manager)).toThrow(TransactionRequiredError);
     const other = await new DataSource({ type: 'postgres', url: database.url }).initialize();
-    closing.push(() => other.destroy());
+    onCleanup(() => other.destroy());
     await expect(other.transaction(async (tx) => channels.connectionOf(tx))).rejects.toThrow('another DataSource');
   });
 
   test('say that a module without TypeORM has none', async () => {
     const app = await startApp({ imports: withoutTypeOrm() });
-    closing.push(() => app.close());
+    onCleanup(() => app.close());
     expect(() => app.get(DeliveriesTester).dataSource).toThrow(DeliveriesOptionsError);
   });
 });
@@ -117,7 +108,7 @@ describe('the logout option signingKey', () => {
   test('signs with the key of each attempt, whatever its algorithm', async () => {
     const ca = await createTestCa();
     const party = await startRelyingParty(await ca.issue({ hosts: ['127.0.0.1'] }), () => keys.trust('shop'));
-    closing.push(() => party.close());
+    onCleanup(() => party.close());
     let key = es256!;
     const options: BackchannelLogoutOptions = {
       issuer,
@@ -172,7 +163,7 @@ const delivery: Delivery = {
 
 test('a composed email has the date of its delivery', async () => {
   const app = await startEmailApp(database.url, undefined);
-  closing.push(() => app.close());
+  onCleanup(() => app.close());
   const receipts = app.module.get(Receipts);
   const email = receipts.message({ ...delivery, payload: receipts.draft('ada@example.com').payload });
   const { id, createdAt } = delivery;

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { packPackage, root } from '../package/consumer/support/tarball';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { endOf } from '../support/ts-child';
 import { until } from '../support/until';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
@@ -127,19 +127,18 @@ describe.each(byApplications().map((same) => [same.join(' and '), same.at(-1)!] 
   'release %s',
   (_, release) => {
     const { first, channel, tests } = firstApplications[release];
-    let database: TestDatabase;
     let crm: TestReceiver;
     const started: { stop(): Promise<unknown> }[] = [];
 
-    beforeEach(async () => {
-      database = await createTestDatabase({ empty: true });
-      crm = await startTestReceiver();
+    const { database, keep } = useApp({
+      empty: true,
+      async tearDown() {
+        for (const each of started.splice(0)) await each.stop();
+      },
     });
 
-    afterEach(async () => {
-      for (const each of started.splice(0)) await each.stop();
-      crm.close();
-      await database.drop();
+    beforeEach(async () => {
+      crm = keep(await startTestReceiver());
     });
 
     function start(path: string, args: string[] = [], env = {}) {

@@ -1,13 +1,11 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { schemaFileOf } from './support/schema-file';
 
 const file = join(__dirname, '../../migrations/schema.sql');
 
-let database: TestDatabase;
-beforeAll(async () => void (database = await createTestDatabase()));
-afterAll(() => database.drop());
+const { database } = useApp({ database: 'shared' });
 
 it('migrations/schema.sql shows a migrated database; otherwise, run `npm run schema`', async () => {
   const text = await schemaFileOf(database);

@@ -23,7 +23,7 @@ import { Webhook } from 'standardwebhooks';
 import { DataSource } from 'typeorm';
 import { createTestCa, type TestCertificate } from '../support/certificates';
 import { compileDeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newStorageKey, startWebhooksApp, type WebhooksApp } from '../webhooks/support/webhooks-app';
@@ -36,15 +36,21 @@ const messages: MessagesOf = async ({ type, payload }, tx) => {
   return [{ tenant: (payload as { tenant: string }).tenant, kind: type, body: Buffer.from(text) }];
 };
 
-let database: TestDatabase;
 let app: WebhooksApp;
 let endpoints: WebhookEndpoints;
 let webhooks: Webhooks<typeof eventTypes>;
 let certificate: TestCertificate;
 const receivers: TestReceiver[] = [];
 
+const { database } = useApp({
+  database: 'shared',
+  async tearDown() {
+    await app.close();
+    for (const receiver of receivers) receiver.close();
+  },
+});
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   const ca = await createTestCa();
   certificate = await ca.issue({ hosts: ['127.0.0.1'] });
   app = await startWebhooksApp(database.url, {
@@ -55,12 +61,6 @@ beforeAll(async () => {
   });
   endpoints = app.module.get(WebhookEndpoints);
   webhooks = app.module.get(Webhooks);
-});
-
-afterAll(async () => {
-  await app.close();
-  for (const receiver of receivers) receiver.close();
-  await database.drop();
 });
 
 let tenants = 0;

@@ -1,14 +1,11 @@
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 
 // Runs the test that `nest generate --collection nest-deliveries handler` writes, before the names are replaced.
 
-let database: TestDatabase;
+const { database } = useApp({ database: 'shared', empty: true });
 
-beforeAll(async () => {
-  database = await createTestDatabase({ empty: true });
+beforeAll(() => {
   process.env.DATABASE_URL = database.url;
 });
-
-afterAll(() => database.drop());
 
 require('../../templates/handler/example.handler.test');

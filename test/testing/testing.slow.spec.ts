@@ -29,7 +29,8 @@ import {
 } from 'nest-deliveries/testing';
 import { Client } from 'pg';
 import { hostDatabase, startApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
+import { createTestDatabase } from '../support/test-database';
 import { until } from '../support/until';
 import { startTestedApp, type TestedApp } from './letters';
 
@@ -66,11 +67,11 @@ class OtherChannel implements ChannelHandler<Note> {
   }
 }
 
-let database: TestDatabase;
 let app: TestedApp;
 
+const { database } = useApp({ database: 'shared', tearDown: () => app.module.close() });
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   app = await startTestedApp(database.url, [NoteChannel, OtherChannel], DeliveriesTestingModule, {
     pollInterval: 50,
   });
@@ -80,11 +81,6 @@ afterEach(async () => {
   sends.length = 0;
   await database.query('DELETE FROM deliveries.deliveries');
   await database.truncate('deliveries.delivery_pauses, deliveries.delivery_lanes');
-});
-
-afterAll(async () => {
-  await app.module.close();
-  await database.drop();
 });
 
 type NoteDraft = DeliveryDraft<Note, Person>;

@@ -1,21 +1,15 @@
 import { DataSource } from 'typeorm';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { type Customer, idsAt, type SenderApp } from '../webhooks/support/sender-app';
 import { verified } from './support/journeys';
 import { open, type Seen, startWithPortal } from './support/visitor';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  sender = await startWithPortal(database.url);
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
+  sender = keep(await startWithPortal(database.url));
 });
 
 const pageOf = (customer: Customer, rest = '') => open(sender, customer, `endpoints/${customer.id}${rest}`);

@@ -2,25 +2,20 @@ import { Webhooks } from 'nest-deliveries/webhooks';
 import { DataSource } from 'typeorm';
 import { LaneControl } from '../../libs/queue/src';
 import { createTestCa, type TestCa } from '../support/certificates';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { startTestReceiver } from '../support/receiver';
 import type { Customer, SenderApp } from '../webhooks/support/sender-app';
 import { answering, noNames, open, startWithPortal } from './support/visitor';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 let ca: TestCa;
 
 beforeAll(async () => {
-  [database, ca] = await Promise.all([createTestDatabase(), createTestCa()]);
+  ca = await createTestCa();
   const http = { testMode: { ca: ca.certificate }, resolver: noNames };
-  sender = await startWithPortal(database.url, { webhooks: { http } });
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
+  sender = keep(await startWithPortal(database.url, { webhooks: { http } }));
 });
 
 const attempted = ({ own, id }: Customer, count: number) =>

@@ -1,20 +1,14 @@
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import type { SenderApp } from '../webhooks/support/sender-app';
 import { noNames, open, startWithPortal } from './support/visitor';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 let tenants = 0;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   // The rules of production. No name resolves, so nothing can be sent.
-  sender = await startWithPortal(database.url, { webhooks: { http: { resolver: noNames } } });
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
+  sender = keep(await startWithPortal(database.url, { webhooks: { http: { resolver: noNames } } }));
 });
 
 const url = 'https://hooks.example.com/in';

@@ -1,11 +1,11 @@
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import type { SenderApp } from '../webhooks/support/sender-app';
 import { arabic } from './support/arabic';
 import { german } from './support/german';
 import { open, startWithPortal } from './support/visitor';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
 const texts = {
@@ -21,13 +21,7 @@ const texts = {
 };
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  sender = await startWithPortal(database.url, { portal: { texts } });
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
+  sender = keep(await startWithPortal(database.url, { portal: { texts } }));
 });
 
 const rootOf = (html: string) => /<html lang="([^"]+)" dir="(\w+)">.*?<title>(.*?) · /s.exec(html)!.slice(1);

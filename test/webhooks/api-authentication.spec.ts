@@ -1,23 +1,18 @@
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { SenderApp } from './support/sender-app';
 
 describe.each(['express', 'fastify'] as const)('the JSON API on %s', (platform) => {
-  let database: TestDatabase;
+  const { database, keep } = useApp({ database: 'shared' });
   let sender: SenderApp;
   const guards = [{ canActivate: () => true }];
 
   beforeAll(async () => {
-    database = await createTestDatabase();
     sender = await SenderApp.start(database.url, {
       platform,
       webhooks: { api: { guards, tenantOf: ({ headers }) => headers['x-tenant'] } },
       deliveries: { admin: { guards, actor: () => 'ada' } },
     });
-  });
-
-  afterAll(async () => {
-    await sender.close();
-    await database.drop();
+    keep(sender);
   });
 
   async function call(method: string, path: string, headers: Record<string, string>, body?: string) {

@@ -1,17 +1,11 @@
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { idsAt, SenderApp } from './support/sender-app';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  sender = await SenderApp.start(database.url, { deliveries: { channels: { webhooks: { retry: ['1h'] } } } });
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
+  sender = keep(await SenderApp.start(database.url, { deliveries: { channels: { webhooks: { retry: ['1h'] } } } }));
 });
 
 it('in the last seconds of a hold, a test still goes before the messages that wait', async () => {

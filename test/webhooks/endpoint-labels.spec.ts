@@ -1,23 +1,17 @@
 import type { EndpointCondition } from 'nest-deliveries/webhooks';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import type { Arrival } from '../support/receiver';
 import { type Customer, SenderApp } from './support/sender-app';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  sender = await SenderApp.start(database.url, { deliveries: { channels: { webhooks: { retry: ['1h'] } } } });
+  sender = keep(await SenderApp.start(database.url, { deliveries: { channels: { webhooks: { retry: ['1h'] } } } }));
 });
 
 afterEach(() => database.query('DELETE FROM deliveries.deliveries'));
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
-});
 
 async function logged({ id, receiver }: Customer): Promise<void> {
   const text = 'SELECT FROM deliveries.webhook_attempts WHERE endpoint_id = $1 AND status IS NOT NULL';

@@ -1,23 +1,18 @@
 import { Webhook } from 'standardwebhooks';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
+import { createTestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
 import type { Answer } from '../support/receiver';
 import { type Customer, idsAt, SenderApp } from './support/sender-app';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  sender = await SenderApp.start(database.url);
+  sender = keep(await SenderApp.start(database.url));
 });
 
 afterEach(() => database.query('DELETE FROM deliveries.deliveries'));
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
-});
 
 const drain = (time?: '1m' | '1h' | 'settled') => sender.tester.drain(time && { until: time });
 const pauseFor = (seconds: number | string, status = 429): Answer => ({

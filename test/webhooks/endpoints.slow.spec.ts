@@ -22,8 +22,9 @@ import { DeliveryChannel, type DeliveryEvent, DeliveryWorkers, succeeded } from 
 import { Webhook } from 'standardwebhooks';
 import { createTestCa, type TestCa, type TestCertificate } from '../support/certificates';
 import { ChannelRegistry } from '../../libs/queue/src/channel/channel-registry';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { createTestDatabase } from '../support/test-database';
 import { type Arrival, startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newSigningKey, newStorageKey, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
@@ -49,7 +50,7 @@ const eventTypes = Object.fromEntries(
   ]),
 );
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let app: WebhooksApp;
 let webhooks: Webhooks<typeof eventTypes>;
 let certificate: TestCertificate;
@@ -58,7 +59,6 @@ const receivers: TestReceiver[] = [];
 const [storageKey, olderStorageKey] = [newStorageKey('current'), newStorageKey('older')];
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   ca = await createTestCa();
   certificate = await ca.issue({ hosts: ['127.0.0.1'] });
   app = await startWebhooksApp(
@@ -71,16 +71,12 @@ beforeAll(async () => {
     {},
     [Notices],
   );
+  keep(app);
   webhooks = app.module.get(Webhooks);
 });
 
 afterEach(() => {
   for (const receiver of receivers.splice(0)) receiver.close();
-});
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
 });
 
 let tenants = 0;

@@ -10,7 +10,7 @@ import {
 import { Webhooks } from 'nest-deliveries/webhooks';
 import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { createTestCa } from '../support/certificates';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
@@ -28,24 +28,17 @@ class Letters implements ChannelHandler {
   }
 }
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let app: WebhooksApp;
 let webhooks: Webhooks<typeof oneEventType>;
 let receiver: TestReceiver;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   const ca = await createTestCa();
-  receiver = await startTestReceiver(await ca.issue({ hosts: ['127.0.0.1'] }));
+  receiver = keep(await startTestReceiver(await ca.issue({ hosts: ['127.0.0.1'] })));
   const options = { keyring: newKeyring(), eventTypes: oneEventType, http: { testMode: { ca: ca.certificate } } };
-  app = await startWebhooksApp(database.url, options, { cleanUpInterval: false }, [Letters]);
+  app = keep(await startWebhooksApp(database.url, options, { cleanUpInterval: false }, [Letters]));
   webhooks = app.module.get(Webhooks);
-});
-
-afterAll(async () => {
-  await app.close();
-  receiver.close();
-  await database.drop();
 });
 
 beforeEach(() => receiver.answer(() => 204));

@@ -16,12 +16,13 @@ import {
 } from 'nest-deliveries/webhooks';
 import { listen } from '../outbound-http/listen';
 import { createTestCa, type TestCa } from '../support/certificates';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
+import { createTestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
 import { SenderApp } from './support/sender-app';
 import { newStorageKey } from './support/webhooks-app';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 let ca: TestCa;
 const servers: Server[] = [];
@@ -29,7 +30,7 @@ const storageKey = newStorageKey();
 const keyring = new WebhookKeyring(storageKey);
 
 beforeAll(async () => {
-  [database, ca] = await Promise.all([createTestDatabase(), createTestCa()]);
+  ca = await createTestCa();
   sender = await SenderApp.start(database.url, {
     webhooks: {
       keyring,
@@ -43,16 +44,12 @@ beforeAll(async () => {
       },
     },
   });
+  keep(sender);
 });
 
 afterEach(async () => {
   for (const server of servers.splice(0)) server.close().closeAllConnections();
   await database.query('DELETE FROM deliveries.deliveries');
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
 });
 
 type Answering = (response: ServerResponse, request: IncomingMessage) => unknown;

@@ -1,26 +1,19 @@
 import { randomUUID } from 'node:crypto';
 import { Webhook } from 'standardwebhooks';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { type Customer, idsAt, SenderApp } from './support/sender-app';
 import { newKeyring } from './support/webhooks-app';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 /** A second process, which gets the second click. */
 let other: SenderApp;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   const api = { guards: [{ canActivate: () => true }], tenantOf: ({ headers }: any) => headers['x-tenant'] };
   const webhooks = { keyring: newKeyring(), api };
-  sender = await SenderApp.start(database.url, { webhooks });
-  other = await SenderApp.start(database.url, { webhooks, platform: 'fastify' });
-});
-
-afterAll(async () => {
-  await other.close();
-  await sender.close();
-  await database.drop();
+  sender = keep(await SenderApp.start(database.url, { webhooks }));
+  other = keep(await SenderApp.start(database.url, { webhooks, platform: 'fastify' }));
 });
 
 async function post(on: SenderApp, tenant: string, path: string, key: string, body: object = {}): Promise<any> {

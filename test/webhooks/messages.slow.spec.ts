@@ -15,7 +15,7 @@ import type { EntityManager } from 'typeorm';
 import { z } from 'zod';
 import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { createTestCa } from '../support/certificates';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { probesOf, routesOf } from './support/foreign-ids';
 import { type Arrival, startTestReceiver, type TestReceiver } from '../support/receiver';
@@ -42,16 +42,15 @@ class UserGuard implements CanActivate {
   }
 }
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let app: WebhooksApp;
 let webhooks: Webhooks<typeof eventTypes>;
 let receiver: TestReceiver;
 let url: string;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   const ca = await createTestCa();
-  receiver = await startTestReceiver(await ca.issue({ hosts: ['127.0.0.1'] }));
+  receiver = keep(await startTestReceiver(await ca.issue({ hosts: ['127.0.0.1'] })));
   app = await startWebhooksApp(database.url, {
     keyring: newKeyring(),
     eventTypes,
@@ -71,15 +70,10 @@ beforeAll(async () => {
       tenantOf: ({ headers }: { headers: { 'x-user': string } }) => headers['x-user'],
     },
   });
+  keep(app);
   webhooks = app.module.get(Webhooks);
   await app.module.listen(0, '127.0.0.1');
   url = `http://127.0.0.1:${(app.module.getHttpServer().address() as AddressInfo).port}`;
-});
-
-afterAll(async () => {
-  await app.close();
-  receiver.close();
-  await database.drop();
 });
 
 beforeEach(() => {

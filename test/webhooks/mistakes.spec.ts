@@ -12,10 +12,10 @@ import {
   WebhookStorageKey,
 } from 'nest-deliveries/webhooks';
 import request from 'supertest';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { newKeyring, oneEventType } from './support/webhooks-app';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let app: INestApplication;
 let webhooks: Webhooks<typeof oneEventType>;
 let work: () => unknown;
@@ -33,7 +33,6 @@ const guards = [{ canActivate: () => true }];
 const url = 'https://hooks.example.com/in';
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   const module = await Test.createTestingModule({
     imports: [
       ScheduleModule.forRoot(),
@@ -48,14 +47,9 @@ beforeAll(async () => {
     ],
     controllers: [OrdersController],
   }).compile();
-  app = await module.createNestApplication().init();
+  app = keep(await module.createNestApplication().init());
   webhooks = app.get(Webhooks);
   logged = jest.spyOn(Logger.prototype, 'error').mockImplementation();
-});
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
 });
 
 beforeEach(() => logged.mockClear());

@@ -4,7 +4,7 @@ import { Webhook as StandardWebhook } from 'standardwebhooks';
 import { Webhook as SvixWebhook } from 'svix';
 import { type Exported, move, withSvixHeaders } from '../docs/fragments/svix';
 import { createTestCa } from '../support/certificates';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import { type Arrival, startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
@@ -14,27 +14,20 @@ const eventTypes = {
   'invoice.sent': eventType<{ id: string }>({ description: 'An invoice was sent.', example: { id: 'in_1' } }),
 };
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let app: WebhooksApp;
 let webhooks: Webhooks<typeof eventTypes>;
 let receiver: TestReceiver;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   const ca = await createTestCa();
-  receiver = await startTestReceiver(await ca.issue({ hosts: ['127.0.0.1'] }));
+  receiver = keep(await startTestReceiver(await ca.issue({ hosts: ['127.0.0.1'] })));
   // The options of the guide, with the test's certificate.
   const forRoot = jest.spyOn(WebhooksModule, 'forRoot');
   withSvixHeaders(newKeyring(), eventTypes);
   const [documented] = forRoot.mock.lastCall!;
-  app = await startWebhooksApp(database.url, { ...documented, http: { testMode: { ca: ca.certificate } } });
+  app = keep(await startWebhooksApp(database.url, { ...documented, http: { testMode: { ca: ca.certificate } } }));
   webhooks = app.module.get(Webhooks);
-});
-
-afterAll(async () => {
-  await app.close();
-  receiver.close();
-  await database.drop();
 });
 
 /** The code of a receiver that was written for Svix. It looks for Svix's own headers, and for the standard ones. */

@@ -2,7 +2,7 @@ import type { CanActivate, ExecutionContext } from '@nestjs/common';
 import { DeliveryCleaner, type Operation } from 'nest-deliveries';
 import { WebhookConfig, WebhookDestination, type WebhookOutbox } from 'nest-deliveries/webhooks';
 import { type CommandResult, runCommand } from '../commands/support';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, newSigningKey, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
@@ -33,15 +33,15 @@ const options = {
 } as const;
 
 const channel = 'webhooks.school';
-let database: TestDatabase;
 let receiver: TestReceiver;
 let opener: WebhooksApp;
 let stranger: WebhooksApp;
 let outbox: WebhookOutbox;
 
+const { database, keep } = useApp({ tearDown: () => Promise.all([opener.close(), stranger.close()]) });
+
 beforeEach(async () => {
-  database = await createTestDatabase();
-  receiver = await startTestReceiver();
+  receiver = keep(await startTestReceiver());
   const keyring = newKeyring();
   [opener, stranger] = await Promise.all([
     startWebhooksApp(database.url, { keyring }, options),
@@ -50,12 +50,6 @@ beforeEach(async () => {
   const destination = WebhookDestination.loopbackTest(receiver.url);
   const config = new WebhookConfig({ namespace: 'school', destination, quota: 10 });
   outbox = await opener.outboxes.open(config, newSigningKey(), { workers: 0 });
-});
-
-afterEach(async () => {
-  await Promise.all([opener.close(), stranger.close()]);
-  receiver.close();
-  await database.drop();
 });
 
 const uuidOf = (id: string): string => id.slice(4).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');

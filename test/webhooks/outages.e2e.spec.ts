@@ -9,30 +9,28 @@ import {
 } from 'nest-deliveries/webhooks';
 import { ChannelRegistry } from '../../libs/queue/src/channel/channel-registry';
 import { WorkerDatabase } from '../../libs/queue/src/database/worker-database';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { type Line, lineTo } from '../queue/faults/support/line';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { runTs } from '../support/ts-child';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, newSigningKey, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
-let database: TestDatabase;
 let receiver: TestReceiver;
 let app: WebhooksApp;
 let line: Line | undefined;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-  receiver = await startTestReceiver();
+const { database, keep } = useApp({
+  async tearDown() {
+    line?.thaw();
+    await app.close();
+    await line?.close();
+    line = undefined;
+  },
 });
 
-afterEach(async () => {
-  line?.thaw();
-  await app.close();
-  await line?.close();
-  line = undefined;
-  receiver.close();
-  await database.drop();
+beforeEach(async () => {
+  receiver = keep(await startTestReceiver());
 });
 
 const configOf = (namespace = 'school'): WebhookConfig =>

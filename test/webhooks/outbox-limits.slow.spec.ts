@@ -6,14 +6,14 @@ import { scriptedResolver } from 'nest-deliveries/outbound-http';
 import { WebhookConfig, WebhookDestination, type WebhookOutbox } from 'nest-deliveries/webhooks';
 import { z } from 'zod';
 import { ChannelRegistry, type Channel } from '../../libs/queue/src/channel/channel-registry';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { listen } from '../outbound-http/listen';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { withWait } from '../support/waits';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, newSigningKey, oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let app: WebhooksApp;
 let receiver: TestReceiver;
 const resolver = scriptedResolver();
@@ -22,8 +22,7 @@ const opened: WebhookOutbox[] = [];
 const servers: { close(): unknown }[] = [];
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  app = await startWebhooksApp(database.url, { keyring, http: { resolver } }, { run: [] });
+  app = keep(await startWebhooksApp(database.url, { keyring, http: { resolver } }, { run: [] }));
 });
 
 beforeEach(async () => {
@@ -33,11 +32,6 @@ beforeEach(async () => {
 afterEach(async () => {
   await Promise.all(opened.splice(0).map((outbox) => outbox.close()));
   for (const each of [receiver, ...servers.splice(0)]) each.close();
-});
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
 });
 
 let namespaces = 0;

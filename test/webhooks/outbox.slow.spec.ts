@@ -19,8 +19,8 @@ import {
 } from 'nest-deliveries/webhooks';
 import type { EntityManager } from 'typeorm';
 import { createTestCa, type TestCa, type TestCertificate } from '../support/certificates';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, newSigningKey, newStorageKey, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
@@ -30,7 +30,7 @@ const socketCounter = (sockets: unknown[]) => (): void => {
   if (!/node_modules.pg\b/.test(stack)) sockets.push(stack);
 };
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let app: WebhooksApp;
 let ca: TestCa;
 let certificate: TestCertificate;
@@ -40,11 +40,10 @@ const keyring = newKeyring();
 const opened: WebhookOutbox[] = [];
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   ca = await createTestCa();
   certificate = await ca.issue({ hosts: ['127.0.0.1'] });
   await database.query('CREATE TABLE usable (at timestamptz)');
-  app = await startWebhooksApp(database.url, { keyring, http: { resolver } });
+  app = keep(await startWebhooksApp(database.url, { keyring, http: { resolver } }));
 });
 
 beforeEach(async () => {
@@ -54,11 +53,6 @@ beforeEach(async () => {
 afterEach(async () => {
   await Promise.all(opened.splice(0).map((outbox) => outbox.close()));
   receiver.close();
-});
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
 });
 
 let namespaces = 0;

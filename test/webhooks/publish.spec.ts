@@ -1,7 +1,7 @@
 import { eventType, Webhooks } from 'nest-deliveries/webhooks';
 import { v7 } from 'uuid';
 import { createTestCa } from '../support/certificates';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
@@ -10,7 +10,7 @@ const eventTypes = { ...oneEventType, refund: eventType<unknown>({ description: 
 const keyring = newKeyring();
 const mib = 1_024 * 1_024;
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let app: WebhooksApp;
 let webhooks: Webhooks<typeof eventTypes>;
 let receiver: TestReceiver;
@@ -18,17 +18,11 @@ let tenant: string;
 let tenants = 0;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   const ca = await createTestCa();
-  receiver = await startTestReceiver(await ca.issue({ hosts: ['127.0.0.1'] }));
+  receiver = keep(await startTestReceiver(await ca.issue({ hosts: ['127.0.0.1'] })));
   app = await startWebhooksApp(database.url, { keyring, eventTypes, http: { testMode: { ca: ca.certificate } } });
+  keep(app);
   webhooks = app.module.get(Webhooks);
-});
-
-afterAll(async () => {
-  await app.close();
-  receiver.close();
-  await database.drop();
 });
 
 beforeEach(async () => {

@@ -1,26 +1,26 @@
 import { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { Client } from 'pg';
 import { Arrivals } from '../support/arrivals';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { idsAt, SenderApp } from './support/sender-app';
 import { newKeyring } from './support/webhooks-app';
 
-let database: TestDatabase;
 let senders: SenderApp[];
 
+const { database } = useApp({
+  database: 'shared',
+  async tearDown() {
+    for (const sender of senders) await sender.close();
+  },
+});
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   const options = { workers: true, webhooks: { keyring: newKeyring() }, deliveries: { pollInterval: '1s' } } as const;
   senders = [await SenderApp.start(database.url, options), await SenderApp.start(database.url, options)];
 });
 
 afterEach(() => void jest.restoreAllMocks());
-
-afterAll(async () => {
-  for (const sender of senders) await sender.close();
-  await database.drop();
-});
 
 it.each([
   [10, 60],

@@ -21,9 +21,9 @@ import type { AddressInfo } from 'node:net';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { DataSource } from 'typeorm';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { compileDeliveriesApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { newSigningKey } from './support/webhooks-app';
 
 const key = newSigningKey('partner-1');
@@ -57,10 +57,7 @@ class HooksController {
 @Module({ controllers: [HooksController] })
 class HooksModule {}
 
-let database: TestDatabase;
-
-beforeAll(async () => (database = await createTestDatabase()));
-afterAll(() => database.drop());
+const { database } = useApp({ database: 'shared' });
 
 const compile = (controllers: Type[] = []): Promise<TestingModule> => {
   const webhooks = WebhooksModule.forRoot({

@@ -1,25 +1,20 @@
 import type { Recovery } from 'nest-deliveries/webhooks';
 import { operationProgressSentence } from '../../libs/admin/src/dashboard/pages/operation-view';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { publish } from './order/shop';
 import { type Customer, idsAt, SenderApp } from './support/sender-app';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   sender = await SenderApp.start(database.url, {
     workers: true,
     webhooks: { api: { guards: [{ canActivate: () => true }], tenantOf: ({ headers }) => headers['x-tenant'] } },
     deliveries: { channels: { webhooks: { retry: ['10h'] } } },
   });
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
+  keep(sender);
 });
 
 /** A customer after an outage: messages that have failed, and messages whose next attempt is ten hours away. */

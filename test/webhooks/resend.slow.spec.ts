@@ -1,16 +1,15 @@
 import { randomUUID } from 'node:crypto';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { startReceiver } from '../outbound-http/receiver';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import type { Answer } from '../support/receiver';
 import { type Customer, idsAt, SenderApp } from './support/sender-app';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   sender = await SenderApp.start(database.url, {
     workers: true,
     webhooks: { api: { guards: [{ canActivate: () => true }], tenantOf: ({ headers }) => headers['x-tenant'] } },
@@ -19,11 +18,7 @@ beforeAll(async () => {
       imports: [WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' })],
     },
   });
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
+  keep(sender);
 });
 
 /**

@@ -2,10 +2,10 @@ import { Client } from 'pg';
 import type { MessageFilter, TenantWebhooks } from 'nest-deliveries/webhooks';
 import { DataSource } from 'typeorm';
 import { workOf } from '../admin/support/work';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { SenderApp } from './support/sender-app';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
 const start = (url: string, platform: 'express' | 'fastify' = 'express') =>
@@ -15,13 +15,7 @@ const start = (url: string, platform: 'express' | 'fastify' = 'express') =>
   });
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  sender = await start(database.url);
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
+  sender = keep(await start(database.url));
 });
 
 async function publish(

@@ -13,7 +13,7 @@ import {
   WebhookSigningKey,
   WebhookStorageKey,
 } from 'nest-deliveries/webhooks';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import { foundIn, type Canaries } from './support/canaries';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
@@ -50,20 +50,20 @@ const canaries = {
 
 const found = (haystack: string, extra: Canaries = {}): string[] => foundIn(haystack, { ...canaries, ...extra });
 
-let database: TestDatabase;
 let app: WebhooksApp;
 let receiver: TestReceiver;
 const lines: unknown[][] = [];
 
-beforeAll(async () => {
-  database = await createTestDatabase();
-  receiver = await startTestReceiver();
+const { database } = useApp({
+  database: 'shared',
+  async tearDown() {
+    await app.close();
+    receiver.close();
+  },
 });
 
-afterAll(async () => {
-  await app.close();
-  receiver.close();
-  await database.drop();
+beforeAll(async () => {
+  receiver = await startTestReceiver();
 });
 
 it('the search finds secrets in any encoding', () => {

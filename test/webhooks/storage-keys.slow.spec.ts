@@ -12,24 +12,20 @@ import {
 } from 'nest-deliveries/webhooks';
 import { handlerOf } from '../handlers/support';
 import { grantsOf } from '../support/documented-grants';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { idsAt, SenderApp } from './support/sender-app';
 import { newStorageKey, oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 const [right, wrong, next] = [newStorageKey('2026-09'), newStorageKey('2026-09'), newStorageKey('2026-10')];
 const history = handlerOf(received('orders'), { name: 'history' });
 const refusal = /^WebhooksModule: the storage key "2026-09" is not the one .* Put the original key back.* another id/;
-let database: TestDatabase;
 let open: { close(): Promise<unknown> }[] = [];
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  for (const each of open.toReversed()) await each.close();
-  open = [];
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    for (const each of open.toReversed()) await each.close();
+    open = [];
+  },
 });
 
 const ringOf = ([primary, ...older]: WebhookStorageKey[]): WebhookKeyring => new WebhookKeyring(primary!, ...older);

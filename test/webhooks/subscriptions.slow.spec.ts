@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { WebhookKeyring } from 'nest-deliveries/webhooks';
 import { spawnRelease } from '../releases/support/checkout';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import type { TestReceiver } from '../support/receiver';
 import { catalogOf, SenderApp } from './support/sender-app';
 
@@ -11,7 +11,7 @@ const keys = `k1:${randomBytes(32).toString('base64')}`;
 const types = ['order.paid', 'order.item.added', 'orders.listed', 'order', 'user.created'];
 const many = Array.from({ length: 150 }, (_, n) => `kind.number${n}`);
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
 const start = (...more: string[]) =>
@@ -21,13 +21,7 @@ const start = (...more: string[]) =>
   });
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  sender = await start();
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
+  sender = keep(await start());
 });
 
 const typesAt = ({ arrivals }: TestReceiver) =>

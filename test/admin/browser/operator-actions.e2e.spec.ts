@@ -1,26 +1,26 @@
 import type { BrowserContext, Locator, Page } from 'playwright-core';
 import { DataSource } from 'typeorm';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { describeInBrowser, TestBrowser } from './support/browser';
 import { startDashboardApp, type DashboardApp } from './support/dashboard-app';
 
 describeInBrowser('what an operator does', () => {
-  let database: TestDatabase;
   let app: DashboardApp;
   let browser: TestBrowser;
   let anna: BrowserContext;
   let page: Page;
 
-  beforeAll(async () => {
-    database = await createTestDatabase();
-    [app, browser] = await Promise.all([startDashboardApp(database.url), TestBrowser.launch()]);
+  const { database } = useApp({
+    database: 'shared',
+    async tearDown() {
+      await browser?.close();
+      await app?.close();
+    },
   });
 
-  afterAll(async () => {
-    await browser?.close();
-    await app?.close();
-    await database?.drop();
+  beforeAll(async () => {
+    [app, browser] = await Promise.all([startDashboardApp(database.url), TestBrowser.launch()]);
   });
 
   beforeEach(async () => {

@@ -2,7 +2,7 @@ import { type CanActivate, type ExecutionContext, type INestApplication, Module 
 import { APP_GUARD } from '@nestjs/core';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { describeInBrowser, TestBrowser } from './support/browser';
 
 /** Accepts only what API clients send. */
@@ -19,17 +19,19 @@ class BearerGuard implements CanActivate {
 class GuardedModule {}
 
 describeInBrowser('an application whose guards accept only bearer tokens', () => {
-  let database: TestDatabase;
   let browser: TestBrowser;
   const opened: INestApplication[] = [];
 
-  beforeAll(async () => {
-    [database, browser] = await Promise.all([createTestDatabase(), TestBrowser.launch()]);
+  const { database } = useApp({
+    database: 'shared',
+    async tearDown() {
+      await browser?.close();
+      await Promise.all(opened.map((app) => app.close()));
+    },
   });
-  afterAll(async () => {
-    await browser?.close();
-    await Promise.all(opened.map((app) => app.close()));
-    await database?.drop();
+
+  beforeAll(async () => {
+    browser = await TestBrowser.launch();
   });
   afterEach(() => browser.requireContent());
 

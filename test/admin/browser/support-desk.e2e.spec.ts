@@ -1,5 +1,5 @@
 import { fillWebhooks } from '../../bench/admin/fill-webhooks';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { seriousFindings } from './support/axe';
 import { describeInBrowser, TestBrowser } from './support/browser';
@@ -10,12 +10,18 @@ import { manners, Operator } from './support/operator-tasks';
 const messages = process.env.TEST_LONG ? 100_000 : 20_000;
 
 describeInBrowser(`support, among ${messages} messages`, () => {
-  let database: TestDatabase;
   let app: BusinessApp;
   let browser: TestBrowser;
 
+  const { database } = useApp({
+    database: 'shared',
+    async tearDown() {
+      await browser?.close();
+      await app?.close();
+    },
+  });
+
   beforeAll(async () => {
-    database = await createTestDatabase();
     [app, browser] = await Promise.all([startBusinessApp(database.url), TestBrowser.launch()]);
     const { server } = await app.endpoint('hooli', 'Shop', 204);
     await app.endpoint('hooli', 'ERP', 500);
@@ -24,12 +30,6 @@ describeInBrowser(`support, among ${messages} messages`, () => {
     const tried = `SELECT FROM deliveries.deliveries WHERE tenant = 'hooli' AND attempts = 1 AND claim_token IS NULL`;
     await until('both endpoints have answered', async () => (await database.query(tried)).length === 4);
   }, 300_000);
-
-  afterAll(async () => {
-    await browser?.close();
-    await app?.close();
-    await database?.drop();
-  });
 
   afterEach(() => browser.requireContent());
 

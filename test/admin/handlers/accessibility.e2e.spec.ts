@@ -1,7 +1,7 @@
 import type { INestApplication } from '@nestjs/common';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { seriousFindings } from '../browser/support/axe';
 import { describeInBrowser, TestBrowser } from '../browser/support/browser';
 import { fillStates, serve, Shop } from './application';
@@ -25,23 +25,24 @@ async function choose(page: Page, name: string): Promise<void> {
 }
 
 describeInBrowser('the pages of handlers', () => {
-  let database: TestDatabase;
   let app: INestApplication;
   let url: string;
   let browser: TestBrowser;
 
+  const { database } = useApp({
+    database: 'shared',
+    async tearDown() {
+      await browser.close();
+      await app.close();
+    },
+  });
+
   beforeAll(async () => {
-    database = await createTestDatabase();
     ({ app, url } = await serve(database, [Shop]));
     await fillStates(app, database);
     browser = await TestBrowser.launch();
   });
   afterEach(() => browser.requireContent());
-  afterAll(async () => {
-    await browser.close();
-    await app.close();
-    await database.drop();
-  });
 
   it.each([
     [1280, 'light', 'now', 'dashboard.png'],

@@ -4,13 +4,12 @@ import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { AttemptObserver } from '../../../libs/queue/src';
 import { handlerOf } from '../../handlers/support';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { ServedPage } from '../support/pages';
 import { runCommand } from '../../commands/support';
 import { serve, Shop } from './application';
 
-let database: TestDatabase;
 let app: INestApplication;
 let operations: DeliveryOperations;
 let url: string;
@@ -31,8 +30,15 @@ const [never, uploaded, visited] = ['never', 'uploaded', 'visited'].map((type) =
 const encoded = gate();
 const named = (prefix: string, count: number): string[] => Array.from({ length: count }, (_, n) => `${prefix}-${n}`);
 
+const { database } = useApp({
+  database: 'shared',
+  async tearDown() {
+    encoded.open();
+    await app.close();
+  },
+});
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   ({ app, url } = await serve(database, [
     Shop,
     ...[...named('archive', 5), 'survey'].map((name) => handlerOf(never!, { name })),
@@ -51,11 +57,6 @@ beforeAll(async () => {
     );
     return found.length === 1;
   });
-});
-afterAll(async () => {
-  encoded.open();
-  await app.close();
-  await database.drop();
 });
 
 describe('among 26 handlers', () => {

@@ -2,13 +2,12 @@ import { type INestApplication, Module } from '@nestjs/common';
 import { DeliveriesModule, DeliveryOperations, type HandlerView } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { ServedPage, textOf } from '../support/pages';
 import { runCommand } from '../../commands/support';
 import { fillStates, serve, Shop } from './application';
 
-let database: TestDatabase;
 let app: INestApplication;
 let operations: DeliveryOperations;
 let url: string;
@@ -30,15 +29,12 @@ async function rowOf(name: string): Promise<HandlerView> {
   return (await operations.handlers()).find((each) => each.name === name)!;
 }
 
+const { database } = useApp({ database: 'shared', tearDown: () => app.close() });
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   ({ app, url } = await serve(database, [Shop]));
   operations = app.get(DeliveryOperations);
   await fillStates(app, database);
-});
-afterAll(async () => {
-  await app.close();
-  await database.drop();
 });
 
 describe('the table of handlers', () => {

@@ -4,13 +4,12 @@ import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { handlerOf } from '../../handlers/support';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { ServedPage } from '../support/pages';
 import { type Job, jobOf, jobs } from './fixture';
 
 const several = ['crm', 'search', 'stock', 'tax', 'loyalty'];
-let database: TestDatabase;
 let app: INestApplication;
 let end: ReturnType<typeof gate>;
 
@@ -19,8 +18,15 @@ async function work({ does }: Job): Promise<void> {
   else if (does) throw new TypeError('Closed');
 }
 
+const { database } = useApp({
+  async tearDown() {
+    end.open();
+    await app.close();
+  },
+});
+
 beforeEach(async () => {
-  [database, end] = [await createTestDatabase(), gate()];
+  end = gate();
   const handlers = [
     ...several.map((name) => handlerOf(jobOf(name), { name }, work)),
     handlerOf(jobOf('ledger'), { name: 'ledger', orderingKey: ({ key }: Job) => key! }, work),
@@ -37,12 +43,6 @@ beforeEach(async () => {
   });
   app = module.createNestApplication({ logger: false });
   await app.listen(0, '127.0.0.1');
-});
-
-afterEach(async () => {
-  end.open();
-  await app.close();
-  await database.drop();
 });
 
 async function record(events: DeliveryEvent[]): Promise<void> {

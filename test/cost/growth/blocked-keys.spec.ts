@@ -4,8 +4,7 @@ import { handlerOf, orderPaid } from '../../handlers/support';
 import { changeAll } from '../../support/change-all';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
-import { record } from '../../support/fixture';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { record, useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { commit, draft, everyKeyWasLookedAt, parcels, receiver } from '../../queue/order/support/parcels';
 
@@ -20,13 +19,20 @@ const index = handlerOf(orderPaid, { name: 'index', latestOnly: () => 'all', max
   indexed.push(orderId);
 });
 
-let database: TestDatabase;
 let app: DeliveriesApp;
 let other: Client;
 
+const { database } = useApp({
+  database: 'shared',
+  async tearDown() {
+    await other.end();
+    await app.close();
+    await database.query(`DROP OWNED BY ${database.name}; DROP ROLE ${database.name}`);
+  },
+});
+
 // The application has only the rights that the guide lists.
 beforeAll(async () => {
-  database = await createTestDatabase();
   await database.query(`CREATE ROLE ${database.name} LOGIN PASSWORD 'test'`);
   for (const grant of grantsOf('rights', 'application', database.name)) await database.query(grant);
   const url = Object.assign(new URL(database.url), { username: database.name, password: 'test' }).toString();
@@ -39,13 +45,6 @@ afterEach(async () => {
   await other.query('ROLLBACK');
   await database.query('DELETE FROM deliveries.deliveries');
   to.arrivals.length = 0;
-});
-
-afterAll(async () => {
-  await other.end();
-  await app.close();
-  await database.query(`DROP OWNED BY ${database.name}; DROP ROLE ${database.name}`);
-  await database.drop();
 });
 
 const countIs = (count: number, where: string): Promise<true> =>

@@ -9,7 +9,8 @@ import {
 } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
 import { handlerOf } from '../../handlers/support';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
+import type { TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 import { catalogOf } from '../../webhooks/support/sender-app';
@@ -147,14 +148,21 @@ const forgetStatistics = `
   DELETE FROM pg_statistic WHERE starelid IN (SELECT oid FROM pg_class WHERE relnamespace = 'deliveries'::regnamespace);
   UPDATE pg_class SET reltuples = -1, relpages = 0 WHERE relnamespace = 'deliveries'::regnamespace AND relkind = 'r'`;
 
-let database: TestDatabase;
 let receiver: TestReceiver;
 let shop: Awaited<ReturnType<typeof startShop>>;
 let readsOf: Awaited<ReturnType<typeof watchReads>>;
 let besideFew: Map<string, Read>;
 
+const { database } = useApp({
+  database: 'shared',
+  async tearDown() {
+    await shop?.close();
+    receiver.close();
+  },
+});
+
 beforeAll(async () => {
-  [database, receiver] = [await createTestDatabase(), await startTestReceiver()];
+  receiver = await startTestReceiver();
   await database.query(stopAutovacuum);
   readsOf = await watchReads(database);
   shop = await startShop(database, receiver);
@@ -164,12 +172,6 @@ beforeAll(async () => {
   await addLopsidedRows(database, shop.endpoint, 1, few);
   besideFew = await readsOf(shop.round);
   await addLopsidedRows(database, shop.endpoint, few + 1, many);
-});
-
-afterAll(async () => {
-  await shop?.close();
-  receiver.close();
-  await database.drop();
 });
 
 // In this order: the first test needs the plans that the connections have cached.

@@ -4,29 +4,24 @@ import { Registry } from 'prom-client';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { ServedPage } from '../../admin/support/pages';
 import { type DashboardApp, startDashboardApp } from '../../admin/browser/support/dashboard-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { addBallast, retrying } from './support/ballast';
 
 const registry = new Registry();
-let database: TestDatabase;
 let app: DashboardApp;
 let holder: Client;
 
+const { database, keep } = useApp({ database: 'shared', tearDown: () => holder.end() });
+
 // The checks for stuck deliveries and past outages wait for the lock, and so do charts.
 beforeAll(async () => {
-  database = await createTestDatabase();
   await addBallast(database, retrying, 0, 5);
   app = await startDashboardApp(database.url, { deliveries: { run: [], pollInterval: '1h', metrics: { registry } } });
+  keep(app);
   await app.nest.get(QueueCounter).runOnce();
   holder = new Client(database.url);
   await holder.connect();
   await holder.query('BEGIN; LOCK TABLE deliveries.delivery_outages');
-});
-
-afterAll(async () => {
-  await holder.end();
-  await app.close();
-  await database.drop();
 });
 
 it('pages show the rest, and say what they lack', async () => {

@@ -2,8 +2,8 @@ import { deliveryEvent, QueueCounter } from 'nest-deliveries';
 import { Registry } from 'prom-client';
 import { handlerOf, orderPaid } from '../../handlers/support';
 import { draft, receiver } from '../../queue/order/support/parcels';
-import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { DeliveriesApp } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { vacuum } from '../../support/vacuum';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
@@ -48,26 +48,21 @@ const providers = [
   handlerOf(deliveryEvent('never'), { name: 'paused' }),
 ];
 
-let database: TestDatabase;
+const fixture = useApp();
+const { database } = fixture;
 let app: DeliveriesApp;
 let pagesOf: Awaited<ReturnType<typeof watchPages>>;
 let orders = 0;
 
 beforeEach(async () => {
-  database = await createTestDatabase();
   await database.query('ALTER TABLE deliveries.deliveries SET (autovacuum_enabled = off)');
   pagesOf = await watchPages(database);
-  app = await startDeliveriesApp(database.url, providers, {
+  app = await fixture.start(providers, {
     pollInterval: '1h',
     runsOperations: false,
     metrics: { registry: new Registry() },
   });
   await app.operations.pause({ channel: 'handlers', lane: 'paused' }, { actor: 'ada' });
-});
-
-afterEach(async () => {
-  await app.close();
-  await database.drop();
 });
 
 /** Commits wake no worker here, so claims have to scan, as for an event of another process. */

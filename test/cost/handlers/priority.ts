@@ -6,8 +6,7 @@ import { asApplication, subscribe } from '../../handlers/subscriptions/support';
 import { endHoldsIn, isHeld } from '../../queue/turns/support/holds';
 import { buffersOf, watchStatements } from '../../queue/wake-up/statements';
 import { startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
-import { record } from '../../support/fixture';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { record, useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 
 type Options = Partial<DeliveryHandlerOptions<Quote>>;
@@ -18,7 +17,7 @@ export function describeBacklog(size: number): void {
   const urgent = asked({ n: -1, level: 1 });
   const plainAsked = deliveryEvent<Quote>('plain_asked');
   const closing: (() => unknown)[] = [];
-  let database: TestDatabase;
+  const { database } = useApp({ database: 'shared' });
   jest.setTimeout(600_000);
 
   async function start(name: string, providers: ReturnType<typeof handlerOf>[], settings?: TestOptions) {
@@ -44,7 +43,6 @@ export function describeBacklog(size: number): void {
     (await until('the urgent job has started', () => started.findIndex(({ n }) => n === -1) + 1)) - 1;
 
   beforeAll(async () => {
-    database = await createTestDatabase();
     const handlers = [handlerOf(asked, { name: 'quotes', priority }), handlerOf(plainAsked, { name: 'plain' })];
     const app = await start('worker', handlers, noWorkers);
     for (let from = 0; from < size; from += 1_000) {
@@ -58,7 +56,6 @@ export function describeBacklog(size: number): void {
     for (const close of closing.splice(0).toReversed()) await close();
     jest.restoreAllMocks();
   });
-  afterAll(() => database.drop());
 
   describe(`behind ${size} ordinary jobs`, () => {
     it('the claim of an urgent job reads at most a quarter more pages than one without the option', async () => {

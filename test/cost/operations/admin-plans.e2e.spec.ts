@@ -2,25 +2,20 @@ import { randomUUID } from 'node:crypto';
 import { Client } from 'pg';
 import type { DeliveryConditions, DeliveryFilter } from 'nest-deliveries';
 import { scriptedChannel } from '../../queue/faults/support/scripted-channel';
-import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
+import type { DeliveriesApp } from '../../support/deliveries-app';
 import { changeAll } from '../../support/change-all';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { fillTable, insertDeliveries, quiet } from '../../admin/support/table';
 import { workOf } from '../../admin/support/work';
 
-let database: TestDatabase;
+const fixture = useApp({ database: 'shared' });
+const { database } = fixture;
 let app: DeliveriesApp;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  app = await startDeliveriesApp(database.url, [scriptedChannel({ name: 'mail', maxAge: '1d' }).type], quiet);
+  app = await fixture.start([scriptedChannel({ name: 'mail', maxAge: '1d' }).type], quiet);
   await fillTable(database);
 }, 60_000);
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
-});
 
 /** One page for each of four statuses in two channels; the remaining pairs add only a few rows. */
 const pages = (limit: number): number => 8 * (limit + 1);

@@ -5,25 +5,20 @@ import { firstLine, plainLine } from '../../../libs/operations/src/situation/tex
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { quiet } from '../../admin/support/table';
 import { workOf } from '../../admin/support/work';
-import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { DeliveriesApp } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { vacuum } from '../../support/vacuum';
 import { Partners } from '../../operations/partners';
 
-let database: TestDatabase;
+const fixture = useApp({ database: 'shared' });
+const { database } = fixture;
 let app: DeliveriesApp;
 let failedId: string;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   await fill();
-  app = await startDeliveriesApp(database.url, [Partners], quiet);
+  app = await fixture.start([Partners], quiet);
   failedId = (await app.operations.list({ status: 'failed', channel: 'partners', limit: 1 })).deliveries[0]!.id;
-});
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
 });
 
 /** A UUIDv7 of a time. */

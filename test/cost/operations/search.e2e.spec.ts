@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
 import type { SearchOptions } from 'nest-deliveries';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { newKeyring, oneEventType, startWebhooksApp } from '../../webhooks/support/webhooks-app';
 
-let database: TestDatabase;
+const { database } = useApp({ database: 'shared' });
 let oldest: string;
 
 /**
@@ -12,7 +12,6 @@ let oldest: string;
  * subject `shared`.
  */
 beforeAll(async () => {
-  database = await createTestDatabase();
   // As in a real database, the key is known before the data exists. An unknown one is tried on the data at the start.
   await (
     await startWebhooksApp(database.url, { keyring: newKeyring(), eventTypes: oneEventType }, { workers: 0 })
@@ -40,8 +39,6 @@ beforeAll(async () => {
   const [row] = await database.query<{ id: string }>(`SELECT id FROM deliveries.webhook_messages WHERE type = 'rare'`);
   oldest = `msg_${row!.id.replaceAll('-', '')}`;
 }, 120_000);
-
-afterAll(() => database.drop());
 
 /** The hits of a search in a new application, and the buffers of tables and indexes that it reads. */
 async function measure(text: string, options: SearchOptions = {}): Promise<{ hits: number; buffers: number }> {

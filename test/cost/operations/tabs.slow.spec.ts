@@ -4,13 +4,12 @@ import { DeliveryFinder } from '../../../libs/operations/src';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { ServedPage } from '../../admin/support/pages';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { vacuum } from '../../support/vacuum';
 import { totalOf, watchPages } from '../growth/support/reads';
 
 const scheduled = 20_000;
 const finished = 12_000;
-let database: TestDatabase;
 let app: INestApplication;
 let watch: Awaited<ReturnType<typeof watchPages>>;
 
@@ -28,8 +27,9 @@ const insert = (count: number, status: string, due: string, error = 'NULL') =>
       FROM generate_series(1, ${count}) n,
            LATERAL (SELECT 'h' || n % 100 AS name, ${due} AS due, least(now(), ${due}) AS created) each`);
 
+const { database } = useApp({ database: 'shared', tearDown: () => app?.close() });
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   await insert(finished, 'succeeded', `now() - interval '2 days' + n * interval '0.1 s'`);
   await insert(20, 'failed', 'now()', `'Error'`);
   await insert(10, 'pending', 'now()');
@@ -46,11 +46,6 @@ beforeAll(async () => {
   app = module.createNestApplication({ logger: false });
   await app.listen(0, '127.0.0.1');
 }, 120_000);
-
-afterAll(async () => {
-  await app?.close();
-  await database.drop();
-});
 
 const open = async (query: string) => ServedPage.open(`${await app.getUrl()}/admin/deliveries/messages?${query}`);
 

@@ -1,14 +1,9 @@
 import * as cleanUp from '../../../libs/queue/src/clean-up/clean-up.sql';
 import { cancelSql, purge, retrySql, showSql, wasAbandonedSql } from '../../../libs/operations/src/change/one-delivery';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { days, insertRows } from '../../queue/support/ended-rows';
 
-let database: TestDatabase;
-
-beforeAll(async () => {
-  database = await createTestDatabase();
-});
-afterAll(() => database.drop());
+const { database } = useApp({ database: 'shared' });
 
 it('never scans a table: each statement of operators and clean-up uses an index', async () => {
   const waiting = { status: 'pending', settledAgo: null } as const;

@@ -8,7 +8,7 @@ import {
 import { Client } from 'pg';
 import { openers } from '../../queue/transactions/clients/clients';
 import { handlerOf } from '../../handlers/support';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { countRoundTrips, type RoundTrips } from '../../webhooks/support/round-trips';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from '../../webhooks/support/webhooks-app';
 import { Letters } from '../../queue/support/letters';
@@ -16,25 +16,18 @@ import { Letters } from '../../queue/support/letters';
 const plain = deliveryEvent<{ id: string }>('plain');
 const named = deliveryEvent<{ id: string }>('named', { subject: ({ id }) => id });
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let app: WebhooksApp;
 let proxy: RoundTrips;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  proxy = await countRoundTrips(database.url);
+  proxy = keep(await countRoundTrips(database.url));
   const handlers = [handlerOf([plain, named], { name: 'first' }), handlerOf(named, { name: 'second' })];
   const webhooks = { keyring: newKeyring(), eventTypes: oneEventType };
-  app = await startWebhooksApp(database.url, webhooks, { run: [] }, [Letters, ...handlers]);
+  app = keep(await startWebhooksApp(database.url, webhooks, { run: [] }, [Letters, ...handlers]));
 });
 
 afterEach(() => database.truncate('deliveries.deliveries, deliveries.events'));
-
-afterAll(async () => {
-  await app.close();
-  proxy.close();
-  await database.drop();
-});
 
 const stored = async () => (await database.query('SELECT FROM deliveries.deliveries')).length;
 /** Like the write that causes an event, this gives the transaction an id. */

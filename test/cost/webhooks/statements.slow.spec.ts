@@ -5,19 +5,19 @@ import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database
 import { DeliveryWorkers } from '../../../libs/queue/src/worker/delivery-workers';
 import { openers } from '../../queue/transactions/clients/clients';
 import type { OpenClient } from '../../queue/transactions/clients/contract';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from '../../webhooks/support/webhooks-app';
 
-let database: TestDatabase;
 let app: WebhooksApp;
 let webhooks: Webhooks<typeof oneEventType>;
 let receiver: TestReceiver;
 
+const { database, keep } = useApp({ database: 'shared', tearDown: () => app.close().catch(() => undefined) });
+
 beforeAll(async () => {
-  database = await createTestDatabase();
-  receiver = await startTestReceiver();
+  receiver = keep(await startTestReceiver());
   const options = { keyring: newKeyring(), eventTypes: oneEventType, http: { testMode: true } };
   // The tests poll, so that they know when.
   const deliveries = { pollInterval: '1h', wakeUps: true, listen: false, runsOperations: false };
@@ -28,12 +28,6 @@ beforeAll(async () => {
 afterEach(() => {
   jest.restoreAllMocks();
   receiver.arrivals.length = 0;
-});
-
-afterAll(async () => {
-  await app.close().catch(() => undefined);
-  receiver.close();
-  await database.drop();
 });
 
 const allAreSettled = () =>

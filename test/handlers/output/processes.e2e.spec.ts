@@ -4,7 +4,7 @@ import type { DeliveriesOptions } from 'nest-deliveries';
 import { startPgBouncer, testWithPgBouncer } from '../../queue/pooler/pgbouncer';
 import { spawnRelease } from '../../releases/support/checkout';
 import { grantsOf } from '../../support/documented-grants';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { endOf, spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
 
@@ -15,11 +15,14 @@ const [role, webRole] = ['application', 'web'].map((name) => `${name}_${randomBy
   string,
 ];
 const onlyRecords = { handlers: { byName: { export: { concurrency: 0 } } } };
-let database: TestDatabase;
 const afterwards: (() => unknown)[] = [];
 
+const { database } = useApp({
+  database: 'shared',
+  tearDown: () => database.query(`DROP OWNED BY ${role}, ${webRole}; DROP ROLE ${role}, ${webRole}`),
+});
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   for (const name of [role, webRole]) await database.query(`CREATE ROLE ${name} LOGIN PASSWORD 'test'`);
   for (const grant of [
     ...grantsOf('rights', 'application', role),
@@ -32,11 +35,6 @@ beforeAll(async () => {
 afterEach(async () => {
   for (const end of afterwards.splice(0).toReversed()) await end();
   await database.truncate('deliveries.deliveries');
-});
-
-afterAll(async () => {
-  await database.query(`DROP OWNED BY ${role}, ${webRole}; DROP ROLE ${role}, ${webRole}`);
-  await database.drop();
 });
 
 const urlOf = (username: string): string => Object.assign(new URL(database.url), { username, password: 'test' }).href;

@@ -3,7 +3,7 @@ import { DeliveriesModule, deliveryEvent, DeliveryOperations, DeliveryRecorder }
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { handlerOf } from '../../handlers/support';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { ServedPage } from '../../admin/support/pages';
 import { runCommand } from '../../commands/support';
@@ -36,7 +36,6 @@ const byCookie: CanActivate = {
 };
 
 describe.each([false, true])('with errorDetails: %s', (errorDetails) => {
-  let database: TestDatabase;
   let app: INestApplication;
   let operations: DeliveryOperations;
   /** The failed resets, newest first. */
@@ -59,8 +58,9 @@ describe.each([false, true])('with errorDetails: %s', (errorDetails) => {
     await until('it has ended', async () => (await operations.count({ status: 'pending' })).count === 0);
   }
 
+  const { database } = useApp({ database: 'shared', tearDown: () => app.close() });
+
   beforeAll(async () => {
-    database = await createTestDatabase();
     const module = await compileDeliveriesApp(database.url, handlers, {
       errorDetails,
       admin: { guards: [byCookie], canSeePayload: ({ user }: any) => user === 'grace' },
@@ -70,10 +70,6 @@ describe.each([false, true])('with errorDetails: %s', (errorDetails) => {
     operations = app.get(DeliveryOperations);
     for (const [n, code] of [550, 550, 452].entries()) await handle(resetAsked({ email: `<b>${n}@example.com`, code }));
     ids = (await operations.list({ handler: 'password-reset' })).deliveries.map(({ id }) => id);
-  });
-  afterAll(async () => {
-    await app.close();
-    await database.drop();
   });
 
   it.each(['messages?handler=password-reset', 'handler?name=password-reset'])(

@@ -2,20 +2,14 @@ import { randomUUID } from 'node:crypto';
 import { DeliveryRecorder } from 'nest-deliveries';
 import { ServedPage } from '../../admin/support/pages';
 import { runCommand } from '../../commands/support';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { Emails, type Shop, startShop } from './shop';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let shop: Shop;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
-  shop = await startShop(database.url);
-});
-
-afterAll(async () => {
-  await shop?.close();
-  await database?.drop();
+  shop = keep(await startShop(database.url));
 });
 
 it.each([501, 5_000_000])('refuses %i characters that are no subject, as the search does', async (length) => {

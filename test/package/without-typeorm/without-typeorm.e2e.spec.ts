@@ -12,15 +12,10 @@ import {
 } from 'nest-deliveries';
 import { Pool, type PoolClient } from 'pg';
 import { startApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { runTs, type TsChildEnd } from '../../support/ts-child';
 
-let database: TestDatabase;
-
-beforeAll(async () => {
-  database = await createTestDatabase({ empty: true });
-});
-afterAll(() => database.drop());
+const { database } = useApp({ database: 'shared', empty: true });
 
 /** Runs a file in a process that can't load TypeORM. */
 const runWithout = (file: string, ...args: string[]): Promise<TsChildEnd> =>

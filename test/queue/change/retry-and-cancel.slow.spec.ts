@@ -12,35 +12,26 @@ import {
 } from 'nest-deliveries';
 import { randomUUID } from 'node:crypto';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { attemptsOf, rowOf } from '../faults/support/rows';
 import { scriptedChannel, type ScriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
-let database: TestDatabase;
+const fixture = useApp();
+const { database } = fixture;
 let app: DeliveriesApp;
 
 /** No polls, so that only the test's actions wake the workers. */
 const noPolls = { pollInterval: '1h' } as const;
 const actor = 'ops@example.com';
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await app?.close();
-  await database.drop();
-});
-
 /** A channel with workers, or, with `run: []`, one whose deliveries stay unchanged. */
 async function startWith(
   channel: ScriptedChannel | ScriptedChannel[],
   options: Parameters<typeof startDeliveriesApp>[2] = noPolls,
 ): Promise<void> {
-  app = await startDeliveriesApp(
-    database.url,
+  app = await fixture.start(
     [channel].flat().map(({ type }) => type),
     options,
   );

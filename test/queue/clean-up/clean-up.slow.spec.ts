@@ -9,24 +9,20 @@ import {
 } from 'nest-deliveries';
 import { Client } from 'pg';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { scriptedChannel, type ScriptedChannel } from '../faults/support/scripted-channel';
 import { compileDeliveriesApp, type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { countOf, days, insertRows } from '../support/ended-rows';
 import { withWait } from '../../support/waits';
 
-let database: TestDatabase;
 let app: DeliveriesApp | undefined;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await app?.close();
-  app = undefined;
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    await app?.close();
+    app = undefined;
+  },
 });
 
 const mail = (settings: Partial<Parameters<typeof scriptedChannel>[0]> = {}): ScriptedChannel =>

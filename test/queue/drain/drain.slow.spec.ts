@@ -13,23 +13,22 @@ import { enqueue, enqueueOne } from '../faults/support/enqueue';
 import { rowsOf } from '../faults/support/rows';
 import { hang, scriptedChannel } from '../faults/support/scripted-channel';
 import { startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { newKeyring, oneEventType, startWebhooksApp } from '../../webhooks/support/webhooks-app';
 
-let database: TestDatabase;
 let apps: { close(): Promise<void> }[];
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-  apps = [];
+const { database } = useApp({
+  async tearDown() {
+    jest.useRealTimers();
+    jest.restoreAllMocks();
+    await Promise.all(apps.map((app) => app.close()));
+  },
 });
 
-afterEach(async () => {
-  jest.useRealTimers();
-  jest.restoreAllMocks();
-  await Promise.all(apps.map((app) => app.close()));
-  await database.drop();
+beforeEach(() => {
+  apps = [];
 });
 
 const withoutWorkers = { workers: 0, pollInterval: '1h', sendTimeout: '20s', lease: '1m' } as const;

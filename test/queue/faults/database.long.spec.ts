@@ -1,6 +1,6 @@
 import { succeeded } from 'nest-deliveries';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { captureLog } from './support/captured-log';
 import { enqueueOne } from './support/enqueue';
 import { gate, until } from '../../support/until';
@@ -9,20 +9,16 @@ import { attemptsOf, rowOf } from './support/rows';
 import { scriptedChannel } from './support/scripted-channel';
 
 describe('a connection that is frozen for longer than a lease', () => {
-  let database: TestDatabase;
   let app: DeliveriesApp;
   let line: Line | undefined;
 
-  beforeEach(async () => {
-    database = await createTestDatabase();
-  });
-
-  afterEach(async () => {
-    line?.thaw();
-    await app.close();
-    await line?.close();
-    line = undefined;
-    await database.drop();
+  const { database } = useApp({
+    async tearDown() {
+      line?.thaw();
+      await app.close();
+      await line?.close();
+      line = undefined;
+    },
   });
 
   it('gives up an outcome that can’t be stored, and counts the repeated send only once', async () => {

@@ -1,24 +1,24 @@
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { type Receiver, startReceiver } from './support/receiver';
 import { recordFor, type Replica, startReplica } from './support/replica';
 import { rowsOf } from './support/rows';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
 // BL-100: after a deployment, deliveries in flight stay with the old process until their long lease ends.
 
-let database: TestDatabase;
 let receiver: Receiver;
 const replicas: Replica[] = [];
 
-beforeEach(async () => {
-  [database, receiver] = await Promise.all([createTestDatabase(), startReceiver()]);
+const { database } = useApp({
+  async tearDown() {
+    for (const { child } of replicas) child.kill('SIGKILL');
+    await Promise.all(replicas.splice(0).map(({ ended }) => ended));
+    await receiver.close();
+  },
 });
 
-afterEach(async () => {
-  for (const { child } of replicas) child.kill('SIGKILL');
-  await Promise.all(replicas.splice(0).map(({ ended }) => ended));
-  await receiver.close();
-  await database.drop();
+beforeEach(async () => {
+  receiver = await startReceiver();
 });
 
 function start(shutdownGrace: number): Replica {

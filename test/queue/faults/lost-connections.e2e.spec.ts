@@ -2,17 +2,16 @@ import type { ChildProcess } from 'node:child_process';
 import type { ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { Client } from 'pg';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { type Receiver, startReceiver } from './support/receiver';
 import { attemptsOf, rowOf } from './support/rows';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { endOf, runTs, spawnTs } from '../../support/ts-child';
 import type { Told } from './support/retrying-main';
 
 // BL-121: a connection that the server closes ends the whole process. This file tests starts, shutdowns and commands;
 // test/queue/faults/database.e2e.spec.ts tests idle and busy processes, and a server that is down for 10 s.
 
-let database: TestDatabase;
 let receiver: Receiver;
 let killer: Client;
 let child: ChildProcess | undefined;
@@ -22,20 +21,21 @@ let own: number;
 
 const unhandled = /unhandled|uncaught/i;
 
+const { database } = useApp({
+  async tearDown() {
+    child?.kill('SIGKILL');
+    await ended;
+    child = undefined;
+    await killer.end();
+    await receiver.close();
+  },
+});
+
 beforeEach(async () => {
-  [database, receiver] = await Promise.all([createTestDatabase(), startReceiver()]);
+  receiver = await startReceiver();
   killer = new Client({ connectionString: database.url });
   await killer.connect();
   [{ pid: own }] = (await database.query<{ pid: number }>('SELECT pg_backend_pid() AS pid')) as [{ pid: number }];
-});
-
-afterEach(async () => {
-  child?.kill('SIGKILL');
-  await ended;
-  child = undefined;
-  await killer.end();
-  await receiver.close();
-  await database.drop();
 });
 
 const told: Told[] = [];

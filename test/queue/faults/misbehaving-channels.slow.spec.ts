@@ -14,8 +14,8 @@ import {
 import { types } from 'pg';
 import * as fc from 'fast-check';
 import { jsonText } from '../../../libs/queue/src/record/check-draft';
-import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { DeliveriesApp } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { captureLog } from './support/captured-log';
 import { enqueue, enqueueOne } from './support/enqueue';
 import { gate, until } from '../../support/until';
@@ -23,22 +23,13 @@ import { hostileErrors, hostileOutcomes } from './support/hostile-values';
 import { attemptsOf, rowsOf } from './support/rows';
 import { scriptedChannel, type ScriptedChannel } from './support/scripted-channel';
 
-let database: TestDatabase;
-let app: DeliveriesApp | undefined;
-
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await app?.close();
-  app = undefined;
-  await database.drop();
-});
+const fixture = useApp();
+const { database } = fixture;
+let app: DeliveriesApp;
 
 /** Sends one delivery per script and waits until all have ended. */
 async function sendEach(channel: ScriptedChannel, scripts: readonly string[]): Promise<string[]> {
-  app = await startDeliveriesApp(database.url, [channel.type], { retry: { first: 10, max: 10 } });
+  app = await fixture.start([channel.type], { retry: { first: 10, max: 10 } });
   captureLog();
   const ids = await enqueue(
     app,
@@ -51,7 +42,7 @@ async function sendEach(channel: ScriptedChannel, scripts: readonly string[]): P
 
 /** Checks that the channel still works: sends one more delivery successfully. */
 async function sendsOn(channel: ScriptedChannel): Promise<void> {
-  const ids = await enqueue(app!, channel, [{}]);
+  const ids = await enqueue(app, channel, [{}]);
   await until('another one succeeds', async () => (await rowsOf(database, ids))[0]!.status === 'succeeded');
 }
 
@@ -229,7 +220,7 @@ describe('a row inserted with SQL', () => {
 
   test('does not stop its channel with any accepted value', async () => {
     const channel = scriptedChannel({ name: 'mail', maxAge: '1d', maxAttempts: 2 });
-    app = await startDeliveriesApp(database.url, [channel.type]);
+    app = await fixture.start([channel.type]);
     const rows: Record<string, string>[] = [
       { attempts: '1000000000', attempts_at_retry: '1000000000', crashes: '1000000000' },
       { due_at: `timestamptz '1970-01-01 00:00+00'`, waiting_since: `timestamptz '9999-12-31 00:00+00'` },
@@ -260,7 +251,7 @@ describe('a row inserted with SQL', () => {
 
   test('does not stop its channel as a held lane with the maximum number of probes', async () => {
     const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
-    app = await startDeliveriesApp(database.url, [channel.type]);
+    app = await fixture.start([channel.type]);
     await database.query(
       `INSERT INTO deliveries.delivery_lanes (channel, lane, held_since, held_until, turn_at, probes)
        VALUES ('mail', 'a', now(), now() + interval '1 hour', now(), 2147483647)`,
@@ -274,7 +265,7 @@ describe('a row inserted with SQL', () => {
     const channel = scriptedChannel({ name: 'mail', maxAge: '1d', sendTimeout: '20s', lease: '60s' });
     const { passed, open } = gate();
     channel.on('waits', () => passed.then(succeeded));
-    app = await startDeliveriesApp(database.url, [channel.type]);
+    app = await fixture.start([channel.type]);
     const inFlight = await enqueueOne(app, channel, { script: 'waits' }, { orderingKey: 'a' });
     await until('it is being sent', () => channel.inFlight().length === 1);
     const [before] = await insert({ ordering_key: `'a'`, ordinal: '-1' });
@@ -291,7 +282,7 @@ describe('a row inserted with SQL', () => {
 describe('the size limit of payloads', () => {
   test('counts the text that PostgreSQL writes, where 1e308 has 309 digits', async () => {
     const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
-    app = await startDeliveriesApp(database.url, [channel.type], { workers: 0 });
+    app = await fixture.start([channel.type], { workers: 0 });
     const { recorder } = app;
     const enqueueNumbers = (count: number): Promise<unknown> =>
       recorder.transaction((tx) =>
@@ -349,7 +340,7 @@ describe('an application with its own type parsers for pg', () => {
     const channel = scriptedChannel({ name: 'mail', maxAge: '1d' }, () => undefined);
     channel.on('retries', (_, { number }) => (number === 1 ? retry(503) : succeeded()));
     channel.on('fails', () => failed(410));
-    app = await startDeliveriesApp(database.url, [channel.type], { metrics: {} });
+    app = await fixture.start([channel.type], { metrics: {} });
     const { dataSource, recorder, operations, module } = app;
     const deadline = new Date(Date.now() + 3_600_000);
     const record = (more: object): Promise<{ id: string; state: string }> =>

@@ -1,17 +1,23 @@
 import { Client } from 'pg';
 import { Logger } from '@nestjs/common';
 import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 
 describe('an outage is logged with two lines, even if statements from before it end later [BL-121]', () => {
-  let database: TestDatabase;
   let workers: WorkerDatabase;
   let killer: Client;
   let said: string[];
 
+  const { database } = useApp({
+    async tearDown() {
+      jest.restoreAllMocks();
+      await workers.close();
+      await killer.end();
+    },
+  });
+
   beforeEach(async () => {
-    database = await createTestDatabase();
     killer = new Client({ connectionString: database.url });
     await killer.connect();
     workers = new WorkerDatabase({ connectionString: database.url, max: 3 });
@@ -19,13 +25,6 @@ describe('an outage is logged with two lines, even if statements from before it 
     const say = (text: unknown): void => void said.push(String(text));
     jest.spyOn(Logger.prototype, 'error').mockImplementation(say);
     jest.spyOn(Logger.prototype, 'log').mockImplementation(say);
-  });
-
-  afterEach(async () => {
-    jest.restoreAllMocks();
-    await workers.close();
-    await killer.end();
-    await database.drop();
   });
 
   const away = expect.stringMatching(/^PostgreSQL does not respond/) as string;

@@ -2,7 +2,7 @@ import { draftsFrom, InvalidDraftError } from 'nest-deliveries';
 import { randomBytes, randomInt } from 'node:crypto';
 import { grantsOf } from '../../support/documented-grants';
 import { startDeliveriesApp, type DeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
 import type { Deed } from './support/hostile-main';
@@ -79,23 +79,23 @@ const forbidden: Readonly<Record<string, readonly string[]>> = {
   dedupe_key: texts,
 };
 
-let database: TestDatabase;
 let recording: DeliveriesApp;
 const web = `web_${randomBytes(4).toString('hex')}`;
 const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
 
+const { database } = useApp({
+  database: 'shared',
+  async tearDown() {
+    await recording?.close();
+    await database.query(`DROP OWNED BY ${web}`);
+    await database.query(`DROP ROLE ${web}`);
+  },
+});
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   await database.query(`CREATE ROLE ${web}`);
   for (const grant of grantsOf('rights-of-recording', 'web', web)) await database.query(grant);
   recording = await startDeliveriesApp(database.url, [channel.type], { workers: 0, cleanUpInterval: false });
-});
-
-afterAll(async () => {
-  await recording?.close();
-  await database.query(`DROP OWNED BY ${web}`);
-  await database.query(`DROP ROLE ${web}`);
-  await database.drop();
 });
 
 /**

@@ -8,7 +8,8 @@ import { Client } from 'pg';
 import { applyMigrations } from '../../../migrations';
 import { startPostgres } from '../../../scripts/postgres/start-postgres';
 import { startDeliveriesApp, type DeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
+import type { TestDatabase } from '../../support/test-database';
 import { captureLog } from './support/captured-log';
 import { enqueue } from './support/enqueue';
 import { until } from '../../support/until';
@@ -21,19 +22,15 @@ const promptly = 5_000;
 const mail = scriptedChannel({ name: 'mail', maxAge: '1d' });
 const letters = scriptedChannel({ name: 'letters', maxAge: '1d', workers: 3 });
 
-let database: TestDatabase;
 let replicas: DeliveriesApp[] = [];
 /** Log lines of all replicas. */
 let lines: string[];
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await Promise.all(replicas.map((replica) => replica.close()));
-  replicas = [];
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    await Promise.all(replicas.map((replica) => replica.close()));
+    replicas = [];
+  },
 });
 
 /** Two applications with several workers and channels each. */

@@ -1,6 +1,6 @@
 import type { ServerResponse } from 'node:http';
 import type { DeliveriesOptions } from 'nest-deliveries';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { type Line, lineTo } from './support/line';
 import { accept, type Receiver, startReceiver } from './support/receiver';
@@ -15,22 +15,20 @@ const options: DeliveriesOptions = {
   retry: { first: 100, max: '5s' },
 };
 
-let database: TestDatabase;
 let receiver: Receiver;
-let line: Line | undefined;
+let line: Line;
 const replicas: Replica[] = [];
 
-beforeEach(async () => {
-  [database, receiver] = await Promise.all([createTestDatabase(), startReceiver()]);
+const { database, keep } = useApp({
+  async tearDown() {
+    for (const { child } of replicas) child.kill('SIGKILL');
+    await Promise.all(replicas.splice(0).map(({ ended }) => ended));
+    await receiver.close();
+  },
 });
 
-afterEach(async () => {
-  for (const { child } of replicas) child.kill('SIGKILL');
-  await Promise.all(replicas.splice(0).map(({ ended }) => ended));
-  await receiver.close();
-  await line?.close();
-  line = undefined;
-  await database.drop();
+beforeEach(async () => {
+  receiver = await startReceiver();
 });
 
 function replica(order: Partial<ReplicaOrder> = {}): Replica {
@@ -103,7 +101,7 @@ it('drops the late outcome of a replica that was frozen past its lease, and keep
 });
 
 it('on SIGTERM, stores the outcomes of sends in flight, releases a claim that was just committed, and exits with 0', async () => {
-  line = await lineTo(database.url);
+  line = keep(await lineTo(database.url));
   const held = holdResponses();
   const one = replica({ url: line.url, hostUrl: database.url, options: { workers: 1, shutdownGrace: '15s' } });
   const inFlight = await recordFor(database, [{}, {}]);
@@ -129,11 +127,11 @@ it('on SIGTERM, stores the outcomes of sends in flight, releases a claim that wa
 /** Returns a delivery whose claim is committed while the reply to the worker is held back. */
 async function recordAndClaim(): Promise<string> {
   // While a worker checks for waiting deliveries, usually no claim is in progress that could take the delivery unnoticed.
-  await line!.freezeReplyTo('deliveries_waiting');
+  await line.freezeReplyTo('deliveries_waiting');
   const [id] = await recordFor(database, [{}]);
   for (;;) {
-    const frozen = line!.freezeReplyTo('deliveries_claim\0');
-    line!.thaw();
+    const frozen = line.freezeReplyTo('deliveries_claim\0');
+    line.thaw();
     await frozen;
     await until('no statement runs', async () => {
       const [row] = await database.query<{ running: number }>(

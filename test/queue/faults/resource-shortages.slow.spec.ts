@@ -3,29 +3,24 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { DeliveriesHealthIndicator, DeliveryDrainer, failed, Obstacles } from 'nest-deliveries';
 import { RecordedLeases } from '../../../libs/queue/src/lease/recorded-leases';
 import { handlerOf, orderPaid, orders } from '../../handlers/support';
-import { type DeliveriesApp, shortLease, startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
-import { record } from '../../support/fixture';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { type DeliveriesApp, shortLease, type TestOptions } from '../../support/deliveries-app';
+import { record, useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { captureLog } from './support/captured-log';
 import { enqueue } from './support/enqueue';
 import { countByStatus } from './support/rows';
 import { scriptedChannel } from './support/scripted-channel';
 
-let database: TestDatabase;
+const fixture = useApp();
+const { database } = fixture;
 let app: DeliveriesApp;
 let lines: string[];
 /** The orders whose handler has run. */
 let runs: string[];
 
 beforeEach(async () => {
-  database = await createTestDatabase();
   await database.query('CREATE SEQUENCE refusals');
   runs = [];
-});
-afterEach(async () => {
-  await app.close();
-  await database.drop();
 });
 
 const invoice = handlerOf(orderPaid, { name: 'invoice', concurrency: 5 }, async ({ orderId }) => {
@@ -34,7 +29,7 @@ const invoice = handlerOf(orderPaid, { name: 'invoice', concurrency: 5 }, async 
 });
 
 async function start(options: TestOptions = {}, provider = invoice): Promise<void> {
-  app = await startDeliveriesApp(database.url, [provider], { pollInterval: 200, ...options });
+  app = await fixture.start([provider], { pollInterval: 200, ...options });
   lines = captureLog();
 }
 

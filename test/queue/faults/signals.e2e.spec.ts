@@ -1,34 +1,34 @@
 import { once } from 'node:events';
 import type { ServerResponse } from 'node:http';
 import { join } from 'node:path';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { type Receiver, startReceiver } from './support/receiver';
 import { recordFor, type Replica, type ReplicaOrder, startReplica } from './support/replica';
 import { attemptsOf, expireLease, rowOf } from './support/rows';
 import { scriptedChannel } from './support/scripted-channel';
 import { startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { spawnTs } from '../../support/ts-child';
 
 // BL-101: connections are closed before the last outcome is stored. test/queue/worker/shutdown.slow.spec.ts tests `app.close()` and the import
 // order of modules.
 
-let database: TestDatabase;
 let receiver: Receiver;
 let held: ServerResponse[];
 const replicas: Replica[] = [];
 
-beforeEach(async () => {
-  [database, receiver] = await Promise.all([createTestDatabase(), startReceiver()]);
-  held = [];
-  receiver.answer = (_, response) => void held.push(response);
+const { database } = useApp({
+  async tearDown() {
+    for (const { child } of replicas) child.kill('SIGKILL');
+    await Promise.all(replicas.splice(0).map(({ ended }) => ended));
+    await receiver.close();
+  },
 });
 
-afterEach(async () => {
-  for (const { child } of replicas) child.kill('SIGKILL');
-  await Promise.all(replicas.splice(0).map(({ ended }) => ended));
-  await receiver.close();
-  await database.drop();
+beforeEach(async () => {
+  receiver = await startReceiver();
+  held = [];
+  receiver.answer = (_, response) => void held.push(response);
 });
 
 function start(more: Partial<ReplicaOrder> = {}): Replica {

@@ -1,8 +1,8 @@
 import type { ChildProcess } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
 import { join } from 'node:path';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { runTs, spawnTs } from '../../support/ts-child';
 import type { ClockSetting, Order, Question, Told } from './support/time-zone-main';
 
@@ -11,7 +11,6 @@ import type { ClockSetting, Order, Question, Told } from './support/time-zone-ma
 /** In ms; no lease expires in these tests. */
 const lease = 30_000;
 
-let database: TestDatabase;
 let west: Application;
 let east: Application;
 
@@ -77,16 +76,12 @@ async function end({ child }: Application): Promise<void> {
   await once(child, 'exit');
 }
 
+const { database } = useApp({ database: 'shared', tearDown: () => Promise.all([west, east].map(end)) });
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   await database.query(`ALTER DATABASE ${database.name} SET timezone = 'Pacific/Auckland'`);
   [west, east] = await Promise.all([start('west', 'America/Mexico_City'), start('east', 'Asia/Kolkata')]);
 }, 180_000);
-
-afterAll(async () => {
-  await Promise.all([west, east].map(end));
-  await database.drop();
-});
 
 /** A timestamp column of a delivery, converted to ms since 1970 by the database. */
 async function instant(column: string, id: string): Promise<number> {

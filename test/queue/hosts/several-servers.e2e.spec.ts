@@ -3,6 +3,7 @@ import { Client } from 'pg';
 import { applyMigrations } from '../../../migrations';
 import { type Postgres, startPostgres } from '../../../scripts/postgres/start-postgres';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 
@@ -58,18 +59,14 @@ describe('an application on two PostgreSQL servers', () => {
 });
 
 describe('migrations on Citus', () => {
-  let database: TestDatabase;
   let client: Client;
   const execute = async (sql: string, values?: unknown[]) => (await client.query(sql, values)).rows;
 
+  const { database } = useApp({ empty: true, tearDown: () => client.end() });
+
   beforeEach(async () => {
-    database = await createTestDatabase({ empty: true });
     client = new Client(database.url);
     await client.connect();
-  });
-  afterEach(async () => {
-    await client.end();
-    await database.drop();
   });
 
   it('create local tables, and leave the settings as they were', async () => {

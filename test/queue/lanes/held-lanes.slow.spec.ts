@@ -6,24 +6,20 @@ import { TestClock } from '../../../libs/testing/src/test-clock';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
 import { expireLease, rowOf, rowsOf } from '../faults/support/rows';
 import { type ScriptedChannel, scriptedChannel } from '../faults/support/scripted-channel';
-import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { DeliveriesApp } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 
-let database: TestDatabase;
 let app: DeliveriesApp;
 let open: () => void;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
+const fixture = useApp({
+  tearDown() {
+    jest.restoreAllMocks();
+    open();
+  },
 });
-
-afterEach(async () => {
-  jest.restoreAllMocks();
-  open();
-  await app.close();
-  await database.drop();
-});
+const { database } = fixture;
 
 const operator = { actor: 'ada' };
 const late = { first: '1h', max: '1h' } as const;
@@ -49,7 +45,7 @@ function hooks(settings: Partial<Parameters<typeof scriptedChannel>[0]> = {}): S
 }
 
 const start = async (channel: ScriptedChannel, pollInterval: '1h' | 50 = 50): Promise<void> => {
-  app = await startDeliveriesApp(database.url, [channel.type], { pollInterval });
+  app = await fixture.start([channel.type], { pollInterval });
 };
 
 /**

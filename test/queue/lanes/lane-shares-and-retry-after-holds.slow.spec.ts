@@ -3,27 +3,23 @@ import { Claimer } from '../../../libs/queue/src/claim/claimer';
 import { OwnDatabase } from '../../../libs/queue/src/database/own-database';
 import { TestClock } from '../../../libs/testing/src/test-clock';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { rowOf, rowsOf } from '../faults/support/rows';
 import { type ScriptedChannel, scriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { idle } from '../../support/idle';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
-let database: TestDatabase;
 let apps: DeliveriesApp[] = [];
 let open: () => void;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  jest.restoreAllMocks();
-  open?.();
-  await Promise.all(apps.map((app) => app.close()));
-  apps = [];
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    jest.restoreAllMocks();
+    open?.();
+    await Promise.all(apps.map((app) => app.close()));
+    apps = [];
+  },
 });
 
 async function start(

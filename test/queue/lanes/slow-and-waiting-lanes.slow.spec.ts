@@ -6,17 +6,23 @@ import { TestClock } from '../../../libs/testing/src/test-clock';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
 import { countByStatus } from '../faults/support/rows';
 import { type ScriptedChannel, scriptedChannel } from '../faults/support/scripted-channel';
-import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { DeliveriesApp } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { gate, type Gate, until } from '../../support/until';
 
-let database: TestDatabase;
 let app: DeliveriesApp;
 let channel: ScriptedChannel;
 let answer: Gate;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
+const fixture = useApp({
+  tearDown() {
+    jest.restoreAllMocks();
+    answer.open();
+  },
+});
+const { database } = fixture;
+
+beforeEach(() => {
   // The slots of webhooks.
   const settings = { workers: 2, concurrency: 50, sendTimeout: '60s', lease: '90s', retry: ['5h'] } as const;
   channel = scriptedChannel({ name: 'hooks', maxAge: '1d', ...settings });
@@ -24,16 +30,9 @@ beforeEach(async () => {
   channel.on('hangs', () => answer.passed.then(succeeded));
 });
 
-afterEach(async () => {
-  jest.restoreAllMocks();
-  answer.open();
-  await app.close();
-  await database.drop();
-});
-
 /** Without polls, so that a missed wake-up shows. */
 async function start(): Promise<void> {
-  app = await startDeliveriesApp(database.url, [channel.type], {
+  app = await fixture.start([channel.type], {
     pollInterval: '1h',
     wakeUps: true,
     logAttempts: 'none',

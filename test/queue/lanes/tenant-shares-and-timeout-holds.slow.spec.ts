@@ -6,25 +6,21 @@ import { TestClock } from '../../../libs/testing/src/test-clock';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
 import { attemptsOf, rowOf, rowsOf } from '../faults/support/rows';
 import { hang, type ScriptedChannel, scriptedChannel } from '../faults/support/scripted-channel';
-import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
+import type { DeliveriesApp } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { idle } from '../../support/idle';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { gate, until } from '../../support/until';
 
-let database: TestDatabase;
 let app: DeliveriesApp;
 let open: () => void;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
+const fixture = useApp({
+  tearDown() {
+    jest.restoreAllMocks();
+    open?.();
+  },
 });
-
-afterEach(async () => {
-  jest.restoreAllMocks();
-  open?.();
-  await app.close();
-  await database.drop();
-});
+const { database } = fixture;
 
 const hooks = (settings: Partial<Parameters<typeof scriptedChannel>[0]> = {}): ScriptedChannel =>
   scriptedChannel({
@@ -53,7 +49,7 @@ test('a tenant whose many receivers don’t answer gets half of the slots, and e
     most = Math.max(most, channel.inFlight().filter(({ payload }) => payload.n === 1).length);
     return succeeded();
   });
-  app = await startDeliveriesApp(database.url, [channel.type], { run: [] });
+  app = await fixture.start([channel.type], { run: [] });
   const silent = Array.from({ length: 30 }, (_, lane) => `silent ${lane}`);
   const payloads = Array.from({ length: 6 }, () => ({ n: 1, script: 'silent' }));
   for (const lane of silent) await enqueue(app, channel, payloads, { lane, tenant: 'large' });
@@ -61,7 +57,7 @@ test('a tenant whose many receivers don’t answer gets half of the slots, and e
     await enqueueOne(app, channel, { n: 2 }, { lane: `endpoint of ${tenant}`, tenant: `small ${tenant}` });
   }
   await app.close();
-  app = await startDeliveriesApp(database.url, [channel.type]);
+  app = await fixture.start([channel.type]);
   await until('the other tenants are served', () => countOf(channel, 2) === 12);
   expect(most).toBeLessThanOrEqual(4);
   open();
@@ -84,19 +80,19 @@ test('a tenant that got the last free slot gets the next one without a wake-up',
   const answer = gate();
   open = answer.open;
   channel.on('slow', () => answer.passed.then(succeeded));
-  app = await startDeliveriesApp(database.url, [channel.type], { run: [] });
+  app = await fixture.start([channel.type], { run: [] });
   for (const lane of ['a', 'b', 'c']) await enqueueOne(app, channel, { n: 1, script: 'slow' }, { lane });
   const payloads = Array.from({ length: 6 }, () => ({ n: 2 }));
   await enqueue(app, channel, payloads, { lane: 'd' });
   await app.close();
-  app = await startDeliveriesApp(database.url, [channel.type], { pollInterval: '1h', listen: false });
+  app = await fixture.start([channel.type], { pollInterval: '1h', listen: false });
   await until('all of its deliveries have arrived', () => countOf(channel, 2) === 6);
   expect(channel.inFlight().filter(({ payload }) => payload.n === 1)).toHaveLength(3);
 });
 
 test('finds a due delivery behind thousands of lanes with scheduled ones', async () => {
   const channel = hooks();
-  app = await startDeliveriesApp(database.url, [channel.type], { run: [] });
+  app = await fixture.start([channel.type], { run: [] });
   await database.query(
     `INSERT INTO deliveries.deliveries (id, event_id, channel, destination, payload, due_at, created_at, tenant, lane)
      SELECT gen_random_uuid(), gen_random_uuid(), 'hooks', 'test', '{}', now() + interval '1 day', now(), tenant, 'lane ' || n
@@ -105,7 +101,7 @@ test('finds a due delivery behind thousands of lanes with scheduled ones', async
   for (const tenant of ['large', 'small']) await enqueueOne(app, channel, { n: 1 }, { lane: 'last', tenant });
   expect(await app.workers.sendDue(channel.type)).toMatchObject({ result: 'settled' });
   await app.close();
-  app = await startDeliveriesApp(database.url, [channel.type], { pollInterval: '1h', listen: false });
+  app = await fixture.start([channel.type], { pollInterval: '1h', listen: false });
   const scans = jest.spyOn(Claimer.prototype, 'claimLanes');
   await until('both have arrived', () => countOf(channel, 1) === 2);
   await until('the scans end', async () => {
@@ -134,13 +130,13 @@ test.each([
       channel.on('', () => succeeded());
       for (const answer of answers) answer.open();
     };
-    app = await startDeliveriesApp(database.url, [channel.type], { run: [] });
+    app = await fixture.start([channel.type], { run: [] });
     for (const [n, tenant] of ['large', 'large', 'small'].entries()) {
       const payloads = Array.from({ length: 12 }, () => ({ n }));
       await enqueue(app, channel, payloads, { lane: [first, second, 'third'][n]!, tenant });
     }
     await app.close();
-    app = await startDeliveriesApp(database.url, [channel.type], { pollInterval: '1h', listen: false });
+    app = await fixture.start([channel.type], { pollInterval: '1h', listen: false });
     for (let turn = 0; turn < 8; turn += 1) {
       for (const tenant of ['large', 'small']) {
         const inFlight = () => answers.findIndex((each) => each.tenant === tenant);
@@ -162,11 +158,11 @@ test('tenants that don’t answer leave slots to the others, even if many messag
     await answer.passed;
     return succeeded();
   });
-  app = await startDeliveriesApp(database.url, [channel.type], { run: [] });
+  app = await fixture.start([channel.type], { run: [] });
   const payloads = Array.from({ length: 30 }, () => ({ n: 1, script: 'silent' }));
   for (let n = 0; n < 10; n += 1) await enqueue(app, channel, payloads, { lane: `silent ${n}` });
   await app.close();
-  app = await startDeliveriesApp(database.url, [channel.type]);
+  app = await fixture.start([channel.type]);
   await until('each silent receiver has a message', () => channel.inFlight().length >= 10);
   for (let n = 0; n < 20; n += 1) await enqueueOne(app, channel, { n: 2 }, { lane: `other ${n}` });
   await until('the others are served', () => countOf(channel, 2) === 20);
@@ -177,7 +173,7 @@ test('a lane whose receiver doesn’t answer is held after three timeouts, and i
   const channel = hooks({ sendTimeout: '1s', lease: '6s', retry: { first: '10m', max: '10m' } });
   let isBack = false;
   channel.on('', (_, attempt) => (isBack ? succeeded() : hang(attempt)));
-  app = await startDeliveriesApp(database.url, [channel.type]);
+  app = await fixture.start([channel.type]);
   const ids = await enqueue(
     app,
     channel,
@@ -215,7 +211,7 @@ test('a lane whose receiver doesn’t answer is held after three timeouts, and i
 test('a lane is held after three connection timeouts, even if they are much shorter than sendTimeout', async () => {
   const channel = hooks({ retry: { first: '10m', max: '10m' } });
   channel.on('', () => sleep(1_100, retry('timeout:connect')));
-  app = await startDeliveriesApp(database.url, [channel.type]);
+  app = await fixture.start([channel.type]);
   await enqueue(app, channel, [{}, {}, {}], { lane: 'a' });
   await until('it is held', async () => (await app.operations.pauses()).length > 0);
   expect(await app.operations.pauses()).toMatchObject([{ lane: 'a', reason: 'timeouts' }]);
@@ -225,7 +221,7 @@ test('a hold after timeouts also ends when the receiver rejects the probe', asyn
   const channel = hooks({ sendTimeout: 400, lease: '6s', retry: { first: '10m', max: '10m' } });
   let isBack = false;
   channel.on('', (_, attempt) => (isBack ? failed(422) : hang(attempt)));
-  app = await startDeliveriesApp(database.url, [channel.type]);
+  app = await fixture.start([channel.type]);
   const ids = await enqueue(
     app,
     channel,
@@ -253,12 +249,12 @@ test.each([
     `INSERT INTO deliveries.delivery_lanes (channel, lane, tenant, reason, held_since, held_until, turn_at)
      VALUES ('hooks', 'a', 'a', 'timeouts', now(), now() + interval '1 hour', now())`,
   );
-  app = await startDeliveriesApp(database.url, [channel.type]);
+  app = await fixture.start([channel.type]);
   const id = await enqueueOne(app, channel, {}, { lane: 'a' });
   await until('the probe has failed', async () => (await attemptsOf(database, id)).length > 0);
   // Lets running statements finish.
   await app.close();
-  app = await startDeliveriesApp(database.url, [channel.type], { run: [] });
+  app = await fixture.start([channel.type], { run: [] });
   const holds = await database.query('SELECT reason FROM deliveries.delivery_lanes WHERE held_until > now()');
   expect(holds).toEqual([{ reason }]);
 });
@@ -269,7 +265,7 @@ test('a Retry-After replaces a hold after timeouts that is still being written',
   open = answer.open;
   channel.on('', () => sleep(1_100, retry('timeout:connect')));
   channel.on('limited', () => answer.passed.then(() => retry(429, { retryAfter: '600' })));
-  app = await startDeliveriesApp(database.url, [channel.type]);
+  app = await fixture.start([channel.type]);
 
   // Writes of a hold wait for this uncommitted row.
   const blocker = app.dataSource.createQueryRunner();
@@ -296,7 +292,7 @@ test('a postponed delivery doesn’t count as an attempt, and its lane waits', a
     allowed -= 1;
     return allowed >= 0 ? succeeded() : postponed('1h');
   });
-  app = await startDeliveriesApp(database.url, [channel.type]);
+  app = await fixture.start([channel.type]);
   const ids = await enqueue(
     app,
     channel,
@@ -344,7 +340,7 @@ test('a claim that can’t be returned at first is returned later', async () => 
       BEGIN IF nextval('refusals') = 1 THEN RAISE EXCEPTION 'not now'; END IF; RETURN NEW; END $$;
     CREATE TRIGGER refuse_once BEFORE UPDATE ON deliveries.deliveries
       FOR EACH ROW WHEN (NEW.attempts < OLD.attempts) EXECUTE FUNCTION refuse_once()`);
-  app = await startDeliveriesApp(database.url, [channel.type]);
+  app = await fixture.start([channel.type]);
   const id = await enqueueOne(app, channel, { n: 1 });
   await until('it is sent', async () => (await rowOf(database, id)).status === 'succeeded');
   expect(channel.calls.map(({ attempt }) => attempt)).toEqual([1, 1]);

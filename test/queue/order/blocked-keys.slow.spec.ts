@@ -1,26 +1,22 @@
 import { failed, retry, succeeded } from 'nest-deliveries';
 import { captureLog } from '../faults/support/captured-log';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { attemptsOf, expireLease, makeDue, rowOf, rowsOf } from '../faults/support/rows';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { cancel, retryFailed } from './support/operator';
 import { arrived, commit, everyKeyWasLookedAt, type Receiver, receiver, parcels } from './support/parcels';
 
-let database: TestDatabase;
 let apps: DeliveriesApp[] = [];
 let atEnd: (() => void) | undefined;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  atEnd?.();
-  atEnd = undefined;
-  await Promise.all(apps.map((app) => app.close()));
-  apps = [];
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    atEnd?.();
+    atEnd = undefined;
+    await Promise.all(apps.map((app) => app.close()));
+    apps = [];
+  },
 });
 
 async function start(to: Receiver, options: Parameters<typeof startDeliveriesApp>[2] = {}): Promise<DeliveriesApp> {

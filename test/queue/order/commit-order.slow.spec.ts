@@ -1,26 +1,22 @@
 import { retry, succeeded } from 'nest-deliveries';
 import { Client } from 'pg';
 import type { EntityManager } from 'typeorm';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { countByStatus, rowsOf } from '../faults/support/rows';
 import { type DeliveriesApp, startDeliveriesApp, transact } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { arrived, commit, draft, type Parcel, type Receiver, receiver, parcels } from './support/parcels';
 
-let database: TestDatabase;
 let apps: DeliveriesApp[] = [];
 let other: Client | undefined;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await other?.end();
-  await Promise.all(apps.map((app) => app.close()));
-  apps = [];
-  other = undefined;
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    await other?.end();
+    await Promise.all(apps.map((app) => app.close()));
+    apps = [];
+    other = undefined;
+  },
 });
 
 async function start(to: Receiver, options: Parameters<typeof startDeliveriesApp>[2] = {}): Promise<DeliveriesApp> {

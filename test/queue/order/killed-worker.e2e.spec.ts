@@ -2,10 +2,10 @@ import { once } from 'node:events';
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { attemptsOf, countByStatus, expireLease, rowOf } from '../faults/support/rows';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { spawnTs } from '../../support/ts-child';
 import { HttpParcels } from './support/http-channel';
 import { draft, parcels } from './support/parcels';
@@ -19,15 +19,23 @@ interface Post {
   readonly answer: () => void;
 }
 
-let database: TestDatabase;
 let server: Server;
 let app: DeliveriesApp | undefined;
 let child: ReturnType<typeof spawnTs> | undefined;
 const posts: Post[] = [];
 let holds = (_post: Post): boolean => false;
 
+const { database } = useApp({
+  database: 'shared',
+  async tearDown() {
+    child?.kill('SIGKILL');
+    await app?.close();
+    server.closeAllConnections();
+    server.close();
+  },
+});
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   server = createServer((request, response: ServerResponse) => {
     void (async () => {
       const body = await text(request);
@@ -42,14 +50,6 @@ beforeAll(async () => {
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   process.env.RECEIVER_URL = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
-});
-
-afterAll(async () => {
-  child?.kill('SIGKILL');
-  await app?.close();
-  server.closeAllConnections();
-  server.close();
-  await database.drop();
 });
 
 it('after a worker is killed, its key continues in order when the lease ends, and other keys continue immediately', async () => {

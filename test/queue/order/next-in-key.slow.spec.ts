@@ -1,11 +1,11 @@
 import { retry, succeeded } from 'nest-deliveries';
 import { Client } from 'pg';
 import { Settler } from '../../../libs/queue/src/settle/settler';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { type Line, lineTo } from '../faults/support/line';
 import { attemptsOf, makeDue, rowOf, rowsOf } from '../faults/support/rows';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { blockSettles, type SettleBlock } from './support/settle-block';
 import { cancel } from './support/operator';
 import {
@@ -20,28 +20,24 @@ import {
   unordered,
 } from './support/parcels';
 
-let database: TestDatabase;
 let apps: DeliveriesApp[] = [];
 let line: Line | undefined;
 let block: SettleBlock | undefined;
 let others: Client[] = [];
 let polls = true;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  jest.restoreAllMocks();
-  await block?.release();
-  await Promise.all(others.map((other) => other.end()));
-  line?.thaw();
-  await Promise.all(apps.map((app) => app.close()));
-  await line?.close();
-  apps = [];
-  others = [];
-  line = block = undefined;
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    jest.restoreAllMocks();
+    await block?.release();
+    await Promise.all(others.map((other) => other.end()));
+    line?.thaw();
+    await Promise.all(apps.map((app) => app.close()));
+    await line?.close();
+    apps = [];
+    others = [];
+    line = block = undefined;
+  },
 });
 
 async function start(to: Receiver, options: Parameters<typeof startDeliveriesApp>[2] = {}): Promise<DeliveriesApp> {

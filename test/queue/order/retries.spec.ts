@@ -1,31 +1,22 @@
 import { retry, succeeded } from 'nest-deliveries';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { attemptsOf, makeDue, rowOf } from '../faults/support/rows';
 import { cancel, retryFailed } from './support/operator';
 import { arrived, commit, everyKeyWasLookedAt, parcels, type Receiver, receiver, unordered } from './support/parcels';
-import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { DeliveriesApp } from '../../support/deliveries-app';
 
 describe('a delivery that waits for its retry blocks its own key and no other [BL-019]', () => {
-  let database: TestDatabase;
-  let app: DeliveriesApp | undefined;
-
-  beforeEach(async () => {
-    database = await createTestDatabase();
-  });
-
-  afterEach(async () => {
-    await app?.close();
-    app = undefined;
-    await database.drop();
-  });
+  const fixture = useApp();
+  const { database } = fixture;
+  let app: DeliveriesApp;
 
   /**
    * Sends the first delivery of K1, which is rejected, and then records K2 and one without a key. Resolves when the
    * first attempt is settled.
    */
   async function refused(to: Receiver): Promise<string> {
-    app = await startDeliveriesApp(database.url, [to.channel]);
+    app = await fixture.start([to.channel]);
     const [first] = await commit(app, to, 'K1', { n: 1, script: 'refused' });
     await commit(app, to, 'K1', { n: 2 }, { n: 3 });
     await until('the first attempt is settled', async () => (await attemptsOf(database, first!)).length === 1);
@@ -43,7 +34,7 @@ describe('a delivery that waits for its retry blocks its own key and no other [B
     const first = await refused(to);
     await makeDue(database, first);
     await until('the second attempt is settled', async () => (await attemptsOf(database, first)).length === 2);
-    await everyKeyWasLookedAt(app!, to);
+    await everyKeyWasLookedAt(app, to);
     expect(to.of('K1')).toEqual([1, 1]);
     await makeDue(database, first);
     await arrived(to, 'K1', 1, 1, 1, 2, 3);
@@ -56,7 +47,7 @@ describe('a delivery that waits for its retry blocks its own key and no other [B
     const { due_at: due } = await rowOf(database, first);
     const [attempt] = await database.query<{ ended_at: Date }>('SELECT ended_at FROM deliveries.delivery_attempts');
     expect(due.getTime() - attempt!.ended_at.getTime()).toBeGreaterThan(3_900);
-    await everyKeyWasLookedAt(app!, to);
+    await everyKeyWasLookedAt(app, to);
     expect(to.of('K1')).toEqual([1]);
     await makeDue(database, first);
     await arrived(to, 'K1', 1, 1, 2, 3);
@@ -66,7 +57,7 @@ describe('a delivery that waits for its retry blocks its own key and no other [B
     const to = receiver({ retry: { first: '1h', max: '1h' } });
     to.on('refused', () => retry(503));
     const first = await refused(to);
-    await cancel(app!, first);
+    await cancel(app, first);
     await arrived(to, 'K1', 1, 2, 3);
     expect(await attemptsOf(database, first)).toHaveLength(1);
   });
@@ -76,9 +67,9 @@ describe('a delivery that waits for its retry blocks its own key and no other [B
     to.on('refused', (_, { number }) => (number === 1 ? retry(503) : succeeded()));
     const first = await refused(to);
     expect(await rowOf(database, first)).toMatchObject({ status: 'failed', last_error: '503' });
-    await everyKeyWasLookedAt(app!, to);
+    await everyKeyWasLookedAt(app, to);
     expect(to.of('K1')).toEqual([1]);
-    await retryFailed(app!, first);
+    await retryFailed(app, first);
     await arrived(to, 'K1', 1, 1, 2, 3);
   });
 });

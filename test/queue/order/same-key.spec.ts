@@ -1,21 +1,17 @@
 import { retry, succeeded } from 'nest-deliveries';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { commit, parcels, type Receiver, receiver } from './support/parcels';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
 describe('sends deliveries with the same key one after another, even if they were claimed together [BL-017]', () => {
-  let database: TestDatabase;
   let apps: DeliveriesApp[] = [];
 
-  beforeEach(async () => {
-    database = await createTestDatabase();
-  });
-
-  afterEach(async () => {
-    await Promise.all(apps.map((app) => app.close()));
-    apps = [];
-    await database.drop();
+  const { database } = useApp({
+    async tearDown() {
+      await Promise.all(apps.map((app) => app.close()));
+      apps = [];
+    },
   });
 
   /** A receiver that holds each parcel for a while and records the maximum number at the same time. */

@@ -3,27 +3,23 @@ import { Claimer } from '../../../libs/queue/src/claim/claimer';
 import { ScanCursor } from '../../../libs/queue/src/claim/scan-cursor';
 import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
 import { probeSchedule } from '../../../libs/queue/src/limits/probing';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { insertKeys } from './support/crowd';
 import { commit, draft, everyKeyWasLookedAt, receiver, unordered } from './support/parcels';
 
 const probing = probeSchedule({ maxAge: 86_400_000, sendTimeout: 10_000, retry: { first: 10_000, max: 3_600_000 } });
 
-let database: TestDatabase;
 let workerDatabase: WorkerDatabase | undefined;
 let app: DeliveriesApp | undefined;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await app?.close();
-  await workerDatabase?.close();
-  app = workerDatabase = undefined;
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    await app?.close();
+    await workerDatabase?.close();
+    app = workerDatabase = undefined;
+  },
 });
 
 function claimer(): Claimer {

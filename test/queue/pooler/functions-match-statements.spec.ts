@@ -3,23 +3,18 @@ import { Client } from 'pg';
 import { functionNameOf } from '../../../libs/queue/src/database/pooled-statements';
 import { functionSettings } from '../../../libs/queue/src/database/worker-settings';
 import { createWorkerFunction, isWorkerFunction } from '../../../migrations/deliveries/worker-function';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { frequentStatements } from './frequent-statements';
 import { describeStatement, writeFunctions } from './write-functions';
 
 const schema = '"deliveries"';
-let database: TestDatabase;
 let client: Client;
 
+const { database } = useApp({ database: 'shared', tearDown: () => client.end() });
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   client = new Client(database.url);
   await client.connect();
-});
-
-afterAll(async () => {
-  await client.end();
-  await database.drop();
 });
 
 if (process.env.WRITE_FUNCTIONS) {

@@ -5,28 +5,25 @@ import { newSecrets } from '../../../src/secrets';
 import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
 import { captureLog } from '../faults/support/captured-log';
 import { enqueue } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { countByStatus } from '../faults/support/rows';
 import { scriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { createTestDatabase } from '../../support/test-database';
 import { startPgBouncer, testWithPgBouncer } from './pgbouncer';
 import { poolerLineTo } from './pooler-line';
 
-let database: TestDatabase;
 let app: DeliveriesApp | undefined;
 let closing: (() => Promise<void>)[] = [];
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await app?.close();
-  app = undefined;
-  for (const close of closing) await close();
-  closing = [];
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    await app?.close();
+    app = undefined;
+    for (const close of closing) await close();
+    closing = [];
+  },
 });
 
 const settings = `SELECT current_setting('transaction_isolation') AS isolation, current_setting('enable_seqscan') AS seqscan, current_setting('jit') AS jit`;

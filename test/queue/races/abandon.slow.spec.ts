@@ -2,34 +2,33 @@ import { failed, succeeded } from 'nest-deliveries';
 import { Client } from 'pg';
 import { countOf, deadlocks, insertRows } from '../support/ended-rows';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { rowOf, rowsOf } from '../faults/support/rows';
 import { scriptedChannel, type ScriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
-let database: TestDatabase;
 let app: DeliveriesApp;
 let channel: ScriptedChannel;
 let others: Client[] = [];
 
 const actor = 'ops';
 
-beforeEach(async () => {
-  database = await createTestDatabase();
+const fixture = useApp({
+  async tearDown() {
+    await Promise.all(others.map((other) => other.end()));
+    others = [];
+  },
+});
+const { database } = fixture;
+
+beforeEach(() => {
   channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
   channel.on('fails', () => failed(410));
 });
 
-afterEach(async () => {
-  await Promise.all(others.map((other) => other.end()));
-  others = [];
-  await app?.close();
-  await database.drop();
-});
-
 async function start(options: Parameters<typeof startDeliveriesApp>[2] = {}): Promise<void> {
-  app = await startDeliveriesApp(database.url, [channel.type], { cleanUpInterval: false, ...options });
+  app = await fixture.start([channel.type], { cleanUpInterval: false, ...options });
 }
 
 /** Another session with an open transaction. */

@@ -1,22 +1,18 @@
 import { DeliveryNotFoundError, failed, succeeded, type CleanUpReport } from 'nest-deliveries';
 import { countOf, deadlocks, insertRows } from '../support/ended-rows';
 import { enqueue } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { scriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
-let database: TestDatabase;
 let apps: DeliveriesApp[] = [];
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await Promise.all(apps.map((app) => app.close()));
-  apps = [];
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    await Promise.all(apps.map((app) => app.close()));
+    apps = [];
+  },
 });
 
 async function start(...given: Parameters<typeof startDeliveriesApp>): Promise<DeliveriesApp> {

@@ -21,9 +21,9 @@ import {
   type Addressee,
   type Letter,
 } from '../support/letters';
+import { useApp } from '../../support/fixture';
 import { gate } from '../../support/until';
-import { startDeliveriesApp, type DeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { DeliveriesApp } from '../../support/deliveries-app';
 
 type Draft = DeliveryDraft<Letter, Addressee>;
 
@@ -40,14 +40,14 @@ class Notes implements ChannelHandler<string> {
   }
 }
 
-let database: TestDatabase;
+const fixture = useApp({ database: 'shared' });
+const { database } = fixture;
 /** Only records, so that the tables contain exactly what was recorded. */
 let app: DeliveriesApp;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   await database.query('CREATE TABLE orders (id int PRIMARY KEY)');
-  app = await startDeliveriesApp(database.url, [Letters, Notes], { workers: 0 });
+  app = await fixture.start([Letters, Notes], { workers: 0 });
 });
 
 afterEach(async () => {
@@ -55,11 +55,6 @@ afterEach(async () => {
   await Promise.allSettled(parties.splice(0).map((party) => party.rollback()));
   app.module.get(Letters).fanOut = lettersWritten;
   await database.truncate('deliveries.deliveries, deliveries.delivery_attempts, deliveries.events, orders');
-});
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
 });
 
 const once = (key: string, text = 'a', digest?: string): Draft => ({

@@ -1,29 +1,28 @@
 import { succeeded } from 'nest-deliveries';
 import { Client } from 'pg';
 import { enqueueOne } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { attemptsOf, expireLease, rowOf } from '../faults/support/rows';
 import { scriptedChannel, type ScriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
 // BL-008: the recovery of expired claims resets a delivery that has succeeded. Here recovery isn't a separate job: the claim statement
 // itself takes over expired claims. It skips locked rows and checks changed rows again.
 
-let database: TestDatabase;
 let holder: Client;
 const apps: DeliveriesApp[] = [];
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-  holder = new Client({ connectionString: database.url });
-  await holder.connect();
+const { database } = useApp({
+  async tearDown() {
+    await holder.end();
+    await Promise.all(apps.splice(0).map((app) => app.close()));
+  },
 });
 
-afterEach(async () => {
-  await holder.end();
-  await Promise.all(apps.splice(0).map((app) => app.close()));
-  await database.drop();
+beforeEach(async () => {
+  holder = new Client({ connectionString: database.url });
+  await holder.connect();
 });
 
 const sendsWhen = (passed: Promise<void>, concurrency = 1): ScriptedChannel => {

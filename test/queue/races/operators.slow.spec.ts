@@ -2,30 +2,22 @@ import { DeliveryNotFoundError, DeliveryStateError, failed, retry, succeeded } f
 import { randomUUID } from 'node:crypto';
 import { countOf } from '../support/ended-rows';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { rowOf } from '../faults/support/rows';
 import { scriptedChannel } from '../faults/support/scripted-channel';
-import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { DeliveriesApp } from '../../support/deliveries-app';
 
-let database: TestDatabase;
+const fixture = useApp();
+const { database } = fixture;
 let app: DeliveriesApp;
 
 const actor = 'ops';
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await app.close();
-  await database.drop();
-});
-
 it('a retry sends a failed delivery again with the same id', async () => {
   const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
   channel.on('', (_, { number }) => (number === 1 ? failed(410) : succeeded()));
-  app = await startDeliveriesApp(database.url, [channel.type]);
+  app = await fixture.start([channel.type]);
   const id = await enqueueOne(app, channel, {});
   await until('it has failed', async () => (await rowOf(database, id)).status === 'failed');
   await app.operations.retry(id, { actor });
@@ -48,7 +40,7 @@ it('a retry or a cancel changes only the documented states, and does not affect 
   });
   channel.on('backing off', () => retry(503));
   channel.on('failed', () => failed(410));
-  app = await startDeliveriesApp(database.url, [channel.type], { cleanUpInterval: false });
+  app = await fixture.start([channel.type], { cleanUpInterval: false });
 
   const notBefore = new Date(Date.now() + 3_600_000);
   const sent = async (script: string, more = {}): Promise<string> => {
@@ -117,7 +109,7 @@ it('a retry or a cancel changes only the documented states, and does not affect 
 it('twenty concurrent retries cause one new attempt, and a concurrent retry and cancel end in one of two valid states [BL-038]', async () => {
   const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
   channel.on('fails once', (_, { number }) => (number === 1 ? failed(410) : succeeded()));
-  app = await startDeliveriesApp(database.url, [channel.type], { cleanUpInterval: false }, 20);
+  app = await fixture.start([channel.type], { cleanUpInterval: false }, 20);
   const id = await enqueueOne(app, channel, { script: 'fails once' });
   await until('it has failed', async () => (await rowOf(database, id)).status === 'failed');
   // Lock the row so that all retries see the failed delivery before the first one changes it.

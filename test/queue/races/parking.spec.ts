@@ -6,29 +6,28 @@ import { ScanCursor } from '../../../libs/queue/src/claim/scan-cursor';
 import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
 import { endHoldSql, holdLaneSql } from '../../../libs/queue/src/pause/lane-holds.sql';
 import { insertUnordered } from '../order/support/crowd';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 
 const schema = '"deliveries"';
 const lock = 4_712;
 
-let database: TestDatabase;
 let workers: WorkerDatabase;
 let claimer: Claimer;
 let clients: Client[];
 
+const { database } = useApp({
+  async tearDown() {
+    await Promise.all(clients.map((client) => client.end()));
+    await workers.close();
+  },
+});
+
 beforeEach(async () => {
-  database = await createTestDatabase();
   workers = new WorkerDatabase({ connectionString: database.url });
   claimer = new Claimer(workers, schema);
   clients = [];
   await insertUnordered(database, 3, { lane: `'a'` });
-});
-
-afterEach(async () => {
-  await Promise.all(clients.map((client) => client.end()));
-  await workers.close();
-  await database.drop();
 });
 
 async function session(): Promise<Client> {

@@ -5,30 +5,26 @@ import { WorkerDatabase } from '../../../libs/queue/src/database/worker-database
 import { settleSuccessesSql } from '../../../libs/queue/src/settle/settle.sql';
 import { captureLog } from '../faults/support/captured-log';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { type Line, lineTo } from '../faults/support/line';
 import { attemptsOf, expireLease, rowOf, rowsOf } from '../faults/support/rows';
 import { type Play, scriptedChannel, type ScriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
-let database: TestDatabase;
 let apps: DeliveriesApp[] = [];
 let line: Line | undefined;
 let other: Client | undefined;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await other?.end();
-  line?.thaw();
-  await Promise.all(apps.map((app) => app.close()));
-  await line?.close();
-  apps = [];
-  line = other = undefined;
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    await other?.end();
+    line?.thaw();
+    await Promise.all(apps.map((app) => app.close()));
+    await line?.close();
+    apps = [];
+    line = other = undefined;
+  },
 });
 
 async function start(...arguments_: Parameters<typeof startDeliveriesApp>): Promise<DeliveriesApp> {

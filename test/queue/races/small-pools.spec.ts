@@ -1,23 +1,19 @@
 import { DedupeConflictError } from 'nest-deliveries';
 import type { EntityManager } from 'typeorm';
 import { Letters, backendPid, letter } from '../support/letters';
+import { useApp } from '../../support/fixture';
 import { gate } from '../../support/until';
 import { startDeliveriesApp, type DeliveriesApp, transact } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
 // BL-114: with a small pool, a call inside a transaction that needs a second connection freezes the application.
 
-let database: TestDatabase;
+const { database } = useApp({ database: 'shared' });
 let app: DeliveriesApp | undefined;
 
-beforeAll(async () => {
-  database = await createTestDatabase();
-});
 afterEach(async () => {
   await app?.close();
   await database.query('DELETE FROM deliveries.deliveries');
 });
-afterAll(() => database.drop());
 
 /** Every call that is possible in a transaction. */
 async function everyCall({ recorder, module }: DeliveriesApp, tx: EntityManager, name: string): Promise<void> {

@@ -12,21 +12,22 @@ import fc from 'fast-check';
 import type { Client } from 'pg';
 import type { EntityManager, EntitySubscriberInterface } from 'typeorm';
 import { Letters, letter, lettersWritten, storedTexts } from '../support/letters';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { startDeliveriesApp, type DeliveriesApp, transact } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { newKeyring, newSigningKey } from '../../webhooks/support/webhooks-app';
 
-let database: TestDatabase;
+const fixture = useApp({ database: 'shared' });
+const { database } = fixture;
 /** Its pool has one connection, which is reused as soon as a transaction has released it. */
 let app: DeliveriesApp;
 let letters: Letters;
 let outbox: WebhookOutbox;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   const webhooks = WebhooksModule.forRoot({ keyring: newKeyring(), http: { testMode: true } });
-  app = await startDeliveriesApp(database.url, [Letters], { workers: 0, imports: [webhooks] }, 1);
+  app = await fixture.start([Letters], { workers: 0, imports: [webhooks] }, 1);
   letters = app.module.get(Letters);
   const destination = WebhookDestination.loopbackTest('http://127.0.0.1:9/');
   const config = new WebhookConfig({ namespace: 'school', destination, quota: 100 });
@@ -39,11 +40,6 @@ afterEach(async () => {
   await database.truncate(
     'deliveries.deliveries, deliveries.events, deliveries.delivery_attempts, deliveries.webhook_receipts',
   );
-});
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
 });
 
 const written = (...texts: string[]): DeliveryEvent => ({ type: 'letters_written', payload: texts });

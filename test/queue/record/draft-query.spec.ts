@@ -1,18 +1,18 @@
 import { draftsFrom, InvalidDraftError, type DeliveryEvent } from 'nest-deliveries';
-import { startDeliveriesApp, type DeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { DeliveriesApp } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { letter, Letters } from '../support/letters';
 import { until } from '../../support/until';
 
-let database: TestDatabase;
+const fixture = useApp({ database: 'shared' });
+const { database } = fixture;
 let app: DeliveriesApp;
 let letters: Letters;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   await database.query('CREATE TABLE people (id int PRIMARY KEY, name text)');
   await database.query(`INSERT INTO people SELECT n, 'person ' || n FROM generate_series(1, 1000) n`);
-  app = await startDeliveriesApp(database.url, [Letters]);
+  app = await fixture.start([Letters]);
   letters = app.module.get(Letters);
 });
 
@@ -21,11 +21,6 @@ beforeEach(() => {
 });
 
 afterEach(() => database.truncate('deliveries.deliveries, deliveries.events, deliveries.delivery_attempts'));
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
-});
 
 const announced: DeliveryEvent = { type: 'announced' };
 const toEverybody = draftsFrom(

@@ -7,9 +7,9 @@ import {
   type Delivery,
   type Outcome,
 } from 'nest-deliveries';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
-import { startDeliveriesApp, type DeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { DeliveriesApp } from '../../support/deliveries-app';
 
 // BL-002: a payload that PostgreSQL can't store must be rejected before any SQL runs, and other payloads must be stored unchanged.
 
@@ -25,17 +25,13 @@ class Notes implements ChannelHandler {
   }
 }
 
-let database: TestDatabase;
+const fixture = useApp({ database: 'shared' });
+const { database } = fixture;
 let app: DeliveriesApp;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   await database.query('CREATE TABLE orders (id int PRIMARY KEY)');
-  app = await startDeliveriesApp(database.url, [Notes], { concurrency: 100 });
-});
-afterAll(async () => {
-  await app.close();
-  await database.drop();
+  app = await fixture.start([Notes], { concurrency: 100 });
 });
 
 const cyclic: Record<string, unknown> = {};

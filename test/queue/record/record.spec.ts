@@ -13,6 +13,7 @@ import {
 import type { Client } from 'pg';
 import { DataSource, type EntityManager, type QueryRunner } from 'typeorm';
 import { startDeliveriesApp, type DeliveriesApp, transact } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import {
   Letters,
@@ -26,16 +27,16 @@ import {
 } from '../support/letters';
 import { gate, until } from '../../support/until';
 
-let database: TestDatabase;
+const fixture = useApp({ database: 'shared' });
+const { database } = fixture;
 let app: DeliveriesApp;
 let letters: Letters;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   await database.query(
     'CREATE TABLE orders (id int PRIMARY KEY, parent int REFERENCES orders DEFERRABLE INITIALLY DEFERRED)',
   );
-  app = await startDeliveriesApp(database.url, [Letters]);
+  app = await fixture.start([Letters]);
   letters = app.module.get(Letters);
 });
 
@@ -43,11 +44,6 @@ afterEach(async () => {
   letters.fanOut = lettersWritten;
   for (const { id } of await database.query<{ id: string }>('SELECT id FROM deliveries.deliveries')) earlier.add(id);
   await database.truncate('deliveries.deliveries, deliveries.events, deliveries.delivery_attempts, orders');
-});
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
 });
 
 const written = (...texts: string[]): DeliveryEvent => ({ type: 'letters_written', payload: texts });

@@ -5,17 +5,24 @@ import { applyMigrations } from 'nest-deliveries/migrations';
 import { Client } from 'pg';
 import { scriptedChannel } from '../faults/support/scripted-channel';
 import { startApp } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { startTcpProxy, type TcpProxy } from '../../support/tcp-proxy';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
 describe('recording while the connections of the module are stuck', () => {
   const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
-  let database: TestDatabase;
   let proxy: TcpProxy;
   let app: TestingModule;
 
+  const { database } = useApp({
+    async tearDown() {
+      proxy.thaw();
+      await app.close();
+      await proxy.close();
+    },
+  });
+
   beforeEach(async () => {
-    database = await createTestDatabase();
     const url = new URL(database.url);
     proxy = await startTcpProxy({ host: url.hostname, port: Number(url.port) });
     url.host = `127.0.0.1:${proxy.port}`;
@@ -24,13 +31,6 @@ describe('recording while the connections of the module are stuck', () => {
       providers: [channel.type],
     });
     proxy.freeze();
-  });
-
-  afterEach(async () => {
-    proxy.thaw();
-    await app.close();
-    await proxy.close();
-    await database.drop();
   });
 
   async function recordIn({ url }: TestDatabase): Promise<void> {

@@ -12,10 +12,9 @@ import { WebhookConfig, WebhookDestination, WebhookOutboxes, Webhooks, WebhooksM
 import { Client } from 'pg';
 import { handlerOf } from '../../handlers/support';
 import { createTestCa } from '../../support/certificates';
-import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
+import type { DeliveriesApp } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
-import { record } from '../../support/fixture';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { record, useApp } from '../../support/fixture';
 import { countRoundTrips } from '../../webhooks/support/round-trips';
 import { newKeyring, newSigningKey, oneEventType } from '../../webhooks/support/webhooks-app';
 
@@ -34,16 +33,16 @@ class Crm {
   }
 }
 
-let database: TestDatabase;
+const fixture = useApp({ database: 'shared' });
+const { database } = fixture;
 let app: DeliveriesApp;
 let tester: DeliveriesTester;
 let webhooks: Webhooks<typeof oneEventType>;
 let inHandler: () => Promise<unknown>;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   const options = { keyring: newKeyring(), eventTypes: oneEventType, http: { testMode: true } };
-  app = await startDeliveriesApp(database.url, [Crm, handlerOf(started, { name: 'starter' }, () => inHandler())], {
+  app = await fixture.start([Crm, handlerOf(started, { name: 'starter' }, () => inHandler())], {
     imports: [WebhooksModule.forRoot(options), DeliveriesTestingModule],
     sendTimeout: '30s',
     lease: '40s',
@@ -51,10 +50,6 @@ beforeAll(async () => {
   [tester, webhooks] = [app.module.get(DeliveriesTester), app.module.get(Webhooks)];
 });
 afterEach(() => tester.reset());
-afterAll(async () => {
-  await app.close();
-  await database.drop();
-});
 
 const names = async (): Promise<string[]> =>
   (await database.query<{ row: string }>(`SELECT kind || ' ' || name AS row FROM deliveries.delivery_subjects`))

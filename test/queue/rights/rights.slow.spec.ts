@@ -21,13 +21,13 @@ import {
 } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
 import { createTestCa, type TestCa } from '../../support/certificates';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { scriptedChannel } from '../faults/support/scripted-channel';
 import { insertRows } from '../support/ended-rows';
 import { handlerOf, orderPaid } from '../../handlers/support';
 import { startDeliveriesApp, type DeliveriesApp } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 import {
   newKeyring,
@@ -42,15 +42,25 @@ const suffix = randomBytes(4).toString('hex');
 const role = `application_${suffix}`;
 const webRole = `web_${suffix}`;
 
-let database: TestDatabase;
 let ca: TestCa;
 let receiver: TestReceiver;
 let app: WebhooksApp | undefined;
 /** Every statement that each role sent to the server. */
 const statements = new Map([role, webRole].map((name) => [name, new Set<string>()]));
 
+const { database } = useApp({
+  database: 'shared',
+  async tearDown() {
+    await app?.close();
+    receiver.close();
+    for (const name of [role, webRole]) {
+      await database.query(`DROP OWNED BY ${name}`);
+      await database.query(`DROP ROLE ${name}`);
+    }
+  },
+});
+
 beforeAll(async () => {
-  database = await createTestDatabase();
   ca = await createTestCa();
   receiver = await startTestReceiver(await ca.issue({ hosts: ['127.0.0.1'] }));
   for (const name of [role, webRole]) await database.query(`CREATE ROLE ${name} LOGIN PASSWORD 'of the test'`);
@@ -61,16 +71,6 @@ beforeAll(async () => {
 async function giveAll(grants: readonly string[]): Promise<void> {
   for (const each of grants) await database.query(each);
 }
-
-afterAll(async () => {
-  await app?.close();
-  receiver.close();
-  for (const name of [role, webRole]) {
-    await database.query(`DROP OWNED BY ${name}`);
-    await database.query(`DROP ROLE ${name}`);
-  }
-  await database.drop();
-});
 
 const urlOf = (name: string): string => {
   const url = new URL(database.url);

@@ -21,7 +21,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { Socket } from 'node:net';
 import { DataSource } from 'typeorm';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 
 /** Data about the current user, as CLS and i18n libraries keep it. */
@@ -71,19 +71,15 @@ class WorkController {
   }
 }
 
-let database: TestDatabase;
 let app: INestApplication;
 let recorder: DeliveryRecorder;
 let connectedIn: string[] = [];
 
-beforeEach(async () => {
-  database = await createTestDatabase();
+const { database } = useApp({ tearDown: () => app.close() });
+
+beforeEach(() => {
   ran = [];
   connectedIn = [];
-});
-afterEach(async () => {
-  await app.close();
-  await database.drop();
 });
 
 async function start(options: { run?: string[] } = {}): Promise<void> {

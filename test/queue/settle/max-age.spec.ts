@@ -2,27 +2,23 @@ import { QueueCounter, retry, succeeded } from 'nest-deliveries';
 import { OwnDatabase } from '../../../libs/queue/src/database/own-database';
 import { TestClock } from '../../../libs/testing/src/test-clock';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { type Line, lineTo } from '../faults/support/line';
 import { attemptsOf, rowOf, rowsOf } from '../faults/support/rows';
 import { scriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
-let database: TestDatabase;
 let app: DeliveriesApp;
 let line: Line | undefined;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  line?.thaw();
-  await app.close();
-  await line?.close();
-  line = undefined;
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    line?.thaw();
+    await app.close();
+    await line?.close();
+    line = undefined;
+  },
 });
 
 /** Recorded as due in an hour, so that the test can change the row before a worker claims it. */

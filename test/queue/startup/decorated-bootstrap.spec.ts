@@ -2,11 +2,9 @@ import { Global, Injectable, Module, SetMetadata } from '@nestjs/common';
 import { DiscoveryModule, DiscoveryService, Reflector } from '@nestjs/core';
 import { DeliveriesModule } from 'nest-deliveries';
 import { compileApp, testPace } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 
-let database: TestDatabase;
-beforeAll(async () => void (database = await createTestDatabase()));
-afterAll(() => database.drop());
+const { database } = useApp({ database: 'shared' });
 
 class Rates {
   readonly heard: string[] = [];

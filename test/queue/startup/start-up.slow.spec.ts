@@ -19,7 +19,7 @@ import {
 import { currentVersion, deliveriesMigrations, migrationSteps } from 'nest-deliveries/migrations';
 import { DataSource } from 'typeorm';
 import { hostDatabase, startApp, startDeliveriesApp, testPace, type DeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { Letters, letter } from '../support/letters';
 import { until } from '../../support/until';
 
@@ -269,18 +269,16 @@ describe('the module requires', () => {
 });
 
 describe('the schema', () => {
-  let database: TestDatabase;
+  const { database } = useApp({ database: 'shared', empty: true });
   const opened: { close(): Promise<unknown> }[] = [];
 
   beforeAll(async () => {
-    database = await createTestDatabase({ empty: true });
     // Tables of the application with the same names.
     await database.query('CREATE TABLE public.deliveries (id int); CREATE TABLE public.events (id int)');
   });
   afterEach(async () => {
     await Promise.all(opened.splice(0).map((each) => each.close()));
   });
-  afterAll(() => database.drop());
 
   const start = async (schema: string, options: DeliveriesOptions = {}): Promise<DeliveriesApp> => {
     const app = await startDeliveriesApp(database.url, [Letters], { schema, ...options });

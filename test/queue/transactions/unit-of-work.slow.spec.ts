@@ -3,7 +3,7 @@ import { EntitySchema, MikroORM } from '@mikro-orm/postgresql';
 import type { INestApplicationContext } from '@nestjs/common';
 import { DeliveryRecorder } from 'nest-deliveries';
 import { startWith } from '../../handlers/clients';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 
 const id = { type: 'number', primary: true };
 const entity = (name: string, properties: object, more: object = {}): any =>
@@ -33,23 +33,17 @@ const Book = entity(
   { filters: { shop: { name: 'shop', cond: ({ shop }: { shop: string }) => ({ shop }), default: true } } },
 );
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let orm: MikroORM;
 let app: INestApplicationContext;
 let recorder: DeliveryRecorder;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   orm = await MikroORM.init({ clientUrl: database.url, entities: [Address, Tag, Item, Cart, Stock, Shelf, Book] });
+  keep(orm);
   await database.query(await orm.schema.getCreateSchemaSQL());
-  app = await startWith(database.url, [], { transaction: (run) => orm.em.fork().transactional(run) });
+  app = keep(await startWith(database.url, [], { transaction: (run) => orm.em.fork().transactional(run) }));
   recorder = app.get(DeliveryRecorder);
-});
-
-afterAll(async () => {
-  await app.close();
-  await orm.close();
-  await database.drop();
 });
 
 const reset = () =>

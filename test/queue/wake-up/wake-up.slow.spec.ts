@@ -7,14 +7,13 @@ import {
   notificationChannel,
 } from '../../../libs/queue/src/wake-up/notification';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { type Line, lineTo } from '../faults/support/line';
 import { type ScriptedChannel, scriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { type DeafLine, deafLineTo } from './deaf-line';
 
-let database: TestDatabase;
 let apps: DeliveriesApp[] = [];
 let line: Line | undefined;
 let deaf: DeafLine | undefined;
@@ -23,19 +22,16 @@ let listeners: Listener[] = [];
 /** No polls during the test, so every delivery is sent because of a wake-up. */
 const noPolls: TestOptions = { pollInterval: '1h', wakeUps: true };
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  jest.restoreAllMocks();
-  line?.thaw();
-  await Promise.all(listeners.map((listener) => listener.stop()));
-  await Promise.all(apps.map((app) => app.close()));
-  await line?.close();
-  await deaf?.close();
-  [apps, listeners, line, deaf] = [[], [], undefined, undefined];
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    jest.restoreAllMocks();
+    line?.thaw();
+    await Promise.all(listeners.map((listener) => listener.stop()));
+    await Promise.all(apps.map((app) => app.close()));
+    await line?.close();
+    await deaf?.close();
+    [apps, listeners, line, deaf] = [[], [], undefined, undefined];
+  },
 });
 
 const mail = (): ScriptedChannel =>

@@ -2,16 +2,11 @@ import fc from 'fast-check';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Pacer } from '../../../libs/queue/src';
 import { mostInASecond } from '../../support/arrivals';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 
-let database: TestDatabase;
-
-beforeAll(async () => {
-  database = await createTestDatabase();
-});
+const { database } = useApp({ database: 'shared' });
 
 beforeEach(() => database.truncate('deliveries.webhook_paces'));
-afterAll(() => database.drop());
 
 interface Conditions {
   /** How far the process's clock is ahead of the database's, in ms. */

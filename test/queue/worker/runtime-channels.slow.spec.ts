@@ -11,19 +11,14 @@ import {
 } from 'nest-deliveries';
 import { Registry } from 'prom-client';
 import { v4, v7 } from 'uuid';
-import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { DeliveriesApp } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { letter, Letters } from '../support/letters';
 import { gate, until } from '../../support/until';
 
-let database: TestDatabase;
+const fixture = useApp();
+const { database } = fixture;
 let app: DeliveriesApp;
-
-beforeEach(async () => (database = await createTestDatabase()));
-afterEach(async () => {
-  await app.close();
-  await database.drop();
-});
 
 const options = { name: 'parcels', maxAge: '1d', retention: 'manual', revivesCancelled: false } as const;
 const parcel = { destination: 'somewhere', payload: { n: 1 } };
@@ -44,7 +39,7 @@ const statusOf = async (id: string): Promise<unknown> =>
   (await database.query('SELECT status FROM deliveries.deliveries WHERE id = $1', [id]))[0]?.['status'];
 
 it('a channel opened at run time sends, can be closed, and can be opened again', async () => {
-  app = await startDeliveriesApp(database.url, []);
+  app = await fixture.start([]);
   const held = gate();
   const post = new Post(async () => held.passed.then(succeeded));
   const first = channels().open(options, post);
@@ -72,7 +67,7 @@ it('a channel opened at run time sends, can be closed, and can be opened again',
 
 it('a closed channel has no metrics and does not affect readiness', async () => {
   const registry = new Registry();
-  app = await startDeliveriesApp(database.url, [], { metrics: { registry }, listen: false });
+  app = await fixture.start([], { metrics: { registry }, listen: false });
   const channel = channels().open({ ...options, workers: 0 }, new Post());
   await app.dataSource.transaction((tx) => channel.enqueue(tx, parcel));
   await database.query(
@@ -91,7 +86,7 @@ it('a closed channel has no metrics and does not affect readiness', async () => 
 });
 
 it('gets no deliveries from events, and operators see it with its own settings', async () => {
-  app = await startDeliveriesApp(database.url, [Letters]);
+  app = await fixture.start([Letters]);
   const channel = channels().open(options, new Post(() => failed('410')));
   await app.dataSource.transaction((tx) => app.recorder.record(tx, { type: 'letters_written', payload: ['a'] }));
   const { id } = await app.dataSource.transaction((tx) => channel.enqueue(tx, parcel));
@@ -108,7 +103,7 @@ it('gets no deliveries from events, and operators see it with its own settings',
 });
 
 it('records immediately, even if dedupe keys of other channels wait for the commit, and accepts an id from the caller', async () => {
-  app = await startDeliveriesApp(database.url, [Letters], { run: [] });
+  app = await fixture.start([Letters], { run: [] });
   const channel = channels().open(options, new Post());
   const id = v7();
   const states = await app.recorder.transaction(async (tx) => {
@@ -131,7 +126,7 @@ it('records immediately, even if dedupe keys of other channels wait for the comm
 });
 
 it('with the option `run`, starts workers only if it asks for them, and can always send manually', async () => {
-  app = await startDeliveriesApp(database.url, [Letters], { run: ['letters'] });
+  app = await fixture.start([Letters], { run: ['letters'] });
   const post = new Post();
   const idle = channels().open(options, post);
   const { id } = await app.dataSource.transaction((tx) => idle.enqueue(tx, parcel));
@@ -148,7 +143,7 @@ it('with the option `run`, starts workers only if it asks for them, and can alwa
 });
 
 it('a manual send can end with a retry, or be cancelled while in flight', async () => {
-  app = await startDeliveriesApp(database.url, [], { run: [] });
+  app = await fixture.start([], { run: [] });
   const sending = gate();
   const held: boolean[] = [];
   const post = new Post(async (attempt) => {
@@ -176,7 +171,7 @@ it('a manual send can end with a retry, or be cancelled while in flight', async 
 });
 
 it('isHeld() is false when the lease or deadline has passed by the database’s clock', async () => {
-  app = await startDeliveriesApp(database.url, [], { run: [] });
+  app = await fixture.start([], { run: [] });
   const held: boolean[] = [];
   const over = ['lease_expires_at', 'deadline'];
   const post = new Post(async (attempt) => {

@@ -3,29 +3,25 @@ import { ScheduleModule } from '@nestjs/schedule';
 import { AttemptTally, DeliveriesModule, DeliveryRecorder, retry, succeeded } from 'nest-deliveries';
 import { captureLog } from '../faults/support/captured-log';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { type Line, lineTo } from '../faults/support/line';
 import { attemptsOf, rowOf, rowsOf } from '../faults/support/rows';
 import { hang, scriptedChannel, type ScriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, hostDatabase, startApp, startDeliveriesApp, testPace } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { withWait } from '../../support/waits';
 
-let database: TestDatabase;
 let apps: { close(): Promise<void> }[] = [];
 let line: Line | undefined;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  line?.thaw();
-  await Promise.all(apps.map((app) => app.close()));
-  await line?.close();
-  apps = [];
-  line = undefined;
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    line?.thaw();
+    await Promise.all(apps.map((app) => app.close()));
+    await line?.close();
+    apps = [];
+    line = undefined;
+  },
 });
 
 const settings = { name: 'mail', maxAge: '1d', workers: 1, sendTimeout: '20s', lease: '60s' } as const;

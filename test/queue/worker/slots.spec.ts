@@ -2,26 +2,22 @@ import { succeeded } from 'nest-deliveries';
 import { Client } from 'pg';
 import { captureLog } from '../faults/support/captured-log';
 import { enqueue, enqueueOne } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { gate, type Gate, until } from '../../support/until';
 import { type Line, lineTo } from '../faults/support/line';
 import { attemptsOf, countByStatus, rowOf } from '../faults/support/rows';
 import { hang, scriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 
-let database: TestDatabase;
 let app: DeliveriesApp | undefined;
 let line: Line | undefined;
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await app?.close();
-  await line?.close();
-  app = line = undefined;
-  await database.drop();
+const { database } = useApp({
+  async tearDown() {
+    await app?.close();
+    await line?.close();
+    app = line = undefined;
+  },
 });
 
 it('sends 500 deliveries while another one hangs', async () => {

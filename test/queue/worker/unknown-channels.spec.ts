@@ -3,32 +3,24 @@ import { LazyModuleLoader } from '@nestjs/core';
 import { DeliveriesHealthIndicator } from 'nest-deliveries';
 import { captureLog } from '../faults/support/captured-log';
 import { enqueue } from '../faults/support/enqueue';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { countByStatus } from '../faults/support/rows';
 import { scriptedChannel } from '../faults/support/scripted-channel';
-import { startDeliveriesApp, type DeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import type { DeliveriesApp } from '../../support/deliveries-app';
 import { insertRows } from '../support/ended-rows';
 
 const mail = scriptedChannel({ name: 'mail', maxAge: '1d' });
 const fax = scriptedChannel({ name: 'fax', maxAge: '1d' });
 
-let database: TestDatabase;
+const fixture = useApp();
+const { database } = fixture;
 let app: DeliveriesApp;
-
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await app.close();
-  await database.drop();
-});
 
 const readiness = async (): Promise<object> => (await app.module.get(DeliveriesHealthIndicator).readiness()).deliveries;
 
 test('deliveries of a removed channel are reported, and deleted only by a command', async () => {
-  app = await startDeliveriesApp(database.url, [mail.type, fax.type], { workers: 0 });
+  app = await fixture.start([mail.type, fax.type], { workers: 0 });
   await enqueue(app, fax, [{}, {}]);
   await enqueue(app, fax, [{}], { orderingKey: 'k' });
   await app.close();
@@ -36,7 +28,7 @@ test('deliveries of a removed channel are reported, and deleted only by a comman
   await insertRows(database, { count: 2, channel: 'fax', settledAgo: "interval '60 days'" });
   await insertRows(database, { count: 2, channel: 'webhooks.shop', settledAgo: "interval '60 days'" });
 
-  app = await startDeliveriesApp(database.url, [mail.type], { listen: false });
+  app = await fixture.start([mail.type], { listen: false });
   const lines = captureLog();
   const sentence = /^Deliveries of channel "fax" are waiting, but no process sends them\. .*"delete-channel fax"\.$/;
   await until('it is logged', () => lines.some((line) => sentence.test(line)));
@@ -65,7 +57,7 @@ test('a channel loaded by LazyModuleLoader is reported, because nothing is recor
   @Module({ providers: [fax.type] })
   class LazyModule {}
 
-  app = await startDeliveriesApp(database.url, [mail.type], { listen: false });
+  app = await fixture.start([mail.type], { listen: false });
   const lines = captureLog();
   await app.module.get(LazyModuleLoader).load(() => LazyModule);
   const sentence = /^Channel class Scripted was loaded after startup and is not used\. Import its module in the root/;

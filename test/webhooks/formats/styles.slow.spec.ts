@@ -1,6 +1,6 @@
 import { createHmac, randomBytes, randomUUID } from 'node:crypto';
 import type { WebhookFormat } from 'nest-deliveries/webhooks';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { SenderApp } from '../support/sender-app';
 import { receivers } from './receivers';
 import { hmac, publishMessage } from './support';
@@ -147,18 +147,12 @@ const styles: Record<string, { secret: string; format: WebhookFormat }> = {
 const metadata = { survey: 'a', session: 's-1', oldId: 'old-17', template: 'trigger={{type}}&at={{time}}' };
 const ofHttp = /^(host|connection|content-length)$/;
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   const formats = Object.fromEntries(Object.entries(styles).map(([name, { format }]) => [name, format]));
-  sender = await SenderApp.start(database.url, { webhooks: { endpoints: { formats } } });
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
+  sender = keep(await SenderApp.start(database.url, { webhooks: { endpoints: { formats } } }));
 });
 
 it.each(Object.keys(receivers))(

@@ -23,7 +23,7 @@ import {
 } from 'nest-deliveries/webhooks';
 import { secrets } from '../../handlers/inbox-app';
 import { handlerOf } from '../../handlers/support';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { fromGitHub, hmac, jsonOf, platforms, send, serve, type Setup } from './support';
 
@@ -33,9 +33,7 @@ const sha256 = (body: string | Buffer) => createHash('sha256').update(body).dige
 const stored = { status: 200, text: '{"state":"stored"}' };
 const duplicate = { status: 200, text: '{"state":"duplicate"}' };
 
-let database: TestDatabase;
-beforeAll(async () => (database = await createTestDatabase()));
-afterAll(() => database.drop());
+const { database } = useApp({ database: 'shared' });
 
 let keyStore: (tenant: string) => string;
 const seen: object[] = [];

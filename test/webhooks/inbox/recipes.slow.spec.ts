@@ -3,14 +3,14 @@ import { received } from 'nest-deliveries/webhooks';
 import { getExpectedTwilioSignature } from 'twilio';
 import { shopify, slack, twilio, twilioMessages } from '../../docs/fragments/inbox';
 import { handlerOf } from '../../handlers/support';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { hmac, platforms, send, serve } from './support';
 
 Object.assign(process.env, { SHOPIFY_SECRET: 'of shopify', SLACK_SECRET: 'of slack', TWILIO_TOKEN: 'of twilio' });
 
 describe.each(platforms)('the recipes of the guide, on %s', (platform) => {
-  let database: TestDatabase;
+  const { database, keep } = useApp({ database: 'shared' });
   let app: INestApplication;
   const got: unknown[] = [];
   const post = async (path: string, body: string, headers: object) =>
@@ -18,7 +18,6 @@ describe.each(platforms)('the recipes of the guide, on %s', (platform) => {
   const handled = () => until('the handler has run', () => got.pop());
 
   beforeAll(async () => {
-    database = await createTestDatabase();
     const selections = [received('shopify', 'orders/create'), received('slack', 'app_mention'), twilioMessages];
     app = await serve(database.url, platform, {
       receive: { shopify, slack, twilio },
@@ -26,10 +25,7 @@ describe.each(platforms)('the recipes of the guide, on %s', (platform) => {
         handlerOf<any>(each, { name: `h${index}` }, (payload, { message }) => got.push({ payload, ...message })),
       ),
     });
-  });
-  afterAll(async () => {
-    await app.close();
-    await database.drop();
+    keep(app);
   });
 
   test('Shopify: the handler gets the shop', async () => {

@@ -1,27 +1,22 @@
 import { DeliveryCleaner } from 'nest-deliveries';
 import { EndpointChannel, WebhookInputError, WebhookNotFoundError, WebhookStateError } from 'nest-deliveries/webhooks';
 import request from 'supertest';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { type Customer, SenderApp } from '../support/sender-app';
 import { arriving, inTransaction, messageOf, namesAt, publish, reject } from './shop';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 let shop: Customer;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   sender = await SenderApp.start(database.url, {
     webhooks: {
       api: { path: 'api', guards: [{ canActivate: () => true }], tenantOf: ({ headers }) => headers['x-tenant'] },
     },
     deliveries: { channels: { webhooks: { retry: ['5s', '1d', '2d'] } } },
   });
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
+  keep(sender);
 });
 
 beforeEach(async () => (shop = await sender.customer({ ordered: true })));

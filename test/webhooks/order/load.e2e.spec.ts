@@ -1,24 +1,18 @@
 import { DeliveryCleaner } from 'nest-deliveries';
 import { Client } from 'pg';
 import { readyInKey } from '../../../libs/queue/src/claim/scan.sql';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { type Customer, SenderApp } from '../support/sender-app';
 import { inTransaction, messageOf, nameOf, namesAt, publish, reject } from './shop';
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 let shop: Customer;
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   const webhooks = { retry: ['1h'], sendTimeout: '2m', lease: '3m' } as const;
-  sender = await SenderApp.start(database.url, { workers: true, deliveries: { channels: { webhooks } } });
-});
-
-afterAll(async () => {
-  await sender.close();
-  await database.drop();
+  sender = keep(await SenderApp.start(database.url, { workers: true, deliveries: { channels: { webhooks } } }));
 });
 
 beforeEach(async () => (shop = await sender.customer({ ordered: true })));

@@ -1,30 +1,23 @@
 import { Client } from 'pg';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { countRoundTrips, type RoundTrips } from '../support/round-trips';
 import { type Customer, SenderApp } from '../support/sender-app';
 import { inTransaction, messageOf, namesAt, publish } from './shop';
 
-let database: TestDatabase;
 let sender: SenderApp;
 let shop: Customer;
 let trips: RoundTrips;
 let first: Client;
 let second: Client;
 
+const { database, keep } = useApp({ database: 'shared', tearDown: () => Promise.all([first.end(), second.end()]) });
+
 beforeAll(async () => {
-  database = await createTestDatabase();
-  sender = await SenderApp.start(database.url);
-  trips = await countRoundTrips(database.url);
+  sender = keep(await SenderApp.start(database.url));
+  trips = keep(await countRoundTrips(database.url));
   [first, second] = [new Client(trips.url), new Client(database.url)];
   await Promise.all([first.connect(), second.connect()]);
-});
-
-afterAll(async () => {
-  await Promise.all([first.end(), second.end()]);
-  trips.close();
-  await sender.close();
-  await database.drop();
 });
 
 beforeEach(async () => (shop = await sender.customer({ ordered: true })));

@@ -1,8 +1,8 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { type DeliveryEvent, draftsFrom, TransactionRequiredError, type TransactionHandle } from 'nest-deliveries';
 import { Letters, letter, lettersWritten, storedTexts } from '../../support/letters';
-import { type DeliveriesApp, startDeliveriesApp } from '../../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
+import type { DeliveriesApp } from '../../../support/deliveries-app';
+import { useApp } from '../../../support/fixture';
 import { gate, until } from '../../../support/until';
 
 /** A database client with a pool of one connection, which is reused as soon as a transaction has released it. */
@@ -44,20 +44,15 @@ const awkward: readonly unknown[] = [
 
 /** Tests that `record` and similar methods work in the transactions of each client, and only there. */
 export function testClients(clients: Clients): void {
-  let database: TestDatabase;
+  const fixture = useApp({ database: 'shared' });
+  const { database } = fixture;
   let app: DeliveriesApp;
   let letters: Letters;
 
   beforeAll(async () => {
-    database = await createTestDatabase();
     // Without polls, only a commit wakes the workers.
-    app = await startDeliveriesApp(database.url, [Letters], { pollInterval: '1h', wakeUps: true });
+    app = await fixture.start([Letters], { pollInterval: '1h', wakeUps: true });
     letters = app.module.get(Letters);
-  });
-
-  afterAll(async () => {
-    await app.close();
-    await database.drop();
   });
 
   const written = (...texts: string[]): DeliveryEvent => ({ type: 'letters_written', payload: texts });

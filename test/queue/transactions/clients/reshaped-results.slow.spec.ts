@@ -6,7 +6,7 @@ import { Webhooks } from 'nest-deliveries/webhooks';
 import { Pool } from 'pg';
 import { Sequelize } from 'sequelize';
 import { scriptedChannel } from '../../faults/support/scripted-channel';
-import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
+import { useApp } from '../../../support/fixture';
 import { until } from '../../../support/until';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from '../../../webhooks/support/webhooks-app';
 import { openPrisma } from './prisma';
@@ -73,7 +73,7 @@ const unreadable: Record<string, Open> = {
   'Kysely that parses JSON in text': withKysely((text) => (/^[[{]/.test(text) ? JSON.parse(text) : text)),
 };
 
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared' });
 let app: WebhooksApp;
 let run: Run;
 const failures: string[] = [];
@@ -81,17 +81,11 @@ const channel = scriptedChannel({ name: 'mail', maxAge: '1d' }, ({ id }) => void
 channel.on('fail', () => failed(400));
 
 beforeAll(async () => {
-  database = await createTestDatabase();
   const webhooks = { keyring: newKeyring(), eventTypes: oneEventType, http: { testMode: true } };
   const deliveries = { run: ['mail'], transaction: (work: any) => run(work) };
-  app = await startWebhooksApp(database.url, webhooks, deliveries, [channel.type]);
+  app = keep(await startWebhooksApp(database.url, webhooks, deliveries, [channel.type]));
   // Its channel doesn't run.
   await app.module.get(Webhooks).of('acme').create({ url: 'http://127.0.0.1:8443/' });
-});
-
-afterAll(async () => {
-  await app.close();
-  await database.drop();
 });
 
 const draft = { destination: 'test', payload: { script: 'fail' } };

@@ -1,14 +1,9 @@
 import { EntitySchema as MikroSchema, MikroORM } from '@mikro-orm/postgresql';
 import { DataTypes, Sequelize } from 'sequelize';
 import { DataSource, EntitySchema } from 'typeorm';
-import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
+import { useApp } from '../../../support/fixture';
 
-let database: TestDatabase;
-
-beforeAll(async () => {
-  database = await createTestDatabase();
-});
-afterAll(() => database.drop());
+const { database } = useApp({ database: 'shared' });
 
 const tables = (): Promise<unknown[]> =>
   database.query(`SELECT relname FROM pg_class WHERE relnamespace = 'deliveries'::regnamespace ORDER BY 1`);

@@ -10,22 +10,14 @@ import {
   StorageDriver,
 } from 'typeorm-transactional';
 import { letter, Letters, storedTexts } from '../../support/letters';
-import { type DeliveriesApp, startDeliveriesApp } from '../../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
+import type { DeliveriesApp } from '../../../support/deliveries-app';
+import { useApp } from '../../../support/fixture';
 
 // recorder.transaction() inside @Transactional() must not open a second transaction, whose deliveries would survive a rollback.
 
-let database: TestDatabase;
+const fixture = useApp();
+const { database } = fixture;
 let app: DeliveriesApp;
-
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
-
-afterEach(async () => {
-  await app.close();
-  await database.drop();
-});
 
 class Failed extends Error {}
 
@@ -61,14 +53,14 @@ it('joins a transaction of @nestjs-cls/transactional', async () => {
   const cls = ClsModule.forRoot({ global: true, plugins: [new ClsPluginTransactional({ adapter })] });
   @Module({ imports: [cls], providers: [Service] })
   class Services {}
-  app = await startDeliveriesApp(database.url, [Letters], { workers: 0, imports: [Services] });
+  app = await fixture.start([Letters], { workers: 0, imports: [Services] });
   const service = app.module.get(Service);
   expect(await storedWith((work) => service.run(work))).toEqual(kept);
 });
 
 it('joins a transaction of typeorm-transactional', async () => {
   initializeTransactionalContext({ storageDriver: StorageDriver.ASYNC_LOCAL_STORAGE });
-  app = await startDeliveriesApp(database.url, [Letters], { workers: 0 });
+  app = await fixture.start([Letters], { workers: 0 });
   addTransactionalDataSource(app.dataSource);
   expect(await storedWith((work) => runInTransaction(work))).toEqual(kept);
 });
