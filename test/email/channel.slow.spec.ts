@@ -10,24 +10,18 @@ import { startRawRelay, type RawRelay } from './support/raw-relay';
 import { News, ordered, Receipts, startEmailApp } from './support/receipts';
 import { startRelay, type RelayRules, type TestRelay } from './support/relay';
 
-const { database, onCleanup } = useApp({ tearDown: () => jest.restoreAllMocks() });
+const { database, keep, onCleanup } = useApp({ tearDown: () => jest.restoreAllMocks() });
 
 async function relayWith(...given: Parameters<typeof startRelay>): Promise<TestRelay> {
-  const relay = await startRelay(...given);
-  onCleanup(() => relay.close());
-  return relay;
+  return keep(await startRelay(...given));
 }
 
 async function rawRelay(...given: Parameters<typeof startRawRelay>): Promise<RawRelay> {
-  const relay = await startRawRelay(...given);
-  onCleanup(() => relay.close());
-  return relay;
+  return keep(await startRawRelay(...given));
 }
 
 async function start(relay: number | undefined, options?: Parameters<typeof startEmailApp>[2]): Promise<DeliveriesApp> {
-  const app = await startEmailApp(database.url, relay, options);
-  onCleanup(() => app.close());
-  return app;
+  return keep(await startEmailApp(database.url, relay, options));
 }
 
 const record = (app: DeliveriesApp, ...to: string[]): Promise<unknown> =>

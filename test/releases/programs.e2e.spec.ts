@@ -8,10 +8,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { packPackage, root } from '../package/consumer/support/tarball';
-import { useApp } from '../support/fixture';
+import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { endOf } from '../support/ts-child';
 import { until } from '../support/until';
-import { startTestReceiver, type TestReceiver } from '../support/receiver';
+import { startTestReceiver, type TestReceiver } from '../webhooks/support/receiver';
 import { checkout, type Release, releases } from './support/checkout';
 
 /** The first application of a release's documentation. */
@@ -127,18 +127,19 @@ describe.each(byApplications().map((same) => [same.join(' and '), same.at(-1)!] 
   'release %s',
   (_, release) => {
     const { first, channel, tests } = firstApplications[release];
+    let database: TestDatabase;
     let crm: TestReceiver;
     const started: { stop(): Promise<unknown> }[] = [];
 
-    const { database, keep } = useApp({
-      empty: true,
-      async tearDown() {
-        for (const each of started.splice(0)) await each.stop();
-      },
+    beforeEach(async () => {
+      database = await createTestDatabase({ empty: true });
+      crm = await startTestReceiver();
     });
 
-    beforeEach(async () => {
-      crm = keep(await startTestReceiver());
+    afterEach(async () => {
+      for (const each of started.splice(0)) await each.stop();
+      crm.close();
+      await database.drop();
     });
 
     function start(path: string, args: string[] = [], env = {}) {

@@ -13,30 +13,37 @@ export interface Arrival {
   readonly body: Buffer;
 }
 
-/** A status, optionally with headers; `cut` closes the connection without a response. */
-export type Answer = number | { readonly status: number; readonly headers: Readonly<Record<string, string>> } | 'cut';
+/** A status, optionally with headers and a body; `cut` closes the connection without a response. */
+export type Answer =
+  | number
+  | { readonly status: number; readonly headers?: Readonly<Record<string, string>>; readonly body?: string }
+  | 'cut';
 
-/** A receiver that records all requests. */
+/** Decides how to answer a request. Returning `manual` leaves `response` to the test, which may never end it. */
+type Responder = (arrival: Arrival, response: ServerResponse) => Answer | 'manual' | Promise<Answer>;
+
+/** An HTTP server that records all requests. For broken HTTP, use the raw one in outbound-http/receiver.ts. */
 export interface TestReceiver {
   readonly url: string;
   readonly arrivals: Arrival[];
   /** Sets the response to further requests. Default 204. */
-  answer(next: (arrival: Arrival) => Answer | Promise<Answer>): void;
+  answer(next: Responder): void;
   close(): void;
 }
 
 /** @param certificate Uses HTTPS with this certificate; HTTP if undefined */
 export async function startTestReceiver(certificate?: TestCertificate): Promise<TestReceiver> {
   const arrivals: Arrival[] = [];
-  let answering: (arrival: Arrival) => Answer | Promise<Answer> = () => 204;
+  let answering: Responder = () => 204;
   const handle = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
     const body = await buffer(request);
     const arrival = { rawHeaders: request.rawHeaders, headers: request.headers as Record<string, string>, body };
     arrivals.push(arrival);
-    const answer = await answering(arrival);
+    const answer = await answering(arrival, response);
+    if (answer === 'manual') return;
     if (answer === 'cut') request.socket.destroy();
     else if (typeof answer === 'number') response.writeHead(answer).end();
-    else response.writeHead(answer.status, answer.headers).end();
+    else response.writeHead(answer.status, answer.headers).end(answer.body);
   };
   const listener = (request: IncomingMessage, response: ServerResponse): void => {
     response.on('error', () => undefined);

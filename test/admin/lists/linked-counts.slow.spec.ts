@@ -1,10 +1,11 @@
-import { type Delivery, DeliveryChannel, type DeliveryEvent, DeliveryRecorder, failed } from 'nest-deliveries';
+import { type Delivery, DeliveryChannel, type DeliveryEvent, failed } from 'nest-deliveries';
 import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { OperationRunner } from '../../../libs/operations/src/background/operation-runner';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { until } from '../../support/until';
 import { ServedPage, textOf } from '../support/pages';
 import { inDays, type Job, totalOf, useFilledLists } from './fixture';
+import { record } from '../../support/fixture';
 
 const fixture = useFilledLists();
 
@@ -90,8 +91,7 @@ test('so does each number beside a channel with and without lanes, once the firs
         payload: { ...job, ...(key && { key }) },
       })),
     );
-    const recorder = app.get(DeliveryRecorder);
-    await recorder.transaction((tx) => recorder.record(tx, events));
+    await record(app, ...events);
     await fixture.reach(4, `channel = 'partners' AND last_error IS NOT NULL`);
     await app.get(ReceiverReports).flush();
     await fixture.database.query(`

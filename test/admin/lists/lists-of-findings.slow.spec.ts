@@ -1,10 +1,10 @@
 import type { INestApplication } from '@nestjs/common';
-import { type DeliveryEvent, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
+import { type DeliveryEvent, DeliveryOperations } from 'nest-deliveries';
 import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { handlerOf } from '../../handlers/support';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
-import { useApp } from '../../support/fixture';
+import { record, useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { ServedPage } from '../support/pages';
 import { type Job, jobOf, jobs } from './fixture';
@@ -45,18 +45,13 @@ beforeEach(async () => {
   await app.listen(0, '127.0.0.1');
 });
 
-async function record(events: DeliveryEvent[]): Promise<void> {
-  const recorder = app.get(DeliveryRecorder);
-  await recorder.transaction((tx) => recorder.record(tx, events));
-}
-
 const count = async (where: string): Promise<number> =>
   (await database.query(`SELECT FROM deliveries.deliveries WHERE ${where}`)).length;
 
 async function run(events: DeliveryEvent[]): Promise<void> {
   const reports = app.get(ReceiverReports);
   const reported = jest.spyOn(reports, 'add');
-  await record(events);
+  await record(app, ...events);
   await until('all were tried', async () => (await count('attempts = 0 OR claim_token IS NOT NULL')) === 0);
   // Other connections see an outcome before its worker has the reply. A report that missed it would come after `letTimePass`.
   await until('the process has counted them', () => reported.mock.calls.length >= events.length);
@@ -85,7 +80,7 @@ test('the messages of a situation can be given another status, or none for a ret
   const operations = app.get(DeliveryOperations);
   await run(jobs('once', 2, { does: 'throw' }));
   await operations.pause({ channel: 'handlers' }, { actor: 'ada' });
-  await record(jobs('once', 1));
+  await record(app, ...jobs('once', 1));
   app.get(QueueState).forget();
   const situation = await operations.situation();
   const { messages } = [situation, ...situation.further].find(({ kind }) => kind === 'paused')!;
@@ -132,7 +127,7 @@ describe('a finding whose list has more than it counts promises no number', () =
     await letTimePass();
     await run(jobs('ledger', 1, { key: 'fine' }));
     await run(jobs('ledger', 1, { key: 'new', does: 'throw' }));
-    await record(jobs('ledger', blocked, { key: '0' }));
+    await record(app, ...jobs('ledger', blocked, { key: '0' }));
     const page = await firstPage();
     expect(page.heading).toMatch(new RegExp(` ${stuck} deliver\\w+ \\w+ stuck`));
     expect(page.heading).toContain('Run all This may include more deliveries than are counted here.');
@@ -141,7 +136,7 @@ describe('a finding whose list has more than it counts promises no number', () =
 
   test('for a backlog with retries, of which some are due', async () => {
     await run(several.slice(0, 3).flatMap((name) => jobs(name, 1, { does: 'throw' })));
-    await record(several.flatMap((name) => jobs(name, 9, { does: 'hang' })));
+    await record(app, ...several.flatMap((name) => jobs(name, 9, { does: 'hang' })));
     await until('all slots are taken', async () => (await count('claim_token IS NOT NULL')) === 4);
     await database.query(`
       UPDATE deliveries.deliveries SET due_at = now() - interval '5 min' WHERE claim_token IS NULL AND (attempts = 0 OR lane = 'crm')`);

@@ -14,7 +14,7 @@ const reads = useStatements(statusReads);
 const seenPending = { status: 'pending', state: 'due', payload: { accountId: 'ada' } };
 const unknownStatus = { status: 'pending', state: null, attempts: 0, error: null, output: null };
 
-interface Scene {
+interface OutageSetup {
   /** Has the handler, and a direct connection. */
   readonly worker: ExportApp;
   /** Waits, and reaches PostgreSQL through the proxy. */
@@ -23,7 +23,7 @@ interface Scene {
   readonly eventId: string;
 }
 
-async function startScene(): Promise<Scene> {
+async function setUpOutage(): Promise<OutageSetup> {
   const worker = await fixture.startExports(() => undefined, {}, noWorkers);
   const url = new URL(fixture.database.url);
   const proxy = fixture.keep(await startTcpProxy({ host: url.hostname, port: Number(url.port) }));
@@ -48,14 +48,14 @@ function beforeSecondRead(work: () => unknown): void {
   reads.before = async () => reads.count >= 2 && (done ??= Promise.resolve(work()));
 }
 
-describe.each<[string, (scene: Scene) => unknown]>([
+describe.each<[string, (setup: OutageSetup) => unknown]>([
   ['a table is locked', lockEvents],
   ['the connection is silent', ({ proxy }) => proxy.freeze()],
 ])('while %s, it resolves with `pending` before the read has ended', (_, block) => {
   it('at the timeout', async () => {
-    const scene = await startScene();
-    beforeSecondRead(() => block(scene));
-    const waiting = scene.api.operations.waitFor(scene.eventId, 'export', { timeout: '1h' });
+    const setup = await setUpOutage();
+    beforeSecondRead(() => block(setup));
+    const waiting = setup.api.operations.waitFor(setup.eventId, 'export', { timeout: '1h' });
     await until('the second read has begun', () => reads.count >= 2);
     const now = performance.now.bind(performance);
     const clock = jest.spyOn(performance, 'now').mockImplementation(() => now() + 3_600_000);
@@ -64,26 +64,26 @@ describe.each<[string, (scene: Scene) => unknown]>([
   });
 
   it('at its signal', async () => {
-    const scene = await startScene();
+    const setup = await setUpOutage();
     const client = new AbortController();
     beforeSecondRead(async () => {
-      await block(scene);
+      await block(setup);
       client.abort();
     });
     const options = { timeout: '30d', signal: client.signal } as const;
-    expect(await scene.api.operations.waitFor(scene.eventId, 'export', options)).toMatchObject(seenPending);
+    expect(await setup.api.operations.waitFor(setup.eventId, 'export', options)).toMatchObject(seenPending);
     expect(reads.underWay).toBeGreaterThan(0);
   });
 
   it('if it has read nothing, and then has no owner to offer', async () => {
-    const scene = await startScene();
-    await block(scene);
-    const { operations } = scene.api;
+    const setup = await setUpOutage();
+    await block(setup);
+    const { operations } = setup.api;
     const signal = AbortSignal.timeout(50);
     const jobs = await Promise.all([
-      operations.waitFor(scene.eventId, 'export', { timeout: 200 }),
-      operations.waitFor(scene.eventId, 'export', { timeout: '30d', signal }),
-      operations.waitFor(scene.eventId, 'export', { timeout: 0, signal }),
+      operations.waitFor(setup.eventId, 'export', { timeout: 200 }),
+      operations.waitFor(setup.eventId, 'export', { timeout: '30d', signal }),
+      operations.waitFor(setup.eventId, 'export', { timeout: 0, signal }),
     ]);
     for (const job of jobs) {
       expect(JSON.parse(JSON.stringify(job))).toEqual(unknownStatus);
@@ -94,7 +94,7 @@ describe.each<[string, (scene: Scene) => unknown]>([
 });
 
 it('resolves with `pending` at a shutdown, while its read hangs', async () => {
-  const { api, eventId } = await startScene();
+  const { api, eventId } = await setUpOutage();
   const locked = gate();
   beforeSecondRead(() => lockEvents().then(locked.open));
   const waiting = api.operations.waitFor(eventId, 'export', { timeout: '1h' });
@@ -106,11 +106,11 @@ it('resolves with `pending` at a shutdown, while its read hangs', async () => {
 });
 
 describe('if PostgreSQL refuses connections from the start', () => {
-  async function startRefused(): Promise<Scene> {
-    const scene = await startScene();
-    scene.proxy.refuse();
-    scene.proxy.cut();
-    return scene;
+  async function startRefused(): Promise<OutageSetup> {
+    const setup = await setUpOutage();
+    setup.proxy.refuse();
+    setup.proxy.cut();
+    return setup;
   }
 
   it('goes on waiting, and sees the end of the job', async () => {
@@ -134,14 +134,14 @@ describe('if PostgreSQL refuses connections from the start', () => {
 
 describe('it has the real status', () => {
   it('if the process was blocked for longer than the timeout before the first read', async () => {
-    const { api, eventId } = await startScene();
+    const { api, eventId } = await setUpOutage();
     const waiting = api.operations.waitFor(eventId, 'export', { timeout: 1 });
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100);
     expect(await waiting).toMatchObject(seenPending);
   });
 
   it('if a firewall has dropped the idle connections', async () => {
-    const { api, proxy, eventId } = await startScene();
+    const { api, proxy, eventId } = await setUpOutage();
     await api.operations.waitFor(eventId, 'export', { timeout: 0 });
     proxy.silence();
     expect(await api.operations.waitFor(eventId, 'export', { timeout: 0 })).toMatchObject(seenPending);
@@ -151,7 +151,7 @@ describe('it has the real status', () => {
 
 describe('it throws', () => {
   it('RequestTimeoutError with a timeout of 0 and a locked table', async () => {
-    const { api, eventId } = await startScene();
+    const { api, eventId } = await setUpOutage();
     await lockEvents();
     await expect(api.operations.waitFor(eventId, 'export', { timeout: 0 })).rejects.toThrow(RequestTimeoutError);
   });
@@ -172,7 +172,7 @@ describe('it throws', () => {
   });
 
   it('at once after a shutdown', async () => {
-    const { api, eventId } = await startScene();
+    const { api, eventId } = await setUpOutage();
     await api.close();
     await expect(api.operations.waitFor(eventId, 'export', { timeout: '1h' })).rejects.toThrow('Cannot use a pool');
   });

@@ -1,8 +1,5 @@
 import { DeliveryDrainer, failed, postponed, retry, succeeded } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Client } from 'pg';
 import { Registry } from 'prom-client';
@@ -14,12 +11,13 @@ import { rowsOf } from '../faults/support/rows';
 import { hang, scriptedChannel } from '../faults/support/scripted-channel';
 import { startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
 import { useApp } from '../../support/fixture';
+import { startTestReceiver } from '../../support/receiver';
 import { gate, until } from '../../support/until';
 import { newKeyring, oneEventType, startWebhooksApp } from '../../webhooks/support/webhooks-app';
 
 let apps: { close(): Promise<void> }[];
 
-const { database } = useApp({
+const { database, keep } = useApp({
   async tearDown() {
     jest.useRealTimers();
     jest.restoreAllMocks();
@@ -161,13 +159,13 @@ it('refuses an unknown channel', async () => {
 });
 
 it('has written the log of webhook attempts when it resolves', async () => {
-  const receiver = createServer((_, response) => response.end()).listen(0, '127.0.0.1');
-  await once(receiver, 'listening');
+  const receiver = keep(await startTestReceiver());
+  receiver.answer(() => 200);
   const options = { keyring: newKeyring(), eventTypes: oneEventType, http: { testMode: true } };
   const app = await startWebhooksApp(database.url, options, { run: [] });
-  apps.push(app, { close: async () => void receiver.close() });
+  apps.push(app);
   const webhooks = app.module.get(Webhooks);
-  await webhooks.of('acme').create({ url: `http://127.0.0.1:${(receiver.address() as AddressInfo).port}/` });
+  await webhooks.of('acme').create({ url: receiver.url });
   await app.recorder.transaction((tx) => webhooks.publish(tx, { tenant: 'acme', type: 'sale', data: {} }));
   expect(await app.module.get(DeliveryDrainer).drain()).toMatchObject({ succeeded: 1 });
   expect(await database.query('SELECT status FROM deliveries.webhook_attempts')).toEqual([{ status: 200 }]);

@@ -89,7 +89,7 @@ describe('PostgreSQL is down for 10 s under load [BL-121]', () => {
     } finally {
       for (const { child } of replicas) child.kill('SIGKILL');
       await Promise.all(replicas.map(({ ended }) => ended));
-      await receiver.close();
+      receiver.close();
     }
   }, 90_000);
 });
@@ -104,7 +104,7 @@ describe('pg_terminate_backend on every connection, of the workers and of the ap
     await killer.end();
     replica.child.kill('SIGKILL');
     await replica.ended;
-    await receiver.close();
+    receiver.close();
     await database.drop();
   });
 

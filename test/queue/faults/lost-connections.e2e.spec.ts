@@ -27,7 +27,7 @@ const { database } = useApp({
     await ended;
     child = undefined;
     await killer.end();
-    await receiver.close();
+    receiver.close();
   },
 });
 

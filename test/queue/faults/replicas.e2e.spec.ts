@@ -23,7 +23,7 @@ const { database, keep } = useApp({
   async tearDown() {
     for (const { child } of replicas) child.kill('SIGKILL');
     await Promise.all(replicas.splice(0).map(({ ended }) => ended));
-    await receiver.close();
+    receiver.close();
   },
 });
 

@@ -21,7 +21,7 @@ const { database } = useApp({
   async tearDown() {
     for (const { child } of replicas) child.kill('SIGKILL');
     await Promise.all(replicas.splice(0).map(({ ended }) => ended));
-    await receiver.close();
+    receiver.close();
   },
 });
 

@@ -1,8 +1,6 @@
 import { once } from 'node:events';
-import { createServer, type Server, type ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { text } from 'node:stream/consumers';
 import { useApp } from '../../support/fixture';
+import { startTestReceiver } from '../../support/receiver';
 import { until } from '../../support/until';
 import { attemptsOf, countByStatus, expireLease, rowOf } from '../faults/support/rows';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
@@ -19,37 +17,31 @@ interface Post {
   readonly answer: () => void;
 }
 
-let server: Server;
 let app: DeliveriesApp | undefined;
 let child: ReturnType<typeof spawnTs> | undefined;
 const posts: Post[] = [];
 let holds = (_post: Post): boolean => false;
 
-const { database } = useApp({
+const { database, keep } = useApp({
   database: 'shared',
   async tearDown() {
     child?.kill('SIGKILL');
     await app?.close();
-    server.closeAllConnections();
-    server.close();
   },
 });
 
 beforeAll(async () => {
-  server = createServer((request, response: ServerResponse) => {
-    void (async () => {
-      const body = await text(request);
-      const post: Post = {
-        ...(JSON.parse(body) as Omit<Post, 'id' | 'answer'>),
-        id: String(request.headers['idempotency-key']),
-        answer: () => response.end(),
-      };
-      posts.push(post);
-      if (!holds(post)) post.answer();
-    })();
+  const receiver = keep(await startTestReceiver());
+  receiver.answer(({ headers, body }, response) => {
+    const post: Post = {
+      ...(JSON.parse(body.toString()) as Omit<Post, 'id' | 'answer'>),
+      id: String(headers['idempotency-key']),
+      answer: () => response.end(),
+    };
+    posts.push(post);
+    return holds(post) ? 'manual' : 200;
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  process.env.RECEIVER_URL = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+  process.env.RECEIVER_URL = receiver.url;
 });
 
 it('after a worker is killed, its key continues in order when the lease ends, and other keys continue immediately', async () => {

@@ -1,21 +1,20 @@
 import { DeliveryChannel, retry, succeeded, type ChannelHandler, type Delivery, type Outcome } from 'nest-deliveries';
-import { once } from 'node:events';
-import { createServer, type Server } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import type { EntityManager } from 'typeorm';
 import { request } from 'undici';
 import { gate, until } from '../../support/until';
 import { startDeliveriesApp, type DeliveriesApp } from '../../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { useApp } from '../../support/fixture';
+import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 
 // BL-001: workers pick up a delivery whose business row isn't visible yet.
 
-let receiver: Server;
-let database: TestDatabase;
+const { database, keep } = useApp({ database: 'shared', tearDown: () => Promise.all(apps.map((app) => app.close())) });
+let receiver: TestReceiver;
 let apps: DeliveriesApp[];
-const received: { id: string; order: number }[] = [];
 const orders = (...numbers: number[]): number[] =>
-  received.map(({ order }) => order).filter((order) => numbers.includes(order));
+  receiver.arrivals
+    .map(({ body }) => JSON.parse(body.toString()).order as number)
+    .filter((order) => numbers.includes(order));
 
 @DeliveryChannel({ name: 'orders', maxAge: '1h' })
 class Orders implements ChannelHandler<{ order: number }> {
@@ -24,36 +23,19 @@ class Orders implements ChannelHandler<{ order: number }> {
   }
 
   async send({ id, payload }: Delivery<{ order: number }>): Promise<Outcome> {
-    const { port } = receiver.address() as AddressInfo;
     const body = JSON.stringify({ id, ...payload });
-    const response = await request(`http://127.0.0.1:${port}/`, { method: 'POST', body });
+    const response = await request(receiver.url, { method: 'POST', body });
     await response.body.dump();
     return response.statusCode === 204 ? succeeded() : retry(response.statusCode);
   }
 }
 
 beforeAll(async () => {
-  receiver = createServer((incoming, response) => {
-    let body = '';
-    incoming.on('data', (chunk: Buffer) => (body += chunk.toString()));
-    incoming.on('end', () => {
-      received.push(JSON.parse(body) as (typeof received)[number]);
-      response.writeHead(204).end();
-    });
-  }).listen(0, '127.0.0.1');
-  await once(receiver, 'listening');
-  database = await createTestDatabase();
+  receiver = keep(await startTestReceiver());
   await database.query(
     'CREATE TABLE orders (id int PRIMARY KEY, parent int REFERENCES orders DEFERRABLE INITIALLY DEFERRED)',
   );
   apps = await Promise.all([startDeliveriesApp(database.url, [Orders]), startDeliveriesApp(database.url, [Orders])]);
-});
-
-afterAll(async () => {
-  await Promise.all(apps.map((app) => app.close()));
-  receiver.close();
-  receiver.closeAllConnections();
-  await database.drop();
 });
 
 const place = async (tx: EntityManager, order: number): Promise<void> => {

@@ -1,2 +1,2 @@
-// The tests in docs, operations/situation and monitoring/incidents still import the receiver from here.
+// Several tests, mostly in docs, operations/situation and monitoring/incidents, still import the receiver from here.
 export * from '../../support/receiver';

@@ -9,7 +9,7 @@ import { scriptedResolver } from '../../../../libs/outbound-http/src/testing/scr
 import { compileDeliveriesApp } from '../../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
 import { until } from '../../../support/until';
-import { startTestReceiver, type TestReceiver } from '../../../support/receiver';
+import { startTestReceiver, type TestReceiver } from '../../../webhooks/support/receiver';
 import { newKeyring } from '../../../webhooks/support/webhooks-app';
 
 const eventTypes = {
