@@ -1,4 +1,4 @@
-import { estimateBacklog } from '../../../libs/operations/src/situation/rules/backlog-trend';
+import { estimateBacklog } from '../../../../libs/operations/src/situation/rules/backlog-trend';
 
 const now = new Date('2026-03-01T12:00:50Z');
 

@@ -1,0 +1,26 @@
+import { type Changes, headlines, line, minutesAgo, pause, type Row } from './facts';
+
+const ofChannel = { channel: 'webhooks', lane: null, actor: null, reason: 'key_revoked' };
+const ofAll = { channel: '*', lane: null };
+
+it.each<Row<Changes<typeof pause>>>([
+  ['a handler', { until: minutesAgo(-60) }, ['note: crm has been paused since 11:55 by ada, until 13:00']],
+  ['everything', ofAll, ['critical: Nothing is sent: everything has been paused since 11:55 by ada']],
+  ['a channel by itself', ofChannel, ['critical: webhooks has been paused since 11:55']],
+  ['a receiver that asked to wait', { reason: 'retry_after' }, []],
+])('ranks the pause of %s', (_, changes, expected) => {
+  expect(headlines({ pauses: [pause(changes)] })).toEqual(expected);
+});
+
+it.each([
+  ['copied_database', 'This database is a copy, such as a restored dump.'],
+  ['paused_at_start', 'The option paused is on.'],
+])('explains the reason %s, and advises care', (reason, text) => {
+  expect(line({ pauses: [pause({ ...ofAll, reason })] })).toContain(`${text} 0 deliveries wait. Resume only if`);
+});
+
+it('gives channels that have paused themselves for the same problem one line', () => {
+  const pauses = ['webhooks', 'handlers'].map((channel) => pause({ ...ofChannel, channel }));
+  const ownPauses = pauses.map((paused) => ({ ...paused, problem: 'The key is revoked.', advice: 'Renew it.' }));
+  expect(headlines({ pauses, ownPauses })).toEqual(['critical: The key is revoked']);
+});
