@@ -1,5 +1,6 @@
-// Locks, fences and conditions that matter only in a race. `npm run test:mutants` breaks one at a time and checks that the named test file
-// fails. `changes` are pairs of a text in the file and its replacement; any white space matches any other.
+// The mutation tests: locks, fences and conditions that matter only in a race, and samples of the rules of the situation,
+// email and the dashboard. `npm run test:mutants` breaks one at a time and checks that the named test file fails.
+// `changes` are pairs of a text in the file and its replacement; any white space matches any other.
 
 export const mutants = [
   {
@@ -399,5 +400,125 @@ export const mutants = [
     file: 'libs/queue/src/transaction/transaction-guard.ts',
     test: 'test/handlers/crashes.e2e.spec.ts',
     changes: [["setTimeoutSql('idle_in_transaction_session_timeout')", "setTimeoutSql('lock_timeout')"]],
+  },
+  {
+    rule: 'Situation: work is late as soon as it has waited for its lateAfter',
+    file: 'libs/operations/src/situation/rules/handler-work.ts',
+    test: 'test/operations/situation/rules/lost-and-late-work.spec.ts',
+    changes: [['>= lateAfterMs(plan) + extraMs', '> lateAfterMs(plan) + extraMs']],
+  },
+  {
+    rule: 'Situation: a common cause needs more than half of the tried receivers',
+    file: 'libs/operations/src/situation/rules/failing-receivers.ts',
+    test: 'test/operations/situation/rules/failing-receivers.spec.ts',
+    changes: [['group.length > tried / 2', 'group.length >= tried / 2']],
+  },
+  {
+    rule: 'Situation: a handler that has survived a crash is the last suspect',
+    file: 'libs/operations/src/situation/rules/crashes-and-loops.ts',
+    test: 'test/operations/situation/rules/crashes-and-loops.spec.ts',
+    changes: [['a.hasSurvived ? 1 : -1', 'a.hasSurvived ? -1 : 1']],
+  },
+  {
+    rule: 'Situation: a backlog that would outlast maxAge is at risk',
+    file: 'libs/operations/src/situation/rules/planned-waits.ts',
+    test: 'test/operations/situation/rules/planned-waits.spec.ts',
+    changes: [['waitMs >= plan.maxAge', 'false']],
+  },
+  {
+    rule: 'Situation: lost work ranks above work at risk',
+    file: 'libs/operations/src/situation/rules/ranking.ts',
+    test: 'test/operations/situation/rules/ranking.spec.ts',
+    changes: [["['lost', 'at_risk',", "['at_risk', 'lost',"]],
+  },
+  {
+    rule: 'Situation: a hundred refused addresses keep their rank',
+    file: 'libs/operations/src/situation/rules/refused-addresses.ts',
+    test: 'test/operations/situation/rules/refused-addresses.spec.ts',
+    changes: [['< largeBacklog', '<= largeBacklog']],
+  },
+  {
+    rule: 'Situation: a hold does not hide an outage',
+    file: 'libs/operations/src/situation/rules/channel.ts',
+    test: 'test/operations/situation/rules/one-explanation.spec.ts',
+    changes: [['pausesAndHolds.filter(isDeliberatePause)', 'pausesAndHolds']],
+  },
+  {
+    rule: "Situation: a handler's stuck deliveries never share a note",
+    file: 'libs/operations/src/situation/rules/stuck.ts',
+    test: 'test/operations/situation/rules/stuck-deliveries.spec.ts',
+    changes: [['return isApplicationWork(receiver) || (needsAttention', 'return (needsAttention']],
+  },
+  {
+    rule: "Situation: the facts have a receiver's last success",
+    file: 'libs/operations/src/situation/facts/facts.sql.ts',
+    test: 'test/operations/situation/webhooks.slow.spec.ts',
+    changes: [['r.last_success_at IS NOT NULL AS "hasWorked"', 'false AS "hasWorked"']],
+  },
+  {
+    rule: 'Situation: the facts have the place of an error in waiting deliveries',
+    file: 'libs/operations/src/situation/facts/error-places.sql.ts',
+    test: 'test/operations/situation/failing-handlers.e2e.spec.ts',
+    changes: [["'{pending,failed}'", "'{failed}'"]],
+  },
+  {
+    rule: 'Situation: leftover retries include the deliveries behind them',
+    file: 'libs/operations/src/situation/facts/leftover-retries.sql.ts',
+    test: 'test/operations/situation/recovered-handlers.e2e.spec.ts',
+    changes: [[' + blocked.behind)', ')']],
+  },
+  {
+    rule: 'Situation: the facts have receivers that have begun to fail',
+    file: 'libs/operations/src/situation/facts/facts.sql.ts',
+    test: 'test/operations/situation/receivers.slow.spec.ts',
+    changes: [["r.failing_since > now() - interval '1 day'", 'false']],
+  },
+  {
+    rule: 'Email: an address has at most 254 bytes',
+    file: 'libs/email/src/compose/address.ts',
+    test: 'test/email/compose.spec.ts',
+    changes: [['Buffer.byteLength(address) > maxAddressBytes', 'Buffer.byteLength(address) > maxAddressBytes + 1']],
+  },
+  {
+    rule: 'Email: a full-width comma cannot add a recipient',
+    file: 'libs/email/src/compose/address.ts',
+    test: 'test/email/compose.spec.ts',
+    changes: [["address.normalize('NFKC').split", 'address.split']],
+  },
+  {
+    rule: 'Email: the link to unsubscribe must use HTTPS',
+    file: 'libs/email/src/compose/read-extras.ts',
+    test: 'test/email/compose.spec.ts',
+    changes: [["'unsubscribe', ['https:']", "'unsubscribe', ['https:', 'http:']"]],
+  },
+  {
+    rule: 'Email: NUL is removed from the text',
+    file: 'libs/email/src/compose/composer.ts',
+    test: 'test/email/character-encoding.spec.ts',
+    changes: [["text: text.replaceAll('\\0', '')", 'text']],
+  },
+  {
+    rule: 'Dashboard: a double click acts once',
+    file: 'libs/admin/src/dashboard/sent-forms.ts',
+    test: 'test/admin/dashboard-actions.slow.spec.ts',
+    changes: [['if (firstResponse) return firstResponse;', '']],
+  },
+  {
+    rule: 'Dashboard: a notice mentions a pause of everything',
+    file: 'libs/admin/src/dashboard/pauses.ts',
+    test: 'test/admin/dashboard-actions.slow.spec.ts',
+    changes: [['pause.channel === everyChannel ||', '']],
+  },
+  {
+    rule: 'Dashboard: "Try one now" finds deliveries that wait in lanes',
+    file: 'libs/admin/src/dashboard/dashboard-actions.ts',
+    test: 'test/admin/dashboard-actions.slow.spec.ts',
+    changes: [['others.find(({ waiting }) => waiting > 0) ?? target', 'target']],
+  },
+  {
+    rule: 'Dashboard: pages of other sites cannot read it',
+    file: 'libs/admin/src/dashboard/headers.guard.ts',
+    test: 'test/admin/guards.spec.ts',
+    changes: [['refuseForeignReads(http.getRequest<IncomingRequest>());', '']],
   },
 ];
