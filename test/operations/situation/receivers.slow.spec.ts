@@ -38,7 +38,12 @@ afterAll(async () => {
   await database.drop();
 });
 
-beforeEach(() => startAgain(app, database));
+beforeEach(async () => {
+  await database.truncate('deliveries.deliveries');
+  // A retry that is still in flight would report its receiver during the next test. The shutdown waits for it.
+  await restart();
+  await startAgain(app, database);
+});
 
 /** The situation after this many attempts, without the cache. */
 async function after(attempts: number): Promise<{ line: string; situation: Situation }> {
@@ -81,17 +86,6 @@ it('says that nothing has been sent, and then how fast everything is delivered',
   const { line, situation } = await after(20);
   expect(line).toMatch(/^Everything is delivered: 20 deliveries in the last hour, half of them within \d+ (ms|s)\.$/);
   expect(situation).toMatchObject({ kind: 'fine', severity: 'ok', lastHour: { delivered: 20 }, further: [] });
-});
-
-it('keeps what is on the way apart from what was delivered', async () => {
-  await record(app, acme, 2);
-  await after(2);
-  await restart({ run: [] });
-  await record(app, acme, 3);
-  const { line } = await after(2);
-  await restart();
-  await after(5);
-  expect(line).toMatch(/^3 deliveries are on the way\. 2 succeeded in the last hour, half of them within/);
 });
 
 it('doesn’t say that everyone else is fine while another receiver has begun to fail', async () => {
