@@ -1,4 +1,3 @@
-// @starts-first
 import { handler } from './application';
 import { expectCalmUnlessFaulty, plansOf } from './plans';
 import { expectAlarm, scenariosOf } from './scenarios';
@@ -6,8 +5,8 @@ import { useSite } from './site';
 
 const site = useSite();
 
-// The long run has the busy sites, and more seeds.
-it.each(scenariosOf(1, 1).filter(({ traffic }) => traffic !== '100 a second'))(
+// The long run has the other faults and kinds of planned work, and more seeds.
+it.each(scenariosOf(1, 1).filter(({ fault }) => fault === 'hangs'))(
   'names the handler whose work is missing, and raises an alert: %j',
   (scenario) => expectAlarm(site, scenario),
 );
@@ -36,6 +35,7 @@ it('raises no alert for delays, replaced deliveries, deployments or a weekend wi
   ]);
 });
 
-it.each(plansOf(1, 1))('warns of planned work only if it has a fault: %j', (plan) =>
-  expectCalmUnlessFaulty(site, plan),
+it.each(plansOf(1, 1).filter(({ kind }) => kind === 'schedule'))(
+  'warns of planned work only if it has a fault: %j',
+  (plan) => expectCalmUnlessFaulty(site, plan),
 );
