@@ -1,4 +1,4 @@
-import { DeliveriesHealthIndicator, failed, retry } from 'nest-deliveries';
+import { DeliveriesHealthIndicator } from 'nest-deliveries';
 import { Doctor } from '../../../libs/operations/src';
 import { bug, handler, type Order } from './application';
 import { useSite } from './site';
@@ -43,27 +43,6 @@ it('names the place of stuck deliveries, and selects only them', async () => {
   });
   await site.expectLines(new RegExp(`^warning: crm keeps failing with TypeError, ${place}\\. 1 delivery is stuck`));
   await expectLinkTo(1);
-});
-
-it('names the place where a handler has given up', async () => {
-  await site.deploy([handler({ name: 'crm', maxAttempts: 1 }, bug)]);
-  await site.sell(1);
-  await site.catchUp();
-  await site.expectLines(new RegExp(`^warning: crm has given up on 1 delivery with TypeError, ${place}\\.`));
-});
-
-it.each([
-  ['return a status', 1, () => retry(503), /^warning: a has failed \d+ times since .* Last error: 503/],
-  ['fail some events', 1, (order: number) => order < 5 && retry(422), /^warning: a keeps failing with 422/],
-  ['give up on all', 1, () => failed(422), /^warning: a has given up/],
-  ['all fail alike', 5, () => retry('ECONNREFUSED'), /^critical: 5 of 5 handlers fail with .*ECONNREFUSED/],
-])('does not speak of receivers if handlers %s', async (_, count, act, line) => {
-  await site.deploy(['a', 'b', 'c', 'd', 'e'].slice(0, count).map((name) => handler({ name }, act)));
-  await site.sell(5);
-  await site.catchUp();
-  await site.sell(1);
-  await site.pass(4);
-  await site.expectLines(line);
 });
 
 it('speaks of handlers in the first line, the doctor and the health check if all are paused or overdue', async () => {

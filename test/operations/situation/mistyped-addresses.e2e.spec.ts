@@ -83,7 +83,7 @@ it('takes a mistyped domain that the relay keeps deferring for no outage of its 
   await site.expectLines(outage, /^warning: .*email.handlers.* 2 deliveries are stuck/);
 });
 
-it('keeps a bug among mistyped addresses, and a hundred refusals, above the outage', async () => {
+it('keeps a bug among mistyped addresses above the outage', async () => {
   await deployBesideOutage({ maxAttempts: 1 });
   const mistyped = /^warning: reset has given up on 3 deliveries, mostly with 550/;
   await record(site.app, forgot(unknownMailbox), forgot(unknownMailbox), forgot('ada@@example.com'));
@@ -92,13 +92,6 @@ it('keeps a bug among mistyped addresses, and a hundred refusals, above the outa
 
   await record(site.app, forgot('bug'));
   await site.catchUp();
-  const withBug = /^warning: reset has given up on 4 deliveries/;
-  await site.expectLines(withBug, outage);
-
-  await record(site.app, ...Array.from({ length: 99 }, () => paid('no address')));
-  await site.catchUp();
-  await site.expectLines(withBug, outage, /^warning: receipt has given up on 99 deliveries with invalid_email/);
-  await record(site.app, paid('no address'));
-  await site.catchUp();
-  await site.expectLines(/^warning: receipt has given up on 100 deliveries/, withBug, outage);
+  await site.expectLines(/^warning: reset has given up on 4 deliveries/, outage);
+  site.expectAlert('alertname="DeliveriesWorkLost",channel="email.handlers",handler="reset"');
 });

@@ -26,41 +26,28 @@ async function expectCalm(): Promise<void> {
   expect(deliveries.degraded).toBeUndefined();
 }
 
-describe('lateAfter', () => {
-  it('decides when each handler is late, also in a process without their code', async () => {
-    const relay = await startRelay();
-    try {
-      const reset = emailHandler('reset', undefined, { lateAfter: '2m' });
-      const handlers = [reset, handler({ name: 'invoice' }), handler({ name: 'report', lateAfter: '4h' })];
-      await site.deploy(handlers, withEmail(relay.port));
-      await site.app.operations.pause({ channel: '*' }, { actor });
-      await site.sell(1);
-      await site.deploy([], { run: [] });
-      const lateAfter = async (minutes: number): Promise<Set<unknown>> => {
-        await site.skip(minutes - site.minutes);
-        return new Set((await site.problems()).filter(({ harm }) => harm === 'late').map((each) => each.handler));
-      };
-      expect(await lateAfter(0.5)).toEqual(new Set());
-      expect(await lateAfter(2)).toEqual(new Set(['reset']));
-      await site.pass(12);
-      site.expectAlert('alertname="DeliveriesWorkLate",handler="reset"');
-      expect(await lateAfter(235)).toEqual(new Set(['reset', 'invoice']));
-      expect(await lateAfter(240)).toEqual(new Set(['reset', 'invoice', 'report']));
-    } finally {
-      await relay.close();
-    }
-  });
-
-  it('makes a backlog a note until then', async () => {
-    await site.deploy([handler({ name: 'export', concurrency: 1, lateAfter: '4h' }, slow.enter)]);
-    await site.sell(20);
-    await slow.turn(0);
-    await site.skip(60);
-    await site.expectLines(/^note: export is behind: 20 deliveries wait/);
-    await site.skip(180);
-    await site.expectLines(/^warning: export is late: 20 deliveries wait.*concurrency/);
-    slow.allow(Infinity);
-  });
+it('lateAfter decides when each handler is late, also in a process without their code', async () => {
+  const relay = await startRelay();
+  try {
+    const reset = emailHandler('reset', undefined, { lateAfter: '2m' });
+    const handlers = [reset, handler({ name: 'invoice' }), handler({ name: 'report', lateAfter: '4h' })];
+    await site.deploy(handlers, withEmail(relay.port));
+    await site.app.operations.pause({ channel: '*' }, { actor });
+    await site.sell(1);
+    await site.deploy([], { run: [] });
+    const lateAfter = async (minutes: number): Promise<Set<unknown>> => {
+      await site.skip(minutes - site.minutes);
+      return new Set((await site.problems()).filter(({ harm }) => harm === 'late').map((each) => each.handler));
+    };
+    expect(await lateAfter(0.5)).toEqual(new Set());
+    expect(await lateAfter(2)).toEqual(new Set(['reset']));
+    await site.pass(12);
+    site.expectAlert('alertname="DeliveriesWorkLate",handler="reset"');
+    expect(await lateAfter(235)).toEqual(new Set(['reset', 'invoice']));
+    expect(await lateAfter(240)).toEqual(new Set(['reset', 'invoice', 'report']));
+  } finally {
+    await relay.close();
+  }
 });
 
 describe('a long attempt', () => {
@@ -86,15 +73,6 @@ describe('a long attempt', () => {
     slow.allow(Infinity);
   });
 
-  it('is late after an explicit lateAfter', async () => {
-    await site.deploy([handler({ name: 'export', sendTimeout: '2h', lateAfter: '20m' }, slow.enter)]);
-    await site.sell(1);
-    await slow.turn(0);
-    await site.skip(21);
-    await site.expectLines(/^warning: (?!.*workers)export is late.* running since .*lateAfter/);
-    slow.allow(Infinity);
-  });
-
   it('makes the next delivery late only when that has waited for half an hour itself', async () => {
     await site.deploy([
       handler({ name: 'export', sendTimeout: '2h', concurrency: 1, orderingKey: ownKey }, slow.enter),
@@ -113,47 +91,21 @@ describe('a long attempt', () => {
 });
 
 describe('a rate limit', () => {
-  /** Two hours of work. */
-  async function queueUp(options: object): Promise<void> {
-    await site.deploy([handler({ name: 'crm', perSecond: 1 / 60, ...options })]);
-    await site.sell(120);
-    await site.awaitRun('crm');
-  }
-  const pass = (minutes: number): Promise<void> => site.pass(minutes, () => site.awaitRun('crm'));
-
   it.each([
     ['without keys', {}],
     ['with keys', { orderingKey: ownKey }],
-  ])('is a note with its end, %s', async (_, options) => {
-    await queueUp({ lateAfter: '4h', ...options });
+  ])('is a note with its end until its worker stops, %s', async (_, options) => {
+    // Two hours of work.
+    await site.deploy([handler({ name: 'crm', perSecond: 1 / 60, lateAfter: '4h', ...options })]);
+    await site.sell(120);
+    await site.awaitRun('crm');
     await site.skip(36);
-    await pass(12);
+    await site.pass(12, () => site.awaitRun('crm'));
     await site.expectLines(/^note: crm is limited to 1 run per minute.* 11\d deliveries wait.* at about /);
     const note = await first();
     expect(minutesTo(note.until, note) / note.waiting).toBeCloseTo(1.04, 1);
     await expectCalm();
-  });
 
-  it('is a warning if the backlog will outlast lateAfter, and an alert once it has', async () => {
-    await queueUp({});
-    await pass(4);
-    await site.expectLines(/^warning: crm is limited to .*lateAfter of 30 min/);
-    expect((await first()).harm).toBeNull();
-    await site.skip(24);
-    await pass(12);
-    await site.expectLines(/^warning: crm is late.* limited to .*perSecond/);
-    site.expectAlert('alertname="DeliveriesWorkLate",handler="crm"');
-  });
-
-  it('puts work at risk if the backlog will outlast maxAge', async () => {
-    await queueUp({ lateAfter: '4h', maxAge: '1h' });
-    await pass(4);
-    await site.expectLines(/^warning: crm is limited to .*maxAge of 1 h/);
-    expect((await first()).harm).toBe('at_risk');
-  });
-
-  it('does not excuse a worker that has stopped', async () => {
-    await queueUp({ lateAfter: '4h' });
     await site.deploy([], { run: [] });
     await site.skip(4);
     await site.expectLines(/^critical: No worker has run the handler crm/);

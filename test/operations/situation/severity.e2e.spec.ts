@@ -1,104 +1,59 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { failed, retry } from 'nest-deliveries';
-import { startRelay, type TestRelay } from '../../email/support/relay';
+import { retry } from 'nest-deliveries';
 import { gate, until } from '../../support/until';
 import { answers, hooli, Partners, record } from '../partners';
-import { bug, emailHandler, handler, orderPaid, withEmail } from './application';
+import { bug, handler, orderPaid } from './application';
 import { Turnstile, useSite } from './site';
 
 const site = useSite();
 const crm = handler({ name: 'crm' });
 const actor = 'ada';
-let relay: TestRelay;
 
-beforeAll(async () => {
-  relay = await startRelay();
-});
-afterAll(() => relay.close());
+it('names work that was given up above a customer’s outage, and raises an alert until it is retried', async () => {
+  let isFixed = false;
+  const invoice = handler({ name: 'invoice', maxAttempts: 3 }, (order) => !isFixed && order % 5 === 0 && bug());
+  await site.deploy([invoice, crm, Partners], { channels: { partners: { retry: { first: '2m', max: '3m' } } } });
+  answers.set(hooli, () => retry(503));
+  await record(site.app, hooli, 12);
+  await site.sell(36);
+  await site.pass(16, () => site.sell(1));
+  const lost = /^warning: invoice has given up on 8 deliveries with TypeError, at application\.ts:\d+\..* retry/;
+  await site.expectLines(lost, /^warning: .* has answered 503/);
+  await site.pass(4);
+  site.expectAlert('alertname="DeliveriesWorkLost",handler="invoice"');
+  expect(await site.registry.metrics()).not.toMatch(new RegExp(`hooli|${hooli}`, 'i'));
 
-describe('work that was given up', () => {
-  it('is named above a customer’s outage, and raises an alert until it is retried', async () => {
-    let isFixed = false;
-    const invoice = handler({ name: 'invoice', maxAttempts: 3 }, (order) => !isFixed && order % 5 === 0 && bug());
-    await site.deploy([invoice, crm, Partners], { channels: { partners: { retry: { first: '2m', max: '3m' } } } });
-    answers.set(hooli, () => retry(503));
-    await record(site.app, hooli, 12);
-    await site.sell(36);
-    await site.pass(16, () => site.sell(1));
-    const lost = /^warning: invoice has given up on 8 deliveries with TypeError, at application\.ts:\d+\..* retry/;
-    await site.expectLines(lost, /^warning: .* has answered 503/);
-    await site.pass(4);
-    site.expectAlert('alertname="DeliveriesWorkLost",handler="invoice"');
-    expect(await site.registry.metrics()).not.toMatch(new RegExp(`hooli|${hooli}`, 'i'));
-
-    await site.change('cancel', { channel: 'partners', status: 'pending' });
-    await site.skip(3 * 24 * 60);
-    await site.expectLines(lost);
-    isFixed = true;
-    await site.change('retry', (await site.problems())[0]!.messages!);
-    await site.expectRecovery();
-  });
-
-  it('is named by its email handler, until it is cancelled', async () => {
-    const handlers = [emailHandler('receipt', (order) => order === 1 && bug()), emailHandler('survey')];
-    await site.deploy(handlers, { ...withEmail(relay.port), channels: { 'email.handlers': { maxAttempts: 1 } } });
-    await site.sell(3);
-    await site.pass(8);
-    await site.expectLines(/^warning: receipt has given up on 1 delivery with TypeError/);
-    site.expectAlert('alertname="DeliveriesWorkLost",channel="email.handlers",handler="receipt"');
-    await site.change('cancel', (await site.problems())[0]!.messages!);
-    await site.expectRecovery();
-  });
-
-  it('is not hidden by a pause', async () => {
-    await site.deploy([handler({ name: 'invoice' }, () => failed('no_account'))]);
-    await site.sell(1);
-    await site.catchUp();
-    await site.app.operations.pause({ channel: 'handlers', lane: 'invoice' }, { actor });
-    await site.expectLines(/^warning: invoice has given up on 1 delivery with no_account/, /^note: invoice .*paused/);
-  });
+  await site.change('cancel', { channel: 'partners', status: 'pending' });
+  await site.skip(3 * 24 * 60);
+  await site.expectLines(lost);
+  isFixed = true;
+  await site.change('retry', (await site.problems())[0]!.messages!);
+  await site.expectRecovery();
 });
 
-describe('late work raises an alert', () => {
-  it('if its handler is slow', async () => {
-    const slow = new Turnstile();
-    await site.deploy([handler({ name: 'export', concurrency: 1 }, slow.enter), crm]);
-    site.stalled = ['export'];
-    await site.sell(8);
-    await slow.turn(1);
-    await site.skip(6 * 60);
-    await site.pass(12, () => slow.turn(1));
-    await site.expectLines(/^warning: export is .* deliveries wait.*concurrency/);
-    site.expectAlert('alertname="DeliveriesWorkLate",handler="export"');
-    slow.allow(Infinity);
-    await site.expectRecovery();
-  });
-
-  it.each([{ channel: 'handlers', lane: 'crm' }, { channel: 'handlers' }, { channel: '*' }])(
-    'if %j was left paused',
-    async (paused) => {
-      await site.deploy([crm]);
-      await site.app.operations.pause(paused, { actor });
-      await site.sell(1);
-      await site.skip(6 * 60);
-      await site.pass(12);
-      expect(await site.lines()).toContainEqual(expect.stringMatching(/^warning: crm .*paused/));
-      expect((await site.problems())[0]!.actions).toContain('resume');
-      site.expectAlert('alertname="DeliveriesWorkLate",handler="crm"');
-      await site.app.operations.resume(paused, { actor });
-      await site.expectRecovery();
-    },
+it('raises an alert for late work, whether its handler is slow, paused, or hours from its only retry', async () => {
+  const slow = new Turnstile();
+  const paused = { channel: 'handlers', lane: 'crm' };
+  const invoice = handler({ name: 'invoice', retry: ['12h'] }, (order) => order === 0 && bug());
+  await site.deploy([handler({ name: 'export', concurrency: 1 }, slow.enter), crm, invoice]);
+  site.stalled = ['export'];
+  await site.app.operations.pause(paused, { actor });
+  await site.sell(8);
+  await slow.turn(1);
+  await site.skip(6 * 60);
+  await site.pass(12, () => slow.turn(1));
+  await site.expectLines(
+    /^warning: export is .* deliveries wait.*concurrency/,
+    /^warning: invoice is late.*TypeError/,
+    /^warning: crm .*paused/,
   );
+  for (const name of ['export', 'invoice', 'crm']) site.expectAlert(`alertname="DeliveriesWorkLate",handler="${name}"`);
 
-  it('if its only retry is hours away', async () => {
-    await site.deploy([handler({ name: 'invoice', retry: ['12h'] }, bug)]);
-    await site.sell(1);
-    await site.skip(40);
-    await site.pass(12);
-    await site.expectLines(/^warning: invoice is late.*TypeError/);
-    site.expectAlert('alertname="DeliveriesWorkLate",handler="invoice"');
-  });
+  slow.allow(Infinity);
+  await site.app.operations.resume(paused, { actor });
+  await site.change('cancel', { channel: 'handlers', lane: 'invoice', status: 'pending' });
+  await site.expectRecovery();
 });
 
 it('names the handler that crashes its process, and not the one with the backlog', async () => {

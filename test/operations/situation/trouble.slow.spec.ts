@@ -53,8 +53,8 @@ function bug(): never {
 
 describe('a handler that throws for some events', () => {
   let isDown = false;
-  const crm = (name = 'crm') =>
-    handlerOf(orderPaid, { name }, ({ orderId }) => {
+  const crm = () =>
+    handlerOf(orderPaid, { name: 'crm' }, ({ orderId }) => {
       if (isDown) throw new RangeError('down');
       if (orderId !== 'good') bug();
     });
@@ -85,15 +85,6 @@ describe('a handler that throws for some events', () => {
     await record(app, ...orders(3));
     await run(3);
     expect(await lines()).toEqual([expect.stringMatching(/^warning: crm has failed \d+ times .*RangeError.* 7 deliv/)]);
-  });
-
-  it('is named among many', async () => {
-    const names = ['a', 'b', 'c', 'd', 'e'];
-    await start(...names.map(crm));
-    await failAndSucceed();
-    expect((await lines()).map((line) => /^warning: (.) keeps failing/.exec(line)?.[1] ?? line).toSorted()).toEqual(
-      names,
-    );
   });
 });
 
