@@ -70,12 +70,14 @@ export class EndedAttempt {
     readonly waitedMs: number | undefined,
     /** The name of the handler, if the delivery is for one. */
     readonly handler?: string,
+    isCancelled = false,
   ) {
     const owner = handler === undefined ? `channel "${channel}"` : `handler "${handler}"`;
     const result = (handler === undefined ? outcomeLabels : handlerOutcomeLabels)[outcome];
     const reason = kind === undefined ? '' : ` (${kind})`;
     const duration = durationMs === undefined ? ', not sent' : ` after ${durationMs} ms`;
-    this.msg = `Delivery ${deliveryId} of ${owner}, attempt ${attempt}: ${result}${reason}${duration}.${outcomeHints[outcome] ?? ''}`;
+    const hint = outcomeHints[outcome] ?? (isCancelled ? ' The delivery was cancelled.' : '');
+    this.msg = `Delivery ${deliveryId} of ${owner}, attempt ${attempt}: ${result}${reason}${duration}.${hint}`;
   }
 
   /** The attempt as a sentence, in the field that winston takes for the message. */
@@ -240,8 +242,8 @@ export class AttemptObserver {
    * Counts an ended attempt in the metrics, logs it, and passes it to subscribers.
    *
    * @param times `undefined` if the delivery was not sent
-   * @param isDropped the channel cancelled the delivery, such as a failed test, which counts neither as failed nor
-   *   against its receiver
+   * @param isCancelled the channel cancelled the delivery, such as a failed test. In a lane, that counts neither as
+   *   failed nor against its receiver
    */
   ended(
     delivery: Delivery,
@@ -249,8 +251,9 @@ export class AttemptObserver {
     outcome: CountedOutcome,
     kind: string | undefined,
     times: SendTimes | undefined,
-    isDropped = false,
+    isCancelled = false,
   ): void {
+    const isDropped = isCancelled && delivery.lane !== null;
     const isCounted = !isDropped || this.countsCancelled(delivery);
     if (isCounted) this.tally.add(delivery.channel, outcome);
     if (times) {
@@ -272,6 +275,7 @@ export class AttemptObserver {
       times && roundDuration(times.took),
       times && roundDuration(Math.max(0, times.waited)),
       findHandlerName(delivery),
+      isCancelled,
     );
     if (isLogged) this.logger[logLevels[outcome]](ended);
     this.diagnostics.publish(ended);

@@ -518,8 +518,8 @@ export class AttemptRunner {
       return this.parts.observer.mayFallDue?.();
     }
     const outcome = result === 'lost' ? 'lease_lost' : countedOutcomeByStatus[settlement.status];
-    const isDropped = settlement.status === 'cancelled' && delivery.lane !== null;
-    this.parts.observer.ended(delivery, attempt, outcome, settlement.attempt?.error, times, isDropped);
+    const isCancelled = settlement.status === 'cancelled';
+    this.parts.observer.ended(delivery, attempt, outcome, settlement.attempt?.error, times, isCancelled);
   }
 
   /** Stops claiming the next delivery of an ordering key when an outcome is written. */
