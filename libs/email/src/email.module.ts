@@ -25,13 +25,14 @@ import {
   emailOptionDefaults,
   type EmailOptions,
   type MailerOnlyOptions,
+  type NodemailerOptions,
   type ResolvedEmailOptions,
   resolveEmailOptions,
   resolveFactoryOptions,
 } from './email.options';
-import { EmailOptionsError } from './errors';
+import { EmailOptionsError, plainNodemailerAdvice } from './errors';
 import type { NodemailerMailer } from './providers/nodemailer-transport';
-import { mailerServiceClass, ApplicationMailer } from './providers/application-mailer';
+import { ApplicationMailer, asMailerService, mailerServiceClass } from './providers/application-mailer';
 import { EarlyFailures } from './relay/early-failures';
 import { EmailHealthIndicator } from './relay/email-health';
 import { hasOwnSender, Relay } from './relay/relay';
@@ -50,7 +51,10 @@ export interface EmailAsyncOptions extends Pick<ModuleMetadata, 'imports'>, Pick
 }
 
 /** The options that the factory of `forRootAsync` may return. */
-type LateOptions = Omit<EmailOptions, 'deliveries'> | Omit<MailerOnlyOptions, 'deliveries'>;
+type LateOptions =
+  | Omit<EmailOptions, 'deliveries'>
+  | Omit<MailerOnlyOptions, 'deliveries'>
+  | Omit<NodemailerOptions, 'deliveries'>;
 
 /** The injection token of the checked options. */
 const optionsToken = Symbol('nest-deliveries email options');
@@ -88,7 +92,7 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
    *
    * @throws EmailOptionsError, EmailTemplateError at startup
    */
-  static forRoot(options: EmailOptions | MailerOnlyOptions = {}): DynamicModule {
+  static forRoot(options: EmailOptions | MailerOnlyOptions | NodemailerOptions = {}): DynamicModule {
     return defineModule([], options?.deliveries, {
       provide: optionsToken,
       useFactory: () => resolveEmailOptions(options),
@@ -158,10 +162,12 @@ function defineModule(
       {
         provide: ApplicationMailer,
         inject: [optionsToken, { token: mailerServiceClass() ?? Symbol('no mailer'), optional: true }],
-        useFactory: ({ isMailerOnly, accountReplies }: ResolvedEmailOptions, mailer?: NodemailerMailer) => {
+        useFactory: (settings: ResolvedEmailOptions, mailerService?: NodemailerMailer) => {
+          const { isMailerOnly, accountReplies, transporter, from } = settings;
+          const mailer = transporter ? asMailerService(transporter, from) : mailerService;
           if (mailer || !isMailerOnly) return mailer && new ApplicationMailer(mailer, accountReplies);
           throw new EmailOptionsError(
-            'EmailModule has nothing to send with. Import MailerModule of @nestjs-modules/mailer, or set the options from, kinds and url.',
+            `EmailModule has nothing to send with. Import MailerModule of @nestjs-modules/mailer, or set the options from, kinds and url. ${plainNodemailerAdvice}.`,
           );
         },
       },

@@ -23,7 +23,8 @@ import {
 import { domainOf, emailAddress } from './compose/address';
 import { languageTag } from './compose/language';
 import type { EmailKind } from './compose/email-kind';
-import { EmailOptionsError, InvalidEmailError } from './errors';
+import { EmailOptionsError, InvalidEmailError, plainNodemailerAdvice } from './errors';
+import { type NodemailerMailer, transporterOf } from './providers/nodemailer-transport';
 import { dkim } from './relay/dkim';
 import { readRelayUrl, type RelayAddress } from './relay/relay-url';
 import type { OAuth2Login } from './relay/session';
@@ -55,7 +56,9 @@ const senderRules = {
 const kinds: Rule<readonly EmailKind[], readonly EmailKind[]> = {
   read(value, at) {
     const advice = 'Write kinds: [receipt, …] with the results of emailKind()';
-    if (!Array.isArray(value)) return at.refuse(value, 'must be the list of all message kinds', advice);
+    if (!Array.isArray(value)) {
+      return at.refuse(value, 'must be the list of all message kinds', `${advice}. ${plainNodemailerAdvice}`);
+    }
     if (!value.every(isKind)) return at.refuse(value, 'must contain only message kinds', advice);
     const names = value.map(({ name }) => name);
     const duplicateName = names.find((name, index) => names.indexOf(name) !== index);
@@ -136,7 +139,7 @@ const moduleOptions = {
   returnPath: addressRule("Write returnPath: 'bounces@example.com'"),
   /** Signs emails for the relay: `{ domainName, keySelector, privateKey }`, with an RSA key in PEM. Default: none. */
   dkim,
-  /** All kinds of emails. Leave it out if only your mailer sends. */
+  /** All kinds of emails. Leave it out if only your mailer or plain nodemailer sends. */
   kinds: required(kinds),
   /** The folder with the templates. Default: `'templates/email'` in the working directory. */
   templates: byDefault('templates/email', text(/./, 'must be the path of a folder', 'Leave it out for the default')),
@@ -208,8 +211,10 @@ export interface ResolvedEmailOptions extends Omit<
   readonly relay: RelayAddress | undefined;
   readonly requireTls: boolean;
   readonly ehloName: string;
-  /** Whether only the application's `MailerService` sends. `from` is then a placeholder. */
+  /** Whether only options of `sendMail` are sent. Without `transporter`, `from` is then a placeholder. */
   readonly isMailerOnly: boolean;
+  /** The transporter of nodemailer that sends instead of a `MailerService`. `transport` is then undefined. */
+  readonly transporter?: NodemailerMailer;
 }
 
 /** The default of each option, as you would write it. Undefined for options without a fixed default. */
@@ -233,6 +238,9 @@ const sharedOptions = [
 /** Options of `EmailModule.forRoot` if only the application's `MailerService` sends. */
 export type MailerOnlyOptions = Pick<EmailOptions, (typeof sharedOptions)[number]>;
 
+/** Options of `EmailModule.forRoot` if plain nodemailer sends: `transport` is a `nodemailerTransport(…)`. */
+export type NodemailerOptions = MailerOnlyOptions & Required<Pick<EmailOptions, 'from' | 'transport'>>;
+
 /** Placeholders for the required options `from` and `kinds`, if only the application's mailer sends. */
 const mailerOnlyPlaceholders = { from: { name: 'None', address: 'none@localhost' }, kinds: [] };
 
@@ -242,6 +250,11 @@ const mailerOnlyPlaceholders = { from: { name: 'None', address: 'none@localhost'
  * @throws EmailOptionsError that names the option and the rule, and says what to do
  */
 export function resolveEmailOptions(options: EmailOptions | MailerOnlyOptions): ResolvedEmailOptions {
+  const given: Partial<EmailOptions> = isObject(options) ? options : {};
+  const transporter = given.kinds === undefined ? transporterOf(given.transport) : undefined;
+  if (transporter) {
+    return resolveNodemailerOptions(given, transporter);
+  }
   const isMailerOnly =
     isObject(options) && Object.keys(options).every((name) => sharedOptions.some((shared) => shared === name));
   const {
@@ -275,6 +288,20 @@ export function resolveEmailOptions(options: EmailOptions | MailerOnlyOptions): 
     requireTls: read.requireTls ?? !relay?.loopback,
     ehloName: read.ehloName ?? domainOf(read.from.address),
   };
+}
+
+/** Checks the options of a module without `kinds`, whose emails a transporter of nodemailer sends. */
+function resolveNodemailerOptions(options: Partial<EmailOptions>, transporter: NodemailerMailer): ResolvedEmailOptions {
+  const resolved = resolveEmailOptions({ ...options, kinds: [] });
+  const supportedNames: readonly string[] = [...sharedOptions, 'from', 'transport'];
+  for (const [name, value] of Object.entries(options)) {
+    // An empty environment variable counts as unset.
+    if (value !== undefined && value !== '' && !supportedNames.includes(name)) {
+      const advice = 'Remove it, and set it in createTransport(…) or in each email';
+      optionPath.at(name).refuseSecret('needs the option kinds', advice);
+    }
+  }
+  return { ...resolved, transport: undefined, isMailerOnly: true, transporter };
 }
 
 /**

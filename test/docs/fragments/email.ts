@@ -1,6 +1,14 @@
 import type { MailerService } from '@nestjs-modules/mailer';
 import { type Delivery, type Outcome, succeeded } from 'nest-deliveries';
-import { outcomeOfSmtpError } from 'nest-deliveries/email';
+import { EmailModule, nodemailerTransport, outcomeOfSmtpError } from 'nest-deliveries/email';
+import { createTransport } from 'nodemailer';
+
+export const imports = [
+  EmailModule.forRoot({
+    transport: nodemailerTransport(createTransport(process.env.SMTP_URL)),
+    from: { name: 'Example', address: 'hello@example.com' },
+  }),
+];
 
 export class OwnMailer {
   constructor(private readonly mailer: MailerService) {}

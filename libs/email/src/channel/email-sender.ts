@@ -5,7 +5,7 @@ import { withTimeout } from '../../../utils/src';
 import type { Composer, Message } from '../compose/composer';
 import type { Email } from '../compose/email';
 import { totalAttachmentBytes } from '../compose/read-extras';
-import { InvalidEmailError } from '../errors';
+import { InvalidEmailError, plainNodemailerAdvice } from '../errors';
 import type { EmailTransport, MailerOptions, PreparedEmail } from '../relay/transport';
 import type { Dispatcher } from './dispatcher';
 
@@ -124,7 +124,9 @@ export class EmailSender {
     if (!isEmail(message)) {
       if (mailer) return mailer.prepareEmail(message, delivery.id);
       logger.error(
-        `Delivery ${delivery.id} of channel ${delivery.channel} has options for sendMail, but there is no MailerService. Import MailerModule, or return email(kind, …).`,
+        `Delivery ${delivery.id} of channel ${delivery.channel} is cancelled (no_mailer): it has options for sendMail, but there is no MailerService. ` +
+          `Import MailerModule, or return email(kind, …). ${plainNodemailerAdvice}. ` +
+          'Then send it with: nest-deliveries retry --status cancelled --error no_mailer',
       );
       return cancelled('no_mailer');
     }

@@ -12,7 +12,7 @@ import {
   type TemplateSet,
 } from './templates';
 import { type ParsedPartials, createScope, type TemplateProblem, TemplateChecker } from './template-checker';
-import { EmailTemplateError } from '../errors';
+import { EmailTemplateError, plainNodemailerAdvice } from '../errors';
 
 export type { TemplateProblem } from './template-checker';
 
@@ -185,8 +185,12 @@ export const checkTemplateFolder = (folder: string, kinds: readonly EmailKind[])
   checkTemplates(kinds, readTemplatesIfNeeded(folder, kinds), displayPath(folder)).map(formatProblem);
 
 /** Reads the template files of a folder. The folder may be missing if all kinds render themselves. */
-const readTemplatesIfNeeded = (folder: string, kinds: readonly EmailKind[]): TemplateFile[] =>
-  kinds.length > 0 && kinds.every(({ render }) => render) && !existsSync(folder) ? [] : readTemplates(folder);
+function readTemplatesIfNeeded(folder: string, kinds: readonly EmailKind[]): TemplateFile[] {
+  if (kinds.length === 0) {
+    return readTemplates(folder, plainNodemailerAdvice);
+  }
+  return kinds.every(({ render }) => render) && !existsSync(folder) ? [] : readTemplates(folder);
+}
 
 /** Formats a template problem as `path:line: rule`. */
 const formatProblem = ({ path, line, rule }: TemplateProblem): string => `${path}:${line}: ${rule}`;

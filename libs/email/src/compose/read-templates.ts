@@ -11,13 +11,13 @@ const templateFileNamePattern = /^([a-z][a-z0-9-]*)(?:\.([\w-]+))?\.(text|html)\
  * Reads the templates of a folder: kinds from the folder itself, partials from `parts/`. Missing partials are taken
  * from this package.
  *
+ * @param advice what else to do if the folder does not exist
  * @throws EmailTemplateError when the folder does not exist
  */
-export function readTemplates(folder: string): TemplateFile[] {
+export function readTemplates(folder: string, advice?: string): TemplateFile[] {
   if (!existsSync(folder)) {
-    throw new EmailTemplateError(
-      `EmailModule: templates must be the folder of the templates; there is no folder ${folder}.`,
-    );
+    const problem = `EmailModule: templates must be the folder of the templates; there is no folder ${folder}.`;
+    throw new EmailTemplateError(advice ? `${problem} ${advice}.` : problem);
   }
   const partsFolder = join(folder, 'parts');
   const parts = existsSync(partsFolder) ? readTemplateFolder(partsFolder, 'part') : [];

@@ -1,6 +1,6 @@
 import { Logger } from '@nestjs/common';
 import { failed, retry, succeeded } from 'nest-deliveries';
-import { domainOf, encodedAddress } from '../compose/address';
+import { domainOf, encodedAddress, type Sender } from '../compose/address';
 import { InvalidEmailError } from '../errors';
 import { deniesRelaying } from '../relay/account-replies';
 import {
@@ -36,6 +36,16 @@ export function mailerServiceClass(): Function | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** Gives a transporter of nodemailer the members of a `MailerService` whose default sender is `from`. */
+export function asMailerService(transporter: NodemailerMailer, from: Sender): NodemailerMailer {
+  const service = {
+    transporter,
+    mailerOptions: { defaults: { from } },
+    sendMail: (mail: MailerOptions) => transporter.sendMail({ ...mail, from: mail.from || { ...from } }),
+  };
+  return service;
 }
 
 /** Sends through the application's `MailerService`, with its templates, defaults, plugins and transports. */

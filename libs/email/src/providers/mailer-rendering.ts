@@ -193,7 +193,7 @@ export class MailerRendering {
       );
     }
     return resolver || plainTransports.includes(transporter?.name ?? '')
-      ? 'nothing has rendered it, so the email would be blank. Set template.adapter in MailerModule.'
+      ? 'nothing has rendered it, so the email would be blank. Set template.adapter in MailerModule, or return html or text.'
       : undefined;
   }
 }

@@ -28,12 +28,18 @@ interface TransportError extends Error {
   readonly response?: { readonly status?: unknown; readonly statusCode?: unknown };
 }
 
-/** Sends through a transporter of nodemailer, such as the one for Amazon SES. Turn its own retries off. */
+/** The mailer behind each result of {@link nodemailerTransport}. */
+const mailersByTransport = new WeakMap<EmailTransport, NodemailerMailer>();
+
+/**
+ * Sends through a transporter of nodemailer, such as the one for Amazon SES. Turn its own retries off. If `EmailModule`
+ * has no option `kinds`, the transporter sends the options of `sendMail` that your handlers return.
+ */
 export function nodemailerTransport(mailer: NodemailerMailer): EmailTransport {
   if (typeof mailer?.sendMail !== 'function') {
     throw new EmailOptionsError('nodemailerTransport needs the result of createTransport(…), or a MailerService.');
   }
-  return {
+  const transport: EmailTransport = {
     async send(message, { id }) {
       try {
         // The signal isn't passed on: aborting a message that the relay already has would cause a second copy.
@@ -51,6 +57,17 @@ export function nodemailerTransport(mailer: NodemailerMailer): EmailTransport {
       }
     },
   };
+  mailersByTransport.set(transport, mailer);
+  return transport;
+}
+
+/**
+ * Returns the transporter that was passed to {@link nodemailerTransport}. Returns undefined for other transports, and
+ * for a `MailerService`, which the module uses directly.
+ */
+export function transporterOf(transport: EmailTransport | undefined): NodemailerMailer | undefined {
+  const mailer = transport && mailersByTransport.get(transport);
+  return mailer && !('mailerOptions' in mailer) ? mailer : undefined;
 }
 
 /**
