@@ -1,7 +1,7 @@
 import { createHmac } from 'node:crypto';
 import { DeliveryRecorder } from 'nest-deliveries';
 import { OutboundHttpModule } from 'nest-deliveries/outbound-http';
-import { WebhooksModule } from 'nest-deliveries/webhooks';
+import { eventType, WebhooksModule } from 'nest-deliveries/webhooks';
 import { DataSource } from 'typeorm';
 import { compileDeliveriesApp } from '../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
@@ -9,6 +9,7 @@ import { until } from '../support/until';
 import { type Arrival, startTestReceiver } from '../webhooks/support/receiver';
 import { Stage } from '../webhooks/support/stage';
 import { newKeyring } from '../webhooks/support/webhooks-app';
+import { dynamic } from './move-webhooks/dynamic.format';
 import { importEndpoints } from './move-webhooks/import-endpoints';
 import { OrderWebhooks, registerFormat } from './move-webhooks/order-webhooks';
 import { SubscriptionsChannel } from './move-webhooks/subscriptions.channel';
@@ -105,6 +106,33 @@ it('each event goes out once through a switch and a rollback, while orders keep 
     });
     expect(unsigned.arrivals.map(({ headers }) => headers['x-acme-signature'])).toEqual(byUs.map(() => undefined));
     expect(others.arrivals).toEqual([]);
+  } finally {
+    await stage.close();
+  }
+});
+
+it('a format sends event names that are made at run time to the endpoints that want them', async () => {
+  const custom = eventType({ description: 'An event of a form.', example: { name: 'form.1.sent', payload: {} } });
+  const endpoints = { formats: { dynamic }, defaultFormat: 'dynamic' };
+  const webhooks = { ...documented, eventTypes: { custom }, endpoints };
+  const stage = await Stage.start(database.url, { workers: true, webhooks });
+  try {
+    const receiver = await stage.receiver();
+    const metadata = { events: 'form.12.sent,form.15.sent' };
+    await stage.webhooks.of(account.id).create({ url: receiver.url, eventTypes: ['custom'], metadata });
+    const messages = ['form.1.sent', 'form.15.sent'].map((name) => ({
+      tenant: account.id,
+      type: 'custom',
+      data: { name, payload: { zebra: 1, ant: 2 } },
+    }));
+
+    await stage.app.get(DataSource).transaction((tx) => stage.webhooks.publish(tx, messages as never));
+    await stage.tester.settled({ within: '1m' });
+
+    // The keys keep the order in which they were published.
+    expect(receiver.arrivals.map(({ body }) => body.toString())).toEqual([
+      '{"event":"form.15.sent","data":{"zebra":1,"ant":2}}',
+    ]);
   } finally {
     await stage.close();
   }

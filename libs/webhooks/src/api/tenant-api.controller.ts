@@ -70,7 +70,7 @@ export class TenantApiController implements OnModuleInit {
   }
 
   @Get('endpoints')
-  @summary('Lists the endpoints, oldest first')
+  @summary('Lists the endpoints, sorted by id')
   async endpoints(@Req() request: unknown, @Query() query: unknown): Promise<WebhookPage<EndpointSummary>> {
     const { after } = readRequestFields(query, { after: 'text' });
     return (await this.tenantWebhooks(request)).endpoints(after);

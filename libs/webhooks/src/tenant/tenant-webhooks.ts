@@ -56,7 +56,8 @@ export class TenantWebhooks {
   }
 
   /**
-   * Lists the endpoints, oldest first, with their attempts of the last 24 hours.
+   * Lists the endpoints with their attempts of the last 24 hours, sorted by id. Generated ids sort oldest first. If you
+   * passed your own ids to {@link create}, sort by `createdAt` instead.
    *
    * @param after the `next` of the previous page
    */
