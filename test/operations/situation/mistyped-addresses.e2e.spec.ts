@@ -85,13 +85,14 @@ it('takes a mistyped domain that the relay keeps deferring for no outage of its 
 
 it('keeps a bug among mistyped addresses above the outage', async () => {
   await deployBesideOutage({ maxAttempts: 1 });
-  const mistyped = /^warning: reset has given up on 3 deliveries, mostly with 550/;
-  await record(site.app, forgot(unknownMailbox), forgot(unknownMailbox), forgot('ada@@example.com'));
+  const mistyped = /^warning: reset has given up on 5 deliveries, mostly with 550/;
+  const addresses = [unknownMailbox, unknownMailbox, unknownMailbox, 'ada@@example.com', 'no address'];
+  await record(site.app, ...addresses.map((address) => forgot(address)));
   await site.pass(12);
   await site.expectLines(outage, mistyped);
 
   await record(site.app, forgot('bug'));
   await site.catchUp();
-  await site.expectLines(/^warning: reset has given up on 4 deliveries/, outage);
+  await site.expectLines(/^warning: reset has given up on 6 deliveries/, outage);
   site.expectAlert('alertname="DeliveriesWorkLost",channel="email.handlers",handler="reset"');
 });

@@ -137,6 +137,17 @@ describe('deliveries that no handler takes', () => {
   });
 });
 
+it('makes an operator’s pause of everything an obstacle that names the operator', async () => {
+  await start(handlerOf(orderPaid, { name: 'crm' }));
+  await app.operations.pause({ channel: '*' }, { actor: 'ada' });
+  // A periodic check that began before the pause may clear the obstacle once.
+  const { problem } = await until('it is reported', async () => {
+    await app.module.get(QueueWatch).checkTables(['handlers']);
+    return app.module.get(Obstacles).current.find(({ isStored }) => isStored);
+  });
+  expect(problem).toBe('Nothing is sent: all channels are paused by ada.');
+});
+
 describe('a channel that pauses itself', () => {
   beforeEach(() => start(handlerOf(orderPaid, { name: 'crm' })));
 

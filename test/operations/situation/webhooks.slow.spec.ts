@@ -71,6 +71,14 @@ it('names the event type and the status that a receiver rejects, whichever messa
   expect(await firstLine()).toMatchObject({ ...rejects, waiting: 29 });
 });
 
+it('names the answer if no receiver works', async () => {
+  const { tenants, receiver } = await customers('broken', 5);
+  receiver.answer(() => 401);
+  await send(tenants, 3);
+  await letPass('5 minutes');
+  expect(await firstLine()).toMatchObject({ headline: '5 of 5 receivers of webhooks answer 401', waiting: 15 });
+});
+
 it('names DNS as the common cause of five outages, although most receivers have been idle since', async () => {
   const { tenants, receiver } = await customers('shop', 12);
   await send(tenants, 1);

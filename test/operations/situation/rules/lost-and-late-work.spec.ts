@@ -56,6 +56,13 @@ it.each([
   expect(warning).toMatchObject({ severity: 'warning', handler: 'crm' });
 });
 
+it.each([
+  [1, 'It failed at 11:55.'],
+  [2, 'The first failed at 11:55.'],
+])('says when %d deliveries were given up, and what to do', (failed, text) => {
+  expect(line({ lost: [lost({ failed })] })).toContain(`${text} Fix the cause and retry, or cancel`);
+});
+
 const givenUp = 'warning: crm has given up on 2 deliveries with TypeError';
 const errorPlaces = [
   { ...lost(), handler: 'crm', error: 'TypeError', status: 'failed', place: 'sync (src/crm.ts:12)' },

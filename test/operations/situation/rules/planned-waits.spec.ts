@@ -70,6 +70,13 @@ it.each<Case>([
   expect(verdict(settings, work)).toMatch(expected),
 );
 
+it.each([
+  [164_999, /^note: crm is behind/],
+  [165_000, /^warning: .*lateAfter of 1 h\. Raise concurrency/],
+])('a backlog of runs of %d ms is a warning only if it will outlast its lateAfter', (averageMs, expected) => {
+  expect(verdict({ lateAfter: hourMs }, { running: 1 }, { lagging: [lagging({ averageMs })] })).toMatch(expected);
+});
+
 function runningFor(minutes: number, work: Changes<typeof waiting> = {}): Changes<typeof waiting> {
   const since = minutesAgo(minutes);
   return {
