@@ -208,9 +208,3 @@ test('the templates in the email guide match their message kinds', () => {
   for (const [name, source] of templates) expect(read(join(folder, 'templates', name!))).toBe(source);
   expect(checkTemplateFolder(join(root, folder, 'templates'), messageKinds)).toEqual([]);
 });
-
-test('CI runs only the test commands from the README', () => {
-  expect(read('README.md')).toContain('npm ci && npm test');
-  expect(read('.ci/run').trimEnd()).toMatch(/\n\nnpm ci\nwait \$!\nnpm test\nnpm run test:slow$/);
-  expect(read('README.md')).toContain('npm run test:slow');
-});

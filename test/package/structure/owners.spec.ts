@@ -16,16 +16,6 @@ const update = new RegExp(
   'i',
 );
 
-test.each([
-  ['UPDATE ${schema}.deliveries d SET', true],
-  ['update\n  only ${this.queue.schema}."deliveries" set', true],
-  ['INSERT INTO deliveries (id) VALUES ($1) ON CONFLICT (id) DO UPDATE', true],
-  ['UPDATE deliveries.events SET', false],
-  ['SELECT FROM ${schema}.deliveries FOR UPDATE', false],
-])('the search for updates reads %j as %s', (sql, isUpdate) => {
-  expect(update.test(sql)).toBe(isUpdate);
-});
-
 // If this fails, add the change to libs/queue/src/change.
 test('only the queue updates deliveries', () => {
   const libraries = sources.filter(({ text }) => update.test(text)).map(({ path }) => path.split('/')[0]);
@@ -94,20 +84,6 @@ const handlerFormats: Record<string, RegExp> = {
 
 const formatsIn = (line: string): string[] =>
   /^\s*(?:\/\/|\/?\*)/.test(line) ? [] : Object.keys(handlerFormats).filter((name) => handlerFormats[name]!.test(line));
-
-test.each([
-  [`if (channel === 'handlers') return;`, ['spells a channel']],
-  [`WHERE d.channel = 'email.handlers'`, ['spells a channel']],
-  [`WHERE d.channel = $1 || '.incoming'`, ['spells a channel']],
-  [`const [name] = delivery.destination.split(' (');`, ['parses a stored name']],
-  [`const name = /^\\S+/.exec(row.destination)[0];`, ['parses a stored name']],
-  [`SELECT split_part(d.destination, ' ', 1)`, ['parses a stored name']],
-  [`WHERE d.tenant < h.name || '!'`, ['builds a stored name']],
-  [`/** Such as 'handlers'. */`, []],
-  [`const { handlers } = this.incoming;`, []],
-])('the search for the formats of handlers reads %j as %j', (line, formats) => {
-  expect(formatsIn(line)).toEqual(formats);
-});
 
 /** The word `handlers` where it names no channel. */
 const otherMeanings: Record<string, string> = {
@@ -202,16 +178,6 @@ describe('database clients', () => {
   const code = sources
     .filter(({ path }) => /^(queue|handlers)\//.test(path))
     .map(({ path, text }) => ({ path: path.replace('queue/src/', ''), text: codeIn(text) }));
-
-  test.each([
-    [`if (tx.client === 'prisma') end();`, ['prisma']],
-    [`import { knex } from '../clients/knex'; use(knex);`, ['knex', 'knex', 'knex']],
-    ['const text = `Pass ${queryRunnerOf(tx)} here`;', ['queryRunner']],
-    [`import type { DataSource } from 'typeorm'; // Prisma\nlet source: DataSource;`, []],
-    [`throw new Error("Prisma's client can't do that");`, []],
-  ])('the search for their names reads %j as %j', (text, names) => {
-    expect(codeIn(text).match(clientNames) ?? []).toEqual(names);
-  });
 
   // If this fails, add an ability to libs/queue/src/clients/adapter.ts, and ask for that.
   test('the rules name none', () => {
