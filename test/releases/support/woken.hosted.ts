@@ -31,7 +31,10 @@ export async function start([, connection, workers]: string[]): Promise<Hosted> 
   ];
   const app = await (await Test.createTestingModule({ imports, providers: [Orders] }).compile()).init();
   const [recorder, webhooks, running] = [app.get(DeliveryRecorder), app.get(Webhooks), app.get(DeliveryWorkers)];
-  const isIdle = () => running['workers'].forChannel().every((worker) => worker.isIdle);
+  const pool = running['workers'];
+  // Up to 1.3.0, this method was called `of`.
+  const listWorkers = (Reflect.has(pool, 'of') ? 'of' : 'forChannel') as 'forChannel';
+  const isIdle = () => pool[listWorkers]().every((worker) => worker.isIdle);
   // Otherwise the count would depend on when the test gets to the handler.
   running['leases'].warmUp = Infinity;
   await until('it listens', () => workers === '0' || app.get(WakeUps).state === 'listening');
