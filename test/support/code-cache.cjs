@@ -5,6 +5,8 @@ const Module = require('node:module');
 const path = require('node:path');
 const { cachedDataVersionTag } = require('node:v8');
 const { Script } = require('node:vm');
+// V8's flags are part of the version tag below.
+require('./optimize-late.cjs');
 
 const folder = path.join(
   __dirname,

@@ -3,6 +3,7 @@ const vm = require('node:vm');
 const { TestEnvironment } = require('jest-environment-node');
 const { measureCpu } = require('./cpu-times.cjs');
 const { holdLog } = require('./held-log.cjs');
+require('./optimize-late.cjs');
 
 const servers = JSON.parse(process.env.TEST_PG_SERVERS);
 const server = servers[process.env.JEST_WORKER_ID % servers.length];
