@@ -123,107 +123,106 @@ test('the documented examples of all releases compile', () => {
   expect(compiled).toMatchObject({ code: 0, stdout: '', stderr: '' });
 });
 
-describe.each(byApplications().map((same) => [same.join(' and '), same.at(-1)!] as const))(
-  'release %s',
-  (_, release) => {
-    const { first, channel, tests } = firstApplications[release];
-    let database: TestDatabase;
-    let crm: TestReceiver;
-    const started: { stop(): Promise<unknown> }[] = [];
-
-    beforeEach(async () => {
-      database = await createTestDatabase({ empty: true });
-      crm = await startTestReceiver();
-    });
-
-    afterEach(async () => {
-      for (const each of started.splice(0)) await each.stop();
-      crm.close();
-      await database.drop();
-    });
-
-    function start(path: string, args: string[] = [], env = {}) {
-      const child = spawn(process.execPath, [join(folder, 'dist', release, 'test', path), ...args], {
-        cwd: join(folder, release),
-        env: { PATH: process.env.PATH, DATABASE_URL: database.url, CRM_URL: crm.url, ...env },
-        stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
-      });
-      const ended = endOf(child);
-      const stop = (signal: NodeJS.Signals = 'SIGKILL') => (child.kill(signal), ended);
-      started.push({ stop });
-      return { child, ended, stop };
-    }
-
-    /** Each application creates an account once it listens. */
-    async function untilDelivered({ child, ended }: ReturnType<typeof start>) {
-      await until('the CRM is notified', () => crm.arrivals.length > 0 || child.exitCode !== null, 90_000);
-      if (child.exitCode !== null) throw new Error(`The application ended early: ${JSON.stringify(await ended)}`);
-      const succeeded = `SELECT id FROM deliveries.deliveries WHERE status = 'succeeded'`;
-      const delivery = await until('the outcome is stored', async () => (await database.query(succeeded))[0]);
-      const [account] = await database.query('SELECT id FROM account');
-      expect(crm.arrivals.map(({ headers, body }) => [headers['idempotency-key'], JSON.parse(String(body))])).toEqual([
-        [delivery['id'], { accountId: account!['id'] }],
-      ]);
-    }
-
-    async function get(url: string, authorization = '') {
-      const response = await fetch(url, { headers: { authorization } });
-      return [response.status, await response.text()];
-    }
-
-    test('its consumer application delivers, serves the dashboard, health and metrics, and shuts down', async () => {
-      const application = start(`${consumerOf(release)}/main.js`);
-      const message = once(application.child, 'message') as Promise<[{ url: string }]>;
-      await untilDelivered(application);
-      const [{ url }] = await message;
-      const expected = {
-        '/admin/deliveries': '<title>',
-        '/admin/deliveries/api/deliveries': `"channel":"${channel}"`,
-        '/health/live': '"status":"ok"',
-        '/health/ready': '"status":"ok"',
-        '/metrics': `deliveries_attempts_total{channel="${channel}",outcome="succeeded"}`,
-      };
-      for (const [path, text] of Object.entries(expected)) {
-        expect([path, ...(await get(url + path, 'Bearer of the token'))]).toEqual([
-          path,
-          200,
-          expect.stringContaining(text),
-        ]);
-      }
-      expect((await get(`${url}/admin/deliveries`))[0]).toBe(403);
-      if (release !== '0.1.0') {
-        // The application stays alive until it gets a message, for which it creates another account.
-        application.child.send('another account');
-        await until('the CRM is notified again', () => crm.arrivals.length === 2);
-      }
-      expect(await application.stop('SIGTERM')).toMatchObject({ code: 0, stderr: '' });
-    });
-
-    test('its first application delivers, and its command line lists the delivery', async () => {
-      const port = await freePort();
-      const application = start(`docs/${first}/main.js`, [], {
-        PORT: String(port),
-        OPERATORS_PASSWORD: 'correct horse',
-      });
-      await untilDelivered(application);
-      const dashboard = `http://127.0.0.1:${port}/admin/deliveries`;
-      expect(await get(dashboard, `Basic ${btoa('ada:correct horse')}`)).toEqual([
-        200,
-        expect.stringContaining(channel),
-      ]);
-      expect(await application.stop('SIGTERM')).toMatchObject({ code: 0, stderr: '' });
-      expect(await start(`docs/${first}/cli.js`, ['list', '--status', 'succeeded', '--json']).ended).toMatchObject({
-        code: 0,
-        stdout: expect.stringContaining(crm.arrivals[0]!.headers['idempotency-key']!),
-      });
-    });
-
-    test.each(Object.entries(tests))('%s of its first application passes', async (file, count) => {
-      const { code, stdout } = await start(`docs/${first}/${file}`).ended;
-      expect({ code, stdout }).toEqual({
-        code: 0,
-        stdout: expect.stringMatching(new RegExp(`^(#|ℹ) pass ${count}$`, 'm')),
-      });
-    });
-  },
+/** CI compiles the programs of every release, but runs only the oldest and the newest. */
+const runGroups = byApplications().filter(
+  (_, index, all) => process.env.TEST_LONG || index === 0 || index === all.length - 1,
 );
+
+describe.each(runGroups.map((same) => [same.join(' and '), same.at(-1)!] as const))('release %s', (_, release) => {
+  const { first, channel, tests } = firstApplications[release];
+  let database: TestDatabase;
+  let crm: TestReceiver;
+  const started: { stop(): Promise<unknown> }[] = [];
+
+  beforeEach(async () => {
+    database = await createTestDatabase({ empty: true });
+    crm = await startTestReceiver();
+  });
+
+  afterEach(async () => {
+    for (const each of started.splice(0)) await each.stop();
+    crm.close();
+    await database.drop();
+  });
+
+  function start(path: string, args: string[] = [], env = {}) {
+    const child = spawn(process.execPath, [join(folder, 'dist', release, 'test', path), ...args], {
+      cwd: join(folder, release),
+      env: { PATH: process.env.PATH, DATABASE_URL: database.url, CRM_URL: crm.url, ...env },
+      stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    });
+    const ended = endOf(child);
+    const stop = (signal: NodeJS.Signals = 'SIGKILL') => (child.kill(signal), ended);
+    started.push({ stop });
+    return { child, ended, stop };
+  }
+
+  /** Each application creates an account once it listens. */
+  async function untilDelivered({ child, ended }: ReturnType<typeof start>) {
+    await until('the CRM is notified', () => crm.arrivals.length > 0 || child.exitCode !== null, 90_000);
+    if (child.exitCode !== null) throw new Error(`The application ended early: ${JSON.stringify(await ended)}`);
+    const succeeded = `SELECT id FROM deliveries.deliveries WHERE status = 'succeeded'`;
+    const delivery = await until('the outcome is stored', async () => (await database.query(succeeded))[0]);
+    const [account] = await database.query('SELECT id FROM account');
+    expect(crm.arrivals.map(({ headers, body }) => [headers['idempotency-key'], JSON.parse(String(body))])).toEqual([
+      [delivery['id'], { accountId: account!['id'] }],
+    ]);
+  }
+
+  async function get(url: string, authorization = '') {
+    const response = await fetch(url, { headers: { authorization } });
+    return [response.status, await response.text()];
+  }
+
+  test('its consumer application delivers, serves the dashboard, health and metrics, and shuts down', async () => {
+    const application = start(`${consumerOf(release)}/main.js`);
+    const message = once(application.child, 'message') as Promise<[{ url: string }]>;
+    await untilDelivered(application);
+    const [{ url }] = await message;
+    const expected = {
+      '/admin/deliveries': '<title>',
+      '/admin/deliveries/api/deliveries': `"channel":"${channel}"`,
+      '/health/live': '"status":"ok"',
+      '/health/ready': '"status":"ok"',
+      '/metrics': `deliveries_attempts_total{channel="${channel}",outcome="succeeded"}`,
+    };
+    for (const [path, text] of Object.entries(expected)) {
+      expect([path, ...(await get(url + path, 'Bearer of the token'))]).toEqual([
+        path,
+        200,
+        expect.stringContaining(text),
+      ]);
+    }
+    expect((await get(`${url}/admin/deliveries`))[0]).toBe(403);
+    if (release !== '0.1.0') {
+      // The application stays alive until it gets a message, for which it creates another account.
+      application.child.send('another account');
+      await until('the CRM is notified again', () => crm.arrivals.length === 2);
+    }
+    expect(await application.stop('SIGTERM')).toMatchObject({ code: 0, stderr: '' });
+  });
+
+  test('its first application delivers, and its command line lists the delivery', async () => {
+    const port = await freePort();
+    const application = start(`docs/${first}/main.js`, [], {
+      PORT: String(port),
+      OPERATORS_PASSWORD: 'correct horse',
+    });
+    await untilDelivered(application);
+    const dashboard = `http://127.0.0.1:${port}/admin/deliveries`;
+    expect(await get(dashboard, `Basic ${btoa('ada:correct horse')}`)).toEqual([200, expect.stringContaining(channel)]);
+    expect(await application.stop('SIGTERM')).toMatchObject({ code: 0, stderr: '' });
+    expect(await start(`docs/${first}/cli.js`, ['list', '--status', 'succeeded', '--json']).ended).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining(crm.arrivals[0]!.headers['idempotency-key']!),
+    });
+  });
+
+  test.each(Object.entries(tests))('%s of its first application passes', async (file, count) => {
+    const { code, stdout } = await start(`docs/${first}/${file}`).ended;
+    expect({ code, stdout }).toEqual({
+      code: 0,
+      stdout: expect.stringMatching(new RegExp(`^(#|ℹ) pass ${count}$`, 'm')),
+    });
+  });
+});
