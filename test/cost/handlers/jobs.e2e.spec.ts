@@ -1,4 +1,0 @@
-// @starts-first
-import { describeCosts } from './jobs';
-
-describeCosts(1_000);
