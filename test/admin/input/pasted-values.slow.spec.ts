@@ -186,6 +186,7 @@ describe('times', () => {
   test.each<[Record<string, string>, RegExp]>([
     [{ from: '2026-02-31' }, /from must be a day that exists: that month has 28 days/],
     [{ from: '2026-02-31T00:00:00Z' }, /from must be a day that exists/],
+    [{ from: '2026-13-01' }, /from must have a month from 1 to 12/],
     [{ until: '0026-12-26T00:00:00Z' }, /until must have the whole year/],
     [{ from: '01/02/2026' }, /order of day and month/],
     [{ from: '2026-12-26 01:33 CST' }, /offset such as \+01:00/],
@@ -265,6 +266,11 @@ describe('choices', () => {
     ).toHaveLength(50);
     expect((await json(admin('count', { status: '', utm_source: 'slack' }))).count).toBe(57);
     expect((await dashboard('now', { utm_source: 'slack' })).status).toBe(200);
+  });
+
+  test('leads to the first page after a search for nothing', async () => {
+    const { url } = await request(`${stage.urls.dashboard}search?q=%20`);
+    expect(url).toBe(`${stage.urls.dashboard}now`);
   });
 
   test('suggests what was meant', async () => {

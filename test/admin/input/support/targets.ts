@@ -83,7 +83,7 @@ export async function faultsOf(stage: Stage, target: Target, known: ReadonlySet<
   for (const { name, valid, isChoice = false, isJson = false } of target.fields) {
     const label = `${target.name} ${name}`;
     for (const value of garbageFor(label, valid, isJson)) await send(name, value);
-    const spellings = some(label, spellingsOf(name.replace(/^.*[.:]/, ''), valid, isChoice), 1);
+    const spellings = some(label, spellingsOf(name.replace(/^.*[.:]/, ''), valid, isChoice), 6);
     if (spellings.length === 0) continue;
     // A page may repeat the value as it was typed.
     const resultOf = ({ status, text }: Reply): string => {

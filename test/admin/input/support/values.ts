@@ -63,9 +63,9 @@ const json: readonly unknown[] = [
   ...[{}, { a: null }, { a: {} }, { 'a\0': 'b' }, { a: 'b\0' }, { toString: 1 }, { length: 1 }],
 ];
 
-/** Chooses values for fields. A field gets the same ones for a seed, whichever other fields exist. */
-export function some<T>(field: string, values: readonly T[], few: number): T[] {
-  const count = isLong ? few * 6 : few;
+/** Chooses values for a field: one in CI. A field gets the same ones for a seed, whichever other fields exist. */
+export function some<T>(field: string, values: readonly T[], countInLongRun: number): T[] {
+  const count = isLong ? countInLongRun : 1;
   if (values.length <= count) return [...values];
   const subset = fc.shuffledSubarray([...values], { minLength: count, maxLength: count });
   return fc.sample(subset, { seed: seedOf(field), numRuns: 1 })[0]!;
@@ -79,7 +79,7 @@ export function garbageFor(field: string, valid: unknown, isJson: boolean): unkn
   // A damaged address of the test's receiver could be that of another server.
   const text = typeof valid === 'string' && !valid.includes('127.0.0.1') ? valid : '';
   const damaged = text ? [text.slice(0, -1), `${text}\0`, `${text}${text}`, text.replaceAll(/\d/g, '9')] : [];
-  return ['a\0b', ...some(field, [...texts, ...random, ...damaged], 3), ...(isJson ? some(field, json, 2) : [])];
+  return ['a\0b', ...some(field, [...texts, ...random, ...damaged], 18), ...(isJson ? some(field, json, 12) : [])];
 }
 
 export const uuids = /(?:msg_)?\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b|msg_[0-9a-f]{32}/g;
