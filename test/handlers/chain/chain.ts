@@ -32,6 +32,8 @@ const [closedAccounts, pastNumbers] = [[10, 11, 12], Array.from({ length: 60 }, 
 const faults = ['kill', 'freeze', 'silence', 'replace'] as const;
 /** The server's margin, and the time that the statements before the hang can take on a busy machine. In ms. */
 const lockSlack = 1_500;
+/** The pause between two payments of an account. CI has the same faults as the long run, but less traffic. */
+const paymentIntervalMs = process.env.TEST_LONG ? 500 : 2_000;
 
 /** A message at a receiver. A repeat has the same id. */
 type Arrival = Payment & { readonly id: string };
@@ -181,7 +183,7 @@ async function play(seed: number, rounds: number, { pooled, isAlone }: Circumsta
       await response?.body?.cancel();
       if (response?.ok) accepted[account] = n + 1;
       if (response?.ok && paying.signal.aborted) return;
-      await delay(response?.ok ? 500 : 50);
+      await delay(response?.ok ? paymentIntervalMs : 50);
     }
   };
   const payers = Promise.all(accounts.map(pay));

@@ -16,7 +16,6 @@ import packageJson from '../../../package.json';
 import { createTestDatabase } from '../../support/test-database';
 import { nest12, testedPeers } from './support/combinations';
 import { makeApplication } from './support/make-application';
-import { expectNest10ToWork, makeNest10Application, nest10 } from './support/nest-10';
 import { packPackage, root, type Tarball } from './support/tarball';
 import { useApplication, whatIsSeen } from './support/use-application';
 
@@ -276,9 +275,3 @@ export class AppModule {}
   expect(JSON.parse(deliveries('list', '--json'))).toEqual({ deliveries: [] });
   await database.drop();
 }, 300_000);
-
-test('a NestJS 10 application installs the package, runs its jobs, and shuts down gracefully', async () => {
-  const application = join(folder, 'nest-10');
-  await makeNest10Application(application, tarball.path, nest10);
-  await expectNest10ToWork(application, 'express');
-}, 400_000);

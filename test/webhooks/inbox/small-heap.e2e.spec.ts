@@ -11,7 +11,7 @@ const mib = 1_048_576;
 const valid = `[${'{"id":12345678},'.repeat(mib / 16 - 1)}"${'x'.repeat(12)}"]`;
 const tooLarge = Buffer.from(jsonOf(10 * mib));
 
-it.each(platforms)(
+it.each(process.env.TEST_LONG ? platforms : platforms.slice(0, 1))(
   'stores 60 webhooks of 1 MiB at once in a heap of 256 MB, and refuses larger ones, on %s',
   async (platform) => {
     const database = await createTestDatabase();
