@@ -5,6 +5,9 @@ import { outcomeOf, paid, useNotes } from './support';
 
 const fixture = useNotes();
 const handler = () => handlerOf(orderPaid, { name: 'mail' }, () => undefined);
+// Once the workers have connected, an event would be recorded with its lease. That is another statement, which the
+// connection would prepare after the reset instead of missing it.
+const withoutLeases = { leases: false };
 
 const resets: Record<string, (query: (text: string) => Promise<any>) => Promise<unknown>> = {
   'DISCARD ALL': (query) => query('DISCARD ALL'),
@@ -18,14 +21,14 @@ const resets: Record<string, (query: (text: string) => Promise<any>) => Promise<
 /** Each runs all of its statements on one connection. */
 const sessions = {
   async TypeORM() {
-    const app = await fixture.start([handler()], {}, 1);
+    const app = await fixture.start([handler()], withoutLeases, 1);
     return {
       query: (text: string) => app.dataSource.query(text),
       record: () => app.dataSource.transaction((tx) => app.recorder.record(tx, paid)),
     };
   },
   async pg() {
-    const { recorder } = await fixture.start([handler()]);
+    const { recorder } = await fixture.start([handler()], withoutLeases);
     const pool = new Pool({ connectionString: fixture.database.url, max: 1 });
     fixture.keep({ close: () => pool.end() });
     return {
