@@ -6,7 +6,8 @@ import { rabbitMq } from 'nest-deliveries/brokers';
 import { lowestPeerVersions } from '../../libs/options/src/versions';
 import packageJson from '../../package.json';
 import { lowest } from '../package/consumer/support/combinations';
-import { useHandlers } from '../handlers/support';
+import { handlerOf, orderPaid, useHandlers } from '../handlers/support';
+import { record } from '../support/fixture';
 import { startTestReceiver } from '../support/receiver';
 import { newKeyring, oneEventType } from '../webhooks/support/webhooks-app';
 
@@ -105,10 +106,16 @@ describe('undici 6', () => {
     await fixture.start([], { imports: webhooks({ eventTypes: oneEventType }), workers: 0 });
     await fixture.start([], { imports: webhooks({}) });
     expect(warnings).toContainEqual(expect.stringMatching(problem));
+    expect(fixture.errors).toEqual([]);
   });
 
-  test('stops the start of a process that sends to endpoints', async () => {
-    await expect(fixture.start([], { imports: webhooks({ eventTypes: oneEventType }) })).rejects.toThrow(problem);
+  test('is logged as an error at the start of a process that sends to endpoints, which still runs its jobs', async () => {
+    const handler = handlerOf(orderPaid, { name: 'invoice' });
+    const app = await fixture.start([handler], { imports: webhooks({ eventTypes: oneEventType }) });
+    expect(fixture.errors).toEqual([expect.stringMatching(problem)]);
+
+    await record(app, orderPaid({ orderId: '1' }));
+    expect(await fixture.ended()).toMatchObject([{ lane: 'invoice', status: 'succeeded' }]);
   });
 
   test('makes a request throw', async () => {

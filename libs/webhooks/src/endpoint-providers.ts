@@ -1,4 +1,4 @@
-import type { Provider, Type } from '@nestjs/common';
+import { Logger, type Provider, type Type } from '@nestjs/common';
 import { channelIn, deliveriesToken, DeliveryCleaner, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
 import { undiciProblem } from '../../options/src';
 import { KeyedMutex } from '../../utils/src';
@@ -13,7 +13,6 @@ import { EndpointHealth } from './endpoint/endpoint-health';
 import { endpointChannel, EndpointStore } from './endpoint/endpoint-store';
 import { EndpointSummaries } from './endpoint/endpoint-summaries';
 import { PatternExpander } from './endpoint/subscription';
-import { WebhookConfigurationError } from './errors';
 import { FilteredBacklog } from './endpoint/filtered-backlog';
 import { FormatExamples } from './format/format-examples';
 import { Formats } from './format/formats';
@@ -53,8 +52,8 @@ function withExampleBody(entry: CatalogEntry, examples: FormatExamples): Catalog
 }
 
 /**
- * Returns a provider that fails the startup if this process sends webhooks and has no usable undici. A process that
- * only publishes doesn't need undici.
+ * Returns a provider that logs an error at the start if this process sends webhooks and has no usable undici. The
+ * process still starts, because its jobs and emails don't need undici.
  */
 function undiciCheckProvider(deliveries: string | undefined): Provider {
   return {
@@ -64,7 +63,7 @@ function undiciCheckProvider(deliveries: string | undefined): Provider {
       seam.checkAtStart(async () => {
         const problem = undiciProblem();
         if (problem && seam.hasWorkers(endpointChannel)) {
-          throw new WebhookConfigurationError(`WebhooksModule: ${problem}`);
+          new Logger('Webhooks').error(`This process can't send webhooks. ${problem}`);
         }
       }),
   };

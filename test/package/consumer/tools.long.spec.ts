@@ -86,7 +86,7 @@ beforeAll(async () => {
   tarball = await packPackage(folder);
   const devDependencies = { '@nestjs/cli': '^11', '@types/node': '^20', 'ts-loader': '^9', typescript: '^5.9' };
   installed = await npmInstall('npm', { dependencies: dependenciesOf(11), devDependencies });
-  for (const name of ['main.ts', 'shared.ts']) {
+  for (const name of ['main.ts', 'jobs.ts', 'shared.ts']) {
     cpSync(join(__dirname, 'tools', name), join(installed, 'src', name));
   }
   const decorators = { experimentalDecorators: true, emitDecoratorMetadata: true };
@@ -215,8 +215,10 @@ test('a peer below its range causes a warning that names it', async () => {
   expect(stderr).toContain('needs prom-client 14.0.0 or newer, but 13.2.0 is installed');
 });
 
-test('an override to undici 6 stops the start, and names the version', async () => {
+test('an override to undici 6 is logged with its version, and jobs still run', async () => {
   const cwd = await npmInstall('undici-6', { dependencies: dependenciesOf(11), overrides: { undici: '6.21.0' } });
   cpSync(join(installed, 'compiled'), join(cwd, 'dist'), { recursive: true });
-  await expect(start(cwd, ['dist/main.js'])).rejects.toThrow(/undici 7 or newer.* 6\.21\.0/);
+  const output = await start(cwd, ['dist/jobs.js']);
+  expect(output.stderr).toMatch(/can't send webhooks.*undici 7 or newer.* 6\.21\.0/);
+  expect(output.seen).toEqual({ errorCode: seen.errorCode });
 });
