@@ -4,7 +4,7 @@ import { simpleParser } from 'mailparser';
 import { DeliveryDrainer, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
 import { smtp } from '../email/support/mailer-app';
 import { type RawRelay, startRawRelay } from '../email/support/raw-relay';
-import { useStage } from '../handlers/support';
+import { useHandlers } from '../handlers/support';
 import { compileDeliveriesApp } from '../support/deliveries-app';
 import { until } from '../support/until';
 import { Addresses } from './account-emails/addresses';
@@ -17,7 +17,7 @@ import { UnsubscribeController } from './account-emails/unsubscribe.controller';
 // Runs the code of docs/channels/account-emails.md. The test sends what is due, so that it can change accounts and keys
 // before that.
 
-const stage = useStage();
+const stage = useHandlers();
 const [oldKey, newKey] = [1, 2].map(() => randomBytes(32).toString('base64url')) as [string, string];
 let relay: RawRelay;
 

@@ -1,8 +1,8 @@
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
-import { useStage } from '../handlers/support';
+import { useHandlers } from '../handlers/support';
 import { Billing, Shops } from './schedules/billing';
 
-const stage = useStage();
+const stage = useHandlers();
 
 test("the guide's fan-out records an event for each of 100,000 tenants in one attempt", async () => {
   const shops: Shops = {

@@ -3,7 +3,7 @@ import { DeliveriesModule } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { Pool } from 'pg';
 import { DataSource } from 'typeorm';
-import { useStage } from '../handlers/support';
+import { useHandlers } from '../handlers/support';
 import { hostDatabase, startApp } from '../support/deliveries-app';
 import { Billing, Shops } from './schedules/billing';
 import { playThreeDays, runReportNow } from './schedules/calls';
@@ -13,7 +13,7 @@ import { Reports, Usage } from './schedules/reports';
 
 // Runs the examples of docs/handlers/schedules.md.
 
-const stage = useStage();
+const stage = useHandlers();
 const year = new Date().getUTCFullYear() + 1;
 beforeAll(() => stage.database.query('CREATE TABLE carts (changed_at timestamptz)'));
 

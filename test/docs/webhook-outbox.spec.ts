@@ -10,12 +10,12 @@ import {
   WebhookStateError,
   WebhookStorageKey,
 } from 'nest-deliveries/webhooks';
-import { useStage } from '../handlers/support';
+import { useHandlers } from '../handlers/support';
 import { compileApp, hostDatabase } from '../support/deliveries-app';
 import { decideOnFailures } from './fragments/webhook-outbox';
 import { EventsController } from './webhook-outbox/events.controller';
 
-const stage = useStage();
+const stage = useHandlers();
 const newKey = () => new WebhookSigningKey('receiver-key', randomBytes(32).toString('base64url'));
 const key = newKey();
 const keyring = new WebhookKeyring(new WebhookStorageKey('storage', randomBytes(32)));

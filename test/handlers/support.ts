@@ -57,7 +57,3 @@ export function useHandlers() {
   const counter = async () => (await database.query<{ value: number }>('SELECT value FROM counter'))[0]!.value;
   return { ...fixture, errors, warnings, attempts, counter };
 }
-
-// The tests in docs and operations/situation still import these from here.
-export { record } from '../support/fixture';
-export { useHandlers as useStage };

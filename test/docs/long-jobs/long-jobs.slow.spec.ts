@@ -8,7 +8,7 @@ import { Module } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { DeliveriesModule, type DeliveryOperations, type Handling } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule, stubRecorder } from 'nest-deliveries/testing';
-import { useStage } from '../../handlers/support';
+import { useHandlers } from '../../handlers/support';
 import { compileDeliveriesApp, shortLease, type TestOptions } from '../../support/deliveries-app';
 import { gate, until } from '../../support/until';
 import { Exports } from './exports';
@@ -17,7 +17,7 @@ import { importAsked, Imports } from './imports';
 import { OrderFiles } from './order-files';
 
 const page = readFileSync(join(__dirname, '../../../docs/handlers/long-jobs.md'), 'utf8');
-const stage = useStage();
+const stage = useHandlers();
 
 async function start(options: TestOptions = { imports: [DeliveriesTestingModule] }) {
   const module = await compileDeliveriesApp(stage.database.url, [Exports, OrderFiles, Imports], {

@@ -1,14 +1,14 @@
 import { Test } from '@nestjs/testing';
 import { DeliveryRecorder } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule, stubRecorder } from 'nest-deliveries/testing';
-import { useStage } from '../../handlers/support';
+import { useHandlers } from '../../handlers/support';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { InvoiceFiles, InvoiceProcessor, orderPlaced } from './invoice.processor';
 import { Orders } from './orders';
 
 // Runs the first example of docs/start/from-another-queue.md.
 
-const stage = useStage();
+const stage = useHandlers();
 
 test('asks for an invoice', async () => {
   const recorder = stubRecorder();

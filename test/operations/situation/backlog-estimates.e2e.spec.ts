@@ -1,5 +1,6 @@
 import { deliveryEvent, type Situation } from 'nest-deliveries';
-import { handlerOf, record } from '../../handlers/support';
+import { handlerOf } from '../../handlers/support';
+import { record } from '../../support/fixture';
 import { Turnstile, useSite } from './site';
 
 const site = useSite();

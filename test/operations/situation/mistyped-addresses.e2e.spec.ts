@@ -1,7 +1,7 @@
 import { deliveryEvent, retry } from 'nest-deliveries';
 import { EmailHandler } from 'nest-deliveries/email';
 import { startRelay, type TestRelay } from '../../email/support/relay';
-import { record } from '../../handlers/support';
+import { record } from '../../support/fixture';
 import { answers, hooli, Partners, record as recordForPartner } from '../partners';
 import { bug, withEmail } from './application';
 import { useSite } from './site';

@@ -8,9 +8,10 @@ import { QueueWatch } from '../../../libs/operations/src/situation/facts/queue-w
 import { ProbedPause, ProcessReports } from '../../../libs/queue/src';
 import type { DeliveriesApp } from '../../support/deliveries-app';
 import { until } from '../../support/until';
-import { handlerOf, orderPaid, orders, record, useStage } from '../../handlers/support';
+import { handlerOf, orderPaid, orders, useHandlers } from '../../handlers/support';
+import { record } from '../../support/fixture';
 
-const stage = useStage();
+const stage = useHandlers();
 afterEach(() =>
   stage.database.truncate(
     'deliveries.delivery_receivers, deliveries.delivery_outages, deliveries.delivery_pauses, deliveries.webhook_senders',
