@@ -19,6 +19,12 @@ describe('with @nestjs-modules/mailer 1.10.3', () => {
     expect(received).toMatchObject([{ attachments: [{ filename: invoice.filename }] }]);
   });
 
+  it('hands no template to a provider if its stylesheet cannot be loaded', async () => {
+    const send = (_mail: unknown, done: (error: null, receipt: object) => void) => done(null, {});
+    const transport = { name: 'provider', version: '1', send };
+    expect(await attempt({ transport, ...withHandlebars() }, { template: 'styled' })).toMatchObject(notRendered);
+  });
+
   it.each([
     ['whose stylesheet cannot be loaded', withHandlebars, 'styled', 'Check that the stylesheets'],
     ['that is missing', withHandlebars, 'missing', 'ENOENT'],

@@ -13,6 +13,16 @@ const withResolver = (resolve: () => unknown) => ({ template: { resolver: { reso
 /** It looks like an error of a provider's API, which would fail the email. */
 const storeError = () => Object.assign(new Error('The store has no such key'), { code: 'NoSuchKey', statusCode: 422 });
 
+/** The transport of a provider that renders templates itself, and the names of those that it was asked for. */
+function providerTransport() {
+  const templates: unknown[] = [];
+  const send = ({ data }: Mail, done: (error: null, receipt: object) => void) => {
+    templates.push(data['template']);
+    done(null, {});
+  };
+  return { transport: { name: 'provider', version: '1', send }, templates };
+}
+
 function throwStoreError(): never {
   throw storeError();
 }
@@ -20,7 +30,6 @@ function throwStoreError(): never {
 describe('an email that did not render is retried as template_error, and nothing is sent', () => {
   it.each([
     ['a stylesheet that cannot be loaded', withHandlebars, 'styled', 'missing.css'],
-    ['an empty template', withHandlebars, 'empty', 'the template is empty'],
     ['an adapter that reports an error', () => withAdapter((_, done) => done(storeError())), 'hello', 'no such key'],
     ['an adapter that reports a text', () => withAdapter((_, done) => done('No layout')), 'hello', 'No layout'],
     ['an adapter that throws', () => withAdapter(throwStoreError), 'hello', 'no such key'],
@@ -38,6 +47,11 @@ describe('an email that did not render is retried as template_error, and nothing
 
   it('with no adapter, even if it has attachments', async () => {
     expect(await attempt({}, { template: 'hello', attachments: [invoice] })).toMatchObject(notRendered);
+  });
+
+  it('with an empty html beside an adapter that hides its error', async () => {
+    const mailer = withAdapter((_, done) => done());
+    expect(await attempt(mailer, { template: 'hello', html: '' })).toMatchObject(notRendered);
   });
 
   it('with a text template that is missing', async () => {
@@ -61,6 +75,13 @@ describe('an email is still sent', () => {
       withAttachment,
     ],
     ['if it only has a subject', () => ({}), {}, { subject: 'Hello' }],
+    ['if it only has a subject and an empty template', withHandlebars, { template: 'empty' }, { subject: 'Hello' }],
+    [
+      'if it only has a subject, and its template renders no character',
+      () => withResolver(() => ({ content: '' })),
+      { template: 'empty' },
+      { subject: 'Hello' },
+    ],
     [
       'if it has its own text beside a template without an adapter',
       () => ({}),
@@ -87,13 +108,18 @@ describe('an email is still sent', () => {
     }
   });
 
-  it('if the transport of a provider renders its template', async () => {
-    const templates: unknown[] = [];
-    const send = ({ data }: Mail, done: (error: null, receipt: object) => void) => {
-      templates.push(data['template']);
-      done(null, {});
-    };
-    const result = await attempt({ transport: { name: 'provider', version: '1', send } }, { template: 'hello' });
+  it.each([
+    ['without an adapter', {}],
+    ['and an adapter passes it on', withAdapter((_, done) => done())],
+  ])('if the transport of a provider renders its template, %s', async (_, mailer) => {
+    const { transport, templates } = providerTransport();
+    const result = await attempt({ transport, ...mailer }, { template: 'hello' });
     expect([result.status, templates[0]]).toEqual(['succeeded', 'hello']);
   });
+});
+
+it('keeps a mocked resolver usable as a mock', async () => {
+  const resolver = { resolve: jest.fn(() => ({ content: 'Hi' })) };
+  await attempt({ template: { resolver } }, { template: 'hello' });
+  expect(resolver.resolve).toHaveBeenCalledWith('hello', { name: 'Ada' });
 });

@@ -11,6 +11,8 @@ interface Mail {
 
 /** A template adapter of `@nestjs-modules/mailer`, such as the one for Handlebars. */
 interface TemplateAdapter {
+  /** The mailer's own adapters have this setting. */
+  readonly config?: { readonly inlineCssEnabled?: boolean };
   compile(mail: Mail, done: DoneCallback, options: unknown): unknown;
 }
 
@@ -37,6 +39,8 @@ export interface RenderingMailer {
 
 /** The rendering state of one email that this module sends. The application's direct calls of `sendMail` have none. */
 interface RenderingState {
+  /** The option `html` before rendering. */
+  readonly givenHtml: unknown;
   failure?: TemplateError;
 }
 
@@ -59,10 +63,7 @@ const plainTransports = ['SMTP', 'SMTP (pool)', 'Sendmail', 'SESTransport'];
 /** The options of `sendMail` that give an email a body. */
 const bodyOptions = ['html', 'text', 'raw', 'amp', 'watchHtml', 'icalEvent', 'alternatives'];
 
-/** Matches a body without content. Inlining CSS wraps an empty template in these tags. */
-const blankBodyPattern = /^(?:\s|<\/?(?:html|head|body)>)*$/;
-
-/** Tells errors of rendering from those of sending, and stops an email whose template has given it no body. */
+/** Tells errors of rendering from those of sending, and stops an email whose template was not rendered. */
 export class MailerRendering {
   /** The transporters that already have the plugin that stops blank emails. */
   private readonly guardedTransporters = new WeakSet<Transporter>();
@@ -83,13 +84,14 @@ export class MailerRendering {
    * @throws TemplateError, or the error of `send`
    */
   async sendWatched<T>(mail: MailerOptions, send: () => Promise<T>): Promise<T> {
-    if (!templateName({ ...this.mailer.mailerOptions?.defaults, ...mail })) {
+    const withDefaults = { ...this.mailer.mailerOptions?.defaults, ...mail };
+    if (!templateName(withDefaults)) {
       return send();
     }
     // The application can add transports while it runs.
     const name: string | undefined = mail['transporterName'];
     this.addBlankEmailGuard(name ? this.mailer.transporters?.get(name) : this.mailer.transporter);
-    const rendering: RenderingState = {};
+    const rendering: RenderingState = { givenHtml: withDefaults['html'] };
     try {
       return await withAsyncValue(this, rendering, send);
     } catch (error) {
@@ -140,17 +142,20 @@ export class MailerRendering {
 
   /** Wraps the template resolver to record its errors as those of the template. */
   private watchResolver(resolver: TemplateResolver): void {
-    const resolve = resolver.resolve.bind(resolver);
-    resolver.resolve = (template, ...rest) => {
-      const rendering = this.currentRendering;
-      if (!rendering) {
-        return resolve(template, ...rest);
-      }
-      return (async () => resolve(template, ...rest))().catch((error: unknown) => {
-        rendering.failure = new TemplateError(template, error);
-        throw error;
-      });
-    };
+    // A proxy keeps the properties of the function, which the application's tests need if it is a mock.
+    // oxlint-disable-next-line typescript/unbound-method -- the proxy calls it on the resolver
+    resolver.resolve = new Proxy(resolver.resolve, {
+      apply: (resolve, _this, request: unknown[]) => {
+        const rendering = this.currentRendering;
+        if (!rendering) {
+          return resolve.apply(resolver, request);
+        }
+        return (async () => resolve.apply(resolver, request))().catch((error: unknown) => {
+          rendering.failure = new TemplateError(request[0], error);
+          throw error;
+        });
+      },
+    });
   }
 
   /**
@@ -164,7 +169,7 @@ export class MailerRendering {
     this.guardedTransporters.add(transporter);
     transporter.use('stream', ({ data }, done) => {
       const rendering = this.currentRendering;
-      const problem = rendering && this.explainBlankBody(data, transporter);
+      const problem = rendering && this.explainBlankBody(data, rendering, transporter);
       if (!rendering || !problem) {
         return done();
       }
@@ -174,17 +179,24 @@ export class MailerRendering {
   }
 
   /** Explains why an email with a template would be blank. Returns undefined if it may be sent. */
-  private explainBlankBody(mail: MailerOptions, { transporter }: Transporter): string | undefined {
-    if (!templateName(mail) || bodyOptions.some((name) => hasContent(mail[name]))) {
+  private explainBlankBody(
+    mail: MailerOptions,
+    { givenHtml }: RenderingState,
+    { transporter }: Transporter,
+  ): string | undefined {
+    // An empty result counts, because an adapter needs a template even for an email that only has a subject.
+    const isRendered = typeof mail['html'] === 'string' && mail['html'] !== givenHtml;
+    if (isRendered || !templateName(mail) || bodyOptions.some((name) => hasContent(mail[name]))) {
       return undefined;
-    }
-    const { adapter, resolver } = this.mailer.mailerOptions?.template ?? {};
-    if (typeof mail['html'] === 'string' && (adapter || resolver)) {
-      // An adapter needs a template even for an email that only has attachments.
-      return hasContent(mail['attachments']) ? undefined : 'the template is empty, so the email would be blank.';
     }
     if (!mail['template']) {
       return 'the text template is missing or empty, so the email would be blank.';
+    }
+    const { adapter, resolver } = this.mailer.mailerOptions?.template ?? {};
+    // An adapter of the application may leave a template to the provider. The mailer's own adapters never do.
+    const mustRender = resolver || adapter?.config?.inlineCssEnabled !== undefined;
+    if (!mustRender && !plainTransports.includes(transporter?.name ?? '')) {
+      return undefined;
     }
     if (adapter) {
       return (
@@ -192,9 +204,7 @@ export class MailerRendering {
         'loaded, because version 1 of @nestjs-modules/mailer hides errors of inlining CSS.'
       );
     }
-    return resolver || plainTransports.includes(transporter?.name ?? '')
-      ? 'nothing has rendered it, so the email would be blank. Set template.adapter in MailerModule, or return html or text.'
-      : undefined;
+    return 'nothing has rendered it, so the email would be blank. Set template.adapter in MailerModule, or return html or text.';
   }
 }
 
@@ -204,10 +214,7 @@ const templateName = (mail: MailerOptions): unknown => mail['template'] || mail[
 const isPromise = (value: unknown): value is Promise<unknown> =>
   typeof (value as Promise<unknown> | undefined)?.then === 'function';
 
-/** Whether a body or a list of attachments is not empty. */
+/** Whether a body or a list of alternatives is not empty. */
 function hasContent(value: unknown): boolean {
-  if (typeof value === 'string') {
-    return !blankBodyPattern.test(value);
-  }
   return Array.isArray(value) ? value.length > 0 : Boolean(value);
 }
