@@ -17,6 +17,7 @@ interface Setup {
   readonly imports?: ModuleMetadata['imports'];
   readonly platform?: 'express' | 'fastify';
   readonly isSignedIn?: boolean;
+  readonly baseUrl?: string;
 }
 
 const { database } = useApp({ database: 'shared' });
@@ -33,7 +34,7 @@ afterEach(async () => {
 });
 
 /** Starts an application with the global prefix `api`, the dashboard and the portal. */
-async function start({ exclude = [], imports = [], platform, isSignedIn = true }: Setup): Promise<void> {
+async function start({ exclude = [], imports = [], platform, isSignedIn = true, baseUrl }: Setup): Promise<void> {
   const guards = [{ canActivate: () => isSignedIn }];
   const module = await compileDeliveriesApp(database.url, [], {
     admin: { guards, actor: () => 'ada', signInPage: true },
@@ -41,7 +42,7 @@ async function start({ exclude = [], imports = [], platform, isSignedIn = true }
       WebhooksModule.forRoot({ keyring: newKeyring(), http: { testMode: true }, eventTypes }),
       WebhookPortalModule.forRoot({
         name: 'Acme',
-        baseUrl: 'http://localhost/',
+        baseUrl: baseUrl ?? 'http://localhost/',
         session: { guards, tenantOf: () => 'acme' },
       }),
       ...imports,
@@ -119,6 +120,15 @@ test.each([
   expect(await open(linkPath())).toMatch(new RegExp(`^${prefix}/settings/webhooks/link/`));
   expect(linkPath('a/b')).toMatch(new RegExp(`^${prefix}/settings/webhooks/link/.+/endpoints/a%2Fb$`));
   expect(await open(`${prefix}/internal/admin/deliveries`)).toBe(`${prefix}/internal/admin/deliveries/now`);
+});
+
+test.each([
+  ['http://localhost/settings', '/settings/webhooks'],
+  ['http://localhost/proxy/settings/', '/proxy/settings/webhooks'],
+  ['http://localhost/my-settings', '/my-settings/settings/webhooks'],
+])('a link has the path of a RouterModule once, with the baseUrl %s', async (baseUrl, folder) => {
+  await start({ imports: [mounted], exclude: ['settings/{*path}'], baseUrl });
+  expect(linkPath().split('/link/')[0]).toBe(folder);
 });
 
 test('a start page redirects without leaving its folder, so that a proxy may add any prefix', async () => {

@@ -60,6 +60,11 @@ export class SiteRoutes implements OnModuleInit {
     return servedPath(this.config, this.withModulePath(joinPaths(this.site.path, route)), RequestMethod.GET);
   }
 
+  /** The absolute path that `RouterModule` has given to the site's module, or `/`. */
+  get modulePath(): string {
+    return this.withModulePath('');
+  }
+
   /**
    * The folder of the pages, relative to a request for the site's own path. An exclusion such as `webhooks/*path` moves
    * the pages out of the global prefix, but not that path. The result is relative, so that it works behind a proxy that

@@ -45,6 +45,14 @@ export class WebhookPortal {
     const page = endpoint === undefined ? 'endpoints' : 'endpoints/:id';
     const route = this.routes.pathOf(`link/${linkRoute}/${page}`);
     const path = route.replace(linkRoute, () => token).replace(/:id$/, () => encodeURIComponent(endpoint ?? ''));
-    return this.options.baseUrl.replace(/\/$/, '') + path;
+    return this.withBaseUrl(path);
+  }
+
+  /** Puts `baseUrl` before a path. It may end with the path of a `RouterModule`, which links must have only once. */
+  private withBaseUrl(path: string): string {
+    const baseUrl = this.options.baseUrl.replace(/\/$/, '');
+    const { modulePath } = this.routes;
+    const isRepeated = path.startsWith(`${modulePath}/`) && new URL(baseUrl).pathname.endsWith(modulePath);
+    return baseUrl + (isRepeated ? path.slice(modulePath.length) : path);
   }
 }
