@@ -24,6 +24,15 @@ describe('the body', () => {
     expect([(await own.message(message)).body, (await own.message(test.messageId)).body]).toEqual(sent);
   });
 
+  it('is shown for any endpoint in an application without formats, also a removed one', async () => {
+    const sender = await start({});
+    const { own, id, publish } = await sender.customer();
+    const message = await publish();
+    await own.remove(id);
+
+    expect((await own.message(message, { endpoint: id })).body).toMatch(/^\{"type":"order.paid"/);
+  });
+
   it('is signed by Standard Webhooks if the format has no headers', async () => {
     const sender = await start({ formats: { plain: { body: acme.body } } });
     const { own, id, secret, receiver, publish } = await sender.customer({ format: 'plain' });
@@ -324,6 +333,17 @@ describe('the format of an endpoint', () => {
     expect(await formatOf({})).toBe('acme');
     expect(await formatOf({ format: 'other' })).toBe('other');
     expect(await formatOf({ format: null })).toBeUndefined();
+  });
+
+  it('is ignored with a warning in an application without formats, whose rows may have such a field', async () => {
+    const warnings = logged('warn');
+    const sender = await start({});
+
+    const { own, id } = await sender.customer({ format: 'json' });
+
+    const { format, schemes } = await own.endpoint(id);
+    expect([format, schemes]).toEqual([undefined, ['standard']]);
+    expect(warnings).toContainEqual(expect.stringContaining('create() ignores format'));
   });
 
   it('is refused if it is unknown, or has headers beside schemes', async () => {

@@ -48,6 +48,7 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
   const secret = { ...newSecret(schemes, given.secret, scope.limited), ...(origin && { origin }) };
   if (schemes.length > 0 && !scope.limited) parts.warnings.checkImportedSecret(given.secret);
   parts.warnings.checkNewEndpoint(given);
+  if (parts.formats.isEmpty) parts.warnings.checkIgnoredFormat(given.format);
   const existing = given.id === undefined ? undefined : await findExistingEndpoint(scope, given.id, origin);
   if (existing) return existing;
   await scope.takePermit('changes');

@@ -30,6 +30,12 @@ export class MistakeWarnings {
     this.warnOnce(`create() ignores ${name}, so the new endpoint is enabled. Call disable(id) to switch it off.`);
   }
 
+  /** Warns if a new endpoint names a format in an application that has none. */
+  checkIgnoredFormat(format: unknown): void {
+    if (format === undefined || format === null) return;
+    this.warnOnce('create() ignores format, because the option endpoints.formats has none.');
+  }
+
   /**
    * Warns if `update` gets a secret, format or schemes, which it ignores. Callers may pass a whole endpoint, so only
    * values that differ from the stored ones count.

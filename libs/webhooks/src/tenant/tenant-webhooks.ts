@@ -267,6 +267,14 @@ export class TenantWebhooks {
    * @param options.endpoint whose format the body has. Default: the message's first endpoint
    * @throws WebhookNotFoundError
    */
+  message(id: string, options: { readonly endpoint?: string | undefined } | undefined): Promise<MessageDetail>;
+  /**
+   * Returns a message with its attempts, and with its body as its first endpoint gets it.
+   *
+   * @throws WebhookNotFoundError
+   */
+  message(id: string): Promise<MessageDetail>;
+  // The signature without options can be a callback of `map`, which passes an index.
   message(id: string, options?: { readonly endpoint?: string | undefined }): Promise<MessageDetail> {
     const { log, order } = this.parts;
     return this.scope.runExclusive(async () => {
@@ -280,11 +288,12 @@ export class TenantWebhooks {
   /**
    * Returns a message's body in the format of the chosen endpoint, or else of its first endpoint.
    *
-   * @throws WebhookNotFoundError for a chosen endpoint that doesn't exist
+   * @throws WebhookNotFoundError for a chosen endpoint that doesn't exist, if the application has formats
    */
   private async bodyForEndpoint(message: MessageDetail, chosenId: string | undefined): Promise<string | undefined> {
     const { store, formats } = this.parts;
-    const firstId = formats.isEmpty ? undefined : message.endpoints[0]?.endpointId;
+    if (formats.isEmpty) return message.body;
+    const firstId = message.endpoints[0]?.endpointId;
     let endpoint: StoredEndpoint | undefined;
     if (chosenId !== undefined) endpoint = await store.require(this.tenant, chosenId);
     else if (firstId !== undefined) endpoint = await store.find(this.tenant, firstId);
