@@ -88,11 +88,19 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
   ) {}
 
   /**
+   * Sets up email through plain nodemailer.
+   *
+   * @throws EmailOptionsError at startup
+   */
+  static forRoot(options: NodemailerOptions): DynamicModule;
+  /**
    * Sets up email with fixed options.
    *
    * @throws EmailOptionsError, EmailTemplateError at startup
    */
-  static forRoot(options: EmailOptions | MailerOnlyOptions | NodemailerOptions = {}): DynamicModule {
+  static forRoot(options?: EmailOptions | MailerOnlyOptions): DynamicModule;
+  // `Parameters<…>` takes the last signature, so a wider union there would break the wrappers of applications.
+  static forRoot(options: EmailOptions | MailerOnlyOptions = {}): DynamicModule {
     return defineModule([], options?.deliveries, {
       provide: optionsToken,
       useFactory: () => resolveEmailOptions(options),

@@ -2,9 +2,10 @@
 import type { ChannelHandler, Delivery, DeliveryPage, PendingCount, TransactionHandle } from 'nest-deliveries';
 import { DeliveryHandler } from 'nest-deliveries';
 import type { LogoutDestination, SigningAlgorithm } from 'nest-deliveries/backchannel-logout';
-import type { EmailHandler } from 'nest-deliveries/email';
+import type { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import type { RefusedDestination } from 'nest-deliveries/outbound-http';
 import type { ChannelSubject, TestedDelivery } from 'nest-deliveries/testing';
+import type { TenantWebhooks } from 'nest-deliveries/webhooks';
 import type { PoolClient } from 'pg';
 
 type Hook = Pick<ChannelHandler, 'deliveries' | 'onFailed'>;
@@ -36,3 +37,10 @@ export const read = (delivery: Delivery, page: DeliveryPage, count: PendingCount
 export const eventsOf = (...[events]: Parameters<typeof DeliveryHandler> | Parameters<typeof EmailHandler>) =>
   events.map((event) => event);
 export const wrapped = (...given: Parameters<typeof DeliveryHandler>) => DeliveryHandler(...given);
+
+// A wrapper of 1.3.0 in which only options with kinds have a sender.
+export const kindsOf = (options: NonNullable<Parameters<typeof EmailModule.forRoot>[0]>) =>
+  'from' in options ? options.kinds : [];
+
+// `map` passes an index as the second argument.
+export const messagesOf = (own: TenantWebhooks, ids: string[]) => Promise.all(ids.map(own.message.bind(own)));
