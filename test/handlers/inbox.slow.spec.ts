@@ -246,3 +246,12 @@ it('stores the next message of a key although a process was cut off while it sto
   await until('it is stored', () => healthy.inbox.store(order('2', { orderingKey: 'a' })).catch(() => false));
   expect(await count('webhook_inbox')).toBe(1);
 });
+
+it('names a paused handler with its senders, as the list of receivers does', async () => {
+  const { app, base } = await start([credits], byHand);
+  const body = invoicePaid();
+  await post(base, 'stripe', body, stripeHeaders(body));
+  const paused = await app.get(DeliveryOperations).pause({ channel: 'handlers', lane: 'credits' }, { actor: 'ada' });
+  fixture.onCleanup(() => fixture.database.truncate('deliveries.delivery_pauses'));
+  expect(paused.receiverName).toBe('credits (from stripe)');
+});

@@ -144,7 +144,7 @@ export class Pauses {
     if (handler) {
       return {
         ...toPauseView(row),
-        receiverName: lane,
+        receiverName: knownLane === undefined ? lane : await this.receivers.readName(channel, lane),
         ...(missedEmailsWarning !== undefined && { warning: missedEmailsWarning }),
       };
     }
