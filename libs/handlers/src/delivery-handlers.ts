@@ -124,6 +124,7 @@ export class DeliveryHandlers implements OnModuleInit {
         this.messages,
         timeoutOf,
         this.runner(),
+        { size: this.poolSize(), heldConnections: queue.heldConnections },
       );
       this.channel = channel;
       return {
@@ -259,10 +260,15 @@ export class DeliveryHandlers implements OnModuleInit {
    * requests and the other queries of handlers still get connections.
    */
   private maxOpenTransactions(): number {
+    return this.queue.options.handlerTransactions ?? Math.max(1, Math.floor(this.poolSize() / 2));
+  }
+
+  /** Returns the size of the pool that handlers get their transactions from, or the usual size if it is unknown. */
+  private poolSize(): number {
     const { options, dataSource, connection } = this.queue;
     const { poolSize, extra } = (dataSource?.options ?? {}) as { poolSize?: number; extra?: { max?: number } };
     const sizeWithoutTypeOrm = options.transaction ? undefined : connection.max;
     const pool = dataSource ? (extra?.max ?? poolSize) : sizeWithoutTypeOrm;
-    return options.handlerTransactions ?? Math.max(1, Math.floor((pool ?? usualPoolSize) / 2));
+    return pool ?? usualPoolSize;
   }
 }

@@ -8,7 +8,6 @@ import {
   type DeliveryDraft,
   type DeliveryEvent,
   handlersChannel,
-  lendPlaceIfUnused,
   type LentPlace,
   nameDeliveries,
   type Outcome,
@@ -17,6 +16,7 @@ import {
   tuning,
   type Tuning,
 } from '../../queue/src';
+import { AroundWaits, type TransactionPool } from './around-waits';
 import { callHandler, type OpenedMessage } from './call-handler';
 import type { InboxSelection } from './delivery-event';
 import { type Handler, rateLimitsByHandler, globalConcurrencyByHandler, sendersOf, type Source } from './find-handlers';
@@ -63,6 +63,7 @@ export class HandlersChannel implements ChannelHandler {
   /** The handlers that listen to each event type. */
   private readonly listenersByEventType = new Map<string, [Handler, Source][]>();
   private readonly transactionLimit: TransactionLimit;
+  private readonly aroundWaits: AroundWaits;
   /** The destinations without a handler in this process that a warning has already named. */
   private readonly reportedMissing = new Set<string>();
 
@@ -77,6 +78,7 @@ export class HandlersChannel implements ChannelHandler {
     private readonly messages: StoredMessages | undefined,
     private readonly timeoutOf: (handler: string) => number,
     private readonly runner: HandlerRunner,
+    pool: TransactionPool,
   ) {
     nameDeliveries(this, {
       namesOf: (draft) => ({ ...handlerNames(handlersChannel, draft), message_id: this.messageIdOf(draft) }),
@@ -84,6 +86,7 @@ export class HandlersChannel implements ChannelHandler {
     const all = [...handlers.values()];
     const limited = all.filter(({ transactional, lane }) => transactional && !lane.isOff).map(({ name }) => name);
     this.transactionLimit = new TransactionLimit(transactions, new Set(limited));
+    this.aroundWaits = new AroundWaits(this.transactionLimit, pool);
     const prioritized = new Set(all.filter(({ priority }) => priority).map(({ name }) => name));
     this[tuning] = {
       successBatchWaitMs: 20,
@@ -116,21 +119,21 @@ export class HandlersChannel implements ChannelHandler {
   send(delivery: Delivery, attempt: Attempt): Promise<Outcome> {
     // Workers only pass on deliveries whose handler this process has.
     const handler = this.handlers.get(delivery.lane!)!;
+    const run = (takePlace?: LentPlace['take']): Promise<Outcome> =>
+      this.runner.run({
+        handler,
+        delivery,
+        attempt,
+        timeout: this.timeoutOf(handler.name),
+        isFinal: handler.transactional,
+        open: () => this.open(handler, delivery),
+        work: (opened) =>
+          handler.transactional
+            ? this.callInTransaction(handler, opened, delivery, attempt, takePlace)
+            : callHandler(handler, opened, delivery, attempt),
+      });
     const mayWaitFirst = handler.transactional && this.runner.hasAround;
-    const place = mayWaitFirst ? lendPlaceIfUnused(attempt, () => this.transactionLimit.withdraw(delivery)) : undefined;
-    const outcome = this.runner.run({
-      handler,
-      delivery,
-      attempt,
-      timeout: this.timeoutOf(handler.name),
-      isFinal: handler.transactional,
-      open: () => this.open(handler, delivery),
-      work: (opened) =>
-        handler.transactional
-          ? this.callInTransaction(handler, opened, delivery, attempt, place)
-          : callHandler(handler, opened, delivery, attempt),
-    });
-    return place ? outcome.finally(() => place.close()) : outcome;
+    return mayWaitFirst ? this.aroundWaits.run(handler.name, delivery, attempt, run) : run();
   }
 
   /** Returns the name that operators see for each lane: the handler's name, with its inbox senders if it has any. */
@@ -167,17 +170,17 @@ export class HandlersChannel implements ChannelHandler {
   /**
    * Calls a transactional handler in the transaction that also stores its success.
    *
-   * @param place the attempt's slot in the limit on transactions, which it may have lent to others during `around`
+   * @param takePlace regains the attempt's place in the limit on transactions, if it was lent during `around`
    */
   private async callInTransaction(
     handler: Handler,
     opened: OpenedMessage,
     delivery: Delivery,
     attempt: Attempt,
-    place: LentPlace | undefined,
+    takePlace: LentPlace['take'] | undefined,
   ): Promise<Outcome> {
     try {
-      const waiting = place?.take();
+      const waiting = takePlace?.();
       if (waiting) {
         const later = await waiting;
         if (later) return later;

@@ -42,7 +42,7 @@ export class TransactionLimit implements StartLimit {
 
   /** @param handlers the names of the transactional handlers that this process runs */
   constructor(
-    private readonly capacity: number,
+    readonly capacity: number,
     readonly handlers: ReadonlySet<string>,
   ) {}
 

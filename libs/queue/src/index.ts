@@ -67,6 +67,7 @@ export {
   type FunctionCall,
   type Transaction,
 } from './transaction/caller-transaction';
+export type { HeldConnections } from './transaction/held-connections';
 export { codeOf, guardHostConnections, isOutage, isUnreachable } from './database/connection-errors';
 export { shortageOf } from './database/shortages';
 export { GuardedFunction } from './database/guarded-function';

@@ -6,6 +6,7 @@ import { continueWithoutPackage } from '../../options/src';
 import type { ApplicationPool } from './clients/application-pool';
 import { TypeOrmPool } from './clients/typeorm/data-source';
 import { ApplicationTransactions, type TransactionOptions } from './transaction/application-transactions';
+import { HeldConnections } from './transaction/held-connections';
 import { explainMissingTables } from './channel/early-events';
 import { connectionOptionsOf, postgresOptionsOf } from './database/connection-options';
 import { withUrlMerged } from './database/connection-url';
@@ -25,6 +26,8 @@ export class Queue implements OnApplicationShutdown {
   readonly start = new ApplicationStart();
   /** The connection pool of `dataSource`, as transactions use it; undefined without TypeORM. */
   readonly applicationPool: ApplicationPool | undefined;
+  /** Tells whether code of the application holds a connection of the pool that its transactions come from. */
+  readonly heldConnections: HeldConnections;
   /** Opens the transactions and connections in which code of the application runs. */
   private readonly transactions: ApplicationTransactions;
 
@@ -36,7 +39,13 @@ export class Queue implements OnApplicationShutdown {
   ) {
     this.schema = `"${options.schema}"`;
     this.applicationPool = dataSource && new TypeOrmPool(dataSource);
-    this.transactions = new ApplicationTransactions(() => this.connection, this.applicationPool, options.transaction);
+    this.heldConnections = new HeldConnections(this.applicationPool, options.transaction !== undefined);
+    this.transactions = new ApplicationTransactions(
+      () => this.connection,
+      this.applicationPool,
+      options.transaction,
+      this.heldConnections,
+    );
   }
 
   /** The `pg` options for the module's own connections. The application's transactions may use other ones. */
@@ -73,6 +82,7 @@ export class Queue implements OnApplicationShutdown {
    * workers write their last outcomes.
    */
   onApplicationShutdown(): Promise<void> {
+    this.heldConnections.close();
     return this.transactions.close();
   }
 }

@@ -1,9 +1,20 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Type } from '@nestjs/common';
-import { type AroundHandler, deliveryEvent, failed, skipped } from 'nest-deliveries';
+import {
+  type AroundHandler,
+  DeliveriesModule,
+  deliveryEvent,
+  DeliveryRecorder,
+  failed,
+  skipped,
+} from 'nest-deliveries';
 import { received, WebhookInbox, WebhooksModule } from 'nest-deliveries/webhooks';
+import { Pool } from 'pg';
+import { DataSource } from 'typeorm';
 import { keyringOf } from '../inbox-app';
 import { handlerOf, increment, orderPaid, orders, useHandlers } from '../support';
+import { hostDatabase, startApp, testPace } from '../../support/deliveries-app';
 import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { emailHandlerOf, mailer, once } from './support';
@@ -153,6 +164,143 @@ describe('a transactional job that has waited in around, while an import took th
     await fixture.ended();
     expect(await fixture.counter()).toBe(1);
   });
+});
+
+describe('a transactional job that waits in around', () => {
+  /** Far longer than the time after which a waiting job lends its place to the next one. */
+  const longWaitMs = 1_000;
+
+  /** Takes a connection of the application's pool for the duration of `work`. */
+  type WithConnection = (work: () => Promise<unknown>) => Promise<unknown>;
+  type Client = 'TypeORM' | "the module's pool" | 'the option transaction';
+
+  /** Starts an application that has one place for transactional jobs, and records three of them. */
+  async function startJobs(
+    client: Client,
+    around: (run: () => Promise<unknown>, withConnection: WithConnection) => Promise<unknown>,
+    poolSize = 10,
+  ): Promise<void> {
+    const { url } = fixture.database;
+    const pool = new Pool({ connectionString: url });
+    fixture.onCleanup(() => pool.end());
+    const inTransactionOfPool = async (work: (tx: unknown) => Promise<unknown>): Promise<void> => {
+      const connection = await pool.connect();
+      await connection.query('BEGIN');
+      await work(connection);
+      await connection.query('COMMIT');
+      connection.release();
+    };
+    const withConnection: Record<Client, WithConnection> = {
+      TypeORM: (work) => module.get(DataSource).transaction(work),
+      "the module's pool": (work) => recorder.transaction(() => recorder.outside(work)),
+      'the option transaction': inTransactionOfPool,
+    };
+    const deliveries = DeliveriesModule.forRoot({
+      ...testPace,
+      connection: url,
+      handlerTransactions: 1,
+      handlers: { around: async (_, run) => void (await around(run, withConnection[client])) },
+      ...(client === 'the option transaction' && { transaction: inTransactionOfPool }),
+    });
+    const module = await startApp({
+      imports: client === 'TypeORM' ? [hostDatabase(url, { poolSize }), deliveries] : [deliveries],
+      providers: [handlerOf(orderPaid, { name: 'ledger', transactional: true })],
+    });
+    fixture.keep(module);
+    const recorder = module.get(DeliveryRecorder);
+    await recorder.transaction((tx) => recorder.record(tx, orders(3)));
+  }
+
+  const allSucceeded = Array(3).fill({ status: 'succeeded', attempts: 1 });
+
+  // Further jobs would each take a connection too, until the pool has none left for a handler's transaction.
+  it.each<Client>(['TypeORM', "the module's pool", 'the option transaction'])(
+    'keeps its place while it holds a connection, as for an advisory lock, with %s',
+    async (client) => {
+      const steps: string[] = [];
+      await startJobs(client, (run, withConnection) =>
+        withConnection(async () => {
+          steps.push('wait');
+          await sleep(steps.length === 1 ? longWaitMs : 0);
+          steps.push('run');
+          return run();
+        }),
+      );
+      expect(await fixture.ended()).toMatchObject(allSucceeded);
+      expect(steps).toEqual(['wait', 'run', 'wait', 'run', 'wait', 'run']);
+    },
+  );
+
+  it('keeps its place before it takes a connection, if an earlier job has called run with one', async () => {
+    const steps: string[] = [];
+    await startJobs('TypeORM', async (run, withConnection) => {
+      steps.push('wait');
+      if (steps.length === 3) {
+        await sleep(longWaitMs);
+      }
+      steps.push('run');
+      return withConnection(run);
+    });
+    expect(await fixture.ended()).toMatchObject(allSucceeded);
+    expect(steps).toEqual(['wait', 'run', 'wait', 'run', 'wait', 'run']);
+  });
+
+  it('lends no more places than the pool has connections to spare, before any job has called run', async () => {
+    const steps: string[] = [];
+    const poolSize = 3;
+    await startJobs(
+      'TypeORM',
+      async (run, withConnection) => {
+        steps.push('wait');
+        await sleep(steps.includes('run') ? 0 : longWaitMs);
+        steps.push('run');
+        // With a third job, the pool would be exhausted for ever.
+        return steps.indexOf('run') < poolSize ? withConnection(run) : run();
+      },
+      poolSize,
+    );
+    expect(await fixture.ended()).toMatchObject(allSucceeded);
+    expect(steps.indexOf('run')).toBeLessThan(poolSize);
+  });
+
+  it('lends any number of places after a job has called run without a connection', async () => {
+    const thirdJobEntered = gate();
+    let entered = 0;
+    const poolSize = 2;
+    await startJobs(
+      'TypeORM',
+      async (run) => {
+        entered += 1;
+        if (entered === 2) {
+          await thirdJobEntered.passed;
+        } else if (entered === 3) {
+          thirdJobEntered.open();
+        }
+        return run();
+      },
+      poolSize,
+    );
+    expect(await fixture.ended()).toMatchObject(allSucceeded);
+  });
+
+  it.each<Client>(['TypeORM', "the module's pool"])(
+    'lends its place once it has released its connection, with %s',
+    async (client) => {
+      const secondJobEntered = gate();
+      let entered = 0;
+      await startJobs(client, async (run, withConnection) => {
+        entered += 1;
+        if (entered === 1) {
+          await withConnection(() => sleep(longWaitMs / 2));
+          await secondJobEntered.passed;
+        } else {
+          secondJobEntered.open();
+        }
+        return run();
+      });
+      expect(await fixture.ended()).toMatchObject(allSucceeded);
+    },
+  );
 });
 
 it('refuses an around that is no function', async () => {

@@ -26,11 +26,12 @@ export interface ApplicationPool {
    */
   followed(tx: unknown): FollowedConnection | undefined;
   /**
-   * Calls `listener` when code asks for a connection to the primary, even if none is free.
+   * Calls `listener` when code asks for a connection to the primary, even if none is free. Its argument tells later
+   * whether the code has given that connection back.
    *
    * @returns the function that removes the listener
    */
-  onCheckout(listener: () => void): () => void;
+  onCheckout(listener: (isReleased: () => boolean) => void): () => void;
   /**
    * Installs a check of the pool's statements. Call this before each transaction, with the same `check`, because the
    * application may have initialized the pool again.

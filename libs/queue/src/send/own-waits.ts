@@ -68,15 +68,21 @@ export interface LentPlace {
  * mutex. Otherwise, attempts that all wait for one thing could fill the limit.
  *
  * @param withdraw frees the place in the limit
+ * @param mayLend is asked again and again during the wait, until it returns true
  */
-export function lendPlaceIfUnused(attempt: Attempt, withdraw: () => void): LentPlace {
+export function lendPlaceIfUnused(attempt: Attempt, withdraw: () => void, mayLend: () => boolean): LentPlace {
   const claim = findClaim(attempt);
   let isLent = false;
-  const timer = setTimeout(() => {
-    isLent = true;
-    withdraw();
-    claim?.slot?.gotTurn();
-  }, keepUnusedPlaceMs);
+  const lendIfAllowed = (): void => {
+    if (mayLend()) {
+      isLent = true;
+      withdraw();
+      claim?.slot?.gotTurn();
+    } else if (!attempt.signal.aborted) {
+      timer = setTimeout(lendIfAllowed, keepUnusedPlaceMs);
+    }
+  };
+  let timer = setTimeout(lendIfAllowed, keepUnusedPlaceMs);
   const close = (): void => clearTimeout(timer);
   return {
     close,

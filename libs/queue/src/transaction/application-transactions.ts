@@ -4,6 +4,7 @@ import type { ApplicationPool, Isolation } from '../clients/application-pool';
 import { DeliveriesOptionsError } from '../errors';
 import { ConnectionPool } from '../database/connection-pool';
 import { beforeCommitMethod } from './commit-method';
+import type { HeldConnections } from './held-connections';
 import { askAdapters, clientOf } from '../clients/registry';
 import { endedByCallbackError } from './refusals';
 
@@ -32,6 +33,7 @@ export class ApplicationTransactions {
     private readonly connection: () => PoolConfig,
     private readonly applicationPool: ApplicationPool | undefined,
     private readonly option: RunTransaction | undefined,
+    private readonly heldConnections: HeldConnections,
   ) {}
 
   /** Runs `work` in a new transaction of the application's client, and returns its result after the commit. */
@@ -39,7 +41,13 @@ export class ApplicationTransactions {
     if (this.option) return runWithTransactionOption(this.option, work, isolation);
     const level = isolation ?? 'READ COMMITTED';
     if (this.applicationPool) return this.applicationPool.transaction(work, level, onConnection);
-    return this.runOnPgClient(work, level);
+    let isReleased = false;
+    this.heldConnections.noteCheckout(() => isReleased);
+    try {
+      return await this.runOnPgClient(work, level);
+    } finally {
+      isReleased = true;
+    }
   }
 
   /**

@@ -85,11 +85,12 @@ export class TypeOrmPool implements ApplicationPool {
    * Calls `listener` when code asks for a connection to the primary. It wraps `createQueryRunner`, because a subscriber
    * would hear of the request only if the pool still has a connection.
    */
-  onCheckout(listener: () => void): () => void {
+  onCheckout(listener: (isReleased: () => boolean) => void): () => void {
     return replaceMethod(this.dataSource, 'createQueryRunner', (create, args) => {
       const isReplica = args[0] === 'slave' && this.dataSource.driver.isReplicated;
-      if (!isReplica) listener();
-      return create(...args);
+      const runner = create(...args) as QueryRunner;
+      if (!isReplica) listener(() => runner.isReleased);
+      return runner;
     });
   }
 
