@@ -157,8 +157,8 @@ export class DeliveryOperations extends DeprecatedOperations {
    * timeout or a shutdown, it resolves with the status `pending`. It follows replacements by `latestOnly`, and after a
    * replay it reads the newest delivery.
    *
-   * It keeps waiting while PostgreSQL doesn't answer, and its first read may outlast the timeout. If it could read
-   * nothing, the result's `id` and `payload` throw.
+   * It keeps waiting while PostgreSQL doesn't answer. If it could read nothing until the timeout, the result's `id` and
+   * `payload` throw.
    *
    * @param eventId what `emit` or `record` returned. Call this after their commit
    * @param handler the `name` in `@DeliveryHandler` or `@EmailHandler`

@@ -1,5 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { DatabaseUnreachableError, DeliveryNotFoundError, RequestTimeoutError } from 'nest-deliveries';
 import { Client } from 'pg';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
@@ -76,12 +75,13 @@ describe.each<[string, (setup: OutageSetup) => unknown]>([
     expect(reads.underWay).toBeGreaterThan(0);
   });
 
-  it('at its signal if it has read nothing, and then has no owner to offer', async () => {
+  it('if it has read nothing, and then has no owner to offer', async () => {
     const setup = await setUpOutage();
     await block(setup);
     const { operations } = setup.api;
     const signal = AbortSignal.timeout(50);
     const jobs = await Promise.all([
+      operations.waitFor(setup.eventId, 'export', { timeout: 200 }),
       operations.waitFor(setup.eventId, 'export', { timeout: '30d', signal }),
       operations.waitFor(setup.eventId, 'export', { timeout: 0, signal }),
     ]);
@@ -133,18 +133,6 @@ describe('if PostgreSQL refuses connections from the start', () => {
 });
 
 describe('it has the real status', () => {
-  it('if the first read takes longer than the timeout', async () => {
-    const { worker, api, eventId } = await setUpOutage();
-    await sendAll(worker);
-    reads.before = () => sleep(1_500);
-    const [job, unknown] = await Promise.all([
-      api.operations.waitFor(eventId, 'export', { timeout: 100 }),
-      api.operations.waitFor(randomUUID(), 'export', { timeout: 100 }).catch((error: unknown) => error),
-    ]);
-    expect({ ...job }).toMatchObject({ status: 'succeeded', payload: { accountId: 'ada' } });
-    expect(unknown).toBeInstanceOf(DeliveryNotFoundError);
-  });
-
   it('if the process was blocked for longer than the timeout before the first read', async () => {
     const { api, eventId } = await setUpOutage();
     const waiting = api.operations.waitFor(eventId, 'export', { timeout: 1 });
@@ -207,7 +195,7 @@ describe('a read that waits for a locked table', () => {
     const eventId = await app.ask();
     const lock = await lockEvents();
     const waiting = [app.endOf(eventId)];
-    await app.operations.waitFor(eventId, 'export', { timeout: 1, signal: AbortSignal.abort() });
+    await app.statusOf(eventId, 1);
     waiting.push(app.endOf(eventId));
     await until('it is blocked', async () => reads.underWay > taken && (await blockedWorkerConnections()) >= taken);
     expect(await blockedWorkerConnections()).toBe(taken);

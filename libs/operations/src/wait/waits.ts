@@ -28,7 +28,7 @@ const maxPauseMs = 500;
 
 /** How long a read of a job's status may take even if its wait is over. */
 const readGraceMs = 500;
-/** How long the first read of a wait may take despite a signal or a shutdown. It may have to open a connection. */
+/** How long the first read of a wait may take even if the wait is over. It may have to open a connection. */
 const firstReadGraceMs = 1_000;
 /** The step in which a read's grace period is counted, so that a blocked event loop uses up only one step. */
 const graceStepMs = 100;
@@ -105,19 +105,10 @@ export class Waits implements OnModuleDestroy {
     await withTimeout(shutdownGraceMs, Promise.allSettled(this.runningWaits));
   }
 
-  /** Reads the status once, for a timeout of 0. */
+  /** Reads the status once, for a timeout of 0. Only the signal or a shutdown cuts this read short. */
   private async readOnce(wait: Wait): Promise<JobStatus> {
-    return (await this.readFirst(wait)) ?? unreadStatus(undefined);
-  }
-
-  /**
-   * Makes the first read of a wait. The timeout doesn't cut it short, because a job that has ended must not read as
-   * `pending` only because PostgreSQL is slow.
-   *
-   * @returns undefined if the signal or a shutdown has ended the wait first
-   */
-  private readFirst(wait: Wait): Promise<JobStatus | undefined> {
-    return this.readInTime({ ...wait, endsAt: Infinity }, true, firstReadGraceMs);
+    const status = await this.readInTime({ ...wait, endsAt: Infinity }, true, firstReadGraceMs);
+    return status ?? unreadStatus(undefined);
   }
 
   /** Polls a delivery until it has ended or the wait is over, and returns its status. */
@@ -131,7 +122,7 @@ export class Waits implements OnModuleDestroy {
     for (let polls = 0; ; polls += 1) {
       const isWhole = !known || this.isOver(wait);
       try {
-        const status = await (polls === 0 ? this.readFirst(wait) : this.readInTime(wait, isWhole, readGraceMs));
+        const status = await this.readInTime(wait, isWhole, polls === 0 ? firstReadGraceMs : readGraceMs);
         if (!status) {
           break;
         }
