@@ -1,6 +1,6 @@
 import type { Stage } from './stage';
 import { encoded, faultIn, type Field, type Reply, samplesOf, type Target } from './targets';
-import { uuids } from './values';
+import { isLong, uuids } from './values';
 
 const token = 't'.repeat(43);
 const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', '#39': "'" };
@@ -116,9 +116,11 @@ export async function targetsOfPages(stage: Stage, root: string, starts: readonl
     const fields = target.fields.filter(({ name }) => !seen.has(`${route} ${name}`));
     for (const { name } of fields) seen.add(`${route} ${name}`);
     if (fields.length > 0) targets.push({ ...target, fields });
-    // Pages of one route differ with the state of what they show, so several are read.
+    // Pages of one route differ with the state of what they show, so several are read. The lists have dozens of
+    // combinations of three or more filters, and CI reads one page of each.
     const kind = `${route} ${found.fields.map(({ name }) => name).join()}`;
-    if (found.method !== 'GET' || seen.has(found.url.href + kind) || (visits.get(kind) ?? 0) >= 6) continue;
+    const maxVisits = isLong || found.fields.length <= 2 ? 6 : 1;
+    if (found.method !== 'GET' || seen.has(found.url.href + kind) || (visits.get(kind) ?? 0) >= maxVisits) continue;
     seen.add(found.url.href + kind);
     visits.set(kind, (visits.get(kind) ?? 0) + 1);
     const filled = found.fields.filter(({ name, sent }) => sent === '' && /^(q|search)$/.test(name));

@@ -9,7 +9,7 @@ import { scriptedResolver } from '../../../../libs/outbound-http/src/testing/scr
 import { compileDeliveriesApp } from '../../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
 import { until } from '../../../support/until';
-import { startTestReceiver, type TestReceiver } from '../../../webhooks/support/receiver';
+import { startTestReceiver, type TestReceiver } from '../../../support/receiver';
 import { newKeyring } from '../../../webhooks/support/webhooks-app';
 
 const eventTypes = {
@@ -128,6 +128,8 @@ async function startApp(url: string, platform: 'express' | 'fastify', logged: st
   const guards = [{ canActivate: () => true }];
   const module = await compileDeliveriesApp(url, [], {
     admin: { guards, actor: () => 'anna', canSeePayload: () => true },
+    // Nothing here waits for a poll, and the tests run for minutes.
+    pollInterval: '1s',
     channels: { webhooks: { retry: { first: '1h', max: '1h' } } },
     imports: [
       // No name resolves, so that a mistyped URL reaches nothing.
