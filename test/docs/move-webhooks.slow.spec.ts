@@ -6,8 +6,8 @@ import { DataSource } from 'typeorm';
 import { compileDeliveriesApp } from '../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import { type Arrival, startTestReceiver } from '../webhooks/support/receiver';
-import { Stage } from '../webhooks/support/stage';
+import { type Arrival, startTestReceiver } from '../support/receiver';
+import { SenderApp } from '../webhooks/support/sender-app';
 import { newKeyring } from '../webhooks/support/webhooks-app';
 import { dynamic } from './move-webhooks/dynamic.format';
 import { importEndpoints } from './move-webhooks/import-endpoints';
@@ -36,7 +36,7 @@ function isSigned({ body, headers }: Arrival): boolean {
 }
 
 it('a rehearsal lists what cannot move, sends nothing, and leaves nothing behind', async () => {
-  const stage = await Stage.start(database.url, { webhooks: { ...documented, http: {} } });
+  const stage = await SenderApp.start(database.url, { webhooks: { ...documented, http: {} } });
   const rows = [
     { url: 'https://customer.example/hooks' },
     { url: 'http://customer.example/hooks' },
@@ -67,7 +67,7 @@ it('each event goes out once through a switch and a rollback, while orders keep 
     'CREATE TABLE accounts (id text, webhooks_moved boolean); CREATE TABLE old_queue (order_id text)',
   );
   await database.query('INSERT INTO accounts VALUES ($1, false)', [account.id]);
-  const stage = await Stage.start(database.url, { workers: true, webhooks: documented });
+  const stage = await SenderApp.start(database.url, { workers: true, webhooks: documented });
   const [receiver, unsigned, others] = [await stage.receiver(), await stage.receiver(), await stage.receiver()];
   const rows = [
     { url: receiver.url.replace('//', '//ada:p%40ss%@') },
@@ -115,7 +115,7 @@ it('a format sends event names that are made at run time to the endpoints that w
   const custom = eventType({ description: 'An event of a form.', example: { name: 'form.1.sent', payload: {} } });
   const endpoints = { formats: { dynamic }, defaultFormat: 'dynamic' };
   const webhooks = { ...documented, eventTypes: { custom }, endpoints };
-  const stage = await Stage.start(database.url, { workers: true, webhooks });
+  const stage = await SenderApp.start(database.url, { workers: true, webhooks });
   try {
     const receiver = await stage.receiver();
     const metadata = { events: 'form.12.sent,form.15.sent' };

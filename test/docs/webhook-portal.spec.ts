@@ -7,7 +7,7 @@ import { verificationExamples } from '../../libs/webhook-portal/src/pages/verifi
 import { compileApp } from '../support/deliveries-app';
 import { createTestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import { startTestReceiver } from '../webhooks/support/receiver';
+import { startTestReceiver } from '../support/receiver';
 
 test('the application of the portal guide embeds the portal, and its webhooks arrive', async () => {
   const database = await createTestDatabase({ empty: true });

@@ -11,7 +11,7 @@ import { packPackage, root } from '../package/consumer/support/tarball';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { endOf } from '../support/ts-child';
 import { until } from '../support/until';
-import { startTestReceiver, type TestReceiver } from '../webhooks/support/receiver';
+import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { checkout, type Release, releases } from './support/checkout';
 
 /** The first application of a release's documentation. */

@@ -18,7 +18,7 @@ import { createTestDatabase, type TestDatabase } from '../../support/test-databa
 import { spawnTs } from '../../support/ts-child';
 import { patient, until } from '../../support/until';
 import { startSlowingClock } from '../../support/waits';
-import { startTestReceiver } from '../../webhooks/support/receiver';
+import { startTestReceiver } from '../../support/receiver';
 import { oneEventType, startWebhooksApp } from '../../webhooks/support/webhooks-app';
 import { booked, handlerTimeout, lease, type Payment, type WorkerSetup } from './setup';
 

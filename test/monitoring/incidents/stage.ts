@@ -19,7 +19,7 @@ import { startTcpProxy, type TcpProxy } from '../../support/tcp-proxy';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
-import { startTestReceiver, type TestReceiver } from '../../webhooks/support/receiver';
+import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 import { Prometheus } from './prometheus';
 import { Archive, bugs, orderPaid, type Servers, shopOf, stripeSecret } from './shop';
 

@@ -3,15 +3,15 @@ import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { plainLine } from '../../../libs/operations/src';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
-import type { TestReceiver } from '../../webhooks/support/receiver';
-import { Stage } from '../../webhooks/support/stage';
+import type { TestReceiver } from '../../support/receiver';
+import { SenderApp } from '../../webhooks/support/sender-app';
 
 let database: TestDatabase;
-let stage: Stage;
+let stage: SenderApp;
 
 beforeEach(async () => {
   database = await createTestDatabase();
-  stage = await Stage.start(database.url);
+  stage = await SenderApp.start(database.url);
 });
 
 afterEach(async () => {
