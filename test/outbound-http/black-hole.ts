@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { setTimeout as wait } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as wait } from 'node:timers/promises';
 
 export interface BlackHole {
   port: number;
@@ -31,7 +31,9 @@ export async function startBlackHole(host: string): Promise<BlackHole> {
     socket.on('error', () => undefined);
     fillers.push(socket);
     // On loopback, a connection is accepted within a millisecond. If it takes more than 100 ms, it was dropped.
-    const taken = await Promise.race([once(socket, 'connect').then(() => true), wait(100, false)]);
+    // After a stall, timers run before sockets are polled, so the verdict waits for one more turn.
+    const dropped = wait(100).then(() => nextTurn(false));
+    const taken = await Promise.race([once(socket, 'connect').then(() => true), dropped]);
     if (!taken) {
       return { port, close };
     }

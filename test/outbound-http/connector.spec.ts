@@ -48,7 +48,7 @@ describe('the second check of the remote address', () => {
   }
 
   it('closes a socket that reached an unchecked address', async () => {
-    const deadline = new Deadline({ timeout: 1000, connectTimeout: 1000 });
+    const deadline = new Deadline({ timeout: 3_600_000, connectTimeout: 3_600_000 });
     const error = await new Promise((resolve) => {
       openConnection(route(deadline), context, resolve);
     });
@@ -58,7 +58,7 @@ describe('the second check of the remote address', () => {
   });
 
   it('refuses the attempt and sends nothing', async () => {
-    const deadline = new Deadline({ timeout: 1000, connectTimeout: 1000 });
+    const deadline = new Deadline({ timeout: 3_600_000, connectTimeout: 3_600_000 });
     const connection = new Connection(`http://0.0.0.0:${port}`, context, 1000);
     connection.assign(route(deadline));
     const { result } = await exchange(connection, { method: 'POST', headers: [], body: 'secret' }, deadline, {});

@@ -7,10 +7,10 @@ import { OutboundHttp, outcomeOf, type OutboundResult } from 'nest-deliveries/ou
 import { createTestCa, type TestCa } from '../support/certificates';
 import { memoryInUse } from '../support/memory';
 import { spawnTs } from '../support/ts-child';
-import { withWait } from '../support/waits';
 import { withEnvironment } from './environment';
 import { listen } from './listen';
 import { answerOk, startReceiver, type Accepted, type Receiver, type ReceiverOptions } from './receiver';
+import { timeOut } from './time-out';
 
 const TOTAL = 600;
 const CONNECT = 300;
@@ -23,7 +23,8 @@ describe('an attempt ends in time, with the right result and a closed socket, if
 
   beforeAll(async () => {
     ca = await createTestCa();
-    http = new OutboundHttp({ testMode: { ca: ca.certificate }, timeout: TOTAL, connectTimeout: CONNECT });
+    // An attempt that waits for these limits fails its test.
+    http = new OutboundHttp({ testMode: { ca: ca.certificate }, timeout: '1h', connectTimeout: '1h' });
   });
 
   afterEach(() => {
@@ -40,17 +41,21 @@ describe('an attempt ends in time, with the right result and a closed socket, if
     return started;
   }
 
-  const timed = (url: string) => withWait(() => http.post(url, { body: '{}' }));
+  const post = (url: string) => http.post(url, { body: '{}' });
+  const postBriefly = (url: string) => http.post(url, { body: '{}', timeout: TOTAL, connectTimeout: CONNECT });
 
   /** Sends one request and waits until the receiver has seen all its connections close. */
-  async function attempt(onRequest: (connection: Accepted) => void): Promise<OutboundResult> {
+  async function attempt(onRequest: (connection: Accepted) => void, send = post): Promise<OutboundResult> {
     const target = await receiver(onRequest);
-    const { result, waited } = await timed(target.origin);
-    expect(waited).toBeLessThanOrEqual(TOTAL);
+    const result = await send(target.origin);
     expect(target.accepted).toHaveLength(1);
     await Promise.all(target.accepted.map(({ closed }) => closed));
     return result;
   }
+
+  /** Like `attempt`, for a receiver that keeps the client waiting until its time limit. */
+  const slowAttempt = (onRequest: (connection: Accepted) => void): Promise<OutboundResult> =>
+    attempt(onRequest, async (url) => (await timeOut(() => postBriefly(url), receivers, TOTAL))[0]!);
 
   /** Writes repeatedly until the socket is closed. */
   function drip({ socket }: Accepted, every: number, text: string): void {
@@ -60,19 +65,18 @@ describe('an attempt ends in time, with the right result and a closed socket, if
 
   describe('is silent or slow:', () => {
     it('accepts the connection and sends nothing', async () => {
-      expect(await attempt(() => undefined)).toEqual({ type: 'timedOut', phase: 'response' });
+      expect(await slowAttempt(() => undefined)).toEqual({ type: 'timedOut', phase: 'response' });
     });
 
     it('accepts a TLS connection and never completes the handshake [HTTP-8]', async () => {
       const target = await receiver(() => undefined);
-      const { result, waited } = await timed(`https://127.0.0.1:${target.port}/`);
-      expect(result).toEqual({ type: 'timedOut', phase: 'connect' });
-      expect(waited).toBeLessThanOrEqual(CONNECT);
+      const results = await timeOut(({ port }) => postBriefly(`https://127.0.0.1:${port}/`), [target], CONNECT);
+      expect(results).toEqual([{ type: 'timedOut', phase: 'connect' }]);
       await target.accepted[0]?.closed;
     });
 
     it('sends headers one by one without end', async () => {
-      const result = await attempt((connection) => {
+      const result = await slowAttempt((connection) => {
         connection.socket.write(HEAD);
         drip(connection, 50, 'x-more: y\r\n');
       });
@@ -80,7 +84,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
     });
 
     it('sends a slow body, after the status has already decided the outcome', async () => {
-      const result = await attempt((connection) => {
+      const result = await slowAttempt((connection) => {
         connection.socket.write(`${HEAD}content-length: 1000000\r\n\r\n`);
         drip(connection, 50, 'x');
       });
@@ -90,7 +94,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
     });
 
     it('sends a slow body with an error status, which decides the outcome, too', async () => {
-      const result = await attempt((connection) => {
+      const result = await slowAttempt((connection) => {
         connection.socket.write('HTTP/1.1 503 Busy\r\nretry-after: 7\r\ntransfer-encoding: chunked\r\n\r\n');
         drip(connection, 50, '1\r\nx\r\n');
       });
@@ -98,14 +102,14 @@ describe('an attempt ends in time, with the right result and a closed socket, if
     });
 
     it('sends early hints without end and no response', async () => {
-      const result = await attempt((connection) =>
+      const result = await slowAttempt((connection) =>
         drip(connection, 50, 'HTTP/1.1 103 Early Hints\r\nlink: </x>\r\n\r\n'),
       );
       expect(result).toEqual({ type: 'timedOut', phase: 'response' });
     });
 
     it('sends 100 Continue and nothing more', async () => {
-      const result = await attempt(({ socket }) => socket.write('HTTP/1.1 100 Continue\r\n\r\n'));
+      const result = await slowAttempt(({ socket }) => socket.write('HTTP/1.1 100 Continue\r\n\r\n'));
       expect(outcomeOf(result)).toEqual({ type: 'retry', kind: 'timeout:response' });
     });
   });
@@ -161,7 +165,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
         socket.write(`${HEAD}content-encoding: gzip\r\ncontent-length: ${bomb.length}\r\n\r\n`);
         socket.write(bomb);
       });
-      const { result } = await timed(target.origin);
+      const result = await post(target.origin);
       expect(result.type === 'responded' && result.body.equals(bomb.subarray(0, 64 * 1024))).toBe(true);
       expect(process.memoryUsage().rss - before).toBeLessThan(50 * 1024 ** 2);
     });
@@ -181,11 +185,9 @@ describe('an attempt ends in time, with the right result and a closed socket, if
       try {
         const [ports] = (await once(child, 'message')) as [Record<string, number>];
         const other = await receiver(answerOk);
-        // The attempts time out after this time, so the floods can't last longer.
-        const window = 3_000;
         const flooded = async (): Promise<Record<string, unknown>> => {
           const posts = Object.entries(ports).map(async ([name, port]) => {
-            const outcome = outcomeOf(await http.post(`http://127.0.0.1:${port}/`, { body: '{}', timeout: window }));
+            const outcome = outcomeOf(await post(`http://127.0.0.1:${port}/`));
             return [name, 'kind' in outcome ? outcome.kind : outcome.type];
           });
           return Object.fromEntries(await Promise.all(posts));
@@ -196,9 +198,8 @@ describe('an attempt ends in time, with the right result and a closed socket, if
         const delay = monitorEventLoopDelay({ resolution: 5 });
         delay.enable();
         const floods = Promise.all([flooded(), flooded(), flooded()]);
-        const end = performance.now() + window;
-        while (performance.now() < end) {
-          const answered = await http.post(other.origin, { body: '{}', timeout: '1m' });
+        for (let sent = 0; sent < 200; sent++) {
+          const answered = await post(other.origin);
           expect(answered).toMatchObject({ type: 'responded', status: 200 });
           await sleep(10);
         }
@@ -222,7 +223,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
     it('counts the size of each response separately on a reused connection', async () => {
       const target = await receiver((connection) => answerOk(connection, 'x'.repeat(50_000)));
       for (let sent = 0; sent < 10; sent++) {
-        expect((await timed(target.origin)).result).toMatchObject({ type: 'responded', truncated: false });
+        expect(await post(target.origin)).toMatchObject({ type: 'responded', truncated: false });
       }
       expect(target.accepted).toHaveLength(1);
     });
@@ -236,7 +237,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
         socket.write(`${HEAD}content-length: ${length}\r\n\r\n`);
         socket.write(Buffer.alloc(length, 'x'));
       });
-      const { result } = await timed(target.origin);
+      const result = await post(target.origin);
       expect(result).toMatchObject({ type: 'responded', truncated });
       expect(result.type === 'responded' && result.body).toHaveLength(Math.min(length, 64 * 1024));
     });
@@ -249,7 +250,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
     });
 
     it('sends 5 of 10 announced bytes and waits', async () => {
-      const result = await attempt(({ socket }) => socket.write(`${HEAD}content-length: 10\r\n\r\nhello`));
+      const result = await slowAttempt(({ socket }) => socket.write(`${HEAD}content-length: 10\r\n\r\nhello`));
       expect(result).toMatchObject({ type: 'responded', status: 200, truncated: true, body: Buffer.from('hello') });
     });
 
@@ -258,13 +259,13 @@ describe('an attempt ends in time, with the right result and a closed socket, if
       const port = await listen(server);
       server.close();
       await once(server, 'close');
-      expect((await timed(`http://127.0.0.1:${port}/`)).result).toEqual({ type: 'unreachable', kind: 'ECONNREFUSED' });
+      expect(await post(`http://127.0.0.1:${port}/`)).toEqual({ type: 'unreachable', kind: 'ECONNREFUSED' });
     });
 
     it('resets the connection right after accepting it', async () => {
       const server = createServer((socket) => socket.resetAndDestroy());
       const port = await listen(server);
-      const { result } = await timed(`https://127.0.0.1:${port}/`);
+      const result = await post(`https://127.0.0.1:${port}/`);
       expect(result).toEqual({ type: 'unreachable', kind: 'ECONNRESET' });
       server.close();
     });
@@ -283,7 +284,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
 
     it.each(['end', 'destroy'] as const)('closes a TLS connection after the request with %s()', async (how) => {
       const target = await receiver(({ socket }) => socket[how](), { tls: await ca.issue({ hosts: ['127.0.0.1'] }) });
-      const { result } = await timed(target.origin);
+      const result = await post(target.origin);
       expect(result).toEqual({ type: 'unreachable', kind: 'connection-closed' });
       await target.accepted[0]?.closed;
     });
@@ -329,7 +330,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
       url = (port: number) => `https://127.0.0.1:${port}/`,
     ) {
       const target = await receiver(() => undefined, { tls });
-      const result = await http.post(url(target.port), { body: '{}', timeout: '1m', connectTimeout: '1m' });
+      const result = await post(url(target.port));
       // No request was sent.
       expect(target.accepted.map(({ received }) => received).join('')).toBe('');
       expect(outcomeOf(result).type).toBe('retry');
@@ -384,7 +385,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
     const controller = new AbortController();
     const target = await receiver(() => controller.abort());
     const aborted = { type: 'unreachable', kind: 'aborted' };
-    expect(await http.post(target.origin, { signal: controller.signal, timeout: '1h' })).toEqual(aborted);
+    expect(await http.post(target.origin, { signal: controller.signal })).toEqual(aborted);
     await target.accepted[0]?.closed;
     expect(await http.post(target.origin, { signal: controller.signal })).toEqual(aborted);
     expect(target.accepted).toHaveLength(1);
@@ -411,12 +412,7 @@ describe('an attempt ends in time, with the right result and a closed socket, if
     ['is endless', `transfer-encoding: chunked\r\n\r\n${'1\r\nx\r\n'.repeat(70_000)}`],
   ])('with `ignoreBody`, does not wait for a body that %s', async (_what, response) => {
     const target = await receiver(({ socket }) => socket.write(`${HEAD}${response}`));
-    const result = await http.post(target.origin, {
-      body: '{}',
-      ignoreBody: true,
-      timeout: '1h',
-      connectTimeout: '5s',
-    });
+    const result = await http.post(target.origin, { body: '{}', ignoreBody: true });
     expect(result).toMatchObject({ type: 'responded', status: 200, truncated: true });
     await target.accepted[0]?.closed;
   });

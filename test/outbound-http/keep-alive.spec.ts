@@ -1,4 +1,5 @@
 import { OutboundHttp, scriptedResolver, type OutboundHttpOptions } from 'nest-deliveries/outbound-http';
+import { until } from '../support/until';
 import { stopClock } from '../support/waits';
 import { answerOk, startReceiver, type Accepted, type Receiver } from './receiver';
 
@@ -168,9 +169,12 @@ describe('idle connections', () => {
   it('are not shared by two host names with the same address', async () => {
     const target = await receiver(() => undefined);
     const resolver = scriptedResolver({ 'a.example.test': ['127.0.0.1'], 'b.example.test': ['127.0.0.1'] });
-    const http = new OutboundHttp({ allow: ['127.0.0.1'], resolver, timeout: 300 });
+    const http = new OutboundHttp({ allow: ['127.0.0.1'], resolver, timeout: '1h', connectTimeout: '1h' });
     cleanUps.push(() => http.close());
-    await Promise.all(['a', 'b'].map((name) => http.post(`https://${name}.example.test:${target.port}/`)));
+    const posts = ['a', 'b'].map((name) => http.post(`https://${name}.example.test:${target.port}/`));
+    await until('both have connected', () => target.accepted.length >= 2);
+    target.close();
+    await Promise.all(posts);
     expect(target.accepted).toHaveLength(2);
   });
 

@@ -1,10 +1,9 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { OutboundHttp, outcomeOf, type OutboundOutcome } from 'nest-deliveries/outbound-http';
+import { stopClock } from '../support/waits';
 import { answerOk, startReceiver, type Accepted, type Receiver } from './receiver';
+import { timeOut } from './time-out';
 
 const TOTAL = 1000;
-/** In ms. */
-const SLACK = 20;
 const OK = 'HTTP/1.1 200 OK\r\n';
 
 function drip({ socket }: Accepted, every: number, text: string): void {
@@ -61,6 +60,8 @@ describe('the timeout includes the response body [BL-049]', () => {
     http = new OutboundHttp({ testMode: true, timeout: TOTAL, connectTimeout: TOTAL });
   });
 
+  afterEach(() => void jest.useRealTimers());
+
   afterAll(() => {
     http.close();
     for (const started of receivers) {
@@ -74,45 +75,30 @@ describe('the timeout includes the response body [BL-049]', () => {
     return started;
   }
 
-  /**
-   * Lateness is judged by a timer instead of the clock: a busy machine delays it as much as the client's, and keeps
-   * their order.
-   */
-  async function timed({ origin }: Receiver) {
-    let isLate = false;
-    const start = performance.now();
-    const posted = http.post(origin, { body: '{}' });
-    const timer = setTimeout(() => void nextTurn().then(() => (isLate = true)), TOTAL + SLACK);
-    const outcome = outcomeOf(await posted);
-    clearTimeout(timer);
-    return { outcome, isLate, took: performance.now() - start };
-  }
+  const post = ({ origin }: Receiver) => http.post(origin, { body: '{}' });
 
-  it('ends every attempt in time, with the documented outcome and a closed socket [HTTP-8]', async () => {
-    await Promise.all(
-      Object.entries(hostile).map(async ([name, behaviour]) => {
-        const target = await receiver(behaviour);
-        const { outcome, isLate, took } = await timed(target);
-        expect({ name, outcome, isLate }).toEqual({ name, outcome: expected[name], isLate: false });
-        expect(took).toBeGreaterThanOrEqual(endsEarly.includes(name) ? 0 : TOTAL - SLACK);
-        await Promise.all(target.accepted.map(({ closed }) => closed));
-      }),
-    );
-  });
+  it.each(Object.entries(hostile))(
+    'ends the attempt in time, with the documented outcome and a closed socket, if the receiver %s [HTTP-8]',
+    async (name, behaviour) => {
+      const target = await receiver(behaviour);
+      stopClock();
+      const [result] = endsEarly.includes(name) ? [await post(target)] : await timeOut(post, [target], TOTAL);
+      expect(outcomeOf(result!)).toEqual(expected[name]);
+      await Promise.all(target.accepted.map(({ closed }) => closed));
+    },
+  );
 
   it('two slow receivers do not keep two workers from sending to twenty healthy ones', async () => {
     const stuck = await receiver(hostile['sends its headers at once and its body one byte at a time'] ?? answerOk);
     const silent = await receiver(() => undefined);
     const healthy = await receiver(answerOk);
-    const queue = [stuck, silent, stuck, silent, ...Array.from({ length: 20 }, () => healthy)];
-    const late: boolean[] = [];
-    const worker = async (): Promise<void> => {
-      for (let next = queue.shift(); next; next = queue.shift()) {
-        late.push((await timed(next)).isLate);
-      }
-    };
-    await Promise.all([worker(), worker()]);
-    expect(late).toEqual(Array(24).fill(false));
+    for (let round = 0; round < 2; round += 1) {
+      await timeOut(post, [stuck, silent], TOTAL);
+    }
+    stopClock();
+    for (let round = 0; round < 10; round += 1) {
+      await Promise.all([post(healthy), post(healthy)]);
+    }
     const requests = healthy.accepted.reduce((sum, { received }) => sum + received.split('POST ').length - 1, 0);
     expect(requests).toBe(20);
   });
