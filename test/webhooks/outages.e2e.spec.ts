@@ -7,7 +7,6 @@ import {
   WebhookSigningKey,
   WebhookStorageKey,
 } from 'nest-deliveries/webhooks';
-import { ChannelRegistry } from '../../libs/queue/src/channel/channel-registry';
 import { WorkerDatabase } from '../../libs/queue/src/database/worker-database';
 import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
@@ -20,7 +19,7 @@ let receiver: TestReceiver;
 let app: WebhooksApp;
 let line: Line | undefined;
 
-const { database, keep } = useApp({
+const { database, keep, onCleanup } = useApp({
   async tearDown() {
     line?.thaw();
     await app.close();
@@ -88,13 +87,15 @@ it('while PostgreSQL is down nothing is sent and callers get an error; afterward
 });
 
 describe('when the connection to PostgreSQL fails between a 2xx response and its storage', () => {
+  const keyring = newKeyring();
+  const key = newSigningKey();
   let outbox: WebhookOutbox;
   let id: string;
 
   beforeEach(async () => {
     line = await lineTo(database.url);
-    app = await startWebhooksApp(line.url, { keyring: newKeyring() }, { run: [], listen: false });
-    outbox = await app.outboxes.open(configOf(), newSigningKey(), { workers: 0 });
+    app = await startWebhooksApp(line.url, { keyring }, { run: [], listen: false });
+    outbox = await app.outboxes.open(configOf(), key, { workers: 0 });
     ({ id } = await enqueue(outbox, 'k'));
   });
 
@@ -111,26 +112,26 @@ describe('when the connection to PostgreSQL fails between a 2xx response and its
   };
 
   it('the error has the id and status, and the same bytes are sent again under the same id after the lease [HOOK-43]', async () => {
-    // Instead of 30 s.
-    const channel = app.module
-      .get(ChannelRegistry)
-      .all()
-      .find(({ name }) => name === 'webhooks.school')!;
-    Object.assign(channel, { lease: 2_500 });
+    const now = performance.now.bind(performance);
+    const clock = jest.spyOn(performance, 'now');
+    onCleanup(() => clock.mockRestore());
     receiver.answer(() => {
       away();
+      // Skips the lease.
+      clock.mockImplementation(() => now() + 30_000);
       return 202;
     });
     const error = await outbox.dispatchNext('w').catch((thrown: unknown) => thrown);
     expect(error).toMatchObject({ code: 'WEBHOOK_ACKNOWLEDGEMENT', messageId: id, status: 202 });
     expect(await rowOf()).toEqual({ status: 'pending', attempts: 1 });
-    line!.accept();
     receiver.answer(() => 204);
     await database.query(
       'UPDATE deliveries.deliveries SET due_at = clock_timestamp(), lease_expires_at = clock_timestamp()',
     );
-    const next = await until('PostgreSQL responds again', () => outbox.dispatchNext('w').catch(() => undefined));
-    expect(next).toEqual({ type: 'accepted', id, offline: false });
+    // Another process, because this one would still store its outcome as soon as it could connect.
+    const other = keep(await startWebhooksApp(database.url, { keyring }, { run: [] }));
+    const reopened = await other.outboxes.open(configOf(), key, { workers: 0 });
+    expect(await reopened.dispatchNext('w')).toEqual({ type: 'accepted', id, offline: false });
     const [first, second] = receiver.arrivals;
     expect(second!.headers['rullst-webhook-id']).toBe(first!.headers['rullst-webhook-id']);
     expect(second!.body.equals(first!.body)).toBe(true);

@@ -133,8 +133,9 @@ it('allows three seconds for DNS, three for connecting with TLS, and the rest of
     open(),
   ]);
   await Promise.all(outboxes.map((outbox) => enqueue(outbox)));
+  // The latest deadline that still comes clearly before the send timeout, so that a stall doesn't expire the event.
   await database.query(
-    `UPDATE deliveries.deliveries SET deadline = clock_timestamp() + interval '2 s' WHERE channel = $1`,
+    `UPDATE deliveries.deliveries SET deadline = clock_timestamp() + interval '9 s' WHERE channel = $1`,
     [channelOf(outboxes[2]).name],
   );
   receiver.answer(() => new Promise(() => undefined));
@@ -153,7 +154,7 @@ it('allows three seconds for DNS, three for connecting with TLS, and the rest of
   }
   // No time is left for another attempt.
   expect(answering).toMatchObject({ type: 'failed', code: 'timeout:response' });
-  expect(answering!.waited).toBeLessThan(6_000);
+  expect(answering!.waited).toBeLessThanOrEqual(9_000);
   expect(receiver.arrivals).toHaveLength(1);
 });
 

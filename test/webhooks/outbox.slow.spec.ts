@@ -321,6 +321,14 @@ describe('sending', () => {
 });
 
 describe('retrying', () => {
+  /** Makes an attempt that is retried. Returns bounds for its delay in seconds, which began at some time in the call. */
+  async function delayOfRetry(outbox: WebhookOutbox, id: string): Promise<{ min: number; max: number }> {
+    const began = performance.now();
+    expect(await outbox.dispatchNext('w')).toMatchObject({ type: 'retryScheduled' });
+    const { due_in: min } = await rowOf(id);
+    return { min, max: min + (performance.now() - began) / 1_000 };
+  }
+
   it.each([
     ['120', 120],
     ['3600', 3_600],
@@ -333,11 +341,10 @@ describe('retrying', () => {
     const outbox = await open({ window: '1d' });
     const id = await enqueue(outbox);
     receiver.answer(() => ({ status: 503, headers: { 'retry-after': header } }));
-    expect(await outbox.dispatchNext('w')).toMatchObject({ type: 'retryScheduled' });
-    const { due_in: dueIn } = await rowOf(id);
+    const { min, max } = await delayOfRetry(outbox, id);
     // With a window of one day, the first backoff is at most 168.75 s and at least a tenth of it.
-    expect(dueIn).toBeGreaterThan((seconds ?? 16.8) - 2);
-    expect(dueIn).toBeLessThanOrEqual(Math.max(seconds ?? 0, 168.75));
+    expect(max).toBeGreaterThan((seconds ?? 16.8) - 1);
+    expect(min).toBeLessThanOrEqual(Math.max(seconds ?? 0, 168.75));
     await makeDue(id);
   });
 
@@ -365,14 +372,13 @@ describe('retrying', () => {
     const id = await enqueue(outbox);
     receiver.answer(() => 500);
     const chance = jest.spyOn(Math, 'random').mockReturnValue(0.999_999);
-    const waits: number[] = [];
-    for (let attempt = 1; attempt <= 9; attempt += 1) {
-      expect(await outbox.dispatchNext('w')).toMatchObject({ type: 'retryScheduled' });
-      waits.push(Math.ceil((await rowOf(id)).due_in));
+    for (const seconds of [169, 338, 675, 1_350, 2_700, 5_400, 10_800, 21_600, 43_200]) {
+      const { min, max } = await delayOfRetry(outbox, id);
+      expect(min).toBeLessThanOrEqual(seconds);
+      expect(max).toBeGreaterThan(seconds - 1);
       await makeDue(id);
     }
     chance.mockRestore();
-    expect(waits).toEqual([169, 338, 675, 1_350, 2_700, 5_400, 10_800, 21_600, 43_200]);
     expect(await outbox.dispatchNext('w')).toMatchObject({ type: 'failed', code: '500' });
     expect(receiver.arrivals).toHaveLength(10);
     expect(await rowOf(id)).toMatchObject({ status: 'failed', attempts: 10 });
