@@ -191,8 +191,10 @@ it('tries deliveries again that another session has locked, and leaves out those
   await holder.connect();
   await holder.query('BEGIN');
   await holder.query('SELECT FROM deliveries.deliveries WHERE id = $1 FOR UPDATE', [locked]);
-  const { id } = await app.operations.begin('retry', { lane: hooli, status: 'failed' }, { actor, startIn: '1s' });
+  const { id } = await app.operations.begin('retry', { lane: hooli, status: 'failed' }, { actor, startIn: '1h' });
   await app.operations.cancel(cancelled!, { actor });
+  await database.query('UPDATE deliveries.delivery_operations SET next_at = now(), ends_at = now()');
+  app.module.get(OperationRunner).wake();
   await until('only the locked one is left', async () => (await app.operations.operation(id)).done === 10);
   // Each turn stores the locked ones again, so the next turn is not planned at once.
   const turn = (after: string): Promise<{ at: string } | undefined> =>

@@ -66,13 +66,16 @@ export async function count(database: TestDatabase, where: string): Promise<numb
 }
 
 /** Empties the tables, and forgets what the workers have not written yet. */
-export async function startAgain({ module }: DeliveriesApp, database: TestDatabase): Promise<void> {
+export async function startAgain({ module, workers }: DeliveriesApp, database: TestDatabase): Promise<void> {
   answers.clear();
   await database.truncate(`deliveries.deliveries, deliveries.delivery_orderings, deliveries.delivery_pauses, deliveries.delivery_lanes,
     deliveries.delivery_operations, deliveries.events`);
+  // An attempt of the previous test that is still in flight would be counted in the next one.
+  const workerSet = workers['workers'];
+  await until('the workers are idle', () => workerSet.forChannel().every(({ isIdle }) => isIdle));
+  await workerSet.runner.whenOutcomesWritten();
   await module.get(ReceiverReports).flush();
   await database.truncate('deliveries.delivery_receivers, deliveries.delivery_outages, deliveries.delivery_counts');
-  // Last, because retries of the previous test arrive until their rows are gone.
   arrived.clear();
 }
 

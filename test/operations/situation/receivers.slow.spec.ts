@@ -1,13 +1,12 @@
 import { Client } from 'pg';
 import { DeliveryChannel, failed, Obstacles, QueueCounter, retry, type Situation, succeeded } from 'nest-deliveries';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { firstLine, plainLine } from '../../../libs/operations/src/situation/text/first-line';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
 import { startTcpProxy, type TcpProxy } from '../../support/tcp-proxy';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
-import { until } from '../../support/until';
+import { type Gate, gate, until } from '../../support/until';
 import { acme, answers, count, counted, hooli, initech, Partners, record, startAgain } from '../partners';
 
 /** No worker sends this channel. */
@@ -72,6 +71,14 @@ async function letPass(interval: string): Promise<void> {
   );
   await database.query(`UPDATE deliveries.deliveries SET created_at = created_at - interval '${interval}',
     waiting_since = waiting_since - interval '${interval}', settled_at = settled_at - interval '${interval}'`);
+}
+
+/** Accepts this many deliveries without a lane, and holds the others until the gate opens. */
+function holdAfter(acceptedCount: number): Gate {
+  const backlog = gate();
+  let calls = 0;
+  answers.set('', () => (++calls <= acceptedCount ? succeeded() : backlog.passed.then(() => succeeded())));
+  return backlog;
 }
 
 const checkProcesses =
@@ -284,10 +291,7 @@ it('notices that all workers are gone, even if everything waits for a receiver t
 });
 
 it('doesn’t say that nobody sends if workers may not write their counts', async () => {
-  answers.set('', async () => {
-    await sleep(200);
-    return succeeded();
-  });
+  const backlog = holdAfter(40);
   await database.query(`CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE insufficient_privilege; END $$;
     CREATE TRIGGER refuse BEFORE INSERT ON deliveries.delivery_counts FOR EACH STATEMENT EXECUTE FUNCTION refuse()`);
   await record(app, '', 200);
@@ -295,14 +299,12 @@ it('doesn’t say that nobody sends if workers may not write their counts', asyn
   await until('some have arrived', async () => (await count(database, `status = 'succeeded'`)) > 0);
   app.module.get(QueueState).forget();
   expect(await app.operations.situation()).toMatchObject({ kind: 'behind', channel: 'partners' });
+  backlog.open();
   await database.query('DROP TRIGGER refuse ON deliveries.delivery_counts');
 });
 
 it('estimates when a backlog is gone', async () => {
-  answers.set('', async () => {
-    await sleep(200);
-    return succeeded();
-  });
+  const backlog = holdAfter(40);
   await record(app, '', 400);
   await database.query(`UPDATE deliveries.deliveries SET due_at = due_at - interval '10 minutes'`);
   await database.query(
@@ -310,6 +312,7 @@ it('estimates when a backlog is gone', async () => {
      SELECT 'partners', '', date_trunc('minute', now()) - n * interval '1 min', 400 + n * 100 FROM generate_series(1, 5) n`,
   );
   const { line, situation } = await after(40);
+  backlog.open();
   expect(line).toMatch(/^partners is behind: \d+ deliveries wait, the last goes out at about .* UTC\.$/);
   const minutes = (situation.backlog!.goneAt!.getTime() - situation.at.getTime()) / 60_000;
   expect(minutes).toBeGreaterThan(1);
