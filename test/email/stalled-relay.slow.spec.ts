@@ -133,8 +133,11 @@ it('shuts down while the mailer holds an email, and leaves it to be retried', as
 
 it('a drain keeps its time limit while the mailer holds an email', async () => {
   const { calls, transport } = heldTransport();
-  const { app, send, rows } = await start({ transport }, { workers: 0 });
+  const { app, send, all, rows } = await start({ transport }, { workers: 0 });
   await send('ada@example.com');
-  await app.module.get(DeliveryDrainer).drain({ for: '2s' });
+  const timeLimit = new AbortController();
+  const drained = app.module.get(DeliveryDrainer).drain({ for: '1h', signal: timeLimit.signal });
+  await all(({ error }) => error && calls[0]).finally(() => timeLimit.abort());
+  await drained;
   expect([await rows(), calls.length]).toMatchObject([[{ status: 'pending', error: 'timeout' }], 1]);
 });

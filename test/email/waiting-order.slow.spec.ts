@@ -53,6 +53,7 @@ describe('an email of a tenant', () => {
   const fixture = useHandlers();
   const issued = deliveryEvent<string>('newsletter_issued');
   const forgot = deliveryEvent<string>('password_forgotten');
+  const onRecovery = jest.fn();
 
   class Letters {
     // Without a tenant, both handlers would share one queue.
@@ -63,6 +64,7 @@ describe('an email of a tenant', () => {
 
     @EmailHandler(forgot, { name: 'recovery' })
     recovery(to: string) {
+      onRecovery();
       return { to, subject: 'Your link', text: 'Your link.' };
     }
   }
@@ -84,10 +86,14 @@ describe('an email of a tenant', () => {
     const queued = readers(150);
     await record(app, ...queued.map((to) => issued(to)));
     await until('twenty have left', () => sent.length >= 20, 60_000);
+    let sentAtFirstAttempt: number | undefined;
+    onRecovery.mockImplementation(() => (sentAtFirstAttempt ??= sent.length));
     await record(app, forgot('ada@example.com'));
-    const before = sent.length;
-    await until('seventy have left', () => sent.length >= Math.max(bound + 30, before + 10), 60_000);
+    const sentAtCommit = sent.length;
+    await until('seventy have left', () => sent.length >= bound + 30 && sent.includes('ada@example.com'), 60_000);
     expect(mostPassed(queued, sent, 30)).toBeLessThanOrEqual(bound);
-    expect(sent.slice(before, before + 10)).toContain('ada@example.com');
+    // The emails in the slots go on leaving while a slow claim fetches this one.
+    expect(sentAtFirstAttempt! - sentAtCommit).toBeLessThanOrEqual(bound / 2);
+    expect(sent.indexOf('ada@example.com') - sentAtFirstAttempt!).toBeLessThan(10);
   });
 });

@@ -248,11 +248,11 @@ it('shows the age of a transaction that blocks vacuum', async () => {
     await passed;
   });
   await held.passed;
-  const before = (await counted())[age]!;
-  expect(before).toBeGreaterThan(0);
+  expect((await counted())[age]).toBeGreaterThan(0);
   open();
   await holding;
-  expect((await counted())[age]).toBeLessThan(before);
+  // The application's own short transactions count too.
+  await until('no transaction is shown', async () => (await counted())[age] === 0);
 });
 
 it('shows pauses', async () => {
