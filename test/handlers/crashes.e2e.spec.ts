@@ -1,5 +1,4 @@
 import { once } from 'node:events';
-import { setTimeout as delay } from 'node:timers/promises';
 import fc from 'fast-check';
 import { received } from 'nest-deliveries/webhooks';
 import { spawnRelease } from '../releases/support/checkout';
@@ -33,11 +32,7 @@ it.each(process.env.TEST_LONG ? clients : ['typeorm'])(
     await recorder.transaction((tx) => recorder.record(tx, events));
     const moments = fc.tuple(fc.integer({ min: 1, max: count / 4 }), fc.nat(4));
     for (const [runs, ms] of fc.sample(moments, { numRuns: 2, seed: client.length, unbiased: true })) {
-      const { child, close } = startChild(client);
-      let ran = 0;
-      await new Promise((resolve) => child.on('message', () => (ran += 1) === runs && resolve(undefined)));
-      if (ms > 0) await delay(ms);
-      await close();
+      expect(await startChild(client, 'dies', String(runs), String(ms)).exited).toEqual([null, 'SIGKILL']);
       // One statement, so that it sees both in the same snapshot.
       const [{ value, done }] = (await fixture.database.query(
         "SELECT value, (SELECT count(*)::integer FROM deliveries.deliveries WHERE status = 'succeeded') AS done FROM counter",

@@ -6,6 +6,7 @@ import { startPgBouncer, testWithPgBouncer } from '../queue/pooler/pgbouncer';
 import { record } from '../support/fixture';
 import { startTcpProxy } from '../support/tcp-proxy';
 import { gate, until } from '../support/until';
+import { controlSendTimeout } from '../support/waits';
 import { type ApplicationName, startApplication } from './applications';
 import { runIn, startWith } from './clients';
 import { handlerOf, increment, orderPaid, orders, useHandlers } from './support';
@@ -21,20 +22,22 @@ const openTransactions = async () =>
     )
   ).length;
 
-/** The first attempt locks the row, hangs, and writes again when the next one has succeeded. */
-async function hangsOnce(
-  name: ApplicationName,
-  url: string,
-  hang: (tx: any) => unknown = () => new Promise(() => undefined),
-) {
+/**
+ * The first attempt locks the row, hangs, and writes again when the next one has succeeded.
+ *
+ * @param hang a statement that hangs. Only PostgreSQL ends it, so its time limit is short and real
+ */
+async function hangsOnce(name: ApplicationName, url: string, hang?: (tx: any) => Promise<unknown>) {
   const [woken, over] = [gate(), gate()];
   let isFirst = true;
   let late: unknown;
-  const handler = handlerOf(orderPaid, settings, async (_, { tx }) => {
+  const timeOut = hang ? undefined : controlSendTimeout();
+  const handler = handlerOf(orderPaid, { ...settings, sendTimeout: hang ? '1s' : '1m' }, async (_, { tx }) => {
     await app.credits.grant();
     if (!isFirst) return;
     isFirst = false;
-    await Promise.race([hang(tx), woken.passed]).catch(() => undefined);
+    await timeOut?.();
+    await Promise.race([hang ? hang(tx) : woken.passed, woken.passed]).catch(() => undefined);
     late = await app.credits.grant().then(
       () => 'written',
       () => 'refused',
@@ -46,14 +49,10 @@ async function hangsOnce(
   expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
   woken.open();
   await over.passed;
-  return { late, counter: await fixture.counter(), warning: fixture.warnings[0] };
+  return { late, counter: await fixture.counter() };
 }
 
-const endedOnce = {
-  late: 'refused',
-  counter: 1,
-  warning: expect.stringMatching(/^Handler "credits" timed out .*1000 ms.*sendTimeout/),
-};
+const endedOnce = { late: 'refused', counter: 1 };
 
 it.each<ApplicationName>([
   'TypeORM',
@@ -63,6 +62,7 @@ it.each<ApplicationName>([
   'typeorm-transactional',
 ])('frees its lock and its place, and can no longer write, with %s', async (name) => {
   expect(await hangsOnce(name, fixture.database.url)).toEqual(endedOnce);
+  expect(fixture.warnings[0]).toMatch(/^Handler "credits" timed out .*60000 ms.*sendTimeout/);
 });
 
 it.each<ApplicationName>(['pg', 'Prisma'])('ends in the middle of a statement, with %s', async (name) => {

@@ -7,7 +7,8 @@ import { countStarts, skipWarmUp } from './leases/support';
 import { handlerOf, increment, orderPaid } from './support';
 
 // Arguments: the database's URL, the name of a database client or `inbox`, and `waits` for a handler that takes a second, or
-// `records` for a process that records events itself, until it is killed at its 20th start without a claim.
+// `records` for a process that records events itself, until it is killed at its 20th start without a claim, or
+// `dies` with a number of runs and a delay in ms, after which the process kills itself.
 
 async function main() {
   const [url, what] = process.argv.slice(2) as [string, 'inbox' | 'typeorm' | 'prisma' | 'drizzle'];
@@ -20,10 +21,14 @@ async function main() {
     return;
   }
   const waits = process.argv[4] === 'waits';
+  const [lastRun, killDelayMs] = process.argv.slice(5).map(Number);
+  let runs = 0;
   const client = await openers(require)[what](url);
   const handler = handlerOf(orderPaid, { name: 'count', transactional: true }, async (_, { tx }) => {
     await runIn(tx, increment);
     process.send!('ran');
+    runs += 1;
+    if (runs === lastRun) setTimeout(() => process.kill(process.pid, 'SIGKILL'), killDelayMs);
     if (waits) await delay(1_000);
   });
   const app = await startWith(url, [handler], {

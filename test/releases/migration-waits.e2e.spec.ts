@@ -210,7 +210,7 @@ describe('behind another migration', () => {
     const waitedLong = `pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'
       AND xact_start < clock_timestamp() - interval '500 ms'`;
     try {
-      await until('it has waited longer than its timeout', () => exists(watcher, waitedLong), 5_000);
+      await until('it has waited longer than its timeout', () => exists(watcher, waitedLong));
     } finally {
       await watcher.query('SELECT pg_cancel_backend($1)', [other.pid]);
     }

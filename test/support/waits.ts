@@ -1,6 +1,7 @@
 // Upper limits on time that a busy machine can't break.
+import assert from 'node:assert';
 import { AsyncLocalStorage, createHook } from 'node:async_hooks';
-import { setTimeout as delay } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as delay } from 'node:timers/promises';
 
 /** Shorter timers are left out, in ms. They pace polls, which go on for as long as a busy machine makes the work last. */
 const shortest = 150;
@@ -60,6 +61,24 @@ export function startSlowingClock(probe?: () => Promise<unknown>) {
     for (; !stopped.signal.aborted; now += 100) await delay(100).then(probe);
   })();
   return { now: () => now, stop: () => (stopped.abort(), ticking) };
+}
+
+/**
+ * Watches the attempts that start from now on, so that a test can give them a long `sendTimeout` and skip it.
+ *
+ * @returns a function that ends the watch, and makes the newest of those attempts time out at once
+ */
+export function controlSendTimeout(): () => Promise<void> {
+  const timers = jest.spyOn(globalThis, 'setTimeout');
+  return async () => {
+    // An attempt sets its timer after the turn of the event loop in which it started.
+    await nextTurn();
+    const timer = timers.mock.calls.findLast((given: unknown[]) => given[2] === 'timeout');
+    timers.mockRestore();
+    assert(timer, 'No attempt has started.');
+    const [abort] = timer;
+    Reflect.apply(abort, undefined, ['timeout']);
+  };
 }
 
 /** Lets timers and `performance.now()` stand still until the test advances them. Sockets go on. */

@@ -45,7 +45,7 @@ const post = (id: string, signal?: AbortSignal): Promise<Response> =>
 const outcomeOf = ({ ok, status }: Response): Outcome =>
   ok ? succeeded() : status >= 500 ? retry(status) : failed(status);
 
-@DeliveryChannel({ name: 'good', maxAge: '1d', sendTimeout: '2s' })
+@DeliveryChannel({ name: 'good', maxAge: '1d', sendTimeout: '30s' })
 class Good implements ChannelHandler<Letter> {
   deliveries({ type, payload }: DeliveryEvent) {
     if (type !== `${channelOptionsOf(this.constructor)!.name}_written`) return [];

@@ -69,7 +69,7 @@ class OtherChannel implements ChannelHandler<Note> {
 
 let app: TestedApp;
 
-const { database } = useApp({ database: 'shared', tearDown: () => app.module.close() });
+const { database, rows } = useApp({ database: 'shared', tearDown: () => app.module.close() });
 
 beforeAll(async () => {
   app = await startTestedApp(database.url, [NoteChannel, OtherChannel], DeliveriesTestingModule, {
@@ -333,7 +333,8 @@ describe('with workers', () => {
       expect(running.module.get(DeliveryWorkers).pulses()).toHaveLength(1);
       await enqueue(note('by workers'));
       expect(await running.tester.settled()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
-      await enqueue(note('again', [retry(503)]));
+      await enqueue(note('again', [retry(503, { retryAfter: 1_800_000 })]));
+      await until('the attempt is stored', async () => (await rows(`last_error = '503'`)).length);
       const refused = running.tester.settled({ within: 200 });
       await expect(refused).rejects.toThrow(/1 still pending.*1 attempts, 503/s);
       await running.tester.clock.advance('1h');

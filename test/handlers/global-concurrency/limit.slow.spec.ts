@@ -324,9 +324,12 @@ describe('without permanent workers', () => {
     await record(await fixture.start([jobs.handler({ globalConcurrency: 1 })], noPolls), ...editsOf('acme', 3));
     await jobs.reach(1);
     const drainer = await startDrainer(1);
-    expect(await drainer.drain({ for: '2s' })).toMatchObject({ complete: false });
-    expect(refusals().length).toBeGreaterThanOrEqual(1);
-    expect(refusals().length).toBeLessThanOrEqual(5);
+    const end = new AbortController();
+    const began = performance.now();
+    const report = drainer.drain({ signal: end.signal });
+    await moreRefusals(4).finally(() => end.abort());
+    expect(await report).toMatchObject({ complete: false });
+    expect(refusals().length).toBeLessThanOrEqual(2 + (performance.now() - began) / 500);
     jobs.open();
   });
 

@@ -7,10 +7,12 @@ import { cancelled, failed, postponed, retry, skipped, succeeded } from 'nest-de
 import { createTransport } from 'nodemailer';
 import { Pool } from 'pg';
 import { Subject } from 'rxjs';
+import { Lease } from '../../../libs/queue/src/attempt/attempt-lease';
 import { openPrisma } from '../../queue/transactions/clients/prisma';
 import { handlerOf, orderPaid, orders, useHandlers } from '../support';
 import { record } from '../../support/fixture';
 import { until } from '../../support/until';
+import { controlSendTimeout } from '../../support/waits';
 import { emailHandlerOf, mailer, once } from './support';
 
 const fixture = useHandlers();
@@ -109,7 +111,12 @@ describe('an observable that has not ended', () => {
   });
 
   it.each([true, false])('is unsubscribed when its timeout is stored, transactional: %s', async (transactional) => {
-    const { results } = await subscribed({ transactional }, { sendTimeout: '2s', lease: '7s' });
+    const timeOut = controlSendTimeout();
+    const { results } = await subscribed({ transactional });
+    // The worker waits for a late result until the last second of the lease.
+    const left = jest.spyOn(Lease.prototype, 'left').mockReturnValue(1_000);
+    fixture.onCleanup(() => left.mockRestore());
+    await timeOut();
     expect(await storedErrors(1)).toMatchObject([{ error: 'timeout' }]);
     expect(results.observed).toBe(false);
   });

@@ -9,7 +9,7 @@ import { clockOf, noWorkers, sendAll } from './support';
 type Options = Partial<DeliveryHandlerOptions<Quote>>;
 
 const fixture = useHandlers();
-const later = postponed('30s', { onlyThis: true });
+const later = postponed('30m', { onlyThis: true });
 
 /** Starts a handler that gives these answers, and then succeeds. Nothing runs until `runDue` is called. */
 async function start(answers: unknown[], options: Options = {}, ...others: unknown[]) {
@@ -19,7 +19,7 @@ async function start(answers: unknown[], options: Options = {}, ...others: unkno
     return answers.shift();
   });
   const app = await fixture.start([handler, ...others], noWorkers);
-  const runDue = async (after?: '29s' | '1s' | '30s' | '1m' | '1h') => {
+  const runDue = async (after?: '29m' | '31m' | '1h') => {
     if (after) await clockOf(app).advance(after);
     await sendAll(app);
     return ran.splice(0);
@@ -42,10 +42,10 @@ it('lets the other deliveries of the handler run, and runs again after the delay
     [1, 1],
   ]);
   expect(await fixture.database.query('SELECT FROM deliveries.delivery_lanes')).toEqual([]);
-  expect(await secondsToWait()).toEqual([30]);
+  expect((await secondsToWait()).map((seconds) => Math.round(seconds / 60))).toEqual([30]);
   expect(await runDue()).toEqual([]);
-  expect(await runDue('30s')).toEqual([[0, 1]]);
-  expect(await runDue('30s')).toEqual([[0, 1]]);
+  expect(await runDue('31m')).toEqual([[0, 1]]);
+  expect(await runDue('31m')).toEqual([[0, 1]]);
   expect(await fixture.deliveries()).toMatchObject(Array(2).fill({ status: 'succeeded', attempts: 1 }));
 });
 
@@ -55,7 +55,7 @@ it('leaves the backoff alone, and is no longer shown as failing', async () => {
   await runDue();
   expect(await runDue('1h')).toEqual([[0, 2]]);
   expect(await app.operations.count({ state: 'retrying' })).toMatchObject({ count: 0 });
-  expect(await runDue('30s')).toEqual([[0, 2]]);
+  expect(await runDue('31m')).toEqual([[0, 2]]);
   const [left] = await secondsToWait();
   expect(left).toBeGreaterThan(1_000);
   expect(left).toBeLessThan(10_000);
@@ -84,11 +84,11 @@ it.each([
 ])('expires at maxAge during %s, and the reaction runs', async (_, answers) => {
   const failures: unknown[] = [];
   const reaction = handlerOf(gaveUp(asked, 'render'), { name: 'apologize' }, (failure) => void failures.push(failure));
-  const { app, runDue } = await start(answers, { maxAge: '80s' }, reaction);
+  const { app, runDue } = await start(answers, { maxAge: '80m' }, reaction);
   await record(app, asked({ n: 0 }));
-  for (const after of [undefined, '30s', '30s'] as const) await runDue(after);
+  for (const after of [undefined, '31m', '31m'] as const) await runDue(after);
   expect(failures).toEqual([]);
-  expect(await runDue('29s')).toEqual([]);
+  expect(await runDue('29m')).toEqual([]);
   expect(failures).toMatchObject([{ error: 'expired' }]);
 });
 
@@ -103,7 +103,7 @@ it('rolls a transactional handler back', async () => {
   await record(app, asked({ n: 0 }));
   await tester.drain();
   expect([answers, await fixture.counter()]).toEqual([[], 0]);
-  await tester.drain({ until: '1m' });
+  await tester.drain({ until: '1h' });
   expect(await fixture.counter()).toBe(1);
 });
 
@@ -114,7 +114,7 @@ it('keeps its ordering key waiting, and no other', async () => {
     [0, 1],
     [2, 1],
   ]);
-  expect(await runDue('30s')).toEqual([
+  expect(await runDue('31m')).toEqual([
     [0, 1],
     [1, 1],
   ]);

@@ -42,21 +42,20 @@ function heldJobs() {
 
 it('gives a job its whole time limit after it has waited for a transaction', async () => {
   const jobs = heldJobs();
-  const abortedAfter: number[] = [];
+  let abortedAt = 0;
   const settings = { transactional: true, sendTimeout: '4s', maxAttempts: 1 } as const;
   const report = handlerOf(orderPaid, { name: 'report', ...settings }, async ({ orderId }, { signal }) => {
     if (jobs.started.length === 0) return jobs.run(orderId);
-    const began = performance.now();
-    await sleep(60_000, undefined, { signal }).finally(() => abortedAfter.push(performance.now() - began));
+    await sleep(60_000, undefined, { signal }).finally(() => (abortedAt = performance.now()));
   });
   const app = await fixture.start([report], { handlerTransactions: 1 });
   await record(app, ...orders(2));
   await until('the first job runs', () => jobs.started.length === 1);
   await sleep(800);
+  const transactionFreedAt = performance.now();
   await jobs.close();
   await fixture.ended();
-  // Opening the transaction takes a little of it.
-  expect(abortedAfter[0]).toBeGreaterThan(3_500);
+  expect(abortedAt - transactionFreedAt).toBeGreaterThan(3_900);
 });
 
 it('claims only the jobs that get a transaction, and leaves the other slots to other handlers', async () => {

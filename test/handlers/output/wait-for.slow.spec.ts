@@ -11,6 +11,7 @@ import {
   retry,
 } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
+import { Waits } from '../../../libs/operations/src/wait/waits';
 import { startRelay } from '../../email/support/relay';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { gate, until } from '../../support/until';
@@ -20,6 +21,15 @@ import { type Asked, by, exportAsked, type Job, statusReads, useExports, useStat
 
 const fixture = useExports();
 const reads = useStatements(statusReads);
+
+// A wait that is over gives its last read less than a second. Here every read is meant to answer, also on a busy
+// machine. wait-for-outages.slow.spec.ts tests those that don't.
+beforeAll(() => {
+  const readInTime = Waits.prototype['readInTime'];
+  Waits.prototype['readInTime'] = function (this: Waits, wait, isWhole, graceMs) {
+    return readInTime.call(this, wait, isWhole, 40 * graceMs);
+  };
+});
 const echo = ({ set, payload }: Job) => set(payload);
 const recipient = ({ accountId }: Asked) => ({ accountId });
 
@@ -95,8 +105,10 @@ describe('resolves with `pending` and the newest progress', () => {
 
   it('at the timeout, and not before it', async () => {
     const { app, eventId, job, end } = await start();
-    reads.before = async () => reads.count === 2 && job.set('newest');
     const began = performance.now();
+    // The timeout can't pass before the progress is stored.
+    const clock = jest.spyOn(performance, 'now').mockReturnValue(began);
+    reads.before = async () => reads.count === 2 && job.set('newest').finally(() => clock.mockRestore());
     expect(await app.statusOf(eventId, 1_000)).toMatchObject(running);
     expect(performance.now() - began).toBeGreaterThanOrEqual(1_000);
     // With pauses of 25 ms throughout, there would be 40.

@@ -74,7 +74,7 @@ describe('retry', () => {
          FROM deliveries.deliveries d JOIN deliveries.events e ON e.delivery_id = d.id WHERE d.id = $1`,
       [id],
     );
-    const near = (value: unknown): boolean => Math.abs((value as Date).getTime() - began.getTime()) < 5_000;
+    const near = (value: unknown): boolean => Number(value) >= began.getTime() && Number(value) <= Date.now() + 1;
     expect(row).toMatchObject({
       status: 'pending',
       attempts: 5,

@@ -72,8 +72,12 @@ it('takes no more when its time is up, and waits for the sends in flight', async
   const { passed, open } = gate();
   channel.on('gated', () => passed.then(succeeded));
   await enqueue(app, channel, many(10, 'gated'));
-  const report = drain({ for: '2s' });
-  await sleep(2_100);
+  const timers = jest.spyOn(globalThis, 'setInterval');
+  const report = drain({ for: '7m' });
+  await until('both slots are in use', () => channel.inFlight().length === 2);
+  const [timeIsUp] = timers.mock.calls.find(([, intervalMs]) => intervalMs === 7 * 60_000)!;
+  timeIsUp();
+  await sleep(100);
   open();
   expect(await report).toMatchObject({ succeeded: 2, complete: false });
   expect(channel.calls).toHaveLength(2);

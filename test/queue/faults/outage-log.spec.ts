@@ -79,10 +79,12 @@ describe('an outage is logged with two lines, even if statements from before it 
   });
 
   it('a response within the first moments, while the server is still stopping, does not end the outage', async () => {
+    // With a stopped clock, the first moment never ends.
+    const failedAt = performance.now();
+    const clock = jest.spyOn(performance, 'now').mockReturnValue(failedAt);
     const [first] = await loseFirstOf(1);
     expect(await first).toBe('failed');
-    // With a stopped clock, the first moment never ends.
-    const clock = jest.spyOn(performance, 'now').mockReturnValue(performance.now());
+    clock.mockReturnValue(failedAt + 1);
     await ask();
     await ask();
     expect(said).toEqual([away]);

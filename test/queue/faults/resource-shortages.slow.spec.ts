@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { DeliveriesHealthIndicator, DeliveryDrainer, failed, Obstacles } from 'nest-deliveries';
 import { RecordedLeases } from '../../../libs/queue/src/lease/recorded-leases';
+import { UnstoredOutcomes } from '../../../libs/queue/src/settle/unstored-outcomes';
 import { handlerOf, orderPaid, orders } from '../../handlers/support';
 import { type DeliveriesApp, shortLease, type TestOptions } from '../../support/deliveries-app';
 import { record, useApp } from '../../support/fixture';
@@ -28,6 +29,18 @@ const invoice = handlerOf(orderPaid, { name: 'invoice', concurrency: 5 }, async 
   await delay(20);
 });
 
+/** Only its first five runs end before the workers are held, however long PostgreSQL takes to refuse their outcomes. */
+function invoiceUntilHeld(): typeof invoice {
+  const refused = jest.spyOn(UnstoredOutcomes.prototype, 'add');
+  let hasHeld = false;
+  fixture.onCleanup(() => refused.mockRestore());
+  return handlerOf(orderPaid, { name: 'invoice', concurrency: 5, sendTimeout: '1m' }, async ({ orderId }) => {
+    if (runs.push(orderId) > 5) {
+      await until('the workers are held', () => (hasHeld ||= refused.mock.contexts.some((each) => each.holdsWorkers)));
+    }
+  });
+}
+
 async function start(options: TestOptions = {}, provider = invoice): Promise<void> {
   app = await fixture.start([provider], { pollInterval: 200, ...options });
   lines = captureLog();
@@ -53,7 +66,7 @@ const diskFull =
   'Workers take no new deliveries while they cannot store outcomes.';
 
 test('a full disk is logged once, and workers take nothing new until they can store their outcomes', async () => {
-  await start(shortLease);
+  await start(shortLease, invoiceUntilHeld());
   app.module.get(RecordedLeases).warmUp = 0;
   await refuse('53100');
   await record(app, ...orders(100));
@@ -100,7 +113,7 @@ test.each([
   ['53000', 'PostgreSQL lacks a resource, such as file handles (53000).'],
   ['58030', 'PostgreSQL cannot read or write its disk (58030).'],
 ])('names the cause of %s once, and runs nothing twice', async (code, problem) => {
-  await start();
+  await start({}, invoiceUntilHeld());
   await refuse(code);
   await record(app, ...orders(60));
   await untilRefused(8);
@@ -203,7 +216,7 @@ test('failures that wait for space call onFailed once it is there', async () => 
 });
 
 test('a drain ends although its outcomes cannot be stored', async () => {
-  await start({ ...shortLease, run: [] });
+  await start({ ...shortLease, run: [] }, invoiceUntilHeld());
   await refuse('53100');
   await record(app, ...orders(100));
   await app.module.get(DeliveryDrainer).drain({ for: '2s', cleanUp: false });

@@ -1,8 +1,9 @@
 import { failed, retry, succeeded } from 'nest-deliveries';
+import { leaseOfAttempt } from '../../../libs/queue/src/send/send';
 import { captureLog } from '../faults/support/captured-log';
 import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
-import { attemptsOf, expireLease, makeDue, rowOf, rowsOf } from '../faults/support/rows';
+import { attemptsOf, expireLease, rowOf, rowsOf } from '../faults/support/rows';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { cancel, retryFailed } from './support/operator';
 import { arrived, commit, everyKeyWasLookedAt, type Receiver, receiver, parcels } from './support/parcels';
@@ -95,7 +96,7 @@ it('a head cancelled in flight blocks its key until its lease ends, and its outc
 });
 
 describe('a delivery whose channel ignores the abort signal', () => {
-  const sends = { sendTimeout: 50, lease: 6_000, retry: { first: 10, max: 10 } };
+  const sends = { sendTimeout: 50, lease: 60_000, retry: { first: 10, max: 10 } };
 
   /** The head of key "a" was settled while its channel is still sending. */
   async function settledWhileSending(
@@ -104,8 +105,10 @@ describe('a delivery whose channel ignores the abort signal', () => {
   ): Promise<{ app: DeliveriesApp; head: string; leaseEnd: Date; end: () => void }> {
     const never = gate();
     atEnd = never.open;
-    to.on('deaf', async (_, { number }) => {
-      if (number === 1) await never.passed;
+    to.on('deaf', async (_, attempt) => {
+      // The worker stops waiting in the last second of the lease. For the worker, that second begins now and never ends.
+      jest.spyOn(leaseOfAttempt(attempt), 'left').mockReturnValue(1_000);
+      if (attempt.number === 1) await never.passed;
       return succeeded();
     });
     const app = await start(to);
@@ -132,7 +135,9 @@ describe('a delivery whose channel ignores the abort signal', () => {
     expect(to.of('a')).toEqual([1]);
 
     end();
-    await makeDue(database, head);
+    await database.query('UPDATE deliveries.deliveries SET due_at = now(), lease_expires_at = now() WHERE id = $1', [
+      head,
+    ]);
     await arrived(to, 'a', 1, 1, 2, 3);
     expect(to.mostInFlightOfAKey()).toBe(1);
   });

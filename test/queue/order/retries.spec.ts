@@ -42,11 +42,11 @@ describe('a delivery that waits for its retry blocks its own key and no other [B
 
   it('waits as long as Retry-After says', async () => {
     const to = receiver({ retry: { first: 10, max: 10 } });
-    to.on('refused', (_, { number }) => (number === 1 ? retry(503, { retryAfter: '4' }) : succeeded()));
+    to.on('refused', (_, { number }) => (number === 1 ? retry(503, { retryAfter: '600' }) : succeeded()));
     const first = await refused(to);
     const { due_at: due } = await rowOf(database, first);
     const [attempt] = await database.query<{ ended_at: Date }>('SELECT ended_at FROM deliveries.delivery_attempts');
-    expect(due.getTime() - attempt!.ended_at.getTime()).toBeGreaterThan(3_900);
+    expect(due.getTime() - attempt!.ended_at.getTime()).toBeGreaterThan(599_900);
     await everyKeyWasLookedAt(app, to);
     expect(to.of('K1')).toEqual([1]);
     await makeDue(database, first);

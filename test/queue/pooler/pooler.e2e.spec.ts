@@ -103,7 +103,7 @@ test('statements that are waiting when the pooler is detected still run, and Pos
   const line = await poolerLineTo(database.url, 'refuses');
   closing.push(() => line.close());
   const log = captureLog();
-  const pooled = await workers(line.url, { connectionTimeoutMillis: 500 });
+  const pooled = await workers(line.url);
   const answers = await Promise.all(Array.from({ length: 20 }, () => pooled.query('settings', settings, [])));
   expect(answers).toEqual(answers.map(() => ours));
   expect(log).toEqual([

@@ -18,6 +18,7 @@ const { database } = useApp({
     await app.close();
     await line?.close();
     line = undefined;
+    jest.restoreAllMocks();
   },
 });
 
@@ -130,14 +131,13 @@ it('fails immediately, with the error of the attempt, if a retry would be later 
 
 it('does not send a delivery that expired while the reply to its claim was delayed', async () => {
   line = await lineTo(database.url);
-  const channel = scriptedChannel({ name: 'mail', maxAge: '1h', workers: 1 });
+  const channel = scriptedChannel({ name: 'mail', maxAge: '1h', workers: 1, lease: '10m' });
   channel.on('', succeeded);
   app = await startDeliveriesApp(database.url, [channel.type], { connection: line.connection, pollInterval: '1h' });
   await enqueueOne(app, channel, {});
   app.workers.wake();
   await until('the first claim has ended', () => app.tally.of('mail').succeeded === 1);
-  // Late enough that it is claimed before, even on a busy machine.
-  const id = await enqueueOne(app, channel, {}, { deadline: new Date(Date.now() + 2_500) });
+  const id = await enqueueOne(app, channel, {}, { deadline: new Date(Date.now() + 60_000) });
   const frozen = line.freezeReplyTo('deliveries_claim\0');
   app.workers.wake();
   await frozen;
@@ -146,13 +146,8 @@ it('does not send a delivery that expired while the reply to its claim was delay
     return row.claim_token !== null && row;
   });
   expect(claimed.status).toBe('pending');
-  await until('the deadline has passed', async () => {
-    const [row] = await database.query<{ over: boolean }>(
-      `SELECT clock_timestamp() > deadline + interval '20 ms' AS over FROM deliveries.deliveries WHERE id = $1`,
-      [id],
-    );
-    return row!.over;
-  });
+  const now = performance.now.bind(performance);
+  jest.spyOn(performance, 'now').mockImplementation(() => now() + 61_000);
   line.thaw();
   await untilEnded([id]);
   expect(await rowOf(database, id)).toMatchObject({ status: 'failed', last_error: 'expired' });

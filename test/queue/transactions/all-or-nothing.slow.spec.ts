@@ -6,6 +6,7 @@ import { startWith } from '../../handlers/clients';
 import { handlerOf, orderPaid } from '../../handlers/support';
 import { record } from '../../support/fixture';
 import { gate } from '../../support/until';
+import { controlSendTimeout } from '../../support/waits';
 import { clientNames, note, outcomeOf, paid, runnerOf, undo, Undone, useNotes } from './support';
 
 const fixture = useNotes();
@@ -147,7 +148,7 @@ it.each(['times out', 'rolls back'])('a REQUIRES_NEW method ends its transaction
   const requiresNew = (work: () => Promise<unknown>) =>
     outcomeOf(runInTransaction(work, { propagation: Propagation.REQUIRES_NEW }));
   let late!: Promise<unknown>;
-  const options = { name: 'transfer', transactional: true, sendTimeout: '2s', maxAttempts: 1 } as const;
+  const options = { name: 'transfer', transactional: true, maxAttempts: 1 } as const;
   const handler = handlerOf(orderPaid, options, async () => {
     const transfer = requiresNew(async () => {
       await writeWith(source, 'debit');
@@ -160,7 +161,9 @@ it.each(['times out', 'rolls back'])('a REQUIRES_NEW method ends its transaction
   });
   const app = await fixture.application('typeorm-transactional', [handler]);
   const source: DataSource = app.module.get(DataSource);
+  const timeOut = how === 'times out' ? controlSendTimeout() : undefined;
   await record(app, paid);
+  await debited.passed.then(timeOut);
   await fixture.ended();
   over.open();
   expect(String(await late)).toMatch(/rolled back or has timed out/);

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Module } from '@nestjs/common';
 import { ScheduleModule } from '@nestjs/schedule';
 import { AttemptTally, DeliveriesModule, DeliveryRecorder, retry, succeeded } from 'nest-deliveries';
@@ -6,7 +7,7 @@ import { enqueue, enqueueOne } from '../faults/support/enqueue';
 import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { type Line, lineTo } from '../faults/support/line';
-import { attemptsOf, rowOf, rowsOf } from '../faults/support/rows';
+import { attemptsOf, makeDue, rowOf, rowsOf } from '../faults/support/rows';
 import { hang, scriptedChannel, type ScriptedChannel } from '../faults/support/scripted-channel';
 import { type DeliveriesApp, hostDatabase, startApp, startDeliveriesApp, testPace } from '../../support/deliveries-app';
 import { withWait } from '../../support/waits';
@@ -62,12 +63,12 @@ it.each(['before', 'after'])(
       { recorder: module.get(DeliveryRecorder) },
       channel,
       {},
-      // Late enough that even a busy machine has started the shutdown by then.
-      { notBefore: new Date(Date.now() + 2_500) },
+      { notBefore: new Date(Date.now() + 3_600_000) },
     );
     const closed = module.close();
     // During the shutdown nothing more is claimed, although it is due and slots are free.
-    await until('the other is due', async () => (await rowOf(database, waiting)).due_at.getTime() < Date.now() - 100);
+    await makeDue(database, waiting);
+    await sleep(200);
     open();
     await closed;
     for (const row of await rowsOf(database, ids)) {

@@ -221,10 +221,12 @@ it('a channel that ignores its signal keeps a slot until it returns or the lease
   channel.on('never returns', deaf(never));
   app = await startDeliveriesApp(database.url, [channel.type]);
   const log = captureLog();
+  const began = performance.now();
   const late = await enqueueOne(app, channel, { script: 'returns late' });
   const lost = await enqueueOne(app, channel, { script: 'never returns' });
   await until('both are in flight', () => channel.inFlight().length === 2);
-  const began = channel.calls[0]!.startedAt;
+  // The worker goes by its own clock. This keeps a claim from coming first if its write is slow.
+  await database.query(`UPDATE deliveries.deliveries SET lease_expires_at = now() + '1h', due_at = now() + '1h'`);
   await enqueue(
     app,
     channel,
