@@ -17,6 +17,7 @@ import { handlerOf, increment, orderPaid, orders, useHandlers } from '../support
 import { hostDatabase, startApp, testPace } from '../../support/deliveries-app';
 import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
+import { controlSendTimeout } from '../../support/waits';
 import { emailHandlerOf, mailer, once } from './support';
 
 const fixture = useHandlers();
@@ -93,8 +94,12 @@ it('repeats neither a commit nor an email if around throws afterwards', async ()
 });
 
 it('counts an email as sent if around hangs afterwards', async () => {
-  const around: AroundHandler = (_, run) => run().then(() => new Promise(() => undefined));
-  const options = { ...once, sendTimeout: '3s', handlers: { around }, imports: mailer() } as const;
+  const timeOut = controlSendTimeout();
+  const around: AroundHandler = (_, run) =>
+    run()
+      .then(timeOut)
+      .then(() => new Promise(() => undefined));
+  const options = { ...once, handlers: { around }, imports: mailer() } as const;
   await record(await fixture.start([emailHandlerOf('receipt', () => undefined)], options), ...orders(1));
   expect(await attempted()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
 });
