@@ -5,6 +5,7 @@ import { nodemailerTransport } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
 import { Doctor } from '../../libs/operations/src';
 import { gate, until } from '../support/until';
+import { controlSendTimeout } from '../support/waits';
 import { readers, statuses, useMail } from './support/harness';
 import { heldTransport, type MailerAppOptions, smtp, startMailerApp } from './support/mailer-app';
 import { startRelay } from './support/relay';
@@ -96,8 +97,16 @@ it('fails an email that gets no answer, and still applies an answer that comes a
 
 it('gets its connections back from emails that the mailer has lost', async () => {
   const { calls, transport } = heldTransport();
-  const { app, send, ended } = await start({ transport }, { email: { answerTimeout: '2s', connections: 2 } });
-  await send(...readers(2));
+  const { app, send, ended } = await start(
+    { transport },
+    { sendTimeout: '5m', lease: '6m', email: { answerTimeout: 200, connections: 2 } },
+  );
+  for (const [index, reader] of readers(2).entries()) {
+    const timeOut = controlSendTimeout();
+    await send(reader);
+    await until('the mailer has it', () => calls[index]);
+    await timeOut();
+  }
   for (const { id } of await ended()) await app.operations.retry(id, { actor: 'test' });
   await send('ada@example.com');
   (await until('one is tried', () => calls[2])).answer();

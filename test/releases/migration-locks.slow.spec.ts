@@ -6,16 +6,34 @@ import { insertRows, migrateTo, useNeighbours } from './support/neighbours';
 
 const { connect, databaseAt } = useNeighbours();
 
+async function isWaiting(database: TestDatabase, pid: number, event: string): Promise<boolean> {
+  const found = await database.query('SELECT FROM pg_stat_activity WHERE pid = $1 AND wait_event = $2', [pid, event]);
+  return found.length > 0;
+}
+
 const waitsFor = (database: TestDatabase, pid: number, event: string): Promise<unknown> =>
-  until(`${pid} waits for ${event}`, async () => {
-    return (await database.query('SELECT FROM pg_stat_activity WHERE pid = $1 AND wait_event = $2', [pid, event]))
-      .length;
-  });
+  until(`${pid} waits for ${event}`, () => isWaiting(database, pid, event));
+
+/**
+ * Hides two of PostgreSQL's functions in a session. One stops the clock, so that a migration waits for open
+ * transactions in a single turn. The other reports each `LOCK` statement with the `lock_timeout` that applies to it.
+ */
+const watchSession = `
+  CREATE SCHEMA watch;
+  CREATE FUNCTION watch.clock_timestamp() RETURNS timestamptz LANGUAGE sql AS 'SELECT now()';
+  CREATE FUNCTION watch.format(text, text, text) RETURNS text LANGUAGE plpgsql AS $$ BEGIN
+    RAISE NOTICE '% within %', pg_catalog.format($1, $2, $3), current_setting('lock_timeout');
+    RETURN pg_catalog.format($1, $2, $3);
+  END $$;
+  SET search_path = watch, pg_catalog`;
 
 /** Starts a migration, and returns when it has requested the lock that an open transaction holds on `table`. */
 async function migrationBehind(table: string, version = 3) {
   const database = await databaseAt(version);
   const [migrator, earlier, application] = await Promise.all([1, 2, 3].map(() => connect(database.url)));
+  const notices: string[] = [];
+  migrator!.on('notice', ({ message = '' }) => notices.push(message));
+  await migrator!.query(watchSession);
   // A migration requests no lock until the transactions that it found have ended.
   await earlier!.query(`BEGIN; DELETE FROM deliveries.${table}`);
   const migrated = migrateTo(migrator!).then(() =>
@@ -24,8 +42,11 @@ async function migrationBehind(table: string, version = 3) {
   await waitsFor(database, migrator!.pid, 'PgSleep');
   await application!.query(`BEGIN; DELETE FROM deliveries.${table}`);
   await earlier!.query('COMMIT');
-  await waitsFor(database, migrator!.pid, 'relation');
-  return { database, application: application!, migrated };
+  await until('it waits for the lock, or has already given way', async () => {
+    const hasGivenWay = notices.some((notice) => notice.startsWith('Waiting for a lock on'));
+    return hasGivenWay || isWaiting(database, migrator!.pid, 'relation');
+  });
+  return { database, application: application!, migrated, notices };
 }
 
 it.each([
@@ -35,14 +56,17 @@ it.each([
   ['events', 'webhook_messages'],
 ])('the upgrade from 1.0.0-rc.1 does not deadlock with a transaction that uses %s, then %s', async (first, second) => {
   const { application, migrated } = await migrationBehind(first);
-  await application.query(`DELETE FROM deliveries.${second}; COMMIT`);
+  // The migration has waited longer, so it would find a deadlock first, unless its backend stalls.
+  await application.query(`SET deadlock_timeout = '1h'; DELETE FROM deliveries.${second}; COMMIT`);
   expect(await migrated).toEqual([{ max: currentVersion }]);
 });
 
 it('an online step lets writers pass a transaction that stays open, and tries again', async () => {
-  const { database, application, migrated } = await migrationBehind('webhook_inbox', 13);
+  const { database, application, migrated, notices } = await migrationBehind('webhook_inbox', 13);
+  await database.query('DELETE FROM deliveries.webhook_inbox');
+  const request = await until('the request is reported', () => notices.find((text) => /^LOCK .*_inbox /.test(text)));
   // Earlier steps would keep their place in the queue for two seconds.
-  await database.query(`SET lock_timeout = '1500ms'; DELETE FROM deliveries.webhook_inbox`);
+  expect(request).toMatch(/ within 800ms$/);
   await application.query('COMMIT');
   expect(await migrated).toEqual([{ max: currentVersion }]);
 });

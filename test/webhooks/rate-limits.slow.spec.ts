@@ -22,10 +22,11 @@ beforeAll(async () => {
 
 afterEach(() => void jest.restoreAllMocks());
 
+// That they also use the whole rate is checked in virtual time, in queue/simulation/turns.e2e.spec.ts.
 it.each([
-  [10, 60],
-  [1, 7],
-])('two processes together keep to perSecond: %i, and use it', async (perSecond, count) => {
+  [10, 30],
+  [1, 3],
+])('two processes together keep to perSecond: %i', async (perSecond, count) => {
   const { tenant, receiver } = await senders[0]!.customer({ perSecond });
   const arrivals = new Arrivals();
   const { times } = arrivals;
@@ -37,9 +38,6 @@ it.each([
   await until('all have arrived', () => times.length === count, 60_000);
   expect(new Set(idsAt(receiver)).size).toBe(count);
   expect(arrivals.mostInASecond()).toBeLessThanOrEqual(perSecond + 1);
-  // The median over spans of about a second, since a busy machine may stall.
-  const spans = times.slice(perSecond).map((at, index) => at - times[index]!);
-  expect(1_000 / spans.sort((a, b) => a - b)[spans.length >> 1]!).toBeGreaterThanOrEqual(0.9);
 });
 
 it('requests that are held up after their turn, and then ready at once, still arrive at the rate', async () => {

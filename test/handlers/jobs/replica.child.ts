@@ -2,6 +2,7 @@ import 'reflect-metadata';
 import { setTimeout as sleep } from 'node:timers/promises';
 import fc from 'fast-check';
 import { failed, retry } from 'nest-deliveries';
+import { Pacer, systemClock } from '../../../libs/queue/src/pause/pacer';
 import { handlerOf, orderPaid } from '../support';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { edited, latestOnly, tenant } from './support';
@@ -30,7 +31,27 @@ const copy = handlerOf(
   },
 );
 
-const paced = handlerOf(orderPaid, { name: 'paced', perSecond: 20, maxAttempts: 1 }, () => process.send!(Date.now()));
+/**
+ * When the pacer has let attempts start, by its own last look at a clock that all processes share. Unlike the time at
+ * which the handler runs, a stall can't move that next to later turns.
+ */
+const turns: number[] = [];
+let lastReadAt = 0;
+systemClock.now = () => (lastReadAt = Number(process.hrtime.bigint()) / 1e6);
+// oxlint-disable-next-line typescript/unbound-method -- called with its pacer below
+const { wait } = Pacer.prototype;
+Pacer.prototype.wait = async function (key, perSecond) {
+  const postponement = await wait.call(this, key, perSecond);
+  if (!postponement) {
+    turns.push(lastReadAt);
+  }
+  return postponement;
+};
+
+const paced = handlerOf(orderPaid, { name: 'paced', perSecond: 20, maxAttempts: 1 }, () => {
+  const turn = turns.shift();
+  return turn === undefined ? failed('no_turn') : process.send!(turn);
+});
 
 async function editOne(): Promise<void> {
   const undo = new Error('undo');

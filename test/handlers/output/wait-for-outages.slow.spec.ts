@@ -137,7 +137,12 @@ describe('it has the real status', () => {
     const { api, eventId } = await setUpOutage();
     const waiting = api.operations.waitFor(eventId, 'export', { timeout: 1 });
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_100);
-    expect(await waiting).toMatchObject(seenPending);
+    // The timers that were set before have run out. Later ones, and so what is left of the grace period, last long.
+    const setTimer = setTimeout;
+    const timers = jest
+      .spyOn(globalThis, 'setTimeout')
+      .mockImplementation((run, delayMs = 0, ...values) => setTimer(run, 100 * delayMs, ...values));
+    expect(await waiting.finally(() => timers.mockRestore())).toMatchObject(seenPending);
   });
 
   it('if a firewall has dropped the idle connections', async () => {

@@ -1,5 +1,4 @@
 /* oxlint-disable jest/expect-expect -- `expectWorking` has the assertions */
-import { setTimeout as delay } from 'node:timers/promises';
 import { DeliveriesHealthIndicator, DeliveryRecorder, failed, Obstacles, succeeded } from 'nest-deliveries';
 import { Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
@@ -139,7 +138,7 @@ test('all of them together change nothing, also in migrations and behind a poole
   await expectWorking(line.url, { migrate: true });
 });
 
-test('timeouts of the server neither end the connections of the module nor cancel its statements', async () => {
+test('timeouts of a role end no idle connection of the module, and none applies to the workers', async () => {
   const database = await createTestDatabase();
   const role = `hasty_${database.name}`;
   closing.push(
@@ -149,24 +148,34 @@ test('timeouts of the server neither end the connections of the module nor cance
   await database.query(`CREATE ROLE ${role} LOGIN SUPERUSER PASSWORD 'of the test'`);
   const timeouts = await database.query<{ name: string }>(`SELECT name FROM pg_settings WHERE name IN
     ('statement_timeout', 'lock_timeout', 'idle_session_timeout', 'idle_in_transaction_session_timeout', 'transaction_timeout')`);
-  for (const { name } of timeouts) await database.query(`ALTER ROLE ${role} SET ${name} = '1s'`);
+  for (const { name } of timeouts) await database.query(`ALTER ROLE ${role} SET ${name} = '1h'`);
+  const queries = jest.spyOn(Client.prototype, 'query');
+  closing.push(() => queries.mockRestore());
   const mail = scriptedChannel({ name: 'mail', maxAge: '1d' });
   const app = await startDeliveriesApp(database.url, [mail.type], {
     connection: { user: role, password: 'of the test' },
+    pollInterval: '1h',
+    wakeUps: true,
   });
   closing.push(() => app.close());
   const health = app.module.get(DeliveriesHealthIndicator);
   await until('it listens', async () => (await health.readiness()).deliveries['listen'] === 'listening');
-  const sessions = async (): Promise<unknown[]> =>
-    (await database.query('SELECT pid FROM pg_stat_activity WHERE usename = $1', [role])).map(({ pid }) => pid);
-  const before = await sessions();
-  await database.query('BEGIN; LOCK deliveries.deliveries');
-  await delay(2_000);
-  await database.query('COMMIT');
-  expect(await sessions()).toEqual(expect.arrayContaining(before));
-  expect(app.module.get(Obstacles).current).toEqual([]);
   await enqueueOne(app, mail, {});
-  await until('it is sent', () => mail.calls.length === 1);
+  app.workers.wake();
+  await until('it is sent', () => app.tally.of('mail').succeeded === 1);
+
+  const keptByConnection: Record<string, string[]> = {};
+  for (const client of new Set<Client>(queries.mock.contexts.filter(({ user }) => user === role))) {
+    const shown = await client.query('SHOW application_name');
+    const ofRole = await client.query<{ name: string }>("SELECT name FROM pg_settings WHERE source = 'user'");
+    (keptByConnection[shown.rows[0].application_name] ??= []).push(...ofRole.rows.map(({ name }) => name));
+  }
+  expect(keptByConnection).toMatchObject({
+    'nest-deliveries': [],
+    'nest-deliveries listen': expect.any(Array),
+    'nest-deliveries health': expect.any(Array),
+  });
+  expect(Object.values(keptByConnection).flat()).not.toContain('idle_session_timeout');
 });
 
 test.each([

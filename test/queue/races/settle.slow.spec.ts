@@ -592,9 +592,12 @@ describe('an attempt does not count as a crash while its process is running', ()
 
   it('if a claim takes PostgreSQL longer than the worker waits', async () => {
     const channel = scriptedChannel({ name: 'mail', maxAge: '1d' });
-    const connection = { connectionString: database.url, query_timeout: 500 };
+    const connection = { connectionString: database.url, query_timeout: 600_000 };
     const app = await start(database.url, [channel.type], { connection, pollInterval: '1h' });
     await untilIdle(app, channel);
+    // PostgreSQL gives up first, so no claim can commit after the worker has stopped waiting for it.
+    const limits = await app.module.get(WorkerDatabase).query('limit', 'SHOW statement_timeout', []);
+    expect(limits).toEqual([{ statement_timeout: '9min' }]);
     // One for each kind of claim, since any of them may be blocked first.
     const ids = [
       await enqueueOne(app, channel, {}),
@@ -606,7 +609,14 @@ describe('an attempt does not count as a crash while its process is running', ()
     await other.connect();
     await other.query('BEGIN; LOCK TABLE deliveries.deliveries');
     app.workers.wake();
-    await until('the claim was given up', () => log.some((text) => text.includes('PostgreSQL does not respond')));
+    await until('the claim was given up', async () => {
+      // This has the same effect and error code as the timeout.
+      await database.query(
+        `SELECT pg_cancel_backend(pid) FROM pg_stat_activity
+          WHERE datname = current_database() AND application_name = 'nest-deliveries' AND wait_event = 'relation'`,
+      );
+      return log.some((text) => text.includes('PostgreSQL does not respond'));
+    });
     await other.query('COMMIT');
     await until('all have ended', async () =>
       (await rowsOf(database, ids)).every(({ status }) => status === 'succeeded'),

@@ -139,7 +139,7 @@ it('a new delivery never passes an earlier one of its key', async () => {
   const channel = mail();
   const app = await startIdle([channel.type]);
   const held = gate();
-  channel.on('gated', () => held.passed.then(() => retry('busy', { after: '1h' })));
+  channel.on('gated', () => held.passed.then(() => retry('busy', { retryAfter: 3_600_000 })));
   const first = await commit(app, channel, { script: 'gated' }, { orderingKey: 'k' });
   await commit(app, channel, {}, { orderingKey: 'k' });
   held.open();

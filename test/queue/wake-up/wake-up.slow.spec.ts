@@ -209,7 +209,9 @@ describe('NOTIFY wakes other processes', () => {
 
 describe('a lost LISTEN connection is replaced', () => {
   /** 50 times faster than in production. */
-  const pace: ListenerPace = { pingIntervalMs: 300, timeoutMs: 200, maxReconnectDelayMs: 60, deafRetryDelayMs: 300 };
+  const fast: ListenerPace = { pingIntervalMs: 300, timeoutMs: 200, maxReconnectDelayMs: 60, deafRetryDelayMs: 300 };
+  /** With this timeout, a listener never replaces a connection that is only slow. */
+  const longTimeoutMs = 600_000;
 
   interface Ear {
     readonly listener: Listener;
@@ -218,7 +220,7 @@ describe('a lost LISTEN connection is replaced', () => {
     readonly heard: string[];
   }
 
-  function listen(url: string): Ear {
+  function listen(url: string, pace: ListenerPace): Ear {
     let began = 0;
     const heard: string[] = [];
     const listener = new Listener(
@@ -263,7 +265,7 @@ describe('a lost LISTEN connection is replaced', () => {
   });
 
   it('after it was terminated', async () => {
-    const ear = listen(database.url);
+    const ear = listen(database.url, { ...fast, timeoutMs: longTimeoutMs });
     await until('it listens', () => ear.listener.state === 'listening');
     await database.query(
       `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = 'nest-deliveries listen' AND datname = current_database()`,
@@ -276,23 +278,26 @@ describe('a lost LISTEN connection is replaced', () => {
 
   it('after it was frozen without being closed, while the server refuses new ones', async () => {
     line = await lineTo(database.url);
-    const ear = listen(line.url);
+    const pace = { ...fast };
+    const ear = listen(line.url, pace);
     await until('it listens', () => ear.listener.state === 'listening');
+    const beganBefore = ear.began();
     line.refuse();
     line.freeze();
     await until('it notices', () => ear.listener.state === 'connecting');
+    pace.timeoutMs = longTimeoutMs;
     line.thaw();
     await until('it tries again', () => line!.connections() === 0);
-    expect(ear.began()).toBe(1);
+    expect(ear.began()).toBe(beganBefore);
     line.accept();
-    await until('it listens again, and all channels are polled', () => ear.began() === 2);
+    await until('it listens again, and all channels are polled', () => ear.began() === beganBefore + 1);
     await say('you');
     await until('the notification arrives', () => ear.heard.includes('you'));
   });
 
   it('or reported as deaf behind a pooler that drops notifications, until they arrive again', async () => {
     deaf = await deafLineTo(database.url);
-    const ear = listen(deaf.url);
+    const ear = listen(deaf.url, fast);
     await until('it is reported as deaf', () => ear.listener.state === 'deaf');
     expect(ear.began()).toBe(0);
     deaf.hear();
