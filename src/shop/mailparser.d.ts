@@ -4,6 +4,7 @@ declare module 'mailparser' {
     source: string | Buffer,
     options: Readonly<Record<string, boolean>>,
   ): Promise<{
+    readonly headers: ReadonlyMap<string, unknown>;
     readonly headerLines: readonly { readonly key: string; readonly line: string }[];
     readonly subject?: string;
     readonly messageId?: string;

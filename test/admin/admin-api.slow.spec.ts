@@ -518,7 +518,8 @@ describe('guards that read decorators', () => {
   });
 
   it('cause a warning without admin.decorators if a minifier has renamed Reflector', () => {
-    const renamed = jest.replaceProperty(Object.defineProperty(Reflector, 'name', { writable: true }), 'name', 'r');
+    const renamable: { name: string } = Object.defineProperty(Reflector, 'name', { writable: true });
+    const renamed = jest.replaceProperty(renamable, 'name', 'r');
     const warn = jest.spyOn(Logger.prototype, 'warn').mockImplementation();
     DeliveriesModule.forRoot({ admin: { guards: [UserGuard, RolesGuard] } });
     renamed.restore();

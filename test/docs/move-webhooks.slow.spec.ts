@@ -11,6 +11,7 @@ import { SenderApp } from '../webhooks/support/sender-app';
 import { newKeyring } from '../webhooks/support/webhooks-app';
 import { dynamic } from './move-webhooks/dynamic.format';
 import { importEndpoints } from './move-webhooks/import-endpoints';
+import type { OldSender } from './move-webhooks/old-tables';
 import { OrderWebhooks, registerFormat } from './move-webhooks/order-webhooks';
 import { SubscriptionsChannel } from './move-webhooks/subscriptions.channel';
 
@@ -18,7 +19,7 @@ const account = { id: 'acct_1', name: 'Globex' };
 const subscription = { id: 1, secret: 'chosen by the customer', events: ['order.paid'], shop: null, active: true };
 
 let database: TestDatabase;
-let documented;
+let documented: Parameters<typeof WebhooksModule.forRoot>[0];
 
 beforeEach(async () => {
   database = await createTestDatabase();
@@ -75,8 +76,9 @@ it('each event goes out once through a switch and a rollback, while orders keep 
     { url: others.url, shop: 'paris' },
     { url: others.url, active: false },
   ].map((row, id) => ({ ...subscription, id, ...row }));
-  const oldSender = {
-    enqueue: (tx, _account, _event, { orderId }) => tx.query('INSERT INTO old_queue VALUES ($1)', [orderId]),
+  const oldSender: OldSender = {
+    enqueue: (tx, _account, _event, { orderId }: { orderId: string }) =>
+      tx.query('INSERT INTO old_queue VALUES ($1)', [orderId]),
   };
   const orders = new OrderWebhooks(stage.webhooks as never, oldSender);
   const paid: string[] = [];
@@ -112,7 +114,10 @@ it('each event goes out once through a switch and a rollback, while orders keep 
 });
 
 it('a format sends event names that are made at run time to the endpoints that want them', async () => {
-  const custom = eventType({ description: 'An event of a form.', example: { name: 'form.1.sent', payload: {} } });
+  const custom = eventType<{ name: string; payload: object }>({
+    description: 'An event of a form.',
+    example: { name: 'form.1.sent', payload: {} },
+  });
   const endpoints = { formats: { dynamic }, defaultFormat: 'dynamic' };
   const webhooks = { ...documented, eventTypes: { custom }, endpoints };
   const stage = await SenderApp.start(database.url, { workers: true, webhooks });

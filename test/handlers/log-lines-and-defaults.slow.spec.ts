@@ -18,7 +18,7 @@ const messageOf = (call: Promise<unknown>) => call.then(String, (error: Error) =
 function logged(): any[] {
   const entries: unknown[] = [];
   for (const level of ['log', 'debug'] as const) {
-    spies.push(jest.spyOn(Logger.prototype, level).mockImplementation((entry) => void entries.push(entry)));
+    spies.push(jest.spyOn(Logger.prototype, level).mockImplementation((...[entry]) => void entries.push(entry)));
   }
   return entries;
 }

@@ -67,7 +67,7 @@ describe('an option of another queue', () => {
   it('is not seen in the further arguments of map, nor in an actor or a subject', async () => {
     const { recorder } = await fixture.start([crm]);
     await Promise.all([order].map((...all) => (recorder as any).emit(...all)));
-    await recorder.emit([{ orderId: '2' }].map(orderPaid as () => typeof order));
+    await recorder.emit([{ orderId: '2' }].map(orderPaid as (payload: { orderId: string }) => typeof order));
     await recorder.emit(orderPaid({ orderId: '3' }, { actor: 'ada', subject: '3' }));
     expect(warnings(/ignored/)).toEqual([]);
   });

@@ -78,7 +78,7 @@ async function fail(customer: Customer): Promise<void> {
 
 /** What happens before and after the message is published. */
 interface Recipe {
-  readonly ordered?: true;
+  readonly ordered?: boolean;
   readonly before?: (customer: Customer) => Promise<unknown>;
   readonly after?: (made: Case) => Promise<unknown>;
 }

@@ -1,4 +1,4 @@
-import type { DynamicModule, ModuleMetadata, Type } from '@nestjs/common';
+import type { DynamicModule, ModuleMetadata, Provider, Type } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
 import { ScheduleModule } from '@nestjs/schedule';
 import { Test, type TestingModule } from '@nestjs/testing';
@@ -112,7 +112,7 @@ export const hostDatabase = (
  */
 export function compileDeliveriesApp(
   url: string,
-  channels: Type[],
+  channels: Provider[],
   {
     wakeUps,
     leases,

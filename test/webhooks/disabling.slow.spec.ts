@@ -1,4 +1,5 @@
 import { explain } from 'nest-deliveries';
+import type { EndpointOptions } from 'nest-deliveries/webhooks';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
 import { publishMessage } from './formats/support';
@@ -21,7 +22,7 @@ afterEach(async () => {
 
 describe('with disableAfter', () => {
   /** An endpoint that answers 500. `failsAfter` makes it fail once more, that many days after its first failure. */
-  async function failing(disableAfter) {
+  async function failing(disableAfter: EndpointOptions['disableAfter']) {
     await start({ webhooks: { endpoints: { disableAfter } } });
     const customer = await sender.customer();
     customer.receiver.answer(() => 500);

@@ -40,14 +40,15 @@ async function start(keys: WebhookStorageKey[], providers: Type[] = [], url = da
 
 /** As in a database that only earlier releases have used. */
 const forgetKeys = (): Promise<unknown> => database.query('DELETE FROM deliveries.webhook_storage_keys');
-const register = (webhooks: Webhooks): Promise<unknown> => webhooks.of('t').create({ url: 'https://example.com/' });
+const register = (webhooks: Webhooks<typeof oneEventType>): Promise<unknown> =>
+  webhooks.of('t').create({ url: 'https://example.com/' });
 const store = ({ module }: WebhooksApp): Promise<unknown> =>
   module.get(WebhookInbox).store({ source: 'orders', id: String(Math.random()), body: Buffer.from('{}') });
 
 it('refuses another key under a known id, before anything is stored or the application can encrypt with it', async () => {
   @Injectable()
   class Seeder implements OnModuleInit {
-    constructor(private readonly webhooks: Webhooks) {}
+    constructor(private readonly webhooks: Webhooks<typeof oneEventType>) {}
 
     async onModuleInit(): Promise<void> {
       await register(this.webhooks);

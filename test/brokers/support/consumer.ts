@@ -46,7 +46,7 @@ export async function startConsumer(fixture: BrokerFixture, orders: WebhookVerif
 export function watchLog(fixture: BrokerFixture): string[] {
   const lines: string[] = [];
   const spies = (['log', 'warn', 'error'] as const).map((level) =>
-    jest.spyOn(Logger.prototype, level).mockImplementation((line) => void lines.push(String(line))),
+    jest.spyOn(Logger.prototype, level).mockImplementation((...[line]) => void lines.push(String(line))),
   );
   fixture.onCleanup(async () => spies.forEach((spy) => spy.mockRestore()));
   return lines;

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Injectable, type Type } from '@nestjs/common';
 import { DeliveryOperations, gaveUp, type Handling, postponed } from 'nest-deliveries';
-import { email, EmailHandler } from 'nest-deliveries/email';
+import { email, emailAddress, EmailHandler } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { receipt } from '../../email/support/kinds';
 import { useApplications } from '../../handlers/subscriptions/support';
@@ -102,7 +102,12 @@ it('shows a bar and sends an email from a last step that is an email handler', a
         return postponed('5s', { onlyThis: true });
       }
       const message = `${succeeded} contacts were imported.`;
-      return email(receipt, 'ada@example.com', { customer: 'Ada', message, link: 'https://shop.example', items: [] });
+      return email(receipt, emailAddress('ada@example.com'), {
+        customer: 'Ada',
+        message,
+        link: 'https://shop.example',
+        items: [],
+      });
     }
   }
   const { sink, withEmail } = await stage.mail();

@@ -166,7 +166,8 @@ describe('an exhausted pool', () => {
           acquireConnectionTimeout: 1_500,
           log: { warn: () => undefined },
         });
-        return fixture.keep({ transaction: (run) => db.transaction(run), close: () => db.destroy() });
+        const transaction = (run: () => Promise<unknown>) => db.transaction(run);
+        return fixture.keep({ transaction, close: () => db.destroy() });
       },
     ],
     [

@@ -48,7 +48,7 @@ export function useApplications() {
     log.length = 0;
     onCleanup(() => jest.restoreAllMocks());
     for (const level of ['warn', 'error'] as const) {
-      jest.spyOn(Logger.prototype, level).mockImplementation((entry) => {
+      jest.spyOn(Logger.prototype, level).mockImplementation((...[entry]) => {
         // TypeORM warns of a second application in the same process.
         if (!String(entry).startsWith('A data source')) log.push(String(entry));
       });

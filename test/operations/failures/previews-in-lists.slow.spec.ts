@@ -1,5 +1,11 @@
 import { type CanActivate, type INestApplication, Module } from '@nestjs/common';
-import { DeliveriesModule, deliveryEvent, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
+import {
+  DeliveriesModule,
+  type DeliveryEvent,
+  deliveryEvent,
+  DeliveryOperations,
+  DeliveryRecorder,
+} from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { handlerOf } from '../../handlers/support';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
@@ -53,7 +59,7 @@ describe.each([false, true])('with errorDetails: %s', (errorDetails) => {
   const open = async (path: string, operator = 'grace') =>
     ServedPage.open(`${await app.getUrl()}/admin/deliveries/${path}`, `operator=${operator}`);
 
-  async function handle(event: Parameters<DeliveryRecorder['emit']>[0]): Promise<void> {
+  async function handle(event: DeliveryEvent): Promise<void> {
     await app.get(DeliveryRecorder).emit(event);
     await until('it has ended', async () => (await operations.count({ status: 'pending' })).count === 0);
   }

@@ -11,9 +11,10 @@ import {
   succeeded,
 } from 'nest-deliveries';
 import { BrokerChannel } from 'nest-deliveries/brokers';
-import { email, EmailChannel, emailChannel, EmailHandler, EmailModule } from 'nest-deliveries/email';
+import { email, emailAddress, EmailChannel, emailChannel, EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { received, WebhookInbox, Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
+import type { EntityManager } from 'typeorm';
 import { type DashboardApp, startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import { from, receipt, templates } from '../../email/support/kinds';
 import { startMailSink } from '../../support/mail-sink';
@@ -32,7 +33,12 @@ export const stockCounted = deliveryEvent<{ shelf: string }>('stock_counted');
 const payment = received<Order>('stripe', 'payment_intent.succeeded');
 
 const letter = () =>
-  email(receipt, 'ada@example.com', { customer: 'Ada', message: 'Thanks.', link: 'https://shop.example/', items: [] });
+  email(receipt, emailAddress('ada@example.com'), {
+    customer: 'Ada',
+    message: 'Thanks.',
+    link: 'https://shop.example/',
+    items: [],
+  });
 
 @Injectable()
 class Handlers {
@@ -42,13 +48,13 @@ class Handlers {
   ) {}
 
   @DeliveryHandler(payment, { name: 'payments', transactional: true, orderingKey: ({ orderId }) => `pay-${orderId}` })
-  async pay({ orderId }: Order, { tx }: Handling) {
+  async pay({ orderId }: Order, { tx }: Handling<EntityManager>) {
     await this.recorder.record(tx, orderPaid({ orderId }));
     await this.webhooks.publish(tx, { tenant: 'acme', type: 'order.paid', subject: orderId.slice(0, 255), data: {} });
   }
 
   @DeliveryHandler(orderPaid, { name: 'warehouse', transactional: true })
-  async pack(_: Order, { tx }: Handling) {
+  async pack(_: Order, { tx }: Handling<EntityManager>) {
     await this.recorder.record(tx, parcelPacked());
     await this.webhooks.publish(tx, { tenant: 'acme', type: 'parcel.packed', data: {} });
   }
@@ -91,7 +97,7 @@ class Bus extends BrokerChannel {
 }
 
 /** An application in which a payment leads to handlers, emails, webhooks and a broker's message. Only `drain` sends. */
-export interface Shop extends DashboardApp {
+export interface Shop extends Omit<DashboardApp, 'record'> {
   readonly webhooks: Webhooks<ReturnType<typeof catalogOf>>;
   /** Of the endpoint of the customer `acme`. */
   readonly endpointUrl: string;

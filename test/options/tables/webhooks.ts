@@ -155,7 +155,7 @@ const verifierRows = {
     ],
   },
   limit: { takes: [1, 1_000_000], sense: ['a huge number'], refuses: [[0, 'above 0; got 0']] },
-} as const satisfies Record<keyof WebhookVerifierOptions, OptionRow>;
+} as const satisfies Record<Exclude<keyof WebhookVerifierOptions, 'from' | 'githubIds' | 'path'>, OptionRow>;
 
 export const webhooksTables: OptionTable[] = [
   options,

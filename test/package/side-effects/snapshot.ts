@@ -26,8 +26,10 @@ function classesOf(place: string, owner: object): [string, unknown][] {
 const listenersOf = (place: string, emitter: EventEmitter): [string, unknown][] =>
   emitter
     .eventNames()
-    .flatMap((name) => emitter.rawListeners(name).map((each, at) => [`${place}.on(${String(name)})[${at}]`, each]))
-    .concat([[`${place}.getMaxListeners()`, emitter.getMaxListeners()]]) as [string, unknown][];
+    .flatMap((name) =>
+      emitter.rawListeners(name).map((each, at): [string, unknown] => [`${place}.on(${String(name)})[${at}]`, each]),
+    )
+    .concat([[`${place}.getMaxListeners()`, emitter.getMaxListeners()]]);
 
 /**
  * Node turns a global from a getter into a value on first use. Those of `fetch` stay untouched, since they install its

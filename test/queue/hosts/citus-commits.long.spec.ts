@@ -85,12 +85,13 @@ async function migrate(url: string, before = '', after = ''): Promise<void> {
        SELECT create_distributed_table('citus_changes', 'tenant')`,
     );
     await ask(coordinator, `CREATE ROLE ${role} LOGIN PASSWORD 'secret'; GRANT ALL ON citus_changes TO ${role}`);
-    [{ tenant }] = await ask(
+    const [placed] = await ask<{ tenant: number }>(
       coordinator,
       `SELECT n AS tenant FROM generate_series(1, 100) n JOIN pg_dist_placement p ON p.shardid = get_shard_id_for_distribution_column('citus_changes', n)
         WHERE p.groupid = $1 LIMIT 1`,
       [workers[1].groupid],
     );
+    tenant = placed!.tenant;
   });
 
   afterAll(dropAll);

@@ -119,6 +119,7 @@ export class Replica {
       left: () => 60_000,
       isValid: async () => true,
       keep: nothing,
+      startRenewing: nothing,
       prolong: nothing,
       release: nothing,
       reportLate: nothing,

@@ -29,9 +29,11 @@ class Simulation {
   }
 
   pacer({ skew = 0, reply = () => 1, stall = () => 0 }: Conditions = {}): Pacer {
-    const queryForSend = async (_name: string, text: string, values: unknown[]) => {
+    const queryForSend = async <Row extends object>(_name: string, text: string, values: unknown[]) => {
       const time = `to_timestamp(${(this.epoch + this.now) / 1_000})`;
-      const rows = this.lastStatement.then(() => database.query(text.replaceAll('clock_timestamp()', time), values));
+      const rows = this.lastStatement.then(() =>
+        database.query<Row>(text.replaceAll('clock_timestamp()', time), values),
+      );
       this.lastStatement = rows;
       await Promise.all([rows, this.sleep(reply())]);
       return rows;

@@ -1,6 +1,6 @@
 // The part of the shop that uses handlers, the inbox, a broker and ordered endpoints. It runs on d05b1c9e and later, so code that also
 // runs on earlier releases must load it on demand.
-import { Injectable } from '@nestjs/common';
+import { Injectable, type Type } from '@nestjs/common';
 import {
   DeliveryChannel,
   type DeliveryEvent,
@@ -41,7 +41,9 @@ const secret = 'whsec_test';
 export const senders = { stripe: { stripe: [secret] }, github: { github: [secret] }, orders: { broker: true } };
 
 /** @param instead an outcome that replaces the effect of a text */
-export function backOffice(instead: (text: string) => Outcome | Promise<Outcome> | undefined = () => undefined) {
+export function backOffice(
+  instead: (text: string) => Outcome | Promise<Outcome> | undefined = () => undefined,
+): Type[] {
   async function write(to: Pick<EntityManager, 'query'>, receiver: string, id: string, { text }: Note) {
     const outcome = await instead(text);
     if (outcome) return outcome;

@@ -50,8 +50,9 @@ export async function start([, connection, workers]: string[]): Promise<Hosted> 
     else if (order) {
       await recorder.transaction(async (tx: PoolClient) => {
         const all = Array.from({ length: order.count });
+        const paid = () => orderPaid();
         const message = { tenant: 'shop', type: 'order.paid', body: Buffer.from('{}') } as const;
-        if (order.of === 'handler') await recorder.record(tx, all.map(orderPaid));
+        if (order.of === 'handler') await recorder.record(tx, all.map(paid));
         else await webhooks.publish(tx, all.fill(message) as (typeof message)[]);
       });
     } else await until('it is idle', isIdle);

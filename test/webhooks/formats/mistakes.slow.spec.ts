@@ -1,7 +1,9 @@
 import { DeliveryDrainer, explain } from 'nest-deliveries';
+import type { LegacyHeaders, WebhookFormat } from 'nest-deliveries/webhooks';
 import { Webhook } from 'standardwebhooks';
 import { until } from '../../support/until';
-import { acme, bodiesAt, logged, publishMessage, useFormats, withAttempt } from './support';
+import type { SenderApp } from '../support/sender-app';
+import { acme, bodiesAt, type FormatMessage, logged, publishMessage, useFormats, withAttempt } from './support';
 
 const { start } = useFormats();
 
@@ -10,7 +12,7 @@ const canaryData = { card: 'canary-4242' };
 
 const rejected = () => Promise.reject(new Error('canary'));
 
-it.each([
+it.each<[keyof WebhookFormat, string, (message: FormatMessage) => unknown, RegExp]>([
   ['filter', 'throws', () => JSON.parse('canary\n    at canary (x.js:1:1)'), /threw SyntaxError.*mistakes\.slow/s],
   ['filter', 'returns no boolean', ({ data }) => data.card, /must return true or false/],
   ['filter', 'is async', rejected, /promise/],
@@ -46,7 +48,7 @@ it.each([
   const { own, id, tenant, receiver } = await sender.customer({ format: 'acme', secret: canarySecret });
   const errors = logged('error');
 
-  format[part] = broken;
+  Object.assign(format, { [part]: broken });
   const message = await publishMessage(sender, tenant, { data: canaryData });
   await publishMessage(sender, tenant, { data: canaryData });
   await sender.tester.drain();
@@ -60,7 +62,7 @@ it.each([
   expect(errors[0]).toMatch(new RegExp(`formats\\.acme\\.${part}.*order\\.paid.*${id}`, 's'));
   expect(errors[0]).not.toContain('canary');
 
-  format[part] = acme[part];
+  Object.assign(format, acme);
   await sender.tester.clock.advance('1m');
   await sender.tester.drain();
   expect(receiver.arrivals).toHaveLength(2);
@@ -117,7 +119,7 @@ it('a test of a broken format ends, and its message has no body', async () => {
 });
 
 describe('a format that stays broken', () => {
-  const lineOf = async (sender) => {
+  const lineOf = async (sender: SenderApp) => {
     const situation = await sender.operations.situation();
     return [situation, ...situation.further].map((each) => JSON.stringify(explain(each)));
   };
@@ -137,7 +139,7 @@ describe('a format that stays broken', () => {
     }
     await sender.tester.drain();
 
-    expect((await stateOf(messages[0])).state).toBe('failed');
+    expect((await stateOf(messages[0]!)).state).toBe('failed');
     expect(await own.endpoint(id)).toMatchObject({ status: 'enabled', failingSince: undefined });
     expect((await own.endpoint(id)).condition.label).toBe('unconfirmed');
     Object.assign(format, acme);
@@ -149,7 +151,7 @@ describe('a format that stays broken', () => {
     expect(receiver.arrivals).toHaveLength(7);
   });
 
-  it.each([
+  it.each<[string, number, WebhookFormat['body']]>([
     ['all messages of one customer', 1, () => ''],
     ['all messages of many customers', 6, () => ''],
     ['some messages', 1, ({ data }) => (data.n % 2 === 0 ? '' : '{}')],
@@ -170,8 +172,8 @@ describe('a format that stays broken', () => {
 });
 
 describe('legacyHeaders', () => {
-  async function sendWith(legacyHeaders) {
-    const sender = await start({ legacyHeaders });
+  async function sendWith(legacyHeaders: () => unknown) {
+    const sender = await start({ legacyHeaders: legacyHeaders as LegacyHeaders });
     const customer = await sender.customer({ headers: { 'X-Team': 'theirs' } });
     const errors = logged('error');
     const message = await customer.publish();

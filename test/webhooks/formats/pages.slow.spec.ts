@@ -2,6 +2,7 @@ import { WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { eventType } from 'nest-deliveries/webhooks';
 import { until } from '../../support/until';
 import { open } from '../../webhook-portal/support/visitor';
+import type { SenderApp } from '../support/sender-app';
 import { acme, hmac, logged, publishMessage, useFormats } from './support';
 
 const formats = useFormats();
@@ -23,7 +24,14 @@ const start = (format = acme, more = {}) =>
     },
   );
 
-const operationOf = (sender) => sender.webhooks.openApi().webhooks['order.paid'].post;
+/** The parts of an OpenAPI operation that these tests read. */
+interface Operation {
+  readonly parameters: readonly { readonly name: string }[];
+  readonly requestBody: { readonly content: Record<string, any> };
+}
+
+const operationOf = (sender: SenderApp) =>
+  (sender.webhooks.openApi().webhooks['order.paid'] as { post: Operation }).post;
 
 describe('the catalogue, OpenAPI and the page of events', () => {
   it('show the body and the names of the headers of the default format, without a schema', async () => {
@@ -174,7 +182,8 @@ it('the JSON API uses the default format, takes a secret at a rotation, and show
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify(body),
     };
-    return (await fetch(`${await sender.app.getUrl()}/api/webhooks/${path}`, init)).json();
+    const response = await fetch(`${await sender.app.getUrl()}/api/webhooks/${path}`, init);
+    return (await response.json()) as { endpoint: { id: string }; body: string };
   };
 
   const { endpoint } = await call('endpoints', { url });

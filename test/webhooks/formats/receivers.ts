@@ -85,7 +85,7 @@ export const receivers: Record<string, Receiver> = {
   },
   'body signed if there is a secret, with a count of retries': (known) => {
     const body = `{"event":"${known.type}","sessionId":"s-1","deliveryId":"${known.id}","data":${known.json}}`;
-    const signature = known.secret === '' ? {} : { 'x-signature': `sha256=${sign(known.secret, body)}` };
+    const signature: Headers = known.secret === '' ? {} : { 'x-signature': `sha256=${sign(known.secret, body)}` };
     return {
       body,
       headers: { ...json, 'user-agent': 'Sender/1.0', 'x-retry-count': `${known.attempt - 1}`, ...signature },

@@ -1,8 +1,9 @@
 import { randomBytes, randomUUID } from 'node:crypto';
+import type { NewEndpoint } from 'nest-deliveries/webhooks';
 import { Webhook } from 'standardwebhooks';
 import { DataSource } from 'typeorm';
 import { until } from '../../support/until';
-import { acme, bodiesAt, hmac, logged, publishMessage, useFormats, withAttempt } from './support';
+import { acme, bodiesAt, type FormatMessage, hmac, logged, publishMessage, useFormats, withAttempt } from './support';
 
 const { start } = useFormats();
 
@@ -139,15 +140,16 @@ describe('the body', () => {
 });
 
 it('each function gets its own copy of the message, and a method gets its object', async () => {
+  type Unsigned = Pick<FormatMessage, 'data' | 'endpoint' | 'createdAt'>;
   class Meddling {
     readonly prefix = 'v1';
-    filter(message) {
+    filter(message: Unsigned) {
       Object.assign(message.data, { n: 'changed' });
       Object.assign(message.endpoint.metadata, { v: 'changed' });
       message.createdAt.setTime(0);
       return true;
     }
-    body({ data, endpoint, createdAt }) {
+    body({ data, endpoint, createdAt }: Unsigned) {
       return JSON.stringify([this.prefix, data, endpoint.metadata, createdAt.getTime() > 0]);
     }
   }
@@ -175,7 +177,7 @@ describe('the headers', () => {
   });
 
   it("override the customer's, Content-Type and User-Agent in any case, with numbers as text", async () => {
-    const headers = ({ attempt, test }) => ({
+    const headers = ({ attempt, test }: FormatMessage) => ({
       'content-TYPE': 'application/x-www-form-urlencoded',
       'USER-AGENT': 'Acme/1',
       'x-api-key': 'ours',
@@ -325,7 +327,7 @@ describe('a secret without a format', () => {
 describe('the format of an endpoint', () => {
   it('is defaultFormat unless the call names another one, or null', async () => {
     const sender = await start({ formats: { acme, other: {} }, defaultFormat: 'acme' });
-    const formatOf = async (given) => {
+    const formatOf = async (given: Partial<NewEndpoint>) => {
       const { own, id } = await sender.customer(given);
       return (await own.endpoint(id)).format;
     };

@@ -9,6 +9,9 @@ import { SenderApp, type SenderAppOptions } from '../support/sender-app';
 
 export const hmac = (secret: string, text: string | Buffer) => createHmac('sha256', secret).update(text).digest('hex');
 
+/** What a format's function `headers` gets. The other two get a part of it. */
+export type FormatMessage = Parameters<NonNullable<WebhookFormat['headers']>>[0];
+
 /** A format with all three functions. It filters by shop if the endpoint names one. */
 export const acme: WebhookFormat = {
   filter: ({ data, endpoint }) => endpoint.metadata.shop === undefined || data.shop === endpoint.metadata.shop,

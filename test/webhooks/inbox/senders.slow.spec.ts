@@ -33,7 +33,7 @@ const start = () =>
 
 beforeAll(async () => {
   for (const level of ['warn', 'error'] as const) {
-    jest.spyOn(Logger.prototype, level).mockImplementation((line) => void lines.push(String(line)));
+    jest.spyOn(Logger.prototype, level).mockImplementation((...[line]) => void lines.push(String(line)));
   }
   database = await createTestDatabase();
   app = await start();

@@ -123,7 +123,7 @@ function handlerOf(lane: LanePlan, settings: ApplicationSettings): Type {
 }
 
 function webhooksModuleOf(endpoints: readonly LanePlan[]) {
-  const type = eventType({ description: 'A job of the simulation.', example: {} });
+  const type = eventType<object>({ description: 'A job of the simulation.', example: {} });
   return WebhooksModule.forRoot({
     keyring: WebhookKeyring.from(`simulation:${Buffer.alloc(32, 7).toString('base64')}`),
     http: { testMode: true },

@@ -1,6 +1,7 @@
 import type { Type } from '@nestjs/common';
 import { deliveryEvent } from 'nest-deliveries';
 import { handlerOf } from '../../../handlers/support';
+import type { DeliveriesApp } from '../../../support/deliveries-app';
 import { until } from '../../../support/until';
 import { range } from '../../turns/support/holds';
 import { oneOf, randomOf } from '../../turns/support/plan';
@@ -49,7 +50,7 @@ export function testRoom(seeds: number[], steps: number): void {
       const byName = off ? { [off]: { concurrency: 0 } } : {};
       workers.push(await startWorker('worker', providersOf(process), { handlers: { byName } }));
     }
-    const recorders = [];
+    const recorders: DeliveriesApp[] = [];
     for (const _ of range(1 + random(4))) {
       recorders.push(random(3) > 0 ? oneOf(random, workers) : await startWebServer(providersOf(-1)));
     }
