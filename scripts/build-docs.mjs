@@ -97,7 +97,8 @@ for (const [oldPage, target] of Object.entries(redirects)) {
 }
 
 // See https://llmstxt.org.
-const contents = readFileSync(join(root, 'docs/README.md'), 'utf8')
+const contents = withLinks(readFileSync(join(root, 'docs/README.md'), 'utf8'), 'docs/README.md')
+  .replaceAll('](/', '](')
   .split(/^(?=## )/m)
   .slice(1)
   .join('');
