@@ -55,4 +55,7 @@ module.exports = {
   testSequencer: '<rootDir>/test/support/sequencer.cjs',
   // More than the two cores of CI, because many tests wait for leases, timeouts and child processes.
   maxWorkers: 3,
+  // In ms. On a busy machine, a worker with a large heap needs more than Jest's half second to exit. A worker with a
+  // leaked handle never exits, so Jest still warns of it.
+  workerGracefulExitTimeout: 10_000,
 };
