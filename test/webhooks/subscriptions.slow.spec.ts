@@ -45,6 +45,12 @@ it.each([
   expect((await own.endpoint(id)).eventTypes).toEqual(eventTypes);
 });
 
+it("an endpoint that subscribes to all events is returned with the string '*', not with a list", async () => {
+  const { own, id } = await sender.customer({ eventTypes: '*' });
+  expect((await own.endpoint(id)).eventTypes).toBe('*');
+  expect((await own.update(id, { eventTypes: ['*'] })).eventTypes).toBe('*');
+});
+
 it('a pattern that is replaced by one of its types no longer matches the others', async () => {
   const { own, id, receiver, publish } = await sender.customer({ eventTypes: ['order.*'] });
   expect((await own.update(id, { eventTypes: ['order.paid'] })).eventTypes).toEqual(['order.paid']);

@@ -1,0 +1,31 @@
+import { EmailHealthIndicator } from '../../libs/email/src/relay/email-health';
+import type { Relay } from '../../libs/email/src/relay/relay';
+import { stopClock } from '../support/waits';
+
+beforeEach(stopClock);
+afterEach(() => jest.useRealTimers());
+
+const indicatorOf = (verify: Relay['verify']) => new EmailHealthIndicator({ verify } as Relay);
+
+it('the health check reports the last state of the relay for 30 seconds, and then probes it again', async () => {
+  const verify = jest.fn().mockResolvedValue({ reached: true, isConclusive: true });
+  const indicator = indicatorOf(verify);
+  await indicator.check();
+  verify.mockResolvedValue({ reached: false, reason: 'ECONNREFUSED' });
+  jest.advanceTimersByTime(29_999);
+  expect((await indicator.check()).email.status).toBe('up');
+  jest.advanceTimersByTime(1);
+  expect((await indicator.check()).email.status).toBe('degraded');
+});
+
+it('the health check waits 15 seconds for a relay that does not answer', async () => {
+  const report = jest.fn();
+  const silentRelay = indicatorOf(() => new Promise(() => undefined));
+  void silentRelay.check().then(report);
+  await jest.advanceTimersByTimeAsync(14_999);
+  expect(report).not.toHaveBeenCalled();
+  await jest.advanceTimersByTimeAsync(1);
+  expect(report).toHaveBeenCalledWith({
+    email: { status: 'degraded', relay: 'cannot be used (no answer within 15000 ms)' },
+  });
+});
