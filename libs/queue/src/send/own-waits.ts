@@ -68,7 +68,7 @@ export interface LentPlace {
  * mutex. Otherwise, attempts that all wait for one thing could fill the limit.
  *
  * @param withdraw frees the place in the limit
- * @param mayLend is asked again and again during the wait, until it returns true
+ * @param mayLend tells whether the place may be lent now. A timer repeats the call until it returns true
  */
 export function lendPlaceIfUnused(attempt: Attempt, withdraw: () => void, mayLend: () => boolean): LentPlace {
   const claim = findClaim(attempt);
