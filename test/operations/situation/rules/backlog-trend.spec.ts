@@ -17,6 +17,9 @@ it.each([
   ['is unknown just after one jump', [300, 480], 380, null],
   ['falls after an import', [200, 1_000, 880, 760], 660, -120],
   ['falls after an import that took minutes', [200, 600, 1_000, 880], 780, -120],
+  ['ignores samples older than ten minutes', [900, 590, ...Array<number>(9).fill(500)], 500, -10],
+  ['starts after it was below a tenth', [500, 49, 300, 300, 380], 500, null],
+  ['includes a time when it was a tenth', [500, 50, 300, 300, 380], 500, -30],
 ])('the trend of a backlog %s', (_, samples, due, perMinute) => {
   expect(trendOf(samples, due)).toBe(perMinute);
 });

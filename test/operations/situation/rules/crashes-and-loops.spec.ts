@@ -1,4 +1,4 @@
-import { type Facts, headlines, line, minutesAgo, pause, type Row, waiting } from './facts';
+import { type Facts, headlines, line, minutesAgo, pause, type Row, situation, waiting } from './facts';
 
 const crashed = (handler: string, crashes: number, changes = {}) =>
   waiting({ handler, key: handler, crashes, crashedAt: minutesAgo(1), ...changes });
@@ -27,6 +27,14 @@ it('reports a single crash if processes keep dying, and mentions missing shutdow
   const facts = { waiting: [crashed('crm', 1)], areProcessesDying: true };
   expect(headlines(facts)).toEqual(suspects('crm'));
   expect(line({ ...facts, withoutHooks: facts.waiting })).toMatch(/were restarted, or crashed.*enableShutdownHooks/);
+});
+
+it.each([
+  [2, false],
+  [2.01, true],
+])('a crash a minute ago counts after a suspect’s pause %d minutes ago: %s', (minutes, counts) => {
+  const pauses = [pause({ lane: 'pdf', since: minutesAgo(minutes) })];
+  expect(situation({ waiting: [crashed('pdf', 4), crashed('crm', 4)], pauses }).error === 'crashed').toBe(counts);
 });
 
 it('reports a loop until one of its handlers is paused', () => {

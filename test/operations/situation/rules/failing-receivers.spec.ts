@@ -68,6 +68,13 @@ it.each<[string, Outage, Changes<typeof channel>, string[]]>([
   ['four others have succeeded since', {}, succeeded(4, 1), ['warning: 5 of 9 receivers of webhooks answer 503']],
   ['five others have succeeded since', {}, succeeded(5, 1), shared],
   ['the others have been idle', {}, succeeded(5, 6), ['warning: 5 of 5 receivers of webhooks answer 503']],
+  ['five others succeeded four seconds before', {}, succeeded(5, 5 + 4 / 60), shared],
+  [
+    'five others succeeded six seconds before',
+    {},
+    succeeded(5, 5.1),
+    ['warning: 5 of 5 receivers of webhooks answer 503'],
+  ],
   [
     'they have never worked, among nine',
     { hasWorked: false },
@@ -94,7 +101,20 @@ it.each<Row<Outage, string>>([
   expect(headlines({ failing: [failing(outage), ...dead] })[0]).toBe(headline);
 });
 
-it('names each of four failing receivers', () => {
+it.each([
+  [149, 'note'],
+  [150, 'warning'],
+])('needs five times the usual 30 deliveries to stand out: %d is a %s', (waiting, severity) => {
+  const dead = forReceivers(8, failing({ hasWorked: false, waiting: 30 }));
+  expect(headlines({ failing: [failing({ hasWorked: false, waiting }), ...dead] })[0]).toMatch(severity);
+});
+
+it.each(['storage_key_missing', 'seal_broken', 'not_authentic'])('blames the storage keys for %s', (error) => {
+  expect(headlines({ failing: [failing({ error })] })).toEqual([expect.stringMatching(/^critical: .*decrypt/)]);
+});
+
+it('names each of four failing receivers, and up to five that have just answered 401', () => {
+  expect(headlines({ refusing: forReceivers(6, failing({ error: '401' })) })).toHaveLength(5);
   expect(headlines({ failing: forReceivers(4, failing()) })).toHaveLength(4);
 });
 

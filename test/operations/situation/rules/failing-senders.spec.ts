@@ -18,6 +18,8 @@ it.each<[Partial<SenderTrouble>, string]>([
     { evidence: 'none', reason: 'unsigned' },
     'note: Requests to the route of stripe are refused: they have no signature',
   ],
+  [{ reason: 'timestamp' }, 'critical: Requests from stripe are refused: their signed time is outside the tolerance'],
+  [{ reason: 'size' }, 'critical: Requests from stripe are refused: they are too large'],
   [{ reason: 'newer' }, 'critical: Requests from stripe are refused: the inbox cannot store them'],
   [ignored, 'warning: Messages from stripe are ignored: they have no kind'],
   [{ ...ignored, kind: 'paid' }, 'warning: Messages from stripe are ignored: no handler selects their kind'],

@@ -35,6 +35,9 @@ it.each<Row<Facts, RegExp>>([
   ['failing', late({ ...retryLater, error: 'TypeError' }), /Last error: TypeError\. Fix the cause, then run all\.$/],
   ['postponed', late(retryLater), /It was postponed, by its own code or by a rate limit\.$/],
   ['timing out', late({ error: 'timeout' }), /It does not finish within its sendTimeout/],
+  ['crashing', late({ error: 'crashed' }), /restarts count as crashes/],
+  ['expiring', late({ error: 'expired' }), /within its maxAge/],
+  ['unanswered', late({ error: 'no_answer' }), /may still be sent/],
   ['paused', { ...late(), pauses: [pause()] }, /^crm has been paused .* Resume it, or cancel what waits\.$/],
   [
     'in a paused channel',

@@ -11,6 +11,11 @@ const stoppedChannel = ['critical: No worker has run a handler since 11:55'];
 it.each<Row>([
   ['has been due for a minute', abandoned({ dueSince: minutesAgo(1) }), stoppedChannel],
   ['has been due for longer', abandoned({ dueSince: minutesAgo(1.01) }), unattended],
+  [
+    'is in a channel that is a minute overdue',
+    { ...abandoned(), channels: [{ ...channels[0]!, overdue: 60_000 }] },
+    ['critical: No worker has run a handler since 11:59'],
+  ],
   ['has had an attempt lately', abandoned({ isActive: true }), stoppedChannel],
   ['has a rate limit', abandoned({ plan: plan({ perSecond: 1 }) }), unattended],
   ['has a globalConcurrency', abandoned({ plan: plan({ globalConcurrency: 2 }) }), unattended],

@@ -1,4 +1,4 @@
-import { type Changes, headlines, line, minutesAgo, pause, type Row } from './facts';
+import { type Changes, crm, failing, headlines, line, minutesAgo, pause, type Row, situation } from './facts';
 
 const ofChannel = { channel: 'webhooks', lane: null, actor: null, reason: 'key_revoked' };
 const ofAll = { channel: '*', lane: null };
@@ -23,4 +23,18 @@ it('gives channels that have paused themselves for the same problem one line', (
   const pauses = ['webhooks', 'handlers'].map((channel) => pause({ ...ofChannel, channel }));
   const ownPauses = pauses.map((paused) => ({ ...paused, problem: 'The key is revoked.', advice: 'Renew it.' }));
   expect(headlines({ pauses, ownPauses })).toEqual(['critical: The key is revoked']);
+});
+
+it('offers to try a paused receiver only if it fails', () => {
+  const actions = [[], [failing(crm)]].map((down) => situation({ pauses: [pause()], failing: down }).actions);
+  expect(actions).toEqual([
+    ['resume', 'see'],
+    ['send_one', 'resume'],
+  ]);
+});
+
+it('ends the pause of everything with the last of its pauses', () => {
+  const endOf = (...ends: (Date | null)[]) =>
+    situation({ pauses: ends.map((until) => pause({ ...ofAll, until })) }).until;
+  expect([endOf(minutesAgo(-1), minutesAgo(-2)), endOf(minutesAgo(-1), null)]).toEqual([minutesAgo(-2), null]);
 });

@@ -33,6 +33,8 @@ it.each<Case>([
   ],
   ['names the option once it is late', perMinute, old, /^warning late: crm is late\. It is limited .*perSecond/],
   ['explains nothing in the first 30 seconds', perMinute, { queuedSince: minutesAgo(0.49) }, unexplained],
+  ['explains a wait of 30 seconds', perMinute, { queuedSince: minutesAgo(0.5) }, /^note/],
+  ['is per hour below one a minute', { ...perMinute, perSecond: 1 / 120 }, {}, /30 runs per hour/],
   ['is not blamed for a handler that hangs', { perSecond: 4 }, { running: 1 }, unexplained],
   [
     'is blamed if the slots reach half of it',
@@ -120,6 +122,9 @@ it.each([
     /^note: .* of at least 70 events\. 20 deliveries wait\.$/,
   ],
   ['explains a backlog of which it has queued half', { queued: 10 }, /^note: crm is working through a replay/],
+  ['ends no sooner than its pace allows', { queued: 70, left: 30, gap: 20_000 }, /at about 12:10\.$/],
+  ['explains work from the minute after its end', { queued: 20, endedAt: minutesAgo(5.9) }, /^note: .* a replay/],
+  ['doesn’t explain later work', { queued: 20, endedAt: minutesAgo(6) }, unexplained],
   ['doesn’t explain a larger one', { queued: 9 }, unexplained],
 ])('a replay %s', (_, changes, expected) => {
   const replay = { channel: 'handlers', handler: 'crm', left: 0, capped: false, gap: 0, endedAt: null };

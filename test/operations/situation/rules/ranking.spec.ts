@@ -16,6 +16,8 @@ it.each<Row<Facts, string>>([
   ['late work before a customer’s outage', { ...outage, ...late }, 'crm is late'],
   ['a handler before a customer', { ...outage, stuck: [stuck(crm)] }, 'crm keeps failing'],
   ['the larger outage first', { failing: [failing(), failing({ lane: 'hooli', waiting: 4 })] }, 'hooli has answered'],
+  ['an outage before stuck deliveries', { ...outage, stuck: [stuck({ lane: 'hooli', waiting: 9 })] }, 'acme has'],
+  ['a warning before a mere note of a process', { ...outage, obstacles: [{ ...obstacles[0]!, isNote: true }] }, 'acme'],
   ['a warning before an omitted check', { ...outage, omitted: ['lost work'] }, 'acme has answered'],
   ['an omitted check before a note', { pauses: [pause()], omitted: ['lost work'] }, 'Not everything could be checked'],
 ])('puts %s', (_, facts, start) => {

@@ -1,3 +1,4 @@
+import { StuckReceivers } from '../../../../libs/operations/src/situation/facts/stuck-receivers';
 import {
   type Changes,
   crm,
@@ -51,3 +52,16 @@ it.each([
   const { messages } = situation({ stuck: [stuck({ ...crm, waiting: count, sample })] });
   expect(messages?.ids).toEqual(hasIds ? sample : undefined);
 });
+
+it.each([
+  [3, 2, true],
+  [2, 2, false],
+  [3, 3, false],
+])(
+  'accepts others if %d of four were overtaken by a success, and %d are newer: %s',
+  async (overtaken, newer, expected) => {
+    const row = { ...stuck({ error: 'timeout', waiting: 4 }), overtaken, newer };
+    const [facts] = await new StuckReceivers({} as never, {} as never, {} as never).summarize([row as never]);
+    expect(facts!.acceptsOthers).toBe(expected);
+  },
+);
