@@ -74,7 +74,7 @@ describe('cacheDns', () => {
   it('does not apply to other requests of the client', async () => {
     const { post, lookups } = await served(300);
     await post();
-    await post({ cacheDns: false });
+    await post({ cacheDns: undefined });
     expect(lookups()).toBe(2);
   });
 
@@ -112,7 +112,7 @@ describe('ignoreDns64', () => {
     ['twins that would exceed the limit of addresses', nine.flatMap((address) => [address, `64:ff9b::${address}`])],
   ])('accepts an answer with %s', async (_name, addresses) => {
     expect(await check(addresses)).toEqual({ type: 'unreachable', kind: 'withdrawn' });
-    expect(await check(addresses, { ignoreDns64: false })).toMatchObject({ type: 'refused' });
+    expect(await check(addresses, { ignoreDns64: undefined })).toMatchObject({ type: 'refused' });
   });
 
   it.each([

@@ -306,6 +306,12 @@ describe('host names', () => {
       await expect(unanswered.mock.results[0]!.value).rejects.toMatchObject({ code: 'ECANCELLED' });
     });
 
+    it('are asked for again if a query is lost', async () => {
+      const answers: ReturnType<Answers>[] = ['silence', [GOOD]];
+      const { resolver } = await resolverFor((_name, type) => (type === 'A' ? (answers.shift() ?? [GOOD]) : []));
+      expect(await resolver(NAME)).toEqual([GOOD]);
+    });
+
     it('use one address family if the other fails', async () => {
       const { resolver } = await resolverFor((_name, type) => (type === 'A' ? 'no-such-name' : ['2001:db8::1']));
       expect(await resolver(NAME)).toEqual(['2001:db8::1']);

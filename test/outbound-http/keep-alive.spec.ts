@@ -121,8 +121,8 @@ describe('idle connections', () => {
     }
   });
 
-  it('are closed after the idle timeout', async () => {
-    const target = await receiver();
+  it.each(['', 'keep-alive: timeout=600\r\n'])('are closed after the idle timeout, with %j', async (header) => {
+    const target = await receiver(({ socket }) => socket.write(`HTTP/1.1 204 OK\r\n${header}\r\n`));
     stopClock();
     await client({ idleTimeout: 50 }).post(target.origin);
     await jest.advanceTimersByTimeAsync(50);

@@ -68,3 +68,11 @@ it.each([
 it('does not wait for the end of something other than HTTP', async () => {
   expect(await post(({ socket }) => socket.write('220 mail.example ESMTP'))).toMatchObject({ type: 'unreachable' });
 });
+
+it.each([
+  [90, { status: 200 }],
+  [240, { kind: 'response-too-large' }],
+])('limits the size of a head: one of %i KiB gives %j', async (size, result) => {
+  const text = withLines(`A: ${'b'.repeat(size * 1_024)}`);
+  expect(await post(({ socket }) => socket.write(text))).toMatchObject(result);
+});

@@ -27,6 +27,10 @@ describe('OutboundHttpModule', () => {
     await app.close();
   });
 
+  it('is not global by default', async () => {
+    await expect(startApp({ imports: [OutboundHttpModule.forRoot(), SenderModule] })).rejects.toThrow('Sender');
+  });
+
   it('accepts options from a factory', async () => {
     const app = await startApp({
       imports: [

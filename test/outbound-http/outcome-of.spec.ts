@@ -45,6 +45,8 @@ describe('failureKind', () => {
     [withCode('ECONNREFUSED'), 'ECONNREFUSED'],
     [withCode('UND_ERR_SOCKET'), 'connection-closed'],
     [withCode('what is this?'), 'unknown'],
+    [withCode('E'.repeat(64)), 'E'.repeat(64)],
+    [withCode('E'.repeat(65)), 'unknown'],
     [withCode(23), 'Error'],
     [new RangeError('x'), 'RangeError'],
     ['a text', 'unknown'],

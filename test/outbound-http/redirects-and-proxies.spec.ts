@@ -125,8 +125,15 @@ describe('a request', () => {
     [{ 'transfer-encoding': 'chunked' }, 'FORBIDDEN_HEADER'],
     [{ connection: 'close' }, 'FORBIDDEN_HEADER'],
     [{ 'Proxy-Authorization': 'Basic eDp5' }, 'FORBIDDEN_HEADER'],
+    [{ 'Keep-Alive': 'x' }, 'FORBIDDEN_HEADER'],
+    [{ 'Proxy-Connection': 'x' }, 'FORBIDDEN_HEADER'],
+    [{ Upgrade: 'x' }, 'FORBIDDEN_HEADER'],
+    [{ 'HTTP2-Settings': 'x' }, 'FORBIDDEN_HEADER'],
+    [{ TE: 'x' }, 'FORBIDDEN_HEADER'],
+    [{ Trailer: 'x' }, 'FORBIDDEN_HEADER'],
     [{ Expect: '100-continue' }, 'FORBIDDEN_HEADER'],
     [{ 'x-a': 'b\r\nx-injected: c' }, 'INVALID_HEADER'],
+    [{ 'x-a': 'b\x7f' }, 'INVALID_HEADER'],
     [{ 'x-a': 'b\n' }, 'INVALID_HEADER'],
     [{ 'x-a': 'b\0' }, 'INVALID_HEADER'],
     [{ 'x-a': 'grün' }, 'INVALID_HEADER'],
@@ -154,6 +161,8 @@ describe('a request', () => {
     ['INVALID_PROFILE', { method: 'POST', profile: 'lax' }],
     ['INVALID_TIMEOUT', { method: 'POST', timeout: 0 }],
     ['INVALID_TIMEOUT', { method: 'POST', connectTimeout: '2h' }],
+    ['INVALID_TIMEOUT', { method: 'POST', resolveTimeout: 3_600_001 }],
+    ['INVALID_METHOD', { method: 'OPTIONS' }],
   ])('with an invalid option fails immediately with %s: %j', async (code, options) => {
     expect(await http.request(target.origin, options as RequestOptions)).toMatchObject({ type: 'invalid', code });
     expect(target.accepted).toHaveLength(0);
@@ -170,6 +179,11 @@ describe('a request', () => {
     expect(received).toContain('content-length: 8\r\n');
     expect(received).not.toMatch(/accept-encoding/i);
     expect(received).toMatch(/\r\n\r\n\{"Ã¼":1\}$/);
+  });
+
+  it.each(['GET', 'HEAD', 'PUT', 'PATCH', 'DELETE'] as const)('can have the method %s', async (method) => {
+    const result = await http.request(target.origin, { method, timeout: '1h', headers: { "!#$%&'*+.^_`|~": '' } });
+    expect(result).toMatchObject({ status: 200 });
   });
 
   it('has the User-Agent of the request, or else of the client, or else of the package', async () => {

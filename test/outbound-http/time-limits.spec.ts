@@ -88,6 +88,19 @@ describe('the timeout includes the response body [BL-049]', () => {
     },
   );
 
+  it.each([
+    [299, 3, ''],
+    [300, 3, 'hel'],
+    [500, undefined, ''],
+  ])('waits 1 s for an ignored body, and with status %i and keepOfFailure %p keeps %j', async (status, keep, kept) => {
+    const target = await receiver(({ socket }) =>
+      socket.write(`HTTP/1.1 ${status} A\r\ncontent-length: 9\r\n\r\nhello`),
+    );
+    const options = { ignoreBody: true, keepOfFailure: keep, timeout: 60_000 };
+    const results = await timeOut(({ origin }) => http.post(origin, options), [target], 1_000);
+    expect(results).toMatchObject([{ status, body: Buffer.from(kept), truncated: true }]);
+  });
+
   it('two slow receivers do not keep two workers from sending to twenty healthy ones', async () => {
     const stuck = await receiver(hostile['sends its headers at once and its body one byte at a time'] ?? answerOk);
     const silent = await receiver(() => undefined);

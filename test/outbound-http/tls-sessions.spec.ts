@@ -19,7 +19,9 @@ describe('TlsSessions', () => {
     sessions.keep('https://a.example.test', session, true);
     expect(sessions.get('https://a.example.test')).toBe(session);
     expect(sessions.get('https://b.example.test')).toBeUndefined();
-    now = 11 * 60_000;
+    now = 10 * 60_000;
+    expect(sessions.get('https://a.example.test')).toBe(session);
+    now += 1;
     expect(sessions.get('https://a.example.test')).toBeUndefined();
   });
 

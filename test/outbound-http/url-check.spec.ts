@@ -1,4 +1,5 @@
 import { checkDestination, OutboundHttp } from 'nest-deliveries/outbound-http';
+import { readDestination } from '../../libs/outbound-http/src/address-policy/read-destination';
 import { checkStrings } from './url-check';
 
 describe('checking URLs', () => {
@@ -27,12 +28,27 @@ describe('checking URLs', () => {
     ['https://example.com\u2028/', 'forbidden-character', 'a line separator'],
     ['https://example.com/\ud800', 'forbidden-character', 'a lone surrogate'],
     [`https://${'a'.repeat(64)}.example.com/`, 'name-not-valid', 'a label of 64 characters'],
+    [`https://${'a.'.repeat(126)}bc/`, 'name-not-valid', 'a name of 254 characters'],
+    ['https://example.com:65536/', 'port', 'a port over 65535'],
+    ['https://example.com/a\\b', 'forbidden-character', 'a backslash'],
+    ['HTTPS:/example.com/', 'malformed', 'one slash'],
     ['https://exa!mple.com/', 'name-not-valid', 'an invalid character'],
     ['https://example.com/#', 'fragment', 'an empty fragment'],
     ['http://127.0.0.1/', 'not-https', 'plain HTTP without test mode'],
     [`https://example.com/${'x'.repeat(2029)}`, 'too-long', '2,049 characters'],
   ])('refuses %j as %s: %s [HTTP-1]', (url, reason) => {
     expect(checkDestination(url, { profile: 'registry' })).toEqual({ allowed: false, reason });
+  });
+
+  it.each([
+    ['a label of 63 characters', `https://${'a'.repeat(63)}.example.com/`, 443],
+    ['a name of 253 characters', `https://${'a.'.repeat(126)}b/`, 443],
+    ['2,048 characters', `https://example.com/${'x'.repeat(2028)}`, 443],
+    ['an underscore and the highest port', 'HTTPS://a_b.example.com:65535/', 65_535],
+    ['a test receiver without a port', 'http://127.0.0.1/', 80],
+  ])('allows %s', (_what, url, port) => {
+    const verdict = readDestination(url, { profile: 'strict', deny: [], allow: [], testMode: true });
+    expect(verdict).toMatchObject({ allowed: true, destination: { port } });
   });
 
   it.each([undefined, null, 5, {}, ['https://example.com/']])('refuses %p, which is not a string', (url) => {
