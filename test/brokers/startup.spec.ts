@@ -12,7 +12,7 @@ import { BrokerFixture } from './support/fixture';
 const fixture = new BrokerFixture();
 
 const own: Broker = {
-  name: 'own',
+  name: 'a_name_of_32_characters_at_most_',
   address: 'here',
   publish: () => Promise.resolve(succeeded()),
   check: () => Promise.resolve(),
@@ -49,6 +49,8 @@ test.each([
   [undefined, 'OrdersBus must pass a broker to super(): an object with the methods publish, check and close.'],
   [{ url: 'amqp://127.0.0.1' }, 'Write super(rabbitMq({ url }))'],
   [{ ...own, name: 'My Kafka' }, 'the name of its broker must be 1 to 32 of a-z 0-9 _'],
+  [{ ...own, name: 'a'.repeat(33) }, 'the name of its broker'],
+  [{ ...own, name: '0mq' }, 'the name of its broker'],
 ])('stops the start if a channel is given %j', async (broker, message) => {
   await expect(fixture.start(broker as never)).rejects.toThrow(message);
 });
@@ -80,6 +82,9 @@ test.each([
   [rabbitMq, { url: 'amqp://127.0.0.1', exchange: 'ü'.repeat(128) }, 'exchange must be a name of at most 255 bytes'],
   [rabbitMq, { url: 'amqp://127.0.0.1', exchange: 'a', queue: 'b' }, 'either exchange or queue'],
   [rabbitMq, { url: 'amqp://127.0.0.1', queue: '' }, 'queue must be a name'],
+  [rabbitMq, { url: 'amqp://127.0.0.1', queue: 'a'.repeat(248) }, 'queue must be a name'],
+  [rabbitMq, { url: 'amqp://app:1#s3cret@127.0.0.1' }, 'percent-encode'],
+  [rabbitMq, { url: 'amqp://app:1?s3cret@127.0.0.1' }, 'percent-encode'],
   [jetStream, { url: 'nats://127.0.0.1', stream: 'a' }, 'stream and consumer together'],
   [jetStream, { url: 'nats://127.0.0.1', stream: 'a.b', consumer: 'c' }, 'stream must be a name'],
   [rabbitMq, { url: 'amqp://127.0.0.1', envelope: true }, 'envelope must be one of'],
