@@ -30,6 +30,7 @@ describe('the choice of a database', () => {
     ],
     [{ DATABASE_URL, PGPORT: '6543', PGUSER: 'ada' }, {}, 'from DATABASE_URL. Ignored: PGPORT.'],
     [{}, { DATABASE_URL, PGDATABASE: 'live' }, 'Ignored: PGDATABASE in .env.'],
+    [{ PGHOSTADDR: '127.0.0.1', PGUSER: 'eve' }, { DATABASE_URL }, 'Ignored: PGUSER, PGHOSTADDR.'],
     [{ PGSERVICE: 'live' }, { DATABASE_URL }, 'Ignored: PGSERVICE.'],
     [{ PGSERVICE: 'live', PGDATABASE: 'shop' }, {}, 'on localhost:5432, from PGDATABASE. Ignored: PGSERVICE.'],
     [{ PGDATABASE: 'live' }, { PGHOST: 'dev.example' }, '"live" on dev.example:5432, from PGHOST in .env, PGDATABASE.'],
@@ -56,8 +57,20 @@ describe('the choice of a database', () => {
     [{ DATABASE_URL: 'mysql://dev.example/shop' }, {}, undefined, /^DATABASE_URL is not a PostgreSQL URL/],
     [{}, { DATABASE_URL: 'postgres://dev.example:${PORT}/shop' }, undefined, /^DATABASE_URL in .env has a variable/],
     [{ PGPORT: 'tcp://db:5432', PGSSLMODE: 'prefer' }, {}, undefined, /^PGPORT must be a port number/],
+    [{ PGPORT: '65536', PGSSLMODE: 'allow' }, {}, undefined, /^PGPORT must be a port number/],
   ])('names what is wrong with %j, %j in .env and --url %s', async (shell, file, url, cause) => {
     await expect(notesFor(shell, file, url)).rejects.toThrow(cause);
+  });
+
+  it.each<[Variables, unknown]>([
+    [{ PGSSLMODE: 'require' }, { rejectUnauthorized: false }],
+    [{ PGSSLMODE: 'no-verify' }, { rejectUnauthorized: false }],
+    [{ PGSSLMODE: 'require', PGSSLROOTCERT: __filename }, { rejectUnauthorized: true }],
+    [{ PGSSLMODE: 'require', PGSSLROOTCERT: 'system' }, { host: 'db.example' }],
+    [{ PGSSLMODE: 'verify-ca' }, { host: 'db.example' }],
+    [{ PGSSLMODE: 'verify-full', PGHOST: '/run/postgresql' }, false],
+  ])('includes the checks of TLS: %j gives %j', async (env, ssl) => {
+    expect(await findDatabase(undefined, { PGHOST: 'db.example', ...env }, new Set())).toMatchObject({ ssl });
   });
 });
 

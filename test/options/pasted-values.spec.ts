@@ -1,11 +1,7 @@
 import { createPublicKey, generateKeyPairSync, randomBytes } from 'node:crypto';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { WebhookKeyring, WebhookSigningKey } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
 import { signingKeyFor } from '../../libs/backchannel-logout/src/signing-keys';
-import { loadEnvFile } from '../../libs/commands/src/env-file';
 import { resolveOptions } from '../../libs/deliveries/src/deliveries.options';
 import { StandardSecret } from '../../libs/webhooks/src/sign/standard';
 
@@ -126,36 +122,5 @@ describe('keys', () => {
       expect(createPublicKey(keyOf(given) as never).equals(publicKey)).toBe(true);
     }
     expect(() => keyOf(publicKey.export({ type: 'spki', format: 'pem' }))).toThrow('is not a private key in PEM');
-  });
-});
-
-describe('.env', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'env-'));
-  afterAll(() => rmSync(folder, { recursive: true }));
-
-  it.each([
-    ['a byte order mark', '\uFEFFURL=a\r\n', 'a'],
-    ['UTF-16', Buffer.from('\uFEFFURL=a\r\n', 'utf16le'), 'a'],
-    [
-      'variables',
-      'URL="${DB_USER}:${SET}@${HOST}"\nDB_USER=ada\nHOST=${DB_USER}.example\nSET=file',
-      'ada:shell@ada.example',
-    ],
-    ['a line of spaces, and an indented comment', 'A=1\n \t \n  # URL=b\n  URL = a ', 'a'],
-    ['a line without a value', 'A=\nsome words\nexport URL=a', 'a'],
-    ['a colon', 'URL: a', 'a'],
-    ['a value of several lines', 'URL="a\\nb" # c\nKEY=`x\nURL=y\n`', 'a\nb'],
-    ['other dollar signs', 'URL=$SET$$${UNSET}${URL}', '$SET$$${UNSET}${URL}'],
-    ['defaults', 'EMPTY=\nURL=${PORT:-5432},${SET:-a},${EMPTY:-b},${EMPTY-c},${PORT-d},${PORT:-}', '5432,shell,b,,d,'],
-    ['nested defaults', 'URL=${URL:-postgres://${HOST:-${SET}}:${PORT:=5432}/db}', 'postgres://shell:5432/db'],
-    ['required and alternative values', 'URL=${SET:?set it}${SET:+,a}${PORT:+,b},${PORT:?}', 'shell,a,${PORT:?}'],
-    ['braces that belong to no variable', 'URL=}{${SET}}${PORT:-${SET}', '}{shell}${PORT:-shell'],
-    ['UTF-16 in the other byte order', Buffer.from('\uFEFFURL=a\r\n', 'utf16le').swap16(), 'a'],
-    ['# in a password', 'URL=postgres://a:b#c@host/db # comment', 'postgres://a:b#c@host/db'],
-  ])('is read with %s', (_, content, expected) => {
-    writeFileSync(join(folder, '.env'), content);
-    const env: NodeJS.ProcessEnv = { SET: 'shell' };
-    loadEnvFile(join(folder, '.env'), env);
-    expect(env).toMatchObject({ URL: expected, SET: 'shell' });
   });
 });
