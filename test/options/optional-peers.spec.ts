@@ -3,7 +3,7 @@ import { DeliveriesMetrics, type DeliveriesOptions } from 'nest-deliveries';
 import { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { WebhooksModule } from 'nest-deliveries/webhooks';
 import { rabbitMq } from 'nest-deliveries/brokers';
-import { lowestPeerVersions } from '../../libs/options/src/versions';
+import { lowestPeerVersions, undiciProblem } from '../../libs/options/src/versions';
 import packageJson from '../../package.json';
 import { lowest } from '../package/consumer/support/combinations';
 import { handlerOf, orderPaid, useHandlers } from '../handlers/support';
@@ -54,6 +54,7 @@ describe('an optional peer', () => {
   test.each([
     ['Node', notFound("Cannot find module 'prom-client'\nRequire stack:\n- /app/main.js")],
     ['Yarn', ofYarn('nest-deliveries', 'prom-client')],
+    ['a loader of ES modules', notFound("Cannot find package 'prom-client'", { code: 'ERR_MODULE_NOT_FOUND' })],
     ['an unknown loader', notFound('No such package')],
   ])('that %s does not find is left out, unless an option needs it', async (_loader, error) => {
     failToLoad('prom-client', error);
@@ -116,6 +117,11 @@ describe('undici 6', () => {
 
     await record(app, orderPaid({ orderId: '1' }));
     expect(await fixture.ended()).toMatchObject([{ lane: 'invoice', status: 'succeeded' }]);
+  });
+
+  test.each(['7.0.0', '10.0.0'])('is not mistaken for version %s', (version) => {
+    replaced.replaceValue(version);
+    expect(undiciProblem()).toBeUndefined();
   });
 
   test('makes a request throw', async () => {

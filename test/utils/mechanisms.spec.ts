@@ -35,7 +35,8 @@ test('a semaphore gives the permit of a failed task to the task that has waited 
 
   for (const name of ['a', 'c', 'd']) await end(name);
   expect(await Promise.all(results)).toEqual(['a', 'failed', 'c', 'd']);
-  expect(await semaphore.run(async () => 'free again')).toBe('free again');
+  for (const name of ['e', 'f', 'g']) void semaphore.run(task(name));
+  expect(started.slice(4)).toEqual(['e', 'f']);
 });
 
 test('a keyed mutex makes a task wait only for earlier tasks with its key', async () => {
@@ -47,7 +48,11 @@ test('a keyed mutex makes a task wait only for earlier tasks with its key', asyn
   expect(started).toEqual(['a1', 'b1']);
 
   await end('a1', new Error('failed'));
+  const last = mutex.run('a', async () => started.push('a3'));
+  await new Promise(setImmediate);
+  expect(started).toEqual(['a1', 'b1', 'a2']);
   await end('a2');
+  expect(await last).toBe(4);
   expect(await Promise.all(results)).toEqual(['failed', 'a2', 'b1']);
 });
 
@@ -56,9 +61,22 @@ test('a single flight shares the call in progress, and starts a new one afterwar
 
   expect(await Promise.all([call('first'), call('second')])).toEqual(['first', 'first']);
   expect(await call('third')).toBe('third');
+
+  const failing = singleFlight((name: string) => Promise.reject(new Error(name)));
+  await expect(failing('first')).rejects.toThrow('first');
+  await expect(failing('second')).rejects.toThrow('second');
 });
 
 test('withTimeout returns the result of work that ends in time, and undefined for late work', async () => {
   expect(await withTimeout(3_600_000, Promise.resolve('done'))).toBe('done');
   expect(await withTimeout(1, new Promise(() => undefined))).toBeUndefined();
+});
+
+test('withTimeout clears its timer, which keeps the process alive unless ref is false', async () => {
+  const [set, clear] = [jest.spyOn(globalThis, 'setTimeout'), jest.spyOn(globalThis, 'clearTimeout')];
+  const results = [{}, { ref: false }].map((options) => withTimeout(60_000, Promise.resolve(), options));
+  const timers = set.mock.results.map(({ value }) => value as NodeJS.Timeout);
+  expect(timers.map((timer) => timer.hasRef())).toEqual([true, false]);
+  await Promise.all(results);
+  expect(clear.mock.calls.flat()).toEqual(timers);
 });

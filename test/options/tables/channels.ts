@@ -67,10 +67,11 @@ const settings: Record<keyof ChannelSettings, OptionRow> = {
     ],
   },
   retry: {
-    takes: [{ first: '1s' }, ['5s', '5m'], [1]],
+    takes: [{ first: '1s' }, ['5s', '5m'], [1], Array(100).fill(1)],
     sense: ['an empty object'],
     refuses: [
       [[], 'retry must be a list of 1 to 100 elements'],
+      [Array(101).fill(1), 'retry must be a list of 1 to 100 elements'],
       [['5s', 'soon'], 'retry.1 must be a duration from 1 ms to 2592000000 ms; got "soon"'],
     ],
   },
