@@ -30,7 +30,9 @@ describe('a chart', () => {
   it.each([
     [0, '2'],
     [3, '4'],
+    [5, '6'],
     [9, '10'],
+    [100, '100'],
     [101, '200'],
     [7_500, '8000'],
   ])('with at most %d has a scale up to %s', (highest, top) => {
@@ -44,6 +46,18 @@ describe('a chart', () => {
       series: [{ label: 'Rate', tone: 'good' }],
     });
     expect(pathOf(chart, 'curve good')).toBe('M5 0L15 50M35 100');
+  });
+
+  it('shows a single failure among thousands, and cuts a line at the top of the scale', () => {
+    expect(pathOf(chartOf([[0, 1]], { top: 5_000 }), 'bars bad')).toBe('M1 100v-1.2h8v1.2z');
+    expect(pathOf(chartOf([[150]], { kind: 'line', top: 100 }), 'curve good')).toBe('M5 0');
+    expect(scaleOf(chartOf([[10, 20]], { kind: 'line' }))[0]).toBe('20');
+  });
+
+  it('labels five times, counted from the newest, and keeps them within its edges', () => {
+    const labels = chartOf(Array(11).fill([1])).match(/\w+">[\d:]+(?=<\/text>)/g);
+    expect(labels).toEqual(['middle">12:02', 'middle">12:04', 'middle">12:06', 'middle">12:08', 'end">12:010']);
+    expect(chartOf(Array(7).fill([1]))).toContain('"start">12:00<');
   });
 
   it('has its values as a table, newest first, and needs no inline style', () => {
