@@ -128,6 +128,19 @@ it.each(['root', 'nested'])(
   },
 );
 
+it('does not start without its tables if migrate is off', async () => {
+  app = await startApp({});
+  await expect(start([], [], { schema: 'missing', migrate: false })).rejects.toMatchObject({
+    name: 'SchemaBehindError',
+  });
+});
+
+it.each(['dataSource', 'admin'])('refuses %s from the factory of forRootAsync', async (name) => {
+  app = await startApp({});
+  const imports = [DeliveriesModule.forRootAsync({ useFactory: () => ({ [name]: {} }) })];
+  await expect(startApp({ imports })).rejects.toThrow(`${name} must be known before`);
+});
+
 it('gives each OutboundHttpModule its own client, since their address policies can differ', async () => {
   const feature = (name: string): DynamicModule => ({
     module: Feature,

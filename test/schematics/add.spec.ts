@@ -1,11 +1,12 @@
 import { add } from '../../libs/schematics/src/add';
+import { handler } from '../../libs/schematics/src/generate';
 import type { Tree } from '../../libs/schematics/src/project';
 
 const appModule = (imports: string, modules: string): string =>
   `import { Module } from '@nestjs/common';\n${imports}\n@Module({ imports: [${modules}] })\nexport class AppModule {}\n`;
 
 /** Runs the schematic on these files of an application with TypeORM. */
-function run(sources: Record<string, string>, options = {}) {
+function run(sources: Record<string, string>, options = {}, schematic: typeof add = add) {
   const manifest = { dependencies: { '@nestjs/core': '^11.0.0', '@nestjs/typeorm': '^11.0.0' } };
   const files: Record<string, string> = { 'package.json': JSON.stringify(manifest), ...sources };
   const write = (path: string, content: string) => void (files[path] = content);
@@ -15,12 +16,13 @@ function run(sources: Record<string, string>, options = {}) {
     create: write,
     overwrite: write,
     getDir: (folder) => ({
+      subfiles: [],
       visit: (visitor) => Object.keys(files).forEach((path) => path.startsWith(folder) && visitor(path)),
     }),
   } satisfies Tree;
   const [said, tasks]: [string[], object[]] = [[], []];
   const say = (text: string) => void said.push(text);
-  add(options)(tree, { logger: { info: say, warn: say }, addTask: (task) => void tasks.push(task) });
+  schematic(options)(tree, { logger: { info: say, warn: say }, addTask: (task) => void tasks.push(task) });
   return { module: files['src/app.module.ts'], manifest: JSON.parse(files['package.json']!), said, tasks, files };
 }
 
@@ -30,6 +32,29 @@ it('installs the peers, and leads to a handler', () => {
   const { tasks, said } = run(plain);
   expect(tasks).toHaveLength(1);
   expect(said.at(-1)).toBe('Create your first handler: npx nest generate --collection nest-deliveries handler <name>');
+});
+
+it.each([
+  ['@prisma/client', 'Prisma'],
+  ['drizzle-orm', 'Drizzle'],
+  ['@mikro-orm/core', 'MikroORM'],
+  ['kysely', 'Kysely'],
+  ['knex', 'Knex'],
+  ['sequelize', 'Sequelize'],
+  ['postgres', 'Postgres.js'],
+  ['postgres-array', 'pg'],
+])('recognizes %s as %s, and connects with DATABASE_URL', (name, client) => {
+  const { module, said } = run({ ...plain, 'package.json': JSON.stringify({ devDependencies: { [name]: '1' } }) });
+  expect(String(said)).toContain(`your ${client} transactions`);
+  expect(module).toContain('forRoot({ connection: process.env.DATABASE_URL })');
+});
+
+it('adds only missing peers, in the version for NestJS 12, and installs nothing the second time', () => {
+  const json = JSON.stringify({ dependencies: { '@nestjs/core': '^12.0.0' }, devDependencies: { pg: '8' } });
+  const { manifest, files } = run({ ...plain, 'package.json': json });
+  expect(JSON.stringify(manifest.dependencies)).toBe('{"@nestjs/core":"^12.0.0","@nestjs/schedule":"^12.0.0"}');
+  expect(JSON.stringify(manifest.devDependencies)).toBe('{"@types/pg":"^8.11.0","pg":"8"}');
+  expect(run(files).tasks).toEqual([]);
 });
 
 it('shows how to see payloads and errors outside production, and leaves them hidden', () => {
@@ -69,7 +94,8 @@ it('adds nothing if another module configures it, unless that is a test', () => 
   const { module, said } = run({ ...plain, 'src/queue/queue.module.ts': other });
   expect(module).toBe(plain['src/app.module.ts']);
   expect(said).toContain('DeliveriesModule is already set up in src/queue/queue.module.ts.');
-  expect(run({ ...plain, 'src/queue.spec.ts': other }).module).toContain('DeliveriesModule.forRoot()');
+  const tests = { 'src/queue.spec.ts': other, 'src/app.e2e-spec.ts': other, 'src/queue.test.ts': other };
+  expect(run({ ...plain, ...tests }).module).toContain('DeliveriesModule.forRoot()');
 });
 
 it('keeps the line endings and the indentation of the files that it changes', () => {
@@ -118,6 +144,7 @@ describe('shutdown hooks', () => {
   it.each([
     [create, enable],
     [`${create} // app.enableShutdownHooks();`, enable],
+    ['let app = await NestFactory.create(A /* ) */, `)`);', enable],
     ['const worker = await NestFactory.createApplicationContext(AppModule)', 'worker.enableShutdownHooks()'],
     [
       `const app: App = await NestFactory.create<App>(\n AppModule, // :)\n new Adapter({ url: 'http://a/)' }),\n);`,
@@ -161,9 +188,33 @@ describe('shutdown hooks', () => {
     [mainWith('const url = await NestFactory.create(AppModule)', '.then(listen);'), 'Add app.enableShutdownHooks()'],
     [mainWith(create, 'const other = await NestFactory.create(Other);'), 'Add app.enableShutdownHooks()'],
     [mainWith(create, `process.on('SIGTERM', stop);`), 'awaits app.close()'],
+    [mainWith(create, `process.once('SIGTERM', stop);`), 'awaits app.close()'],
   ])('are explained instead for %j', (main, advice) => {
     const { files, said } = run({ ...plain, 'src/main.ts': main });
     expect(files['src/main.ts']).toBe(main);
     expect(said).toContainEqual(expect.stringContaining(advice));
+  });
+});
+
+describe('nest generate', () => {
+  const generate = (options: object, type?: string) =>
+    run({ 'package.json': JSON.stringify({ type }) }, options, handler).files;
+
+  it.each(['sendMail', 'send_mail', 'Send Mail', 'SendMailHandler', 'send-mail.handler'])(
+    'reads the name %j',
+    (name) => {
+      const files = generate({ name });
+      const source = files['/src/send-mail/send-mail.handler.ts'];
+      expect(source).toMatch(/const sendMailRequested.*'send_mail_requested'.*class SendMailHandler.*'send-mail'/s);
+      expect(files['/src/send-mail/send-mail.handler.spec.ts']).toContain("from './send-mail.handler';");
+    },
+  );
+
+  it.each(['', '2fa', 'a.b'])('refuses the name %j', (name) => expect(() => generate({ name })).toThrow('a letter'));
+
+  it('follows path, flat and spec, and imports with .js in an ES module', () => {
+    const files = generate({ name: 'b/c', path: 'a', flat: true, spec: false });
+    expect(Object.keys(files)).toEqual(['package.json', '/src/a/b/c.handler.ts']);
+    expect(generate({ name: 'c' }, 'module')['/src/c/c.handler.spec.ts']).toContain("from './c.handler.js';");
   });
 });

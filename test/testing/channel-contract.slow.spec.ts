@@ -224,6 +224,22 @@ it('reports a channel that returns no outcome', async () => {
   expect((await complaints(subject(SaysNothing))).succeeds).toContain('returned no outcome');
 });
 
+it.each<[ContractRule, string, Good['send']]>([
+  ['succeeds', '2 messages', ({ id }) => post(id).then(() => post(id).then(outcomeOf))],
+  ['same-id', 'without an id', () => post('').then(outcomeOf)],
+  ['same-id', 'the same id for two', () => post('fixed').then(outcomeOf)],
+  ['heeds-signal', 'before the receiver', async () => retry(503)],
+  [
+    'heeds-signal',
+    '"failed" for an aborted',
+    ({ id }, { signal }) => post(id, signal).then(outcomeOf, () => failed(0)),
+  ],
+])('the rule %s reports: %s', async (broke, found, send) => {
+  const spy = jest.spyOn(app.module.get(Good), 'send').mockImplementation(send);
+  const { run } = channelContract(subject(Good)).find(({ rule }) => rule === broke)!;
+  await expect(run().finally(() => spy.mockRestore())).rejects.toThrow(found);
+});
+
 it('skips rules for which the author provides no data, and names each case', () => {
   const { refuse: _, ...unrefusing } = subject(Good).receiver;
   const { secrets: __, ...rest } = { ...subject(Good), receiver: unrefusing };

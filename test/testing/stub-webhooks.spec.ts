@@ -42,3 +42,17 @@ it('collects what a service publishes, without a database', async () => {
 it('says what it does not support', () => {
   expect(() => stubWebhooks().of('acme')).toThrow(/^stubWebhooks supports only publish\. Replace of/);
 });
+
+it('collects what a service records and enqueues, in the given transaction', async () => {
+  const tx = {} as never;
+  const recorder = stubRecorder(tx);
+  const [event, draft] = [{ type: 'paid' }, { destination: 'ada', payload: 1 }];
+  expect(await recorder.transaction(async (given) => given)).toBe(tx);
+  expect(await recorder.record(tx, [event, event])).toMatchObject([{ deliveries: [], queried: 0 }, {}]);
+  expect(await recorder.enqueue(tx, Date as never, draft as never)).toMatchObject({
+    channel: 'Date',
+    state: 'inserted',
+  });
+  await expect(recorder.emit(...([event, event] as unknown as [never]))).rejects.toThrow(/event/);
+  expect(recorder).toMatchObject({ events: [event, event], enqueued: [{ channel: Date, draft }] });
+});

@@ -1,6 +1,7 @@
 import { ScheduleModule } from '@nestjs/schedule';
 import { getDataSourceToken } from '@nestjs/typeorm';
 import {
+  cancelled,
   DeliveriesModule,
   deliveriesToken,
   DeliveryChannel,
@@ -69,7 +70,7 @@ class OtherChannel implements ChannelHandler<Note> {
 
 let app: TestedApp;
 
-const { database, rows } = useApp({ database: 'shared', tearDown: () => app.module.close() });
+const { database, keep, rows } = useApp({ database: 'shared', tearDown: () => app.module.close() });
 
 beforeAll(async () => {
   app = await startTestedApp(database.url, [NoteChannel, OtherChannel], DeliveriesTestingModule, {
@@ -115,8 +116,10 @@ describe('manual mode', () => {
       note('retried', [retry(503)]),
       note('failed', [failed('bad_address')]),
       note('skipped', [skipped('gone')]),
+      note('cancelled', [cancelled('withdrawn')]),
     );
     expect(outcomes(await app.tester.drain()).toSorted()).toEqual([
+      'cancelled cancelled withdrawn',
       'failed failed bad_address',
       'retried retried 503',
       'skipped skipped gone',
@@ -187,6 +190,11 @@ describe('manual mode', () => {
     await expect(app.tester.drain({ until: 'settled', atMost: 5 })).rejects.toThrow(EndlessDrainError);
     expect(sends).toHaveLength(6);
   });
+
+  it('stops after 5,000 attempts by default', async () => {
+    const sendDue = jest.spyOn(app.module.get(DeliveryWorkers), 'sendDue').mockResolvedValue({} as never);
+    await expect(app.tester.drain().finally(() => sendDue.mockRestore())).rejects.toThrow(/^5000 attempts/);
+  });
 });
 
 describe('what was recorded', () => {
@@ -205,6 +213,11 @@ describe('what was recorded', () => {
     expect(await names({ recipient: null })).toEqual(['ada']);
     expect(await names({ lane: 'l', dedupeKey: 'x' })).toEqual([]);
     expect(await names(({ payload }) => payload.name > 'b')).toEqual(['bob']);
+    expect(await names({ lane: null, tenant: null })).toEqual(['ada']);
+    await enqueue(note('eve', [retry(503)], { notBefore: new Date('2100-01-01') }));
+    expect(await names({ dueAt: new Date('2100-01-01'), payload: { answers: [retry(503)] } })).toEqual(['eve']);
+    expect(await names({ dueAt: new Date('2100-01-02') })).toEqual([]);
+    expect(await names({ payload: { name: 'eve', answers: [] } })).toEqual([]);
     const [{ event } = { event: undefined }] = await app.tester.recorded(NoteChannel, { payload: { name: 'ada' } });
     expect(event).toMatchObject({ type: 'note_written', payload: { name: 'ada' }, actor: 'eve' });
     // Deliveries of open or rolled back transactions aren't returned.
@@ -214,11 +227,12 @@ describe('what was recorded', () => {
         throw new Error('no');
       }),
     ).rejects.toThrow('no');
-    expect(await names()).toEqual(['ada', 'bob']);
+    expect(await names()).toEqual(['ada', 'bob', 'eve']);
   });
 
   it('is found only for channels of the application', async () => {
     class NoChannel extends NoteChannel {}
+    await expect(app.tester.recordedFor('note')).rejects.toThrow(UnknownChannelError);
     await expect(app.tester.recorded(NoChannel)).rejects.toThrow(UnknownChannelError);
     await expect(app.tester.drain({ channel: NoChannel })).rejects.toThrow(UnknownChannelError);
   });
@@ -372,6 +386,14 @@ it('tests one of two modules, and leaves the other to its workers', async () => 
 });
 
 describe('a receiver', () => {
+  it('answers 204, and waits five seconds for requests by default', async () => {
+    const receiver = keep(await startReceiver());
+    expect([(await fetch(receiver.url)).status, (await fetch(receiver.url)).status]).toEqual([204, 204]);
+    expect(await receiver.received(1)).toHaveLength(1);
+    const now = jest.spyOn(performance, 'now').mockReturnValueOnce(0).mockReturnValue(Infinity);
+    await expect(receiver.received(3).finally(() => now.mockRestore())).rejects.toThrow('within 5000 ms');
+  });
+
   it('returns the given responses, and records the requests', async () => {
     const receiver = await startReceiver({ answer: 202 });
     try {
