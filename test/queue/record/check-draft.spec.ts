@@ -1,6 +1,8 @@
 import type { DeliveryDraft, DeliveryEvent } from '../../../libs/queue/src/delivery/delivery';
+import { gaveUpType, storedKey } from '../../../libs/queue/src/delivery/handler-rows';
 import { InvalidDraftError } from '../../../libs/queue/src/errors';
 import { checkDraft, checkDraftList, checkEvent } from '../../../libs/queue/src/record/check-draft';
+import { storedName } from '../../../libs/queue/src/story/names';
 
 const known =
   'id, destination, payload, recipient, orderingKey, lane, tenant, notBefore, deadline, dedupeKey, dedupeDigest, subject';
@@ -48,6 +50,8 @@ it.each<[unknown, string]>([
     'notBefore cannot be combined with an orderingKey, because it would break the order',
   ],
   [{ ...draft, tenant: 't' }, 'tenant requires a lane'],
+  [{ ...draft, lane: 'l'.repeat(256) }, 'lane must have 1 to 255 characters; got 256'],
+  [{ ...draft, lane: 'l', tenant: 't'.repeat(256) }, 'tenant must have 1 to 255 characters; got 256'],
   [{ ...draft, dedupeKey: '' }, 'dedupeKey must have 1 to 255 characters; got 0'],
   [{ ...draft, dedupeKey: 'k'.repeat(256) }, 'dedupeKey must have 1 to 255 characters; got 256'],
   [{ ...draft, dedupeKey: 'k\0' }, 'dedupeKey must not contain U+0000, which PostgreSQL cannot store'],
@@ -139,4 +143,19 @@ it('copies dates and JSON', () => {
   given.payload.a = 2;
   given.deadline.setTime(6);
   expect(checked).toMatchObject({ payload: '{"a":1}', deadline: new Date(5) });
+});
+
+it.each(['019AD4A2-0000-7000-8000-FFFFFFFFFFFF', '019ad4a2-0000-4000-8000-ffffffffffff'])('rejects the id %s', (id) => {
+  expect(refusedDraft({ ...draft, id })).toContain('id must be a UUID of version 7 in lower case');
+});
+
+// Processes of all releases must arrive at the same stored text.
+it.each<[string, number, (text: string) => string, RegExp]>([
+  ['an ordering key', 150, (key) => storedKey('crm', 'orderingKey', key, false), /^crm\/[\da-f]{64}$/],
+  ['a latestOnly key', 138, (key) => storedKey('crm', 'latestOnly', key, false), /^latest only:crm\/[\da-f]{64}$/],
+  ['the event of gaveUp', 188, (type) => gaveUpType(`crm (${type})`), /^gave_up:crm\/[\da-f]{64}$/],
+  ['a subject', 255, storedName, /^x{200}…[\da-f]{32}$/],
+])('stores %s with a digest if it has more than %i characters', (_, longest, store, withDigest) => {
+  expect(store('x'.repeat(longest))).toContain('x'.repeat(longest));
+  expect(store('x'.repeat(longest + 1))).toMatch(withDigest);
 });

@@ -1,6 +1,14 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { failed, kindOfThrown, retry, skipped, writableKind } from '../../../libs/queue/src/delivery/outcome';
+import { postponed } from 'nest-deliveries';
+import {
+  failed,
+  kindOfThrown,
+  readOutcome,
+  retry,
+  skipped,
+  writableKind,
+} from '../../../libs/queue/src/delivery/outcome';
 
 test.each(['503', 'ECONNRESET', 'timeout', 'TypeError', 'a'.repeat(64), 'smtp.550', 'UND_ERR_CONNECT_TIMEOUT'])(
   '%s is stored unchanged',
@@ -57,4 +65,14 @@ test('outcomes accept numeric status codes, but no free text', () => {
   expect(retry(503, { retryAfter: '5' })).toEqual({ type: 'retry', kind: '503', retryAfter: '5' });
   expect(failed('<b>no</b>')).toEqual({ type: 'failed', kind: 'unnamed_error' });
   expect(skipped('address removed')).toEqual({ type: 'skipped', reason: 'unnamed_error' });
+});
+
+test.each([
+  [postponed(0), { delay: 0 }],
+  [postponed(-1), { type: 'retry', kind: 'invalid_outcome' }],
+  [postponed(999, { onlyThis: true }), { delay: 1_000 }],
+  [postponed(1_001, { onlyThis: true }), { delay: 1_001 }],
+  [retry(429, { retryAfter: ['5'] }), { retryAfter: '5' }],
+])('the outcome %j of a channel counts as %j', (outcome, read) => {
+  expect(readOutcome(outcome)).toMatchObject(read);
 });

@@ -1,5 +1,5 @@
-import { DeliveriesOptionsError } from '../../libs/queue/src/errors';
-import { type DeliveriesOptions, resolveOptions } from '../../libs/deliveries/src/deliveries.options';
+import { DeliveriesOptionsError } from '../../../libs/queue/src/errors';
+import { type DeliveriesOptions, resolveOptions } from '../../../libs/deliveries/src/deliveries.options';
 
 function refusal(options: unknown): string {
   try {
@@ -134,4 +134,52 @@ it.each<[object | string | null, RegExp]>([
   ['postgres://a:hunter2@b/c', /options must be an object; got text\. Write \{ … \}\.$/],
 ])('rejects unknown options: %j', (options, message) => {
   expect(refusal(options)).toMatch(message);
+});
+
+// Each row has an option, the extreme values that it takes, and the nearest ones that it refuses.
+it.each<[string, unknown[], unknown[]]>([
+  ['schema', ['_', 'a'.repeat(63)], ['1a', 'a'.repeat(64)]],
+  ['name', ['A', 'a_b-1', 'a'.repeat(40)], ['1a', 'a/b', 'a'.repeat(41)]],
+  ['handlerTransactions', [1, 1_000], [0, 1_001]],
+  ['cleanUpInterval', [false, '1s', '1d'], [999, '25h']],
+  ['retry', [[1, '30d'], Array(100).fill(1)], [[0], ['31d'], Array(101).fill(1)]],
+  ['retention.events', ['manual', 0, '3650d'], ['3651d']],
+  ['health.maxPendingAge', ['1s', '3650d'], [999, '3651d']],
+  ['health.timeout', [100, '1m'], [99, '61s']],
+  ['metrics.prefix', ['', 'a:b_1'], ['1a', 'a-b']],
+  ['metrics.queue', ['b'.repeat(100)], ['', 'a\nb', 'b'.repeat(101)]],
+  ['handlers.concurrency', [1, 10_000], [0, 10_001]],
+  ['handlers.maxAge', [1, '3650d'], [0, '3651d']],
+  ['handlers.maxAttempts', [1, 1_000_000], [0, 1_000_001]],
+  ['handlers.byName.crm.concurrency', [0, 10_000], [-1, 10_001]],
+  ['handlers.byName.crm.perSecond', [0.0001, 10_000], [0.00009, 10_001]],
+  ['handlers.byName.crm.globalConcurrency', [1, 100], [0, 1.5, 101]],
+  ['handlers.byName.crm.lateAfter', ['1s', '3650d'], [999, '3651d']],
+])('takes %s only within its range', (path, taken, refused) => {
+  const isTaken = (value: unknown) =>
+    refusal(path.split('.').reduceRight((inner, name) => ({ [name]: inner }), value)) === 'accepted';
+  expect([...taken, ...refused].filter(isTaken)).toEqual(taken);
+});
+
+it('takes a first retry delay up to the longest one', () => {
+  expect(refusal({ retry: { first: 5, max: 5 } })).toBe('accepted');
+  expect(refusal({ retry: { first: 6, max: 5 } })).toContain('retry.first must be at most');
+});
+
+it.each(["psql 'postgresql://db/shop'", 'DATABASE_URL="postgresql://db/shop"'])('finds the URL in %s', (pasted) => {
+  for (const connection of [pasted, { connectionString: pasted }]) {
+    expect(resolveOptions({ connection }).connection).toEqual({ connectionString: 'postgresql://db/shop' });
+  }
+});
+
+it.each([
+  ['is empty', ['']],
+  ['Prisma', ['prisma://proxy', 'prisma+postgres://proxy']],
+  ['JDBC', ['jdbc:postgresql://db/shop', 'JDBC:postgresql://db/shop']],
+  ['names a driver', ['postgres+pg://db/shop', 'postgresql+asyncpg://db/shop']],
+  ['list of settings', ['host=db', 'Server=db', 'user=ada dbname=shop', 'Port=1;Database = shop']],
+  ['not expanded', ['${URL}', '$(url)', 'postgres://db:$PORT/shop']],
+  ['invalid host or port', ['postgres://db:port/shop']],
+])('explains a wrong URL of the database: %s', (cause, urls) => {
+  expect(urls.filter((connection) => !refusal({ connection }).includes(cause))).toEqual([]);
 });
