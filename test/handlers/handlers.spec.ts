@@ -62,6 +62,16 @@ describe('handlers', () => {
     expect(broken.map(({ attempts }) => attempts)).toEqual([1, 0, 0, 0]);
   });
 
+  it('get no event that has waited for more than three days', async () => {
+    const app = await start([handlerOf(orderPaid, { name: 'crm' })], { run: [] });
+    await record(app, orderPaid({ orderId: '71.5 hours' }), orderPaid({ orderId: '72.5 hours' }));
+    await fixture.database.query(
+      `UPDATE deliveries.deliveries SET waiting_since = now() - (payload->>'orderId')::interval`,
+    );
+    await start([handlerOf(orderPaid, { name: 'crm' })]);
+    expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }, { status: 'failed', error: 'expired' }]);
+  });
+
   it('succeed with any result but an outcome, and subscribe to an observable', async () => {
     let subscribed = 0;
     const app = await start(
@@ -174,17 +184,21 @@ describe('transactional handlers', () => {
     expect(await fixture.counter()).toBe(what === 'it was cancelled' ? 0 : 1);
   });
 
-  it('leave half of the pool to the application, and a transaction to other handlers', async () => {
+  it.each([
+    [7, 2],
+    [undefined, 4],
+  ])('leave half of a pool of %s to the application, and a transaction to other handlers', async (poolSize, share) => {
     const release = gate();
     let open = 0;
     const slow = handlerOf(orderPaid, { name: 'slow', transactional: true }, async () => {
       open += 1;
       await release.passed;
     });
-    const app = await start([slow, counting(() => undefined)], { sendTimeout: '1m', lease: '2m' }, 6);
+    const app = await start([slow, counting(() => undefined)], { sendTimeout: '1m', lease: '2m' }, poolSize);
     await record(app, ...orders(20));
     await until('the other handler is done', async () => (await fixture.counter()) === 20);
-    expect(open).toBe(2);
+    await until('the slow handler has its share', () => open >= share);
+    expect(open).toBe(share);
     release.open();
     expect((await fixture.ended()).filter(({ attempts }) => attempts !== 1)).toEqual([]);
   });
@@ -209,6 +223,13 @@ describe('startup', () => {
     [[Twin, { provide: 'again', useClass: Twin }], 'Twin.handle is declared twice'],
     [[PerRequest, NeedsRequest], 'NeedsRequest has a @DeliveryHandler and is request-scoped'],
     [[handlerOf(orderPaid, undefined as never)], 'Provider.handle: name must be 1 to 100'],
+    [[handlerOf(orderPaid, { name: 'a'.repeat(101) })], 'name must be 1 to 100'],
+    [[handlerOf(orderPaid, { name: 'a/b' })], 'name must be 1 to 100'],
+    [[handlerOf(orderPaid, { name: 'a b' })], 'name must be 1 to 100'],
+    [[handlerOf(orderPaid, { name: 'a', delay: '3651d' })], 'delay must be a duration'],
+    [[handlerOf(orderPaid, { name: 'a', isolation: 'SERIALIZABLE' })], 'isolation is only for'],
+    [[handlerOf(received('stripe'), { name: 'a', recipient: () => 1 })], 'recipient is only for recorded events'],
+    [[handlerOf('@daily' as never, { name: 'a' })], 'needs scheduled(…) around it'],
     [[handlerOf(orderPaid, { name: 'a', transaction: true } as never)], 'the nearest is "transactional"'],
     [[handlerOf(orderPaid, { name: 'a', timeout: '1m' } as never)], 'the nearest is "sendTimeout"'],
     [[handlerOf('order_paid' as never, { name: 'a' })], 'must come from deliveryEvent(…) or received(…)'],
@@ -242,6 +263,17 @@ describe('startup', () => {
     const error = await start(providers).catch((thrown) => thrown);
     expect(error).toBeInstanceOf(HandlerDefinitionError);
     expect(error.message).toContain(message);
+  });
+
+  it('refuses the decorator on a static method', () => {
+    expect(() => DeliveryHandler(orderPaid, { name: 'a' })(Twin, 'create', {})).toThrow(HandlerDefinitionError);
+  });
+
+  it('takes event types of 1 to 200 characters', () => {
+    expect([1, 200].map((length) => deliveryEvent('x'.repeat(length)).type.length)).toEqual([1, 200]);
+    for (const type of ['', 'x'.repeat(201)]) {
+      expect(() => deliveryEvent(type)).toThrow(HandlerDefinitionError);
+    }
   });
 
   it('finds a handler once, however its provider is registered', async () => {

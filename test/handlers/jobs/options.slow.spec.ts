@@ -66,6 +66,16 @@ it.each<[string, unknown[]]>([
   expect((await app.operations.story(option)).entries).toEqual([]);
 });
 
+it('takes the extreme values of its options, and of what their functions return', async () => {
+  const handlers = [
+    handlerOf(edited, { name: 'Az09._:-'.padEnd(100, 'x'), delay: '3650d', tenant: () => 'x'.repeat(150) }),
+    handlerOf(edited, { name: 'a', notBefore: () => new Date('9999-12-31'), priority: () => 10, latestOnly: () => 0 }),
+    handlerOf(edited, { name: 'b', delay: 0, priority: () => 1 }),
+  ];
+  await record(await fixture.start(handlers, noWorkers), edit(1));
+  expect(await fixture.deliveries()).toHaveLength(3);
+});
+
 it('reaches delayed and rate-limited handlers with the test clock, also beyond maxAge', async () => {
   const app = await fixture.start(
     [

@@ -9,7 +9,7 @@ const { fixture, start } = useSchedules();
 
 it('takes the expressions of @Cron(), also as they are pasted, and reads them in UTC', async () => {
   const pasted = [' 0  6\t* * *\n', '0\u00a06 * * *', ' @Daily ', '0 9 * * MON-FRI', '0 0 * * 7', '0/15 * * * *'];
-  const wholeFields = ['*/60 * * * *', '*/60 * * * * *', '0 */24 * * *', '0 0 1 */12 *', '0 0 * * */7'];
+  const wholeFields = ['*/60 * * * *', '*/60 * * * * *', '0 */24 * * *', '0 0 1 */12 *', '0 0 */31 * */7'];
   const all = [
     ...Object.values(CronExpression),
     ...pasted,
@@ -57,6 +57,9 @@ describe('the start is refused', () => {
     ['*/61 * * * * *', 'a step of 61 seconds'],
     ['0 0 */2,1-23/48 * * *', 'a step of 48 hours'],
     ['0 0 1/32 * *', 'a step of 32 days'],
+    ['*/61 * * * *', 'a step of 61 minutes'],
+    ['0 */25 * * *', 'a step of 25 hours'],
+    ['0 0 * * */8', 'a step of 8 weekdays'],
     ['0 0 1 */13 *', 'a step of 13 months'],
     ['0 0 * * MON/14', 'a step of 14 weekdays'],
     ['0 6 * * * /bin/report', 'The fields are'],
@@ -65,6 +68,9 @@ describe('the start is refused', () => {
     ['cron(0 12 * * ? *)', 'leave out the year'],
     ['0 0 L * *', 'L, W and #'],
     ['0 9 * * MON#1', 'L, W and #'],
+    ['0 9 15W * *', 'L, W and #'],
+    ['tz=UTC 0 6 * * *', 'as an option'],
+    ['rate(5 minutes)', 'as a step'],
     ['H 6 * * *', 'Jenkins'],
     ['CRON_TZ=Asia/Tokyo 0 6 * * *', 'as an option'],
     ["'0 6 * * *'", 'Remove the quotes'],
@@ -92,6 +98,8 @@ describe('the start is refused', () => {
     ['@daily', { timeZone: '' }, '"" is unknown'],
     ['@daily', { timeZone: 'BST' }, '"BST" is ambiguous'],
     ['@daily', { timeZone: 'ART' }, '"ART" is ambiguous'],
+    ['@daily', { timeZone: ' act ' }, 'is ambiguous'],
+    ['@daily', { timeZone: 'ECT' }, 'is ambiguous'],
   ])('for scheduled(%j, %j)', async (expression, options, problem) => {
     expect(await refusal(scheduled(expression as never, options as never))).toContain(problem);
   });
