@@ -10,7 +10,7 @@ import { startRawRelay, type RawRelay } from './support/raw-relay';
 import { News, ordered, Receipts, startEmailApp } from './support/receipts';
 import { startRelay, type RelayRules, type TestRelay } from './support/relay';
 
-const { database, keep, onCleanup } = useApp({ tearDown: () => jest.restoreAllMocks() });
+const { database, ended, keep, onCleanup } = useApp({ tearDown: () => jest.restoreAllMocks() });
 
 async function relayWith(...given: Parameters<typeof startRelay>): Promise<TestRelay> {
   return keep(await startRelay(...given));
@@ -222,11 +222,11 @@ describe('without a relay', () => {
     const warned = jest.spyOn(Logger.prototype, 'warn').mockImplementation();
     const app = await start(undefined);
     await record(app, 'ada@example.com', 'bob@example.com');
-    const ended = await until('both have ended', async () => {
+    const cancelled = await until('both have ended', async () => {
       const all = await rows();
       return all.every(({ status }) => status !== 'pending') && all;
     });
-    expect(ended).toMatchObject([
+    expect(cancelled).toMatchObject([
       { status: 'cancelled', attempts: 1, error: 'no_relay' },
       { status: 'cancelled', attempts: 1, error: 'no_relay' },
     ]);
@@ -247,6 +247,17 @@ describe('without a relay', () => {
     await operations.begin('retry', { channel: 'email', status: 'cancelled', error: 'no_relay' }, { actor: 'ops' });
     await until('both arrived', () => relay.mailboxes.size === 2);
   });
+});
+
+it('an email expires after 24 hours', async () => {
+  const { recorder } = await start((await relayWith()).port);
+  await recorder.transaction(async (tx) => {
+    await recorder.record(tx, ordered('1410@example.com', '1441@example.com'));
+    await tx.query(
+      `UPDATE deliveries.deliveries SET waiting_since = now() - (left(payload->>'to', 4) || ' min')::interval`,
+    );
+  });
+  expect(await ended()).toMatchObject([{ status: 'succeeded' }, { status: 'failed', error: 'expired' }]);
 });
 
 it('a message that is obsolete or invalid ends without connecting to the relay', async () => {

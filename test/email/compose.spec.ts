@@ -12,8 +12,11 @@ import {
   InvalidEmailError,
 } from 'nest-deliveries/email';
 import { resolveEmailOptions } from '../../libs/email/src/email.options';
+import { encodedAddress } from '../../libs/email/src/compose/address';
 import { Composer, type Message } from '../../libs/email/src/compose/composer';
 import { loadTemplates } from '../../libs/email/src/compose/check-templates';
+import { readContent } from '../../libs/email/src/compose/email-kind';
+import { readAttachments } from '../../libs/email/src/compose/read-extras';
 import { QueueSeam } from '../../libs/queue/src';
 import { startApp } from '../support/deliveries-app';
 import { from, receipt, templates } from './support/kinds';
@@ -82,6 +85,36 @@ describe('a message', () => {
     expect(text).toContain('\n\nOne,\ntwo.\n\nThree.\n\n');
   });
 
+  it('refuses the headers that it depends on, and leaves out empty ones', () => {
+    const reserved =
+      'From Sender To Cc Reply-To Return-Path Subject Date Message-ID MIME-Version Content-ID DKIM-Signature';
+    for (const name of [...reserved.split(' '), 'x'.repeat(77), '1-A']) {
+      expect(() => compose({}, { headers: { [name]: 'a' } })).toThrow(InvalidEmailError);
+    }
+    const headers = { 'Content-Language': 'de', 'Auto-Submitted': 'no', ['x'.repeat(76)]: '7' };
+    expect(compose({}, { headers: { ...headers, 'X-Empty': ' ' } }).headers).toEqual(headers);
+  });
+
+  it('has up to 49 copies, each only once in any letter case, and one address for replies', () => {
+    const cc = Array.from({ length: 49 }, (_, n) => `${n}@example.com`);
+    const message = compose({}, { cc, bcc: ['ADA@example.com', '0@Example.com', ' '] });
+    expect([message.cc, message.bcc]).toEqual([cc, undefined]);
+    expect(() => compose({}, { replyTo: cc })).toThrow('replyTo must be one address');
+  });
+
+  it('takes attachments up to the limit, from JSON too, with distinct cids and without multipart types', () => {
+    const file = { name: 'a', content: Buffer.from('ab').toJSON(), type: 'Multipart/mixed', cid: 'c'.repeat(200) };
+    expect(readAttachments([file], 2)).toEqual([{ name: 'a', content: Buffer.from('ab'), cid: file.cid }]);
+    expect(() => readAttachments([file, file], 4)).toThrow('must not use a cid twice');
+    expect(() => readAttachments([{ ...file, cid: 'c'.repeat(201) }], 2)).toThrow('cid must be');
+  });
+
+  it('takes a bigint as text, an http link, and an empty optional link as none', () => {
+    const fields = { id: field.text, link: field.link, more: field.optional(field.link) };
+    const given = { id: 7n, link: 'http://a.example', more: '' };
+    expect(readContent(fields, given)).toEqual({ id: '7', link: 'http://a.example', more: null });
+  });
+
   it('omits missing optional fields', () => {
     for (const coupon of [undefined, null]) {
       const { html, text } = compose({ coupon });
@@ -138,7 +171,7 @@ describe('content that doesn’t match its kind', () => {
   });
 
   it('makes one line of a subject, even from a custom template engine [MAIL-27]', () => {
-    for (const end of ['\r\n', '\n', '\r', '\u2028', '\t', '\0\u0085']) {
+    for (const end of ['\r\n', '\n', '\r', '\u2028', '\u2029', '\v', '\f', '\t', '\0\u0085']) {
       const customer = `Ada${end}Bcc: eve@example.com`;
       expect(compose({ customer }).subject).toBe('Your order, Ada Bcc: eve@example.com');
       const rendering = { subject: () => customer, text: () => '', html: () => '' };
@@ -155,7 +188,8 @@ describe('content that doesn’t match its kind', () => {
   });
 
   it('refuses names of kinds and fields that templates can’t use', () => {
-    for (const name of ['Receipt', '../receipt', 'a_b', '', '1a']) {
+    expect(emailKind('a'.repeat(64), {}).name).toHaveLength(64);
+    for (const name of ['Receipt', '../receipt', 'a_b', '', '1a', 'a'.repeat(65)]) {
       expect(() => emailKind(name, {})).toThrow(EmailKindError);
     }
     for (const name of ['a-b', '__proto__x', 'A', '1', '']) {
@@ -165,6 +199,10 @@ describe('content that doesn’t match its kind', () => {
 });
 
 describe('an address', () => {
+  it.each(['.ada', 'ada.', 'a..da'])('is sent with quotes around %s', (local) => {
+    expect(encodedAddress(`${local}@example.com`)).toBe(`"${local}"@example.com`);
+  });
+
   it.each([
     'ada@example.com',
     'ada+tag@sub.example.com',
@@ -173,6 +211,8 @@ describe('an address', () => {
     'root@localhost',
     '"a b"@example.com',
     'ada@[192.0.2.1]',
+    'ada@[IPv6:2001:db8::1]',
+    `${'a'.repeat(186)}@${'b'.repeat(63)}.com`,
   ])('accepts %s', (text) => {
     expect(emailAddress(text)).toBe(text);
   });
@@ -182,6 +222,8 @@ describe('an address', () => {
     ['ada', 'must be an address such as'],
     ['@example.com', 'must be an address such as'],
     ['ada@', 'must be an address such as'],
+    ['ada@[192.0.2]', 'must have a valid domain'],
+    ['ada@ex%61mple.com', 'must have a valid domain'],
     ['ada@example.com\r\nRCPT TO:<eve@example.com>', 'must be one address'],
     ['"a>b"@example.com', 'must be an address such as'],
     ['ada@example.com,eve@example.com', 'must be one address'],
@@ -252,6 +294,11 @@ describe('options', () => {
     ['no connections', { ...good, connections: 0 }, 'connections must be a whole number from 1 to 1000'],
     ['an invalid duration', { ...good, timeout: 'soon' }, 'timeout must be a duration'],
     ['no channels', { ...good, channels: [] }, 'channels must be a list of at least one channel name'],
+    ['a path in the URL', { ...good, url: 'smtp://smtp.example/a' }, 'url must have nothing after the port'],
+    ['a url beside a transport', { ...good, url: 'smtp://a.example', transport: { send() {} } }, 'combined with url'],
+    ['two logins', { ...good, url: 'smtp://u:p@a.example', oauth2: { user: 'u', accessToken: 't' } }, 'be combined'],
+    ['oauth2 without a token', { ...good, oauth2: { user: 'u' } }, 'oauth2 must have a user, and'],
+    ['a space in ehloName', { ...good, ehloName: 'a b' }, 'ehloName must be a host name'],
   ];
 
   it.each(wrong)('refuses %s, with an error that contains no password', (_what, options, message) => {
@@ -259,6 +306,34 @@ describe('options', () => {
     expect(resolve).toThrow(EmailOptionsError);
     expect(resolve).toThrow(message);
     expect(resolve).not.toThrow('4ssw0rd');
+  });
+
+  it.each([
+    ['attachmentLimit', 20_971_520, 1, 104_857_600],
+    ['connections', 20, 1, 1_000],
+    ['timeout', 10_000, 100, 600_000],
+    ['answerTimeout', 900_000, 100, 86_400_000],
+    ['probeInterval', 20_000, 100, 3_600_000],
+    ['perSecond', undefined, 0.000_01, 1_000],
+  ] as const)('%s is %s by default, and may be %d to %d', (name, byDefault, min, max) => {
+    const read = (value?: number) => resolveEmailOptions({ ...good, [name]: value })[name];
+    expect([undefined, min, max].map(read)).toEqual([byDefault, min, max]);
+    expect(() => read(min >= 1 ? min - 1 : 0.9 * min)).toThrow(EmailOptionsError);
+    expect(() => read(max + 1)).toThrow(EmailOptionsError);
+  });
+
+  it.each([
+    ['smtp://127.example/', '127.example', 587, true],
+    ['smtps://128.0.0.1', '128.0.0.1', 465, true],
+    ['smtp://localhost:25', 'localhost', 25, false],
+    ['smtp://127.1.2.3', '127.1.2.3', 587, false],
+    ['smtp://[::1]', '::1', 587, false],
+  ])('%s means the host %s and the port %i, and requires TLS: %s', (url, host, port, requireTls) => {
+    expect(resolveEmailOptions({ ...good, url })).toMatchObject({ relay: { host, port }, requireTls });
+  });
+
+  it.each(['refreshToken', 'privateKey', 'accessToken', 'provisionCallback'])('oauth2 can use only a %s', (name) => {
+    expect(resolveEmailOptions({ ...good, oauth2: { user: 'shop', [name]: 'a' } }).oauth2).toHaveProperty(name);
   });
 
   it('fails at startup with invalid options or a missing template folder', async () => {

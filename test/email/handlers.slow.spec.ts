@@ -215,5 +215,6 @@ it('names what is missing or wrong at startup', async () => {
   await expect(withOptions({ globalConcurrency: 2 })).rejects.toThrow(
     'only for a @DeliveryHandler. To spare the relay',
   );
+  await expect(withOptions({ priority: () => 1 })).rejects.toThrow('priority is only for a @DeliveryHandler');
   await expect(withOptions({ maxAge: '1h' })).rejects.toThrow("Set it in channels['email.handlers']");
 });

@@ -24,6 +24,8 @@ describe('emailAddress', () => {
     'ada@example.com <ada@example.com>',
     'ada@example.com (Ada)',
     'mailto:ada@example.com',
+    'MAILTO:ada@example.com',
+    "'ada@example.com' <ada@example.com>",
     'ada@example.com,',
     'ada@example.com.',
     'ada＠example．com',

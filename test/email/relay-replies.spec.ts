@@ -330,6 +330,11 @@ describe('TLS', () => {
     },
   );
 
+  it.each([538, '530 Use TLS', '530 Encryption required'] as const)('takes %s as a demand for TLS', async (MAIL) => {
+    const { outcome } = await clientOf((await raw({ MAIL })).port).send(message, never);
+    expect(outcome).toEqual(retry('tls_required'));
+  });
+
   it('sends unencrypted to a relay on loopback if TLS is not required', async () => {
     const relay = await real({}, await issue(['other.example']));
     expect((await clientOf(relay.port).send(message, never)).outcome).toEqual({ type: 'succeeded' });

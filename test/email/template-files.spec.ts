@@ -86,6 +86,8 @@ describe('languages', () => {
     ['de', 'Hallo', 'de'],
     ['DE-at', 'Hallo', 'de'],
     ['pt_br', 'Oi', 'pt-BR'],
+    [' pt_BR.UTF-8', 'Oi', 'pt-BR'],
+    ['pt-Latn-BR', 'Oi', 'pt-BR'],
     ['pt-PT', 'Olá', 'pt'],
     ['zh-TW', '您好', 'zh-Hant'],
     ['zh-CN', 'Hello', 'en'],
@@ -103,6 +105,10 @@ describe('languages', () => {
   it('the layout has the direction of the language, and the default language is an option', () => {
     expect(compose(folderWith(translated), 'ar-EG').html).toContain('<html lang="ar" dir="rtl">');
     expect(compose(folderWith(halves('hello', 'Salut')), 'en', 'fr').html).toContain('<html lang="fr"');
+  });
+
+  it.each(['ff-Adlm', 'he', 'nqo', 'rhg-Rohg', 'syr', 'dv'])('%s is written from right to left', (language) => {
+    expect(compose(folderWith(halves('hello', 'Hi')), null, language).html).toContain('dir="rtl"');
   });
 
   it('translations are checked like the other templates [MAIL-26]', () => {

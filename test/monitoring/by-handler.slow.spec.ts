@@ -14,6 +14,7 @@ import {
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { Gauge, Registry } from 'prom-client';
 import { handlerGaugesSql } from '../../libs/monitoring/src/handler-gauges.sql';
+import { overdueSql } from '../../libs/monitoring/src/overdue.sql';
 import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { OwnDatabase } from '../../libs/queue/src';
 import { clockOf, edit, edited, gate, inHours, latestOnly, notBefore, sendAll } from '../handlers/jobs/support';
@@ -116,7 +117,8 @@ it('says whose run took long', async () => {
 
   const upTo = (le: number, handler: string, channel = 'handlers'): number | undefined =>
     samples[`deliveries_handler_duration_seconds_bucket{le="${le}",channel="${channel}",handler="${handler}"}`];
-  expect([upTo(60, 'export'), upTo(300, 'export')]).toEqual([0, 1]);
+  const boundsSeconds = [0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3_600];
+  expect(boundsSeconds.map((le) => upTo(le, 'export'))).toEqual([...Array(9).fill(0), 1, 1, 1]);
   expect([upTo(60, 'crm'), upTo(60, 'receipt', 'email.handlers')]).toEqual([3, 3]);
   expect(byHandler(samples, 'duration_seconds_sum').export).toBeCloseTo(150, -1);
   expect(byHandler(samples, 'duration_seconds_count')).toEqual({ export: 1, crm: 3, receipt: 3 });
@@ -176,6 +178,25 @@ it('counts nothing as due while a handler is on hold', async () => {
   expect(byHandler(await scrape(app), 'due')).toEqual({ crm: 0 });
   await clockOf(app).advance('11m');
   expect(byHandler(await scrape(app), 'due')).toEqual({ crm: 4 });
+});
+
+it.each([
+  [{ sendTimeout: 300_000 }, 0],
+  [{ sendTimeout: 300_001 }, 90],
+  [{ perSecond: 0.125 }, 106],
+])('the backlog of a handler with %j is overdue from %i s after its last success on', async (options, seconds) => {
+  const app = await start([handlerOf(orderPaid, { name: 'crm', ...options })]);
+  await record(app, ...orders(1));
+  // Within a transaction, `now()` stands still.
+  const isOverdue = (age: number) =>
+    app.dataSource.transaction(async (tx) => {
+      await tx.query(`UPDATE deliveries.deliveries SET due_at = now() - interval '10 s';
+        DELETE FROM deliveries.delivery_receivers;
+        INSERT INTO deliveries.delivery_receivers (channel, lane, last_success_at)
+        VALUES ('handlers', 'crm', now() - interval '${age} s')`);
+      return (await tx.query(overdueSql('deliveries'), ['handlers']))[0].overdue !== null;
+    });
+  expect([await isOverdue(seconds - 1), await isOverdue(seconds)]).toEqual([seconds === 0, true]);
 });
 
 it('shows the backlog of a stopped worker in a web server that lacks its code', async () => {

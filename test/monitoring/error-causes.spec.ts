@@ -1,9 +1,9 @@
-import { readFailure } from '../../libs/monitoring/src/error-cause';
+import { causeOf, errorInWords, isRefusedAddress, readFailure } from '../../libs/monitoring/src';
 
 it.each([
   [[300, 399], 'redirect', 'receiver'],
   [[400, 406, 409, 412, 415, 422, 423, 424, 428], 'rejected', 'message'],
-  [[413], 'too_large', 'message'],
+  [[413, '413:code'], 'too_large', 'message'],
   [[401, 403], 'unauthorized', 'either'],
   [[407], 'unauthorized', 'receiver'],
   [[402], 'status', 'either'],
@@ -43,4 +43,23 @@ it.each([
   [['unknown_product'], 'other', 'not_connected'],
 ])('classifies the errors %j as %s: %s', (errors, cause, detail) => {
   expect(errors.map(readFailure)).toEqual(errors.map(() => ({ cause, detail, fault: 'receiver' })));
+});
+
+it('explains network errors before their code, and knows a channel’s errors for a disabled receiver', () => {
+  const errors = ['ENOTFOUND', 'refused:private', 'EPIPE', 'EPROTO', 'timeout', '503'];
+  expect(errors.filter((error) => errorInWords(error).endsWith(` (${error})`))).toEqual(errors.slice(0, 4));
+  expect(causeOf('410', ['410'])).toBe('disabled');
+});
+
+it.each([
+  [
+    ['450', '550', '554', 'invalid_email', 'smtputf8_unsupported'],
+    ['email.handlers', 'email'],
+  ],
+  [['400', '422:300', '501'], ['email.handlers']],
+  [['451', '555', '500', '5500'], []],
+])('the errors %j mean a refused address in the channels %j', (errors, channels) => {
+  for (const error of errors) {
+    expect(['email.handlers', 'email'].filter((channel) => isRefusedAddress(channel, error))).toEqual(channels);
+  }
 });

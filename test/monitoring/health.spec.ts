@@ -1,5 +1,6 @@
 import { DeliveriesHealthIndicator, type DeliveriesOptions, QueueCounter, WakeUps } from 'nest-deliveries';
 import { currentVersion } from 'nest-deliveries/migrations';
+import { DatabaseProbe } from '../../libs/monitoring/src/health';
 import { enqueue } from '../queue/faults/support/enqueue';
 import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
@@ -107,6 +108,23 @@ it('is degraded if deliveries wait too long, notifications don’t arrive, or cl
   const uncounted = await readiness();
   await database.query('ALTER TABLE deliveries.away RENAME TO deliveries');
   expect(uncounted).toMatchObject({ status: 'degraded', degraded: ['pending deliveries could not be counted'] });
+});
+
+it('reuses the answer of the database for a second, and the counts for 35 seconds', async () => {
+  await start({ workers: 0, metrics: false, health: { timeout: '30s' } });
+  const clock = jest.spyOn(performance, 'now');
+  const readAt = (ms: number) => (clock.mockReturnValue(1e9 + ms), readiness());
+  await readAt(0);
+  const [probes, counts] = [
+    jest.spyOn(DatabaseProbe.prototype as any, 'queryVersion'),
+    jest.spyOn(QueueCounter.prototype as any, 'countAll'),
+  ];
+  const calls: string[] = [];
+  for (const ms of [999, 1_000, 35_000, 35_001]) {
+    await readAt(ms);
+    calls.push(`${probes.mock.calls.length} ${counts.mock.calls.length}`);
+  }
+  expect(calls).toEqual(['0 0', '1 0', '2 0', '2 1']);
 });
 
 it('is down if the schema is outdated or missing', async () => {

@@ -255,6 +255,13 @@ it('shows the age of a transaction that blocks vacuum', async () => {
   await until('no transaction is shown', async () => (await counted())[age] === 0);
 });
 
+it('tells a cluster to add up the metrics of each process, and to take the maximum of the others', async () => {
+  await start({ workers: 0 });
+  const summed = (await registry.getMetricsAsJSON()).filter(({ aggregator }) => aggregator !== 'max');
+  const ofProcess = 'attempts_total in_flight send_duration_seconds time_to_send_seconds listen_state cleaned_total';
+  expect(summed.map(({ name }) => name)).toEqual(ofProcess.split(' ').map((name) => `deliveries_${name}`));
+});
+
 it('shows pauses', async () => {
   await start({ workers: 0 });
   await database.query(

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { OwnDatabase } from '../../libs/queue/src/database/own-database';
-import { mergeReceiversSql } from '../../libs/monitoring/src/receiver-reports.sql';
+import { addCountsSql, mergeReceiversSql } from '../../libs/monitoring/src/receiver-reports.sql';
 import type { Queue } from '../../libs/queue/src/queue';
 import type { AttemptObserver } from '../../libs/queue/src/attempt/attempt-observer';
 import { ReceiverReports, reportParameters } from '../../libs/monitoring/src/receiver-reports';
@@ -54,19 +54,82 @@ function truthOf(attempts: readonly Attempted[]): { failingSince: number | undef
   return { failingSince: since, outages };
 }
 
+/** An attempt that has taken 5 ms, and has succeeded unless it has an error. */
+function attempt(lane: string, error?: string, { waited = 0, endedAt = performance.now() } = {}) {
+  const outcome = error ? 'retried' : 'succeeded';
+  return {
+    channel: 'mail',
+    lane,
+    deliveryId: randomUUID(),
+    outcome,
+    error,
+    times: { waited, took: 5, endedAt },
+  } as const;
+}
+
+it('counts a delay in the first bucket that it does not exceed', () => {
+  const tally = new ReceiverTally();
+  for (const ms of [10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 30_000, 60_000, 300_000, 3_600_000]) {
+    tally.add(attempt('a', undefined, { waited: ms - 5 }));
+    tally.add(attempt('a', undefined, { waited: ms - 4 }));
+  }
+  expect(tally.takeChannels().get('mail')!.delays).toEqual([1, ...Array(13).fill(2), 1]);
+});
+
+it('notes whether the errors since the last success differ, and ignores refused addresses of email handlers', () => {
+  const tally = new ReceiverTally();
+  const errors = { same: ['500', '503', '', '503', '503'], mixed: ['500', '503'] };
+  Object.entries(errors).forEach(([lane, all]) => all.forEach((error) => tally.add(attempt(lane, error))));
+  tally.add({ ...attempt('a', '550'), channel: 'email.handlers', handler: 'a' });
+  expect(tally.takeReceivers(() => true).map(({ report }) => report.errorsDiffer)).toEqual([false, true]);
+});
+
+it('writes the first three failures after a second, further ones once a minute, and counts every 5 seconds', async () => {
+  jest.useFakeTimers();
+  const written = { receivers: [] as number[], counts: [] as number[] };
+  const run = (sql: string, values?: string[][]) => {
+    if (sql === mergeReceiversSql('deliveries')) written.receivers.push(performance.now() / 1_000);
+    if (sql === addCountsSql('deliveries') && values![1]!.includes('')) written.counts.push(performance.now() / 1_000);
+    return [{ ms: minute }];
+  };
+  const connection = { rows: () => [], transaction: (work: (given: unknown) => unknown) => work(run) };
+  const reports = new ReceiverReports(connection as never, { schema: 'deliveries' } as Queue, observer);
+  for (let second = 0; second < 61; second += 1) {
+    reports.add(attempt('a', '503'));
+    await jest.advanceTimersByTimeAsync(1_000);
+  }
+  jest.useRealTimers();
+  expect([written.receivers, written.counts.slice(0, 3)]).toEqual([
+    [1, 2, 3, 60],
+    [1, 6, 11],
+  ]);
+});
+
+it('stores an outage from three failures and a minute on', async () => {
+  const tally = new ReceiverTally();
+  const cases = { outage: [3, 60_001], brief: [3, 59_999], rare: [2, 60_001] };
+  for (const [lane, [failures, lengthMs]] of Object.entries(cases)) {
+    await database.query(`INSERT INTO deliveries.delivery_receivers (channel, lane, failing_since, failures)
+      VALUES ('mail', '${lane}', '2020-01-01Z'::timestamptz - interval '${lengthMs} ms', ${failures})`);
+    tally.add(attempt(lane, undefined, { endedAt: 0 }));
+  }
+  // The clocks of the process and of the database stand still.
+  const watch = jest.spyOn(performance, 'now').mockReturnValue(0);
+  const parameters = reportParameters(tally.takeReceivers(() => true));
+  watch.mockRestore();
+  await database.query(
+    mergeReceiversSql('deliveries').replace('clock_timestamp()', `'2020-01-01Z'::timestamptz`),
+    parameters,
+  );
+  expect(await database.query('DELETE FROM deliveries.delivery_outages RETURNING lane')).toEqual([{ lane: 'outage' }]);
+  await database.truncate('deliveries.delivery_receivers');
+});
+
 it('forgets the oldest reports while the tables are missing', async () => {
   const reports = new ReceiverReports(own, { schema: 'missing' } as Queue, observer);
-  const times = { waited: 0, took: 5, endedAt: performance.now() };
   const kept: number[] = [];
   for (let nth = 0; nth < 210; nth += 1) {
-    reports.add({
-      channel: 'mail',
-      lane: `${nth}`,
-      deliveryId: randomUUID(),
-      outcome: 'retried',
-      error: '503',
-      times,
-    });
+    reports.add(attempt(`${nth}`, '503'));
     await reports.flush();
     kept.push(JSON.stringify(reports, keepMaps).split('failingSince').length - 1);
   }
@@ -85,15 +148,7 @@ it('reads thousands of dead receivers once, and then only those that have begun 
   const read = jest.spyOn(own, 'rows');
   const rowsRead: number[] = [];
   for (const step of [1, 2, 3]) {
-    const times = { waited: 0, took: 5, endedAt: performance.now() };
-    reports.add({
-      channel: 'mail',
-      lane: 'alive',
-      deliveryId: randomUUID(),
-      outcome: 'succeeded',
-      error: undefined,
-      times,
-    });
+    reports.add(attempt('alive'));
     await reports.flush();
     rowsRead.push((await (read.mock.results.at(-1)!.value as Promise<unknown[]>)).length);
     later += 6_000;
@@ -119,9 +174,7 @@ it('finds the state and the outages of receivers from the reports of three proce
       const at = start + step * 20_000 + nth * 10 + random() * 9_000;
       const ok = !down.get(lane);
       histories.get(lane)!.push({ at, ok });
-      const outcome = ok ? 'succeeded' : 'retried';
-      const of = { channel: 'mail', lane, deliveryId: randomUUID(), outcome, error: ok ? undefined : '503' } as const;
-      processes[Math.floor(random() * 3)]!.add({ ...of, times: { waited: 0, took: 5, endedAt: at } });
+      processes[Math.floor(random() * 3)]!.add(attempt(lane, ok ? undefined : '503', { endedAt: at }));
     }
     // Each process writes at its own time, so that a later report may arrive before an earlier one.
     for (const tally of processes) {

@@ -1,0 +1,100 @@
+import { failed, postponed, retry } from 'nest-deliveries';
+import { EmailHandlersChannel } from '../../libs/email/src/channel/email-handlers.channel';
+import { SendSlots } from '../../libs/email/src/channel/send-slots';
+import { EarlyFailures } from '../../libs/email/src/relay/early-failures';
+import { markRefusal } from '../../libs/email/src/relay/refusal-marks';
+import { SessionPool } from '../../libs/email/src/relay/session-pool';
+import { TransportBreaker } from '../../libs/email/src/relay/transport-breaker';
+
+beforeEach(() => jest.useFakeTimers());
+afterEach(() => jest.useRealTimers());
+
+const mebibyte = 1_024 * 1_024;
+const unused = undefined as never;
+
+it('holds back only emails with attachments while 8 MiB are being sent', async () => {
+  const slots = new SendSlots(20);
+  const results = [8 * mebibyte - 1, 1, 1, 0].map((bytes) => slots.acquire({ queue: 'a', dueAt: 0 }, bytes, 10));
+  jest.advanceTimersByTime(10);
+  expect(await Promise.all(results)).toEqual(['at once', 'at once', undefined, 'at once']);
+});
+
+it('spaces out emails of 1 MiB or more by their size and the slowest recent send, for up to a minute', () => {
+  const slots = new SendSlots(4);
+  slots.recordDuration(40_000);
+  slots.recordDuration(0);
+  const delays = [0.999_999, 1, 4, 16, 8, 8].map((size) => slots.nextPostponeDelayMs(size * mebibyte));
+  expect(delays).toEqual([undefined, 4_600, 13_600, 31_600, 49_600, 60_100]);
+});
+
+it.each([
+  [99, 4_999, true],
+  [100, 0, false],
+  [1, 5_000, false],
+])('an SMTP session that has sent %i messages and was idle for %i ms is reused: %s', (messages, idleMs, isReused) => {
+  const pool = new SessionPool(() => ({ isOpen: true, quit: jest.fn() }) as never);
+  pool.release(pool.create());
+  Array.from({ length: messages - 1 }).forEach(() => pool.release(pool.takeIdle()!));
+  jest.advanceTimersByTime(idleMs);
+  expect(pool.takeIdle() !== undefined).toBe(isReused);
+});
+
+it('postpones the email of a missing handler by a twentieth of its age, from half a second to 30 seconds', async () => {
+  const channel = new EmailHandlersChannel([], unused, unused);
+  const send = (ageMs: number) => channel.send({ createdAt: new Date(Date.now() - ageMs) } as never, unused);
+  expect(await Promise.all([0, 60_000, 3_600_000].map(send))).toEqual([500, 3_000, 30_000].map((ms) => postponed(ms)));
+});
+
+describe('a transport that is probed every 20 seconds', () => {
+  function start() {
+    const store = {
+      isOnlyTransport: () => true,
+      pause: jest.fn(),
+      endForTrial: jest.fn(),
+      remainingPauseMs: jest.fn(),
+    };
+    const obstacles = { report: jest.fn(), clear: jest.fn() };
+    const queryForSend = jest.fn().mockResolvedValue([]);
+    const early = new EarlyFailures({ queryForSend } as never, unused, []);
+    const settings = { name: 'module', channels: ['email'], probeIntervalMs: 20_000, replyTimeoutMs: 10_000 } as const;
+    const breaker = new TransportBreaker(undefined, store as never, obstacles as never, early, settings);
+    const refuse = (id: number, refused?: 'login') =>
+      breaker.sendGuarded({ id: `${id}`, to: `ada@${id}.example`, remaining: () => 0 }, () =>
+        Promise.resolve({ outcome: markRefusal(failed(550), { signature: '550' }), refused }),
+      );
+    return { store, breaker, refuse, early, lookBacksMs: () => queryForSend.mock.calls.map((call) => call[2][2]) };
+  }
+
+  it('holds emails from the third refused domain on, and pauses for 2 seconds at the tenth refusal', async () => {
+    const { store, refuse } = start();
+    for (const [id, outcome] of [failed(550), failed(550), retry(550), ...Array(6).fill(postponed('30s'))].entries()) {
+      expect(await refuse(id)).toEqual(outcome);
+    }
+    expect(store.pause).not.toHaveBeenCalled();
+    await refuse(9);
+    await jest.advanceTimersByTimeAsync(1_999);
+    expect([store.pause.mock.calls.length, store.endForTrial.mock.calls.length]).toEqual([1, 0]);
+    await jest.advanceTimersByTimeAsync(1);
+    expect(store.endForTrial).toHaveBeenCalled();
+  });
+
+  it('retries failures since the last success, for up to a day, and those of an hour without one', async () => {
+    const { early, lookBacksMs } = start();
+    jest.advanceTimersByTime(1e8);
+    await Promise.all([1e8 - 5, 0, undefined].map((successAt) => early.retry('module', '550', successAt, new Set())));
+    expect(lookBacksMs()).toEqual([5, 86_400_000, 3_600_000]);
+  });
+
+  it('postpones a refused trial for 30 seconds, and the other emails for 5', async () => {
+    const { refuse } = start();
+    await refuse(0, 'login');
+    expect(await Promise.all([refuse(1, 'login'), refuse(2, 'login')])).toEqual([postponed('30s'), postponed('5s')]);
+  });
+
+  it('brings paused emails back at the next probe or in 5 seconds, 20 ms apart, and within 10 minutes', async () => {
+    const { store, breaker } = start();
+    store.remainingPauseMs.mockResolvedValueOnce(41_000).mockResolvedValue(60_000);
+    const outcomes = await Promise.all([1, 2, 3].map(() => breaker.postponeIfPaused('email')));
+    expect([...outcomes, breaker.postpone(1e9)]).toEqual([1_020, 5_000, 5_020, 600_000].map((ms) => postponed(ms)));
+  });
+});
