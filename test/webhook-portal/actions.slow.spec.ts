@@ -148,9 +148,11 @@ describe('a leaked secret', () => {
     expect([count, verified(shown.value('secret'), arrival)]).toEqual([1, expect.anything()]);
   });
 
-  it('can be ended after a rotation, which leaves the current one', async () => {
+  it('stays valid for a day after a rotation, and can be ended without the current one', async () => {
     const customer = await sender.customer();
     const shown = await (await pageOf(customer, '/rotate')).press('Rotate secret');
+    const { oldSecretsExpireAt } = await customer.own.endpoint(customer.id);
+    expect((oldSecretsExpireAt!.getTime() - Date.now()) / 3_600_000).toBeCloseTo(24, 0);
     expect((await pageOf(customer, '/rotate?revoked')).text).not.toContain('only with the current secret');
     const ended = await (await pageOf(customer, '/rotate')).press('End earlier secrets now');
     expect(ended.text).toContain('Requests are signed only with the current secret.');

@@ -161,6 +161,7 @@ describe('the page of an endpoint', () => {
     expect(order).toEqual(['order.refunded Answered 500', 'order.paid Answered 204', 'order.refunded Answered 204']);
     expect(page.text).toMatch(/Send test Edit ?Rotate secret Disable .*Success rate 66\.6% of 3 attempts .*Attempts/);
     expect(page.html).toMatch(/aria-label="Success rate: 66\.6%".*aria-label="Response time: median \d+/s);
+    expect((await open(sender, customer, `endpoints/${customer.id}`)).html).toMatch(/aria-current="true"\s*>24 hours/);
   });
 
   it('reloads itself until a test has its result', async () => {

@@ -29,6 +29,8 @@ describe('the form of an endpoint', () => {
     [{ url: 'https://MÜLLER.example.com/in' }, { url: 'https://müller.example.com/in' }],
     [{ url: 'https://hooks.example.com:8443/in\n' }, { url: 'https://hooks.example.com:8443/in' }],
     [{ perSecond: ' 2.5 ' }, { perSecond: 2.5 }],
+    [{ perSecond: '0.1' }, { perSecond: expect.closeTo(0.1) }],
+    [{ perSecond: '1000', secret: ' ' }, { perSecond: 1_000 }],
   ])('cleans %j', async (fields, saved) => {
     expect((await add(fields)).endpoint).toMatchObject(saved);
   });
@@ -46,6 +48,8 @@ describe('the form of an endpoint', () => {
     ['headers', 'Webhook-Id: 1', 'Webhook-Id can’t be set'],
     ['headers', 'X-Shop: 東京', 'The value of X-Shop may only contain ASCII'],
     ['perSecond', '1,5', 'without a comma'],
+    ['perSecond', '1001', 'must be'],
+    ['headers', `X-Shop: ${'1'.repeat(5_000)}`, 'At most 20 headers'],
     ['secret', 'hunter2', 'whsec_'],
   ])('comes back filled in, with the cause at %s: case %#', async (name, value, cause) => {
     const { page, endpoint } = await add({ description: 'My "shop"', ordered: 'on', [name]: value });
@@ -53,6 +57,14 @@ describe('the form of an endpoint', () => {
     expect(page.error(name)).toContain(cause);
     expect([page.value(name), page.value('description')]).toEqual([value, 'My "shop"']);
     expect(page.html).toMatch(/name="ordered" value="on" checked/);
+  });
+
+  it('keeps the hidden value of a header that is saved unchanged', async () => {
+    const tenant = 'hidden-value';
+    const { endpoint } = await sender.webhooks.of(tenant).create({ url, headers: { 'X-Key': '1' } });
+    const form = await open(sender, { tenant }, `endpoints/${endpoint.id}/edit`);
+    const saved = await form.press('Save', { url, which: 'all', headers: form.value('headers') });
+    expect([saved.status, saved.text]).toEqual([200, expect.stringContaining('Headers: X-Key')]);
   });
 });
 
@@ -65,6 +77,25 @@ describe('addresses and filters', () => {
   beforeAll(async () => {
     id = (await sender.webhooks.of(tenant).create({ url })).endpoint.id;
     [message] = (await sender.publish(tenant, 'order.paid', 1)) as [string];
+  });
+
+  it('are not cached, indexed, framed or passed on to other sites', async () => {
+    expect(Object.fromEntries((await visit('endpoints')).headers)).toMatchObject({
+      'cache-control': 'no-store',
+      'referrer-policy': 'same-origin',
+      'x-content-type-options': 'nosniff',
+      'x-robots-tag': 'noindex',
+      'content-security-policy': expect.stringMatching(
+        /^default-src 'none'(; [a-z-]+ 'self'){5}; base-uri 'none'; frame-ancestors 'none'$/,
+      ),
+    });
+  });
+
+  it('cover 24 hours by default, and warn of at most three unknown parameters', async () => {
+    expect((await visit(`endpoints/${id}/resend?until=2026-12-26T10:00`)).value('from')).toBe('2026-12-25T10:00');
+    expect((await visit(`endpoints/${id}/resend?since=2020-12-26`)).value('from')).toBe('2020-12-26T00:00');
+    const { text } = await visit('messages?zone=UTC&a&b&c&d');
+    expect(text.match(/(?<=unknown parameter )\w+/g)).toEqual(['a', 'b', 'c']);
   });
 
   it('take ids in any spelling', async () => {
@@ -93,6 +124,8 @@ describe('addresses and filters', () => {
     ['day=2026-02-31', 400, 'that month has 28 days'],
     ['day=0026-12-26', 400, 'must have the whole year'],
     ['endpoint=nope', 400, 'There is no nope to choose.'],
+    [`type=${'x'.repeat(128)}`, 200, 'No message matches.'],
+    [`type=${'x'.repeat(129)}`, 400, 'to choose.'],
   ])('name the mistake in %s', async (query, status, cause) => {
     const page = await visit(`messages?${query}&search=order.paid`);
     expect([page.status, page.text, page.value('search')]).toEqual([

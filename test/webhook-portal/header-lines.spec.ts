@@ -10,3 +10,6 @@ it('reads headers of up to 10,000 characters, and refuses longer ones', () => {
   expect(parseHeaderLines('X-Shop: 1'.padEnd(10_000, '\n'))).toEqual([['X-Shop', '1']]);
   expect(() => parseHeaderLines('X-Shop: 1'.padEnd(10_001, '\n'))).toThrow('at most 4 KiB');
 });
+
+const pasted = ['A：1', '“A: 1”', '`A: 1`,', "{ 'A': '1' }", '--header=A:1 ^', '-H "A: 1" `', '\rA: 1\r'];
+it.each(pasted)('reads the pasted header %j', (text) => expect(parseHeaderLines(text)).toEqual([['A', '1']]));

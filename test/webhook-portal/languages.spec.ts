@@ -18,6 +18,7 @@ const texts = {
   'es-MX': { endpoints: 'Puntos de conexión' },
   'sr-Latn': { endpoints: 'Krajnje tačke' },
   'en-GB': { endpoints: 'End points' },
+  yi: { endpoints: 'ענדפּונקטן' },
 };
 
 beforeAll(async () => {
@@ -39,6 +40,11 @@ it.each([
   ['en-GB', 'en-GB', 'ltr', 'End points'],
   ['ar-EG', 'ar-EG', 'rtl', 'نقاط النهاية'],
   ['he', 'en', 'ltr', 'Endpoints'],
+  ['yi', 'yi', 'rtl', 'ענדפּונקטן'],
+  ['de;q=0', 'en', 'ltr', 'Endpoints'],
+  ['zh;q=0.9, de', 'de', 'ltr', 'Endpunkte'],
+  [`${'fr,'.repeat(19)}de`, 'de', 'ltr', 'Endpunkte'],
+  [`${'fr,'.repeat(20)}de`, 'en', 'ltr', 'Endpoints'],
   ['ar;q=0, zh;q=0.2, de-AT;q=0.9', 'de-AT', 'ltr', 'Endpunkte'],
   ['*, en-abcd-abcd, constructor', 'en', 'ltr', 'Endpoints'],
 ])('a browser that accepts %s gets %s, %s', async (accepted, ...expected) => {
