@@ -1,3 +1,7 @@
+import { DeliveryStateError, RequestTimeoutError } from 'nest-deliveries';
+import { SentForms } from '../../libs/admin/src/dashboard/sent-forms';
+import { isReturnAddress } from '../../libs/admin/src/dashboard/view/links';
+import { noticeCookie, readNotice } from '../../libs/admin/src/dashboard/view/notice-cookie';
 import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { QueueState } from '../../libs/operations/src/situation/queue-state';
 import { type DashboardApp, startDashboardApp } from './browser/support/dashboard-app';
@@ -86,6 +90,23 @@ describe('the forms of the dashboard', () => {
     expect(page.html).toContain('class="notice warn" role="status"');
   });
 
+  it('offer pauses of 15 minutes, 2 and 8 hours, and spread a resend over 10 minutes or an hour', async () => {
+    await answered('503', 2);
+    const { html } = await open('receiver?channel=partners&lane=hooli');
+    expect(html.match(/(?<=name="(for|over)" value=")\w*/g)).toEqual(['10m', '1h', '', '15m', '2h', '8h', '']);
+  });
+
+  it.each([
+    [new RequestTimeoutError(3_000), 503, /Check the log to see whether/],
+    [Object.assign(new Error('secret'), { stack: undefined }), 500, /^(?!.*secret).*Check the log to see whether/],
+    [new DeliveryStateError('d', 'retry', 'pending', false, ''), 200, /^Nothing was changed/],
+  ])('say after the error "%s" whether the change may have been made', async (thrown, status, text) => {
+    const page = await open('receiver?channel=partners');
+    const pause = jest.spyOn(app.operations, 'pause').mockRejectedValue(thrown);
+    const answer = await page.click('For 2 hours').finally(() => pause.mockRestore());
+    expect([answer.status, answer.text]).toEqual([status, expect.stringMatching(text)]);
+  });
+
   it('come back filled in, with the cause and the field marked', async () => {
     const page = await open('messages?status=failed&channel=partners&error=503&from=2026-02-31');
     expect(page.status).toBe(400);
@@ -122,4 +143,25 @@ describe('the forms of the dashboard', () => {
       expect(text).not.toContain('\u202e');
     }
   });
+});
+
+it('a form that is sent again acts again after ten seconds, or at once after an error', async () => {
+  jest.useFakeTimers();
+  const forms = new SentForms();
+  const work = jest.fn().mockResolvedValue({ goTo: 'now' }).mockRejectedValueOnce(new Error('Failed'));
+  const calls: number[] = [];
+  for (const waitMs of [0, 0, 9_999, 1]) {
+    jest.advanceTimersByTime(waitMs);
+    await Promise.allSettled([forms.runOnce('form', work)]);
+    calls.push(work.mock.calls.length);
+  }
+  jest.useRealTimers();
+  expect(calls).toEqual([1, 2, 2, 3]);
+});
+
+it('a form can return to each page that has forms, with a notice of up to 500 characters', () => {
+  const pages = 'now handlers handler?name=a messages/1 failures receivers receiver?lane=a replay log search?q=a';
+  expect([...pages.split(' '), 'logout'].filter((page) => !isReturnAddress(page))).toEqual(['logout']);
+  const headers = { cookie: noticeCookie({ tone: 'bad', text: ['x'.repeat(501)] }) };
+  expect(readNotice({ method: 'GET', url: '/', headers })).toEqual({ tone: 'bad', text: ['x'.repeat(500)] });
 });

@@ -11,6 +11,8 @@ import {
   UseGuards,
 } from '@nestjs/common';
 import { type AdminOptions, DeliveriesOptionsError } from 'nest-deliveries';
+import { resolveAdminOptions } from '../../libs/admin/src/admin-options';
+import { Operators } from '../../libs/admin/src/operators';
 import { scriptedChannel } from '../queue/faults/support/scripted-channel';
 import { compileDeliveriesApp } from '../support/deliveries-app';
 import { useApp } from '../support/fixture';
@@ -99,6 +101,22 @@ describe('guards whose dependencies only their own module provides', () => {
     expect(await ask(`${url}/api/pause`, pause)).toBe(200);
   });
 
+  it('get a pasted token of up to 3,800 characters from the sign-in page, whose cookie is secure behind HTTPS', async () => {
+    const url = await serve({ guards: [UsersGuard], signInPage: true });
+    const token = 't'.repeat(43);
+    const cookieFor = async (access: string, protocol = 'http') => {
+      const headers = { cookie: `nest-deliveries-form=${token}`, 'x-forwarded-proto': protocol };
+      const body = new URLSearchParams({ token, access });
+      const answer = await fetch(`${url}/sign-in`, { method: 'POST', headers, body, redirect: 'manual' });
+      return answer.headers.get('set-cookie');
+    };
+    expect(await cookieFor(' bearer  a_~+/b== ')).toBe('nest-deliveries-access=a_~+/b==; HttpOnly; SameSite=Strict');
+    expect(await cookieFor('x'.repeat(3_800), 'https')).toMatch(/; Secure$/);
+    expect([await cookieFor('x'.repeat(3_801)), await cookieFor('a;b')]).toEqual([null, null]);
+    // The request's own header comes before the cookie.
+    expect(await ask(`${url}/log`, { headers: { cookie: 'nest-deliveries-access=3' } })).toBe(200);
+  });
+
   it('are not asked about reads by pages of other sites, which could keep the database busy', async () => {
     const url = await serve({ guards: [UsersGuard] });
     const { asked } = app!.get(Users, { strict: false });
@@ -119,5 +137,26 @@ describe('guards whose dependencies only their own module provides', () => {
     const link = { ...image, 'sec-fetch-mode': 'navigate', 'sec-fetch-dest': 'document', authorization: 'Bearer 1' };
     const application = { 'sec-fetch-site': 'same-site', 'sec-fetch-mode': 'cors', 'sec-fetch-dest': 'empty' };
     for (const headers of [link, application]) expect(await ask(`${url}/api/pauses`, { headers })).toBe(200);
+  });
+});
+
+describe('the user of a request', () => {
+  const operators = (options?: object) => new Operators(resolveAdminOptions({ guards: [UsersGuard], ...options }, ''));
+
+  it.each([
+    [{ email: 'ada', username: 'other' }, 'ada'],
+    [{ email: null, username: 'ada', name: 'other' }, 'ada'],
+    [{ name: 'ada', id: 7 }, 'ada'],
+    [{ id: 7, sub: 'other' }, '7'],
+    [{ sub: 'ada' }, 'ada'],
+  ])('%j is recorded as %s', async (user, actor) => {
+    expect(await operators().requireActor({ user })).toBe(actor);
+  });
+
+  it('needs a name, sees no payloads by default, and gets a right only from the answer true', async () => {
+    await expect(operators().requireActor({ user: '' })).rejects.toThrow('is unknown');
+    const truthy = operators({ canAct: () => 'no', canSeePayload: () => 'no' });
+    const rights = [operators().canSeePayload({}), truthy.canSeePayload({}), truthy.canAct({})];
+    expect(await Promise.all(rights)).toEqual([false, false, false]);
   });
 });

@@ -172,6 +172,10 @@ describe.each(['express', 'fastify'] as const)('the routes on %s', (platform) =>
       );
       expect(headers.get('content-security-policy')).not.toMatch(/unsafe/);
       expect(headers.get('x-content-type-options')).toBe('nosniff');
+      expect([headers.get('x-frame-options'), headers.get('x-robots-tag')]).toEqual(['DENY', 'noindex']);
+      for (const policy of ['referrer', 'cross-origin-opener', 'cross-origin-resource']) {
+        expect(headers.get(`${policy}-policy`)).toBe('same-origin');
+      }
     },
   );
 
@@ -179,6 +183,15 @@ describe.each(['express', 'fastify'] as const)('the routes on %s', (platform) =>
     const bare = await fetch(app.url.slice(0, -1), { headers: { cookie: 'operator=anna' } });
     expect([bare.url, bare.status]).toEqual([`${app.url}now`, 200]);
     expect((await ask('GET', 'now/', { cookie: 'operator=anna' })).status).toBe(platform === 'express' ? 200 : 404);
+  });
+
+  it.each([
+    ['overview?window=6h', 'now?window=1d'],
+    ['overview?window=24h', 'now?window=1d'],
+    ['deliveries?after=1&operation=retry&done=1&changed=1&busy=1&lane=&id=a&id=b', 'messages?ids=a%2Cb'],
+    ['deliveries?createdAfter=2026-03-01', 'messages?createdAfter=2026-03-01T00%3A00Z'],
+  ])('redirects the address %s of 0.1.0', async (old, current) => {
+    expect((await ask('GET', old, mine)).headers.get('location')).toBe(`./${current}`);
   });
 
   it('shows payloads and recipients only to users who may see them', async () => {
@@ -200,6 +213,7 @@ describe.each(['express', 'fastify'] as const)('the routes on %s', (platform) =>
     ['messages?after=nonsense', 400],
     ['messages?from=soon', 400],
     ['now?window=1y', 400],
+    ['receivers?limit=1001', 400],
     ['log?typ=nonsense', 400],
     ['assets/dashboard.js', 404],
   ])('%s returns %d and a page with an explanation', async (path, status) => {
@@ -239,6 +253,7 @@ describe.each(['express', 'fastify'] as const)('the routes on %s', (platform) =>
     expect([answer.status, answer.headers.get('location')]).toEqual([303, './messages?status=failed']);
     expect(await app.operations.pauses()).toMatchObject([{ channel: 'letters', actor: 'anna' }]);
     const notice = answer.headers.getSetCookie().find((cookie) => cookie.startsWith('nest-deliveries-notice='))!;
+    expect(notice).toMatch(/; HttpOnly; SameSite=Strict; Max-Age=60$/);
     const cookie = `operator=anna; ${notice.split(';')[0]}`;
     const page = await ask('GET', 'messages?status=failed', { cookie });
     expect(await page.text()).toContain('Paused until');

@@ -1,5 +1,6 @@
 import { read } from '../../libs/operations/src';
 import { Clock } from '../../libs/admin/src/dashboard/view/clock';
+import { spanText } from '../../libs/admin/src/dashboard/view/text';
 
 const at = (text: string): Date => new Date(text);
 const now = at('2026-12-22T07:07:20Z');
@@ -29,4 +30,15 @@ it.each([
   for (const clock of [berlin, new Clock('America/New_York', now), new Clock(undefined, now)]) {
     expect(read.time(clock.inputValue(at(text)), 'from', clock.zone ?? 'UTC')).toEqual(at(text));
   }
+});
+
+it('writes a span in minutes from 90 seconds on, in hours from 90 minutes, and in days from 36 hours', () => {
+  const span = (seconds: number) => spanText(new Date(0), new Date(seconds * 1_000));
+  const spans = [-1, 89, 90, 5_399, 5_400, 129_599, 129_600].map(span);
+  expect(spans).toEqual(['0 s', '89 s', '2 min', '90 min', '2 h', '36 h', '2 days']);
+});
+
+it('takes the zone from its encoded cookie', () => {
+  const headers = { cookie: 'nest-deliveries-zone=Asia%2FTokyo' };
+  expect(Clock.fromRequest({ method: 'GET', url: '/', headers }).zone).toBe('Asia/Tokyo');
 });

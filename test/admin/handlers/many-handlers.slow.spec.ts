@@ -110,6 +110,8 @@ it('marks the counts of a large backlog as estimates, and keeps those of other h
     { name: 'remind', due: 1, scheduled: 2, capped: false },
   ]);
   expect((await open('handlers')).rows('Handlers')[0]).toContain('about 10,001');
+  const list = await open('messages?status=pending');
+  expect([list.headline, list.rows('Deliveries').length]).toEqual(['More than 10,000 pending deliveries', 50]);
 });
 
 it('shows the last run of a rare handler behind the successes of a busy one', async () => {
@@ -131,5 +133,18 @@ it("shows a handler's bug before more outages of customers than the page of fail
   const page = await open('failures');
   expect(page.text).toMatch(/come first\. TypeError crm.*Answered 500/);
   expect((await page.follow(/^Receivers$/)).status).toBe(200);
+  expect([page.text.match(/Retry \d/g)!.length, page.text.includes('Smaller groups')]).toEqual([50, true]);
   expect(await operations.failures({ limit: 1 })).toMatchObject([{ error: '500', handler: null }]);
+});
+
+it('lists 100 receivers, and ten receivers, failure groups and deliveries on the page of their channel', async () => {
+  await insert('crowd', '0', 11, { ...failedWith('410'), last_error: '(400 + generate_series)::text' });
+  await fixture.database.query(
+    `INSERT INTO deliveries.delivery_receivers (channel, lane, failing_since) SELECT 'crowd', n, now() FROM generate_series(0, 100) n`,
+  );
+  const { open } = await dashboard();
+  expect((await open('receivers?channel=crowd')).rows('Receivers')).toHaveLength(100);
+  const page = await open('receiver?channel=crowd');
+  const lists = [page.rows('Receivers'), page.html.match(/retry-group/g)!, page.rows('Deliveries')];
+  expect(lists.map(({ length }) => length)).toEqual([10, 10, 10]);
 });
