@@ -91,3 +91,10 @@ async function connect(url: string): Promise<Client> {
   await client.connect();
   return client;
 }
+
+/** SQL that keeps autovacuum from changing statistics, and so plans, during a test. It also discards cached plans. */
+export const stopAutovacuum = `DO $$ DECLARE name text; BEGIN
+  FOR name IN SELECT tablename FROM pg_tables WHERE schemaname = 'deliveries' LOOP
+    EXECUTE format('ALTER TABLE deliveries.%I SET (autovacuum_enabled = off)', name);
+    COMMIT;
+  END LOOP; END $$`;

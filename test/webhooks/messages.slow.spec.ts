@@ -16,6 +16,7 @@ import { z } from 'zod';
 import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { createTestCa } from '../support/certificates';
 import { useApp } from '../support/fixture';
+import { stopAutovacuum } from '../support/test-database';
 import { gate, until } from '../support/until';
 import { probesOf, routesOf } from './support/foreign-ids';
 import { type Arrival, startTestReceiver, type TestReceiver } from '../support/receiver';
@@ -457,6 +458,8 @@ it('every route answers other tenants’ ids like ids that don’t exist, by the
   const [mine, theirs] = [await newTenant('mallory'), await newTenant()];
   const [message, foreign] = [await publish(mine.tenant), await publish(theirs.tenant)];
   await Promise.all([mine, theirs].map((each) => logged(each, 1)));
+  // New statistics between two plans would make them differ.
+  await database.query(stopAutovacuum);
   const probes = probesOf(routesOf(app.module, '/api/webhooks'), {
     endpoint: { own: mine.endpoint.id, foreign: theirs.endpoint.id, unknown: randomUUID() },
     message: { own: message, foreign, unknown: `msg_${randomUUID().replaceAll('-', '')}` },

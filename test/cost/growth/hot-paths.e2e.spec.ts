@@ -10,7 +10,7 @@ import {
 import { Client } from 'pg';
 import { handlerOf } from '../../handlers/support';
 import { useApp } from '../../support/fixture';
-import type { TestDatabase } from '../../support/test-database';
+import { stopAutovacuum, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 import { catalogOf } from '../../webhooks/support/sender-app';
@@ -136,13 +136,6 @@ function grown(before: Map<string, Read>, after: Map<string, Read>): object[] {
     return hasGrown ? [{ statement: statement.slice(0, 200), before: known, after: read }] : [];
   });
 }
-
-/** Also discards the cached plans. */
-const stopAutovacuum = `DO $$ DECLARE name text; BEGIN
-  FOR name IN SELECT tablename FROM pg_tables WHERE schemaname = 'deliveries' LOOP
-    EXECUTE format('ALTER TABLE deliveries.%I SET (autovacuum_enabled = off)', name);
-    COMMIT;
-  END LOOP; END $$`;
 
 const forgetStatistics = `
   DELETE FROM pg_statistic WHERE starelid IN (SELECT oid FROM pg_class WHERE relnamespace = 'deliveries'::regnamespace);

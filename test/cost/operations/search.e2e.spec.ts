@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { SearchOptions } from 'nest-deliveries';
 import { useApp } from '../../support/fixture';
+import { stopAutovacuum } from '../../support/test-database';
 import { until } from '../../support/until';
 import { newKeyring, oneEventType, startWebhooksApp } from '../../webhooks/support/webhooks-app';
 
@@ -16,10 +17,8 @@ beforeAll(async () => {
   await (
     await startWebhooksApp(database.url, { keyring: newKeyring(), eventTypes: oneEventType }, { workers: 0 })
   ).close();
-  await database.query(`DO $$ DECLARE name text; BEGIN
-      FOR name IN SELECT tablename FROM pg_tables WHERE schemaname = 'deliveries' LOOP
-        EXECUTE format('ALTER TABLE deliveries.%I SET (autovacuum_enabled = off)', name);
-      END LOOP; END $$;
+  await database.query(stopAutovacuum);
+  await database.query(`
     CREATE TEMPORARY TABLE made AS
     SELECT n, tenant, md5(tenant)::uuid AS endpoint, at,
            (lpad(to_hex((extract(epoch FROM at) * 1000)::bigint + n), 12, '0') || '70008' || right(md5(n::text), 15))::uuid AS id

@@ -1,6 +1,6 @@
 import { Logger } from '@nestjs/common';
 import { ServedPage } from '../../admin/support/pages';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { createTestDatabase, stopAutovacuum, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { type Shop, startShop } from '../../operations/story/shop';
 
@@ -92,10 +92,7 @@ export async function storyCosts(many: number): Promise<[few: Cost, many: Cost]>
   jest.spyOn(Logger.prototype, 'error').mockImplementation();
   const database = await createTestDatabase();
   try {
-    await database.query(`DO $$ DECLARE name text; BEGIN
-      FOR name IN SELECT tablename FROM pg_tables WHERE schemaname = 'deliveries' LOOP
-        EXECUTE format('ALTER TABLE deliveries.%I SET (autovacuum_enabled = off)', name);
-      END LOOP; END $$`);
+    await database.query(stopAutovacuum);
     const shop = await startShop(database.url);
     await closing(shop, shop.pay('ord_123', 'evt_123'));
     await database.query(fillSql, [1, 250]);

@@ -1,7 +1,7 @@
 import { DeliveryCleaner } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
-import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { createTestDatabase, stopAutovacuum, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from '../../webhooks/support/webhooks-app';
 
@@ -32,13 +32,6 @@ async function fill(database: TestDatabase, prefix: string, tenants: number, mes
     DROP TABLE made`);
 }
 
-async function stopAutovacuum(database: TestDatabase): Promise<void> {
-  await database.query(`DO $$ DECLARE name text; BEGIN
-      FOR name IN SELECT tablename FROM pg_tables WHERE schemaname = 'deliveries' LOOP
-        EXECUTE format('ALTER TABLE deliveries.%I SET (autovacuum_enabled = off)', name);
-      END LOOP; END $$`);
-}
-
 /** The buffers of the queue's tables and indexes that `work` reads, and the rows that it leaves. */
 async function measure(own: number, others: number, work: (app: WebhooksApp) => Promise<unknown>) {
   const database = await createTestDatabase();
@@ -47,7 +40,7 @@ async function measure(own: number, others: number, work: (app: WebhooksApp) => 
     await (
       await startWebhooksApp(database.url, { keyring: newKeyring(), eventTypes: oneEventType }, { workers: 0 })
     ).close();
-    await stopAutovacuum(database);
+    await database.query(stopAutovacuum);
     await fill(database, 'own', 1, own);
     if (others > 0) await fill(database, 'other', others / 5, others);
     await database.query('ANALYZE');
@@ -131,7 +124,7 @@ it.each([false, true])(
     };
     try {
       await tx.connect();
-      await stopAutovacuum(database);
+      await database.query(stopAutovacuum);
       await webhooks.of('shop').create({ url: 'https://shop.example/' });
       await publish('first');
       if (isAnalyzed) await database.query('ANALYZE');
