@@ -49,7 +49,7 @@ module.exports = {
     'libs/outbound-http/src/address-policy/*.ts',
   ],
   coverageReporters: ['json'],
-  reporters: ['default', '<rootDir>/test/support/times-reporter.cjs'],
+  reporters: ['default', '<rootDir>/test/support/times-reporter.cjs', '<rootDir>/test/support/hang-reporter.cjs'],
   // In ms. Generous, since only tests that hang wait that long; `until` fails earlier.
   testTimeout: process.env.TEST_LONG ? 2_400_000 : 180_000,
   testSequencer: '<rootDir>/test/support/sequencer.cjs',
