@@ -49,7 +49,7 @@ it.each<[string, object]>([
   ['status=canceled,waiting', { status: ['pending', 'cancelled'] }],
   ['status=pending&status=waiting', { status: 'pending' }],
   [`ids=${id};${id},+${id}+${id},`, { ids: [id, id, id, id] }],
-  ['utm_source&fbclid&gclid&dclid&twclid&mc_cid&mc_eid&_hsenc&_hsmi&mkt_tok&_gl&_ga', {}],
+  ['utm_source&fbclid&gclid&dclid&twclid&msclkid&mc_cid&mc_eid&_hsenc&_hsmi&mkt_tok&_gl&_ga', {}],
   ['from=2026-03-01&until=2026-03-01T00:00Z', { from: new Date('2026-03-01'), until: new Date('2026-03-01') }],
 ])('reads the fields %s', (query, expected) => expect(fields(query)).toEqual(expected));
 

@@ -45,7 +45,7 @@ export interface ReadFieldsOptions {
 
 /** Whether a query parameter is one that chats, mail programs and sites append to links, such as `utm_source`. */
 export const isTrackingParameter = (name: string): boolean =>
-  /^(utm_\w+|(fb|g|d|ms|tw)clid|mc_[ce]id|_hs(enc|mi)|mkt_tok|_gl|_ga)$/.test(name);
+  /^(utm_\w+|(fb|g|d|ms|tw)clid|msclkid|mc_[ce]id|_hs(enc|mi)|mkt_tok|_gl|_ga)$/.test(name);
 
 /** The earliest accepted time, in ms since 1970. PostgreSQL's timestamps start earlier. */
 const minTimeMs = -6e13;
