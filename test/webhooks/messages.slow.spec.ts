@@ -437,6 +437,14 @@ it('a customer can send the failed messages of an endpoint only once at a time',
   await expect(own.resendFailed(endpoint.id, { asOf: new Date() })).resolves.toBeDefined();
 });
 
+it('an endpoint’s perSecond is read as it was saved', async () => {
+  const { own, endpoint } = await newTenant();
+  for (const perSecond of [0.1, 2.7, 999.9, 1_000]) {
+    await own.update(endpoint.id, { perSecond });
+    expect(await own.endpoints()).toMatchObject({ items: [{ perSecond }] });
+  }
+});
+
 it('an endpoint gets no more requests per second than it allows, and waiting is no attempt [HOOK-81]', async () => {
   const tenant = await newTenant();
   const { own, endpoint } = tenant;

@@ -121,10 +121,11 @@ export const toEndpointView = (
 
 /**
  * The select list for a {@link CurrentRow} of the endpoint `e`. Arrays are read as JSON, because only that is parsed
- * without the application's type parsers.
+ * without the application's type parsers. The rate is read through text, because widening a `real` directly would turn
+ * 0.1 into 0.10000000149011612.
  */
 const endpointColumnsSql = `e.id, e.tenant, to_jsonb(e.event_types) AS event_types, to_jsonb(e.schemes) AS schemes, e.description, e.metadata,
-       e.per_second::float8 AS per_second, e.sealed, e.status, e.disabled_reason, e.disabled_at, e.failing_since, e.last_resend,
+       e.per_second::text::float8 AS per_second, e.sealed, e.status, e.disabled_reason, e.disabled_at, e.failing_since, e.last_resend,
        ${healthSql} AS health, e.ordered,
        e.created_at, date_part('epoch', clock_timestamp()) * 1000 AS now`;
 
