@@ -6,11 +6,19 @@ import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testi
 import { received, WebhookInbox, WebhookStorage } from 'nest-deliveries/webhooks';
 import { Registry } from 'prom-client';
 import { Webhook } from 'svix';
-import { startDeliveriesApp } from '../support/deliveries-app';
-import { startTcpProxy } from '../support/tcp-proxy';
-import { until } from '../support/until';
-import { type InboxAppOptions, invoicePaid, keyringOf, post, secrets, startInboxApp, stripeHeaders } from './inbox-app';
-import { handlerOf, increment, useHandlers } from './support';
+import { startDeliveriesApp } from '../../support/deliveries-app';
+import { startTcpProxy } from '../../support/tcp-proxy';
+import { until } from '../../support/until';
+import {
+  type InboxAppOptions,
+  invoicePaid,
+  keyringOf,
+  post,
+  secrets,
+  startInboxApp,
+  stripeHeaders,
+} from '../../handlers/inbox-app';
+import { handlerOf, increment, useHandlers } from '../../handlers/support';
 
 const fixture = useHandlers();
 afterEach(() => fixture.database.truncate('deliveries.webhook_inbox, deliveries.webhook_receipts'));
