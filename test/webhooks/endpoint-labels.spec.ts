@@ -140,7 +140,7 @@ describe('the label of an endpoint', () => {
     await send(customer, 'p');
     await customer.publish();
     expect(await conditionOf(customer)).toMatchObject({ label: 'working', waiting: 1 });
-    await sender.tester.clock.advance('2m');
+    await sender.tester.clock.advance('61s');
     expect(await conditionOf(customer)).toMatchObject({ label: 'behind', waiting: 1, since: expect.any(Date) });
     const delayAfter = async (ms: number) => {
       await database.query('UPDATE deliveries.webhook_attempts SET duration = $2 WHERE endpoint_id = $1', [
@@ -149,7 +149,7 @@ describe('the label of an endpoint', () => {
       ]);
       return (await conditionOf(customer)).delayedBy;
     };
-    expect([await delayAfter(34), await delayAfter(8_000)]).toEqual(['sender', 'answers']);
+    expect([await delayAfter(999), await delayAfter(1_000)]).toEqual(['sender', 'answers']);
     await customer.own.update(customer.id, { perSecond: 5 });
     expect(await delayAfter(34)).toBe('rate_limit');
     await sender.tester.drain();
@@ -194,6 +194,11 @@ describe('the statistics of an endpoint', () => {
     expect(Math.abs(Date.now() - 3.5 * 3_600_000 - busy!.at.getTime())).toBeLessThan(1_860_000);
     expect(await own.statistics(id, { period: '7d' })).toMatchObject({ accepted: 88, failed: 32 });
     expect(await own.statistics(id, { period: '1h' })).toMatchObject({ accepted: 0, failed: 0 });
+    const steps = { '1h': [12, 5], '7d': [28, 360], '30d': [30, 1_440] };
+    for (const [period, countAndMinutes] of Object.entries(steps)) {
+      const { buckets, stepMs } = await own.statistics(id, { period: period as never });
+      expect([buckets.length, stepMs / 60_000]).toEqual(countAndMinutes);
+    }
     await expect(own.statistics(id, { period: '2d' as never })).rejects.toThrow(
       'period must be one of 1h, 24h, 7d, 30d',
     );
@@ -209,9 +214,20 @@ describe('the statistics of an endpoint', () => {
   });
 });
 
-it('attempts are listed by time, and paging finds each once', async () => {
+it('an endpoint counts the last day of its newest 1,000 attempts', async () => {
+  const { own, id } = await sender.customer();
+  await insertAttempts(
+    id,
+    1_001,
+    `CASE WHEN n > 1000 THEN interval '25 h' ELSE interval '23 h' END, 5, 204, NULL::text`,
+  );
+  expect((await own.endpoint(id)).recent).toEqual({ accepted: 999, failed: 0, capped: true });
+});
+
+it('attempts are listed by time, 50 to a page, and paging finds each once', async () => {
   const { own, id } = await sender.customer();
   await insertAttempts(id, 1_120, `(n * 37 % 500) * interval '1 s', n, 204, NULL::text`);
+  expect((await own.attempts(id)).items).toHaveLength(50);
   const all = [];
   for (let page = await own.attempts(id); ; page = await own.attempts(id, { before: page.next })) {
     all.push(...page.items);

@@ -309,3 +309,34 @@ it.each([
   expect(wait).toBeLessThan(seconds + 1);
   expect(wait).toBeGreaterThan(seconds - 20);
 });
+
+it('retries a message after 5 and 30 minutes, and then after 2, 5, 10, 14, 20 and 24 hours', async () => {
+  const { receiver, publish } = await sender.customer();
+  receiver.answer(() => 400);
+  await publish();
+  const chance = jest.spyOn(Math, 'random').mockReturnValue(0.5);
+  await drain('1m');
+  const minutes: number[] = [];
+  while (minutes.length < 8) {
+    const [row] = await database.query<{ delay: number }>(
+      `SELECT round(date_part('epoch', d.due_at - max(a.ended_at)) / 60) AS delay FROM deliveries.deliveries d
+         JOIN deliveries.delivery_attempts a ON a.delivery_id = d.id GROUP BY d.due_at`,
+    );
+    minutes.push(row!.delay);
+    await database.query('UPDATE deliveries.deliveries SET due_at = now()');
+    await drain();
+  }
+  chance.mockRestore();
+  expect(minutes).toEqual([5, 30, ...[2, 5, 10, 14, 20, 24].map((hours) => hours * 60)]);
+});
+
+it.each([
+  ['95h', 'accepted'],
+  ['97h', 'failed'],
+] as const)('a message expires after four days: one that has waited for %s is %s', async (time, state) => {
+  const { publish, stateOf } = await sender.customer();
+  const message = await publish();
+  await sender.tester.clock.advance(time);
+  await drain();
+  expect((await stateOf(message)).state).toBe(state);
+});

@@ -55,7 +55,9 @@ describe('a request that is repeated with its idempotency key', () => {
     expect(await post(sender, 'ada', 'endpoints', key, { url: `${url}/other` })).toMatchObject({ statusCode: 409 });
     expect((await post(sender, 'ada', 'endpoints', randomUUID(), { url, id: endpoint.id })).secrets).toEqual({});
     expect((await post(sender, 'bob', 'endpoints', key, { url })).secrets.secret).not.toBe(secrets.secret);
-    await database.query("UPDATE deliveries.webhook_endpoints SET created_at = now() - interval '11 min'");
+    await database.query("UPDATE deliveries.webhook_endpoints SET created_at = now() - interval '7 min'");
+    expect((await post(sender, 'ada', 'endpoints', key, { url })).secrets).toEqual(secrets);
+    await database.query("UPDATE deliveries.webhook_endpoints SET created_at = now() - interval '10 min'");
     expect((await post(sender, 'ada', 'endpoints', key, { url })).secrets).toEqual({});
     expect((await sender.webhooks.of('ada').endpoints()).items).toHaveLength(1);
   });

@@ -339,6 +339,8 @@ it.each<[string, object, string]>([
     { ...sealed, eventTypes: { a: { description: 'A', schema: z.object({ id: z.string() }), example: { id: 1 } } } },
     '"a" has an example that its schema refuses: id: ',
   ],
+  ['an empty description', { ...sealed, eventTypes: { a: { description: '', example: 1 } } }, 'have a description'],
+  ['a type with a space', { ...sealed, eventTypes: { 'a b': oneEventType.sale } }, '"a b" must have a name'],
   ['an API without event types', { api: { guards: [everyone], tenantOf: () => 'a' } }, 'api needs eventTypes'],
   [
     'an API without guards',

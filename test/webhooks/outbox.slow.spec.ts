@@ -897,6 +897,19 @@ describe('opening', () => {
     );
   });
 
+  it.each<Partial<WebhookConfigOptions>>([
+    { quota: 99_999, window: '7d' },
+    { destination: WebhookDestination.loopbackTest('http://[::1]:8080/a') },
+  ])('accepts %j', (changes) => {
+    expect(new WebhookConfig(config(changes)).production).toBe(false);
+  });
+
+  it('refuses a test destination if NODE_ENV is production', () => {
+    const env = jest.replaceProperty(process, 'env', { ...process.env, NODE_ENV: 'production' });
+    expect(() => new WebhookConfig(config())).toThrow('in production');
+    env.restore();
+  });
+
   it('refuses non-public destinations, and test destinations that are not loopback [HOOK-6]', () => {
     for (const url of [
       'http://a.example/',

@@ -109,7 +109,10 @@ describe.each(adapters)('large webhooks with rawBody and raised parser limits, o
   }
 
   it('accepts up to 1 MiB by default', async () => {
-    expect(await receive({}, mib, [90_000, 150_000, mib])).toEqual(['200 handled', '200 handled', '200 handled']);
+    expect(await receive({}, mib, [90_000, 150_000, mib, mib + 1])).toEqual([
+      ...Array(3).fill('200 handled'),
+      expect.stringMatching(/^413 .*at most 1048576 bytes/),
+    ]);
   });
 
   it('accepts up to a higher limit, and names it when a body is larger', async () => {
@@ -287,7 +290,7 @@ it('refuses every message whose body was discarded before the application got it
   expect(lines.join()).toContain('rawBody: true');
 });
 
-it('keeps receipts for at least twice the tolerance, and then deletes them [HOOK-60]', async () => {
+it('keeps receipts for 8 days or at least twice the tolerance, and then deletes them [HOOK-60]', async () => {
   const module = await compile();
   await module.init();
   const [receipts, dataSource] = [module.get(WebhookReceipts), module.get(DataSource)];
@@ -301,6 +304,8 @@ it('keeps receipts for at least twice the tolerance, and then deletes them [HOOK
     `SELECT bool_and(forget_at > clock_timestamp() + interval '590 s') AS kept FROM deliveries.webhook_receipts WHERE source = 'other'`,
   )) as [{ kept: boolean }];
   expect(kept).toBe(true);
+  const daysLeft = `SELECT ceil(date_part('epoch', forget_at - now()) / 86400) AS days FROM deliveries.webhook_receipts`;
+  expect(await database.query(`${daysLeft} WHERE message_id = 'a'`)).toEqual([{ days: 8 }]);
   await database.query(`DELETE FROM deliveries.webhook_receipts WHERE source <> 'other'`);
   await database.query(`UPDATE deliveries.webhook_receipts SET forget_at = clock_timestamp() - interval '1 s'`);
   await isFirst('d');

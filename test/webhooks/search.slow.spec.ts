@@ -172,7 +172,7 @@ describe.each(['express', 'fastify'] as const)('the export on %s', (platform) =>
       '\t=1',
       '\r=1',
       ' =1',
-      '＝1',
+      '＝1;＋1;－1;＠1',
       'a;=1',
       'a\t=1',
       'a\n=1',
@@ -188,7 +188,7 @@ describe.each(['express', 'fastify'] as const)('the export on %s', (platform) =>
     for (const separator of [',', ';', '\t']) {
       const cells = cellsOf(text, separator).flat();
       expect(cells.length).toBeGreaterThan(formulas.length);
-      expect(cells.filter((cell) => /^[\s\u200b]*[=+\-@＝]/.test(cell))).toEqual([]);
+      expect(cells.filter((cell) => /^[\s\u200b]*[=+\-@＝＋－＠]/.test(cell))).toEqual([]);
     }
     const subjects = cellsOf(text, ',').map((row) => row[3]!.replaceAll("'", ''));
     expect(subjects.slice(1)).toEqual(formulas.toReversed());

@@ -408,11 +408,11 @@ it.each([
   await expect(published).rejects.toThrow(message);
 });
 
-it('create warns once that it ignores a field that would switch the endpoint off', async () => {
+it.each(['disabled', 'enabled', 'active', 'status'])('create warns once that it ignores the field %s', async (name) => {
   const sender = await start({});
   const warnings = logged('warn');
 
-  for (let count = 0; count < 2; count += 1) await sender.customer({ disabled: true } as never);
+  for (let count = 0; count < 2; count += 1) await sender.customer({ [name]: true });
 
-  expect(warnings).toEqual([expect.stringMatching(/ignores disabled.*disable\(id\)/)]);
+  expect(warnings).toEqual([expect.stringMatching(`ignores ${name}.*disable\\(id\\)`)]);
 });

@@ -150,6 +150,7 @@ describe.each(platforms)('on %s', (platform) => {
 
     it.each([
       ['gzip', gzipSync],
+      ['X-Gzip', gzipSync],
       ['deflate', deflateSync],
       ['br', brotliCompressSync],
       ['UTF-8', (body: string) => body],
@@ -257,6 +258,7 @@ describe.each(platforms)('on %s', (platform) => {
     it('gets method, URL and parameters', async () => {
       expect(await post('a%20b', '1')).toMatchObject(stored);
       expect(await post('a%20b', '2', {}, 'GET')).toMatchObject(stored);
+      expect(await post('a%20b', 'put', {}, 'PUT')).toMatchObject(stored);
       expect(await post('other', '3')).toMatchObject({ status: 401 });
       const request = { url: '/api/hooks/tenants/a%20b?a=%20b', params: { tenant: 'a b' } };
       expect(seen.slice(0, 2)).toEqual([
