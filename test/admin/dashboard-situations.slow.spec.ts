@@ -108,6 +108,7 @@ describe('the first page of a webhook business', () => {
     const rows = (await page.follow(/^Receivers$/)).rows('Receivers');
     expect(rows.map((row) => row.split(' ')[2])).toEqual([...Array(5).fill('Disabled'), 'Accepting']);
     expect((await page.follow(/^webhooks$/)).heading).toContain('No receiver is failing.');
+    expect(await app.operations.receivers({ failing: true })).toMatchObject(Array(5).fill({ cause: 'disabled' }));
   });
 
   it('names the answer of many receivers, and DNS if that is what fails', async () => {

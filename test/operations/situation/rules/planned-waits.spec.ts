@@ -108,7 +108,7 @@ it.each<Case>([
     'is late after its lateAfter',
     { lateAfter: 20 * minuteMs },
     runningFor(20),
-    /^warning late: .*running since.* its lateAfter\.$/,
+    /^warning late: (?!.*workers).*running since.* its lateAfter\.$/,
   ],
 ])('a long attempt %s', (_, settings, work, expected) => {
   expect(verdict(settings, work, { lagging: [] })).toMatch(expected);
