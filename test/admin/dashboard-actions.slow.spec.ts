@@ -2,10 +2,10 @@ import { DeliveryStateError, RequestTimeoutError } from 'nest-deliveries';
 import { SentForms } from '../../libs/admin/src/dashboard/sent-forms';
 import { isReturnAddress } from '../../libs/admin/src/dashboard/view/links';
 import { noticeCookie, readNotice } from '../../libs/admin/src/dashboard/view/notice-cookie';
-import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { QueueState } from '../../libs/operations/src/situation/queue-state';
 import { type DashboardApp, startDashboardApp } from './browser/support/dashboard-app';
 import { useApp } from '../support/fixture';
+import { flushReports } from '../support/reports';
 import { until } from '../support/until';
 import { ServedPage } from './support/pages';
 
@@ -58,7 +58,7 @@ describe('the forms of the dashboard', () => {
 
   it('try a message that waits in a lane on the page of its channel, also if no receiver is failing', async () => {
     await answered('503');
-    await app.nest.get(ReceiverReports).flush();
+    await flushReports(app.nest);
     await database.query('UPDATE deliveries.delivery_receivers SET failing_since = NULL');
     app.nest.get(QueueState).forget();
     const page = await (await open('receiver?channel=partners')).click('Try one now');

@@ -1,7 +1,7 @@
-import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { QueueState } from '../../libs/operations/src/situation/queue-state';
 import { type BusinessApp, startBusinessApp } from './browser/support/business-app';
 import { useApp } from '../support/fixture';
+import { flushReports } from '../support/reports';
 import { until } from '../support/until';
 import { ServedPage } from './support/pages';
 
@@ -38,7 +38,7 @@ describe('the first page of a webhook business', () => {
 
   /** Moves what has happened so far into the past. Retries stay where they are. */
   async function letPass(interval: string): Promise<void> {
-    await app.nest.get(ReceiverReports).flush();
+    await flushReports(app.nest);
     const earlier = (...columns: string[]): string =>
       columns.map((name) => `${name} = ${name} - interval '${interval}'`).join();
     await database.query(`
@@ -47,7 +47,7 @@ describe('the first page of a webhook business', () => {
   }
 
   async function firstPage(): Promise<ServedPage> {
-    await app.nest.get(ReceiverReports).flush();
+    await flushReports(app.nest);
     app.nest.get(QueueState).forget();
     return ServedPage.open(`${app.url}now`);
   }

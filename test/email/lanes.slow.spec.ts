@@ -12,12 +12,12 @@ import {
 } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { Registry } from 'prom-client';
-import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { clockOf } from '../handlers/jobs/support';
 import { useHandlers } from '../handlers/support';
 import { changeAll } from '../support/change-all';
 import type { DeliveriesApp, TestOptions } from '../support/deliveries-app';
 import { record } from '../support/fixture';
+import { flushReports } from '../support/reports';
 import { gate, until } from '../support/until';
 import { readers } from './support/harness';
 import { smtp } from './support/mailer-app';
@@ -74,7 +74,7 @@ const untilAllHaveErrors = () =>
   until('all were attempted', async () => (await fixture.deliveries()).every(({ error }) => error !== null));
 
 async function metricsOf({ module }: DeliveriesApp, registry: Registry): Promise<string> {
-  await module.get(ReceiverReports).flush();
+  await flushReports(module);
   // The first call may join a count that began earlier.
   await module.get(QueueCounter).runOnce();
   await module.get(QueueCounter).runOnce();
@@ -145,7 +145,7 @@ it('measures how long one email handler has failed while another succeeds', asyn
   await untilAllHaveErrors();
   await record(app, forgot('ada@example.com'));
   await until('the reset has succeeded', async () => (await fixture.deliveries())[3]?.status === 'succeeded');
-  await app.module.get(ReceiverReports).flush();
+  await flushReports(app.module);
   await clockOf(app).advance('5m');
 
   const metrics = await metricsOf(app, registry);

@@ -15,12 +15,12 @@ import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { Gauge, Registry } from 'prom-client';
 import { handlerGaugesSql } from '../../libs/monitoring/src/handler-gauges.sql';
 import { overdueSql } from '../../libs/monitoring/src/overdue.sql';
-import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { OwnDatabase } from '../../libs/queue/src';
 import { clockOf, edit, edited, gate, inHours, latestOnly, notBefore, sendAll } from '../handlers/jobs/support';
 import { handlerOf, orderPaid, orders, useHandlers } from '../handlers/support';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../support/deliveries-app';
 import { record } from '../support/fixture';
+import { flushReports } from '../support/reports';
 import { until } from '../support/until';
 import { vacuum } from '../support/vacuum';
 import { countRoundTrips } from '../webhooks/support/round-trips';
@@ -65,7 +65,7 @@ const start = (providers: Type[], options: TestOptions = {}): Promise<Deliveries
   });
 
 async function scrape(app: DeliveriesApp): Promise<Samples> {
-  await app.module.get(ReceiverReports).flush();
+  await flushReports(app.module);
   await countAgain(app);
   return samplesOf(app.module.get(DeliveriesMetrics).registry!);
 }
@@ -218,7 +218,7 @@ it('says which handlers are stuck, and for how long they have only failed', asyn
   await record(app, ...orders(2), edit(1));
   for (let nth = 0; nth < 3; nth += 1) {
     await sendAll(app);
-    await app.module.get(ReceiverReports).flush();
+    await flushReports(app.module);
     await clockOf(app).advance('100s');
   }
   const samples = await scrape(app);

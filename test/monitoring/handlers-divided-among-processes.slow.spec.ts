@@ -1,12 +1,12 @@
 import { DeliveriesMetrics, scheduled } from 'nest-deliveries';
 import { Registry } from 'prom-client';
-import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { ProcessReports } from '../../libs/queue/src/applications/process-reports';
 import { clockOf, sendAll } from '../handlers/jobs/support';
 import { handlerOf, orderPaid, orders, useHandlers } from '../handlers/support';
 import type { DeliveriesApp, TestOptions } from '../support/deliveries-app';
 import { findProgram, isMissing } from '../support/find-program';
 import { record } from '../support/fixture';
+import { flushReports } from '../support/reports';
 import { Prometheus } from './incidents/prometheus';
 import { countAgain } from './support/counted';
 
@@ -38,7 +38,7 @@ const start = (handlers: TestOptions['handlers']): Promise<DeliveriesApp> =>
           for (const app of Object.values(apps)) {
             await app.module.get(ProcessReports).report();
             await sendAll(app);
-            await app.module.get(ReceiverReports).flush();
+            await flushReports(app.module);
           }
           const texts: Record<string, string> = {};
           for (const [name, app] of Object.entries(apps)) {

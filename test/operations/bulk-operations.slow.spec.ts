@@ -4,11 +4,11 @@ import { DashboardActions } from '../../libs/admin/src/dashboard/dashboard-actio
 import { operationProgressSentence } from '../../libs/admin/src/dashboard/pages/operation-view';
 import type { View } from '../../libs/admin/src/dashboard/view/view';
 import { operationText } from '../../libs/commands/src/operation-text';
-import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { OperationRunner } from '../../libs/operations/src/background/operation-runner';
 import { insertDeliveries } from '../admin/support/table';
 import { type DeliveriesApp, startDeliveriesApp } from '../support/deliveries-app';
 import { useApp } from '../support/fixture';
+import { flushReports } from '../support/reports';
 import { until } from '../support/until';
 import { acme, answers, arrived, count, hooli, Partners, record, startAgain } from './partners';
 
@@ -314,7 +314,7 @@ it('changes each delivery once while two processes work on it and lose their con
   }
   // The process that began it is gone; the other one finds it by itself.
   await other.close();
-  await app.module.get(ReceiverReports).flush();
+  await flushReports(app.module);
   expect(await ended(id)).toMatchObject({ status: 'done', expected: 9_000, done: 9_000, skipped: 0 });
   expect(await count(database, `status = 'pending' AND retried_at IS NOT NULL`)).toBe(9_000);
   const [noted] = await database.query(

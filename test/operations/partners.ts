@@ -7,8 +7,8 @@ import {
   type Outcome,
   succeeded,
 } from 'nest-deliveries';
-import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import type { DeliveriesApp } from '../support/deliveries-app';
+import { flushReports } from '../support/reports';
 import type { TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
 
@@ -74,7 +74,7 @@ export async function startAgain({ module, workers }: DeliveriesApp, database: T
   const workerSet = workers['workers'];
   await until('the workers are idle', () => workerSet.forChannel().every(({ isIdle }) => isIdle));
   await workerSet.runner.whenOutcomesWritten();
-  await module.get(ReceiverReports).flush();
+  await flushReports(module);
   await database.truncate('deliveries.delivery_receivers, deliveries.delivery_outages, deliveries.delivery_counts');
   arrived.clear();
 }
@@ -86,7 +86,7 @@ export const counted = (
   attempts: number,
 ): Promise<unknown> =>
   until(`${attempts} attempts are counted`, async () => {
-    await module.get(ReceiverReports).flush();
+    await flushReports(module);
     const [row] = await database.query<{ sum: number }>(
       `SELECT coalesce(sum(succeeded + retried + failed), 0)::integer AS sum FROM deliveries.delivery_counts WHERE lane = ''`,
     );

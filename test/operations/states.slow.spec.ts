@@ -5,12 +5,12 @@ import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { Registry } from 'prom-client';
 import { QueueCounter } from '../../libs/monitoring/src';
-import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { QueueState } from '../../libs/operations/src/situation/queue-state';
 import { ServedPage } from '../admin/support/pages';
 import { run } from '../admin/input/support/commands';
 import { samplesOf } from '../monitoring/support/samples';
 import { useApp } from '../support/fixture';
+import { flushReports } from '../support/reports';
 import { gate, type Gate, until } from '../support/until';
 import { publish } from '../webhooks/order/shop';
 import { type Customer, SenderApp } from '../webhooks/support/sender-app';
@@ -124,7 +124,7 @@ const recipes: Record<string, Recipe> = {
 };
 
 async function make(state: string, { ordered = false, before, after }: Recipe = recipes[state]!): Promise<Case> {
-  await sender.app.get(ReceiverReports).flush();
+  await flushReports(sender.app);
   await database.query(
     ['deliveries', 'delivery_pauses', 'delivery_lanes', 'delivery_receivers', 'webhook_messages']
       .map((table) => `DELETE FROM deliveries.${table}`)
@@ -183,7 +183,7 @@ test.each(tableOf('readers'))('every reader sees the state %s as the manual says
   const { customer, message, id } = made;
   const { operations } = sender;
   const lane = customer.id;
-  await sender.app.get(ReceiverReports).flush();
+  await flushReports(sender.app);
   sender.app.get(QueueState).forget();
   const hit = (await operations.search(customer.tenant)).find((each) => each.kind === 'message')!;
   const [ofChannel] = await operations.channelStates();

@@ -8,11 +8,11 @@ import {
   succeeded,
 } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
-import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { createTestCa } from '../support/certificates';
 import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
+import { flushReports } from '../support/reports';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 @Injectable()
@@ -120,7 +120,7 @@ describe('forget', () => {
     receiver.answer(() => ({ status: 429, headers: { 'retry-after': '3000' } }));
     await publish(own.tenant);
     await until('the tenant is known as a receiver', async () => {
-      await app.module.get(ReceiverReports).flush();
+      await flushReports(app.module);
       const tables = await tablesWith(endpoint.id);
       return ['webhook_attempts', 'delivery_lanes', 'delivery_receivers'].every((name) => tables.includes(name));
     });
@@ -146,7 +146,7 @@ describe('forget', () => {
     await webhooks.forget(own.tenant);
     answer.open();
     await until('the lane is held', () => exists('delivery_lanes WHERE lane = $1', [endpoint.id]));
-    await app.module.get(ReceiverReports).flush();
+    await flushReports(app.module);
     expect(await tablesWith(own.tenant)).toEqual([]);
   });
 });

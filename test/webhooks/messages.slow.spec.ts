@@ -13,13 +13,13 @@ import { scriptedResolver } from 'nest-deliveries/outbound-http';
 import { Client } from 'pg';
 import type { EntityManager } from 'typeorm';
 import { z } from 'zod';
-import { ReceiverReports } from '../../libs/monitoring/src/receiver-reports';
 import { createTestCa } from '../support/certificates';
 import { useApp } from '../support/fixture';
 import { stopAutovacuum } from '../support/test-database';
 import { gate, until } from '../support/until';
 import { probesOf, routesOf } from './support/foreign-ids';
 import { type Arrival, startTestReceiver, type TestReceiver } from '../support/receiver';
+import { flushReports } from '../support/reports';
 import { newKeyring, startWebhooksApp, type WebhooksApp } from './support/webhooks-app';
 
 const eventTypes = {
@@ -636,12 +636,12 @@ it('a forgotten tenant leaves no row, and no other tenant loses one [HOOK-79]', 
   await publish(stays.tenant);
   await logged(stays, 1);
   await until('it has arrived again', () => receiver.arrivals.length >= 3);
-  await app.module.get(ReceiverReports).flush();
+  await flushReports(app.module);
   const last = await publish(gone.tenant);
   await until('it is accepted', async () => (await stateAt(gone, last)) === 'accepted');
   await webhooks.forget(gone.tenant);
   // Workers report an attempt up to a minute after it has ended.
-  await app.module.get(ReceiverReports).flush();
+  await flushReports(app.module);
   const tables = await database.query<{ name: string }>(
     `SELECT table_name AS name FROM information_schema.tables WHERE table_schema = 'deliveries' ORDER BY 1`,
   );

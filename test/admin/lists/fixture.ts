@@ -3,7 +3,6 @@ import { type DeliveryEvent, deliveryEvent, DeliveryOperations, failed } from 'n
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { received } from 'nest-deliveries/webhooks';
-import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { from, receipt, templates } from '../../email/support/kinds';
 import { invoicePaid, post, startInboxApp } from '../../handlers/inbox-app';
 import { asApplication, subscribe } from '../../handlers/subscriptions/support';
@@ -11,6 +10,7 @@ import { handlerOf } from '../../handlers/support';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 import { startMailSink } from '../../support/mail-sink';
 import { record, useApp } from '../../support/fixture';
+import { flushReports } from '../../support/reports';
 import { gate, until } from '../../support/until';
 import { ServedPage } from '../support/pages';
 import { run } from '../input/support/commands';
@@ -170,7 +170,7 @@ export function useFilledLists() {
       ...jobs('reminder', 1, { key: 'a', at: inDays(3) }),
     );
     await fixture.reach(totalOf('running'), 'claim_token IS NOT NULL');
-    await fixture.app.get(ReceiverReports).flush();
+    await flushReports(fixture.app);
     await fixture.operations.cancel((await fixture.ids(`lane = 'review-request'`))[0]!, ada);
   }, 120_000);
 

@@ -1,11 +1,11 @@
 import { type Delivery, DeliveryChannel, type DeliveryEvent, failed } from 'nest-deliveries';
-import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { OperationRunner } from '../../../libs/operations/src/background/operation-runner';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { until } from '../../support/until';
 import { ServedPage, textOf } from '../support/pages';
 import { inDays, type Job, totalOf, useFilledLists } from './fixture';
 import { record } from '../../support/fixture';
+import { flushReports } from '../../support/reports';
 
 const fixture = useFilledLists();
 
@@ -93,7 +93,7 @@ test('so does each number beside a channel with and without lanes, once the firs
     );
     await record(app, ...events);
     await fixture.reach(4, `channel = 'partners' AND last_error IS NOT NULL`);
-    await app.get(ReceiverReports).flush();
+    await flushReports(app);
     await fixture.database.query(`
       UPDATE deliveries.deliveries SET created_at = created_at - interval '40 min', waiting_since = waiting_since - interval '40 min',
              due_at = due_at - interval '40 min' WHERE last_error IS NULL`);

@@ -1,7 +1,7 @@
 import { WebhookInbox } from 'nest-deliveries/webhooks';
-import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { post } from '../../handlers/inbox-app';
 import { until } from '../../support/until';
+import { flushReports } from '../../support/reports';
 import { booked, crm, posted, synced } from './support/crm';
 import { times, useFailures } from './support/fixture';
 
@@ -191,7 +191,7 @@ describe('the commands', () => {
     await record(synced({ bug: '503' }), booked({ bug: '503' }));
     await until('both are reported', async () => {
       // The process may remember them as failing from an earlier test, and would then write them only later.
-      await fixture.app.get(ReceiverReports).flush();
+      await flushReports(fixture.app);
       return (
         (
           await fixture.database.query(

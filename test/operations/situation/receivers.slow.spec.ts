@@ -1,9 +1,9 @@
 import { Client } from 'pg';
 import { DeliveryChannel, failed, Obstacles, QueueCounter, retry, type Situation, succeeded } from 'nest-deliveries';
-import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { firstLine, plainLine } from '../../../libs/operations/src/situation/text/first-line';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
+import { flushReports } from '../../support/reports';
 import { startTcpProxy, type TcpProxy } from '../../support/tcp-proxy';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { type Gate, gate, until } from '../../support/until';
@@ -55,7 +55,7 @@ async function after(attempts: number): Promise<{ line: string; situation: Situa
 /** Waits until this many receivers have failed three times in a row. */
 const down = (receivers: number): Promise<unknown> =>
   until(`${receivers} receivers are down`, async () => {
-    await app.module.get(ReceiverReports).flush();
+    await flushReports(app.module);
     const rows = await database.query(
       'SELECT FROM deliveries.delivery_receivers WHERE failing_since IS NOT NULL AND failures >= 3',
     );
@@ -64,7 +64,7 @@ const down = (receivers: number): Promise<unknown> =>
 
 /** Moves what has happened so far into the past. */
 async function letPass(interval: string): Promise<void> {
-  await app.module.get(ReceiverReports).flush();
+  await flushReports(app.module);
   await database.query(
     `UPDATE deliveries.delivery_receivers SET failing_since = failing_since - interval '${interval}', last_success_at = last_success_at - interval '${interval}',
             last_failure_at = last_failure_at - interval '${interval}', last_retry_at = last_retry_at - interval '${interval}'`,

@@ -2,7 +2,6 @@ import { once } from 'node:events';
 import { Logger, type Type } from '@nestjs/common';
 import { type DeliveryConditions, firstLine, QueueCounter, type Situation } from 'nest-deliveries';
 import { Registry } from 'prom-client';
-import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { plainLine } from '../../../libs/operations/src';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { isBehind, isPaused, laneHeld, OwnDatabase } from '../../../libs/queue/src';
@@ -11,6 +10,7 @@ import { TestClock } from '../../../libs/testing/src/test-clock';
 import { changeAll } from '../../support/change-all';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
 import { findProgram, isMissing } from '../../support/find-program';
+import { flushReports } from '../../support/reports';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
@@ -123,7 +123,7 @@ export class Site {
 
   async catchUp(): Promise<void> {
     if (this.hasWorkers) await until('the workers are idle', () => this.isIdle(), 60_000);
-    await this.app.module.get(ReceiverReports).flush();
+    await flushReports(this.app.module);
     for (const { module } of [this.app, this.outsider]) await module.get(ProcessReports).report();
   }
 

@@ -1,7 +1,6 @@
 import { ChannelPauses, deliveryEvent, failed, firstLine, Obstacles, QueueCounter } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { Registry } from 'prom-client';
-import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { plainLine } from '../../../libs/operations/src';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { QueueWatch } from '../../../libs/operations/src/situation/facts/queue-watch';
@@ -10,6 +9,7 @@ import type { DeliveriesApp } from '../../support/deliveries-app';
 import { until } from '../../support/until';
 import { handlerOf, orderPaid, orders, useHandlers } from '../../handlers/support';
 import { record } from '../../support/fixture';
+import { flushReports } from '../../support/reports';
 
 const stage = useHandlers();
 afterEach(() =>
@@ -36,7 +36,7 @@ async function run(times: number, between: '2m' | '25h' = '2m'): Promise<void> {
   for (let nth = 0; nth <= times; nth += 1) {
     if (nth > 0) await tester.clock.advance(between);
     await tester.drain();
-    await app.module.get(ReceiverReports).flush();
+    await flushReports(app.module);
   }
 }
 

@@ -1,9 +1,9 @@
 import { explain, type Situation } from 'nest-deliveries';
-import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { plainLine } from '../../../libs/operations/src';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import type { TestReceiver } from '../../support/receiver';
+import { flushReports } from '../../support/reports';
 import { SenderApp } from '../../webhooks/support/sender-app';
 
 let database: TestDatabase;
@@ -34,7 +34,7 @@ async function send(tenants: readonly string[], count: number, type = 'order.pai
 
 /** Moves what has happened so far into the past. Retries stay where they are. */
 async function letPass(interval: string): Promise<void> {
-  await stage.app.get(ReceiverReports).flush();
+  await flushReports(stage.app);
   const earlier = (...columns: string[]): string =>
     columns.map((column) => `${column} = ${column} - interval '${interval}'`).join();
   await database.query(`
@@ -45,7 +45,7 @@ async function letPass(interval: string): Promise<void> {
 }
 
 async function firstLine(): Promise<Situation & { headline: string; details: string }> {
-  await stage.app.get(ReceiverReports).flush();
+  await flushReports(stage.app);
   stage.app.get(QueueState).forget();
   const situation = await stage.operations.situation();
   const { headline, details } = explain(situation);
