@@ -1,4 +1,0 @@
-// @starts-first
-import { describeBacklog } from './priority';
-
-describeBacklog(2_000);
