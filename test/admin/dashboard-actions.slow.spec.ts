@@ -56,6 +56,17 @@ describe('the forms of the dashboard', () => {
     await app.operations.stop(operations[0]!.id, { actor: 'grace' });
   });
 
+  it('name the bulk operation that changed a delivery on its page', async () => {
+    const [id] = await answered('503');
+    await app.operations.begin('cancel', { channel: 'partners' }, { actor: 'bob', startIn: 0 });
+    await until('it has ended', async () => (await app.operations.operationList({ active: true })).length === 0);
+    expect((await open(`messages/${id}`)).text).toContain('bob: 1 delivery cancelled.');
+  });
+
+  it('lead to the first page after a search without a text', async () => {
+    expect(await open('search')).toMatchObject({ status: 200, url: `${app.url}now` });
+  });
+
   it('try a message that waits in a lane on the page of its channel, also if no receiver is failing', async () => {
     await answered('503');
     await flushReports(app.nest);

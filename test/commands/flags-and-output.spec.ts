@@ -157,6 +157,17 @@ it.each<[string, RegExp, Answers]>([
     { channelStates: [[{}], []].map((pauses) => ({ pauses, known: true })), pauses: [] },
   ],
   ['schedules', /off\n.*paused\n/, { schedules: [true, false].map((off) => ({ off, paused: true, expression: '' })) }],
+  ['receivers', /^No receiver matches\.\n$/, { receivers: [] }],
+  [
+    'receivers',
+    /\nfailing .* timeout .*\nrecovered(?!.*timeout)/,
+    {
+      receivers: [
+        { name: 'failing', failingSince: at, lastError: 'timeout' },
+        { name: 'recovered', failingSince: null, lastError: 'timeout' },
+      ],
+    },
+  ],
   ['replays', /stalled/, { replays: [{ status: 'running', stalled: true }] }],
   ['retry --channel mail', /--waiting/, { preview: { count: 1 } }],
   ['retry --status failed', / 1 of 2 [^]*\n1 /, { begin: { ...ended, done: 1, skipped: 1 } }],

@@ -89,6 +89,12 @@ describe('an email is still sent', () => {
       { text: 'Hi\n' },
     ],
     [
+      'if it has its own alternatives beside a template without an adapter',
+      () => ({}),
+      { template: 'hello', alternatives: [{ contentType: 'text/plain', content: 'Hi' }] },
+      { text: 'Hi\n' },
+    ],
+    [
       'if a plugin of nodemailer renders its template',
       () => ({ plugins: [{ step: 'compile', plugin: renderInPlugin }] }),
       { template: 'hello' },

@@ -1,4 +1,5 @@
 import { failed, postponed, retry } from 'nest-deliveries';
+import { Dispatcher } from '../../libs/email/src/channel/dispatcher';
 import { EmailHandlersChannel } from '../../libs/email/src/channel/email-handlers.channel';
 import { SendSlots } from '../../libs/email/src/channel/send-slots';
 import { EarlyFailures } from '../../libs/email/src/relay/early-failures';
@@ -25,6 +26,30 @@ it('spaces out emails of 1 MiB or more by their size and the slowest recent send
   slots.recordDuration(0);
   const delays = [0.999_999, 1, 4, 16, 8, 8].map((size) => slots.nextPostponeDelayMs(size * mebibyte));
   expect(delays).toEqual([undefined, 4_600, 13_600, 31_600, 49_600, 60_100]);
+});
+
+it.each([
+  [2_000, 'succeeded', 2],
+  [1_999, 'postponed', 1],
+])('an email with %i ms left after waiting for a send of a second is %s', async (remainingMs, type, sendCount) => {
+  const breaker = {
+    postponeIfPaused: () => undefined,
+    sendGuarded: async (_: unknown, send: () => Promise<{ outcome: unknown }>) => (await send()).outcome,
+  };
+  const breakers = { forTransport: () => breaker };
+  const lateAnswers = { knownOutcome: () => undefined };
+  const dispatcher = new Dispatcher(breakers as never, lateAnswers as never, unused, { connections: 1 } as never);
+  const send = jest.fn(() => new Promise((resolve) => setTimeout(resolve, 1_000, { outcome: { type: 'succeeded' } })));
+  const endsAt = Date.now() + 1_000 + remainingMs;
+  const attempt = { signal: new AbortController().signal, remaining: () => endsAt - Date.now() };
+  const dispatch = (id: string) =>
+    dispatcher.send({ id } as never, { send, attachmentBytes: 0 } as never, attempt as never, unused);
+
+  const outcomes = Promise.all([dispatch('first'), dispatch('second')]);
+  await jest.advanceTimersByTimeAsync(2_000);
+
+  expect(await outcomes).toMatchObject([{ type: 'succeeded' }, { type }]);
+  expect(send).toHaveBeenCalledTimes(sendCount);
 });
 
 it.each([
@@ -97,4 +122,12 @@ describe('a transport that is probed every 20 seconds', () => {
     const outcomes = await Promise.all([1, 2, 3].map(() => breaker.postponeIfPaused('email')));
     expect([...outcomes, breaker.postpone(1e9)]).toEqual([1_020, 5_000, 5_020, 600_000].map((ms) => postponed(ms)));
   });
+});
+
+it('goes on to the next early failure if one cannot be retried, and leaves that one to the next probe', async () => {
+  const seam = { queryForSend: jest.fn().mockResolvedValue([{ id: 'first' }, { id: 'second' }]) };
+  const operations = { retry: jest.fn().mockRejectedValueOnce(new Error('timeout')).mockResolvedValue(undefined) };
+  const retriedIds = new Set<string>();
+  await new EarlyFailures(seam as never, operations as never, []).retry('module', '550', undefined, retriedIds);
+  expect([...retriedIds]).toEqual(['second']);
 });

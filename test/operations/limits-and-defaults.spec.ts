@@ -158,6 +158,10 @@ describe('with 101 failing receivers', () => {
     [20, 'operations', () => ops.operationList()],
   ])('lists %i %s by default', async (length, _, list) => expect(await list()).toHaveLength(length));
 
+  it('does not drop a filter that has only quotes', async () => {
+    expect(await ops.count({ ...partners, error: '""' })).toMatchObject({ count: 0 });
+  });
+
   it('reads pasted names, and takes no character of a search for a wildcard', async () => {
     expect(await ops.count({ channel: ' "Partners" ', error: ' error_7\n' })).toMatchObject({ count: 1 });
     expect((await ops.audit({ type: ' Delivery_Retried ', limit: 1 })).events).toHaveLength(1);

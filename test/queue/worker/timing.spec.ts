@@ -7,6 +7,8 @@ import { SlowStart } from '../../../libs/queue/src/limits/slow-start';
 import { decideMove } from '../../../libs/queue/src/schedule/decide-move';
 import { decideOff } from '../../../libs/queue/src/schedule/decide-off';
 import type { StoredCursor } from '../../../libs/queue/src/schedule/schedule.sql';
+import { Shutdown } from '../../../libs/queue/src/send/send';
+import { WorkerSet } from '../../../libs/queue/src/worker/worker-set';
 
 const minuteMs = 60_000;
 
@@ -41,6 +43,23 @@ describe('a held lane', () => {
     });
     expect(capacities).toEqual([4, 19, 54, 129, undefined]);
   });
+});
+
+it.each([
+  ['aborts a prolonged attempt when its time is up', AbortSignal.abort(), 1, true],
+  ['lets a prolonged attempt run while it has time', new AbortController().signal, 1, false],
+  ['lets a prolonged attempt run until the other sends have ended', AbortSignal.abort(), 2, false],
+])('a drain %s', async (_, signal, inFlight, isAborted) => {
+  jest.useFakeTimers();
+  const workers = new WorkerSet({} as never);
+  const abort = jest.spyOn(Shutdown.prototype, 'abort');
+  jest.spyOn(workers, 'inFlight').mockReturnValue(inFlight);
+  jest.spyOn(workers.runner, 'countProlonged').mockReturnValue(1);
+  jest.spyOn(workers.runner, 'whenSendsEnded').mockReturnValue(new Promise((resolve) => setTimeout(resolve, 150)));
+
+  await Promise.all([workers.finish(signal), jest.advanceTimersByTimeAsync(150)]);
+
+  expect(abort).toHaveBeenCalledTimes(isAborted ? 1 : 0);
 });
 
 describe('a schedule', () => {

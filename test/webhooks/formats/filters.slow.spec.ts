@@ -1,5 +1,6 @@
 import { DeliveryDrainer } from 'nest-deliveries';
 import { DataSource } from 'typeorm';
+import { LaneControl } from '../../../libs/queue/src/change/lane-control';
 import { until } from '../../support/until';
 import type { Customer, SenderApp } from '../support/sender-app';
 import { acme, bodiesAt, logged, publishMessage, useFormats } from './support';
@@ -95,6 +96,24 @@ it('the filter decides before an extra attempt of a waiting message', async () =
 
   await until('it is filtered', async () => (await countsAt(customer)).filtered);
   expect(numbersAt(customer)).toEqual([1]);
+});
+
+it('a recovery comes back for a filtered message that was locked for a moment', async () => {
+  const sender = await start({ formats: { acme } });
+  const customer = await sender.customer(ofShopA);
+  await publishMessage(sender, customer.tenant, { data: { shop: 'b' } });
+  const lanes = sender.app.get(LaneControl);
+  const discard = jest.spyOn(lanes, 'discard').mockImplementationOnce((...args) =>
+    sender.app.get(DataSource).transaction(async (tx) => {
+      await tx.query('SELECT FROM deliveries.deliveries FOR UPDATE');
+      return lanes.discard(...args);
+    }),
+  );
+
+  await customer.own.recover(customer.id);
+
+  expect(await discard.mock.results[0]?.value).toBe(0);
+  expect(await countsAt(customer)).toEqual({ filtered: 1 });
 });
 
 it('subjects keep their order around filtered messages, and none is blocked', async () => {

@@ -128,6 +128,15 @@ describe('the body', () => {
     await expect(own.message(message, { endpoint: foreign })).rejects.toMatchObject({ code: 'WEBHOOK_NOT_FOUND' });
   });
 
+  it('is the standard one in `message` if the message has no endpoint any more', async () => {
+    const sender = await start({ formats: { acme } });
+    const { own, id, publish } = await sender.customer({ format: 'acme' });
+    const message = await publish();
+    await own.remove(id);
+
+    expect(await own.message(message)).toMatchObject({ endpoints: [], body: expect.stringMatching(/^\{"type":/) });
+  });
+
   it('is reported after the start if it differs between two calls', async () => {
     const errors = logged('error');
     const dated = { body: () => JSON.stringify({ at: Math.floor(Date.now() / 1_000) }) };

@@ -1,3 +1,4 @@
+import { pausedObstacle } from '../../../../libs/operations/src/situation/facts/queue-watch';
 import { type Changes, crm, failing, headlines, line, minutesAgo, pause, type Row, situation } from './facts';
 
 const ofChannel = { channel: 'webhooks', lane: null, actor: null, reason: 'key_revoked' };
@@ -17,6 +18,11 @@ it.each([
   ['paused_at_start', 'The option paused is on.'],
 ])('explains the reason %s, and advises care', (reason, text) => {
   expect(line({ pauses: [pause({ ...ofAll, reason })] })).toContain(`${text} 0 deliveries wait. Resume only if`);
+});
+
+it('attributes a pause of everything to an operator if it has no actor', () => {
+  const [, { problem }] = pausedObstacle({ channel: '*', reason: 'operator', actor: null });
+  expect(problem).toBe('Nothing is sent: all channels are paused by an operator.');
 });
 
 it('gives channels that have paused themselves for the same problem one line', () => {
