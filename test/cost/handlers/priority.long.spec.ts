@@ -102,13 +102,13 @@ describe(`behind ${size} ordinary jobs`, () => {
     expect(await placeOfUrgent(runs)).toBe(slots);
   });
 
-  it('an urgent job also does while the handler runs at its rate limit', async () => {
+  it('an urgent job passes the backlog while the handler runs at its rate limit', async () => {
     const { app, runs } = await busyWorker({ perSecond: 10, concurrency: 2 });
     runs.open();
     await runs.reach(5);
     await record(app, urgent);
     const started = runs.started.length;
-    // One has its turn, and one is claimed ahead.
+    // Two ordinary jobs may still come first: one that the rate limit has admitted, and one that is already claimed.
     expect(await placeOfUrgent(runs)).toBeLessThanOrEqual(started + 2);
   });
 
