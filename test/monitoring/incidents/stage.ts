@@ -8,13 +8,13 @@ import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { WebhookInbox, Webhooks } from 'nest-deliveries/webhooks';
 import { Registry } from 'prom-client';
 import { describeWebhooks } from '../../../libs/commands/src/describe-webhooks';
-import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
 import { isBehind, isPaused, OwnDatabase } from '../../../libs/queue/src';
 import { ProcessReports } from '../../../libs/queue/src/applications/process-reports';
 import { TestClock } from '../../../libs/testing/src/test-clock';
 import { type CommandResult, runCommand } from '../../commands/support';
 import { startRelay, type TestRelay } from '../../email/support/relay';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
+import { flushReports } from '../../support/reports';
 import { startTcpProxy, type TcpProxy } from '../../support/tcp-proxy';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { spawnTs } from '../../support/ts-child';
@@ -176,7 +176,7 @@ export class Stage {
       await until('the workers are idle', async () => (await this.database.query(busy)).length === 0);
     }
     const { module } = this.worker;
-    await module.get(ReceiverReports).flush();
+    await flushReports(module);
     await module.get(ProcessReports).report();
     await module.get(WebhookInbox)['states']['loop'].runOnce();
     await this.get('catch-up');
