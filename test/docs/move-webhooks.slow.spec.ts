@@ -139,39 +139,45 @@ it('each event goes out once through a switch and a rollback, while orders keep 
   }
 });
 
-it('a format sends event names that are made at run time to the endpoints that want them', async () => {
-  const custom = eventType<{ name: string; payload: object }>({
-    description: 'An event of a form.',
-    example: { name: 'form.1.sent', payload: {} },
-  });
-  const endpoints = { formats: { dynamic }, defaultFormat: 'dynamic' };
-  const webhooks = { ...documented, eventTypes: { custom }, endpoints };
-  const stage = await SenderApp.start(database.url, { workers: true, webhooks });
-  try {
-    const receiver = await stage.receiver();
-    const metadata = { events: 'form.12.sent,form.15.sent' };
-    await stage.webhooks.of(account.id).create({ url: receiver.url, eventTypes: ['custom'], metadata });
-    // The portal creates endpoints without metadata.
-    const fromPortal = await stage.receiver();
-    await stage.webhooks.of(account.id).create({ url: fromPortal.url });
-    const messages = ['form.1.sent', 'form.15.sent'].map((name) => ({
-      tenant: account.id,
-      type: 'custom',
-      data: { name, payload: { zebra: 1, ant: 2 } },
-    }));
+it.each(['form.12.sent,form.15.sent', 'form.12.sent, form.15.sent\r\n'])(
+  'a format sends event names that are made at run time to an endpoint that wants %j',
+  async (events) => {
+    const custom = eventType<{ name: string; payload: object }>({
+      description: 'An event of a form.',
+      example: { name: 'form.1.sent', payload: {} },
+    });
+    const endpoints = { formats: { dynamic }, defaultFormat: 'dynamic' };
+    const webhooks = { ...documented, eventTypes: { custom }, endpoints };
+    const stage = await SenderApp.start(database.url, { workers: true, webhooks });
+    try {
+      const receiver = await stage.receiver();
+      await stage.webhooks.of(account.id).create({ url: receiver.url, eventTypes: ['custom'], metadata: { events } });
+      const bystander = await stage.receiver();
+      await stage.webhooks.of(account.id).create({ url: bystander.url, metadata: { events: '' } });
+      await stage.webhooks.of('acct_2').create({ url: bystander.url, metadata: { events } });
+      // The portal creates endpoints without metadata.
+      const fromPortal = await stage.receiver();
+      await stage.webhooks.of(account.id).create({ url: fromPortal.url });
+      const messages = ['form.1.sent', 'form.15.sent'].map((name) => ({
+        tenant: account.id,
+        type: 'custom',
+        data: { name, payload: { zebra: 1, ant: 2 } },
+      }));
 
-    await stage.app.get(DataSource).transaction((tx) => stage.webhooks.publish(tx, messages as never));
-    await stage.tester.settled({ within: '1m' });
+      await stage.app.get(DataSource).transaction((tx) => stage.webhooks.publish(tx, messages as never));
+      await stage.tester.settled({ within: '1m' });
 
-    expect(fromPortal.arrivals).toHaveLength(2);
-    // The keys keep the order in which they were published.
-    expect(receiver.arrivals.map(({ body }) => body.toString())).toEqual([
-      '{"event":"form.15.sent","data":{"zebra":1,"ant":2}}',
-    ]);
-  } finally {
-    await stage.close();
-  }
-});
+      expect(fromPortal.arrivals).toHaveLength(2);
+      expect(bystander.arrivals).toEqual([]);
+      // The keys keep the order in which they were published.
+      expect(receiver.arrivals.map(({ body }) => body.toString())).toEqual([
+        '{"event":"form.15.sent","data":{"zebra":1,"ant":2}}',
+      ]);
+    } finally {
+      await stage.close();
+    }
+  },
+);
 
 it('one method sends the events of a catalogue with over 25 types', async () => {
   const stage = await SenderApp.start(database.url, { webhooks: { eventTypes: manyEventTypes } });
