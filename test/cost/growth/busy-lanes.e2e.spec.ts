@@ -16,6 +16,12 @@ it.each([
   expect(later.claims).toBeLessThan(first.claims * 1.3);
 });
 
+it('beside a long transaction, a claim in a lane without a floor locks without reading its dead rows again', async () => {
+  // With one slot, each delivery has its own claim. Each further pass over the dead rows costs about 650 pages.
+  const { later } = await pagesOf(handler('crm', { concurrency: 1 }), 501, 'a long transaction');
+  expect(later.claims).toBeLessThan(2_600);
+});
+
 it('a delivery of a handler with 500 tenants costs at most 42 pages', async () => {
   const { first } = await pagesOf(handler('crm', { tenant: ({ orderId }) => Number(orderId) % 500 }), 1_000);
   expect(first.all).toBeLessThanOrEqual(42);

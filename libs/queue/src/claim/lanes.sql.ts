@@ -49,7 +49,7 @@ const passesNoParked = (schema: string, layout: ScanLayout): string => `d.due_at
 
 /**
  * Returns the query for a scan's candidates: the oldest deliveries of the member `visited` that this process may take.
- * `unknown` is a destination among the oldest for which it has no code.
+ * `found` has their due times, and `unknown` is a destination among the oldest for which it has no code.
  *
  * @param isEligible a condition on the delivery `d`: this process may take it now
  */
@@ -60,14 +60,14 @@ function candidatesSql(
   isEligible: string,
 ): string {
   const oneMoreThanAllowed = 'LIMIT state.allowed + 1';
-  let found = `${oldestDue('d.ctid', isEligible)} ${oneMoreThanAllowed}`;
+  let found = `${oldestDue('d.due_at', isEligible)} ${oneMoreThanAllowed}`;
   let unknown = 'NULL';
   if (known !== undefined) {
     // A backlog for other processes can be long, so their lanes are not searched beyond the first deliveries.
     const isRead = `(${isEligible} OR NOT ${knowsLane(known, layout.visitedLane)})`;
     found = `
-      SELECT ctid
-        FROM (${oldestDue(`d.ctid, ${isEligible} AS is_eligible`, isRead)} ${oneMoreThanAllowed}) d
+      SELECT due_at
+        FROM (${oldestDue(`d.due_at, ${isEligible} AS is_eligible`, isRead)} ${oneMoreThanAllowed}) d
        WHERE is_eligible`;
     unknown = `(
       SELECT min(destination)
@@ -117,6 +117,8 @@ export function claimLanesSql(
     skipsGroup: skipsGroupSql(layout, known, 'state.is_paused OR state.held_until IS NOT NULL'),
     precondition: asyncCommit,
   });
+  // The lock begins at the first candidate, so that it doesn't step over the lane's dead rows once more.
+  const isLockable = `d.due_at >= visited.found[1] AND ${isEligible}`;
   const anyProbeDue = `EXISTS (
     SELECT FROM ${schema}.delivery_lanes h
      WHERE h.channel = $channel
@@ -153,7 +155,7 @@ ${scan},
 due AS MATERIALIZED (
   SELECT locked.*
     FROM scan visited
-   CROSS JOIN LATERAL (${oldestDue(`d.ctid AS position, ${dueColumns}`, isEligible)}
+   CROSS JOIN LATERAL (${oldestDue(`d.ctid AS position, ${dueColumns}`, isLockable)}
      LIMIT visited.taken
        FOR UPDATE SKIP LOCKED) locked
    WHERE visited.taken > 0

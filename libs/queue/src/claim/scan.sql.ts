@@ -161,7 +161,7 @@ function memberStateSql(schema: string, layout: ScanLayout, takenBefore: string)
 export interface ScanParts {
   readonly index: ScanIndex;
   /**
-   * A query for one row about the member `visited`. `found` is an array with up to `state.allowed + 1` of its due
+   * A query for one row about the member `visited`. `found` has an entry for up to `state.allowed + 1` of its due
    * deliveries, and `lookups` says how many index lookups that took. Further columns become columns of `scan`.
    */
   readonly candidates: string;

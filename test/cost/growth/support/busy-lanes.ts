@@ -17,11 +17,13 @@ type Sender = (
 
 const options = { migrate: true, pollInterval: '1s', sendTimeout: '10m', lease: '11m', logAttempts: 'none' } as const;
 
+type HandlerSettings = Pick<DeliveryHandlerOptions<{ orderId: string }>, 'orderingKey' | 'tenant' | 'concurrency'>;
+
 export const handler =
-  (name: string, keys: Pick<DeliveryHandlerOptions<{ orderId: string }>, 'orderingKey' | 'tenant'> = {}): Sender =>
+  (name: string, settings: HandlerSettings = {}): Sender =>
   async (url, onSend) => {
     const run = async () => void (await onSend());
-    const app = await startDeliveriesApp(url, [handlerOf(orderPaid, { name, ...keys }, run)], options);
+    const app = await startDeliveriesApp(url, [handlerOf(orderPaid, { name, ...settings }, run)], options);
     return { add: (ids) => record(app, ...ids.map((orderId) => orderPaid({ orderId }))), close: () => app.close() };
   };
 
