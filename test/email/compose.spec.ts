@@ -297,6 +297,12 @@ describe('options', () => {
     ['a path in the URL', { ...good, url: 'smtp://smtp.example/a' }, 'url must have nothing after the port'],
     ['a url beside a transport', { ...good, url: 'smtp://a.example', transport: { send() {} } }, 'combined with url'],
     ['two logins', { ...good, url: 'smtp://u:p@a.example', oauth2: { user: 'u', accessToken: 't' } }, 'be combined'],
+    [
+      'oauth2 with an empty token',
+      { ...good, oauth2: { user: 'u', refreshToken: '' } },
+      'oauth2 must have a user, and',
+    ],
+    ['oauth2 with an empty user', { ...good, oauth2: { user: '', refreshToken: 't' } }, 'oauth2 must have a user, and'],
     ['oauth2 without a token', { ...good, oauth2: { user: 'u' } }, 'oauth2 must have a user, and'],
     ['a space in ehloName', { ...good, ehloName: 'a b' }, 'ehloName must be a host name'],
   ];

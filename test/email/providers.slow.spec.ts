@@ -118,25 +118,29 @@ describe('in an application', () => {
     expect(await mail.everythingKept()).not.toContain('CANARY');
   });
 
-  it('sends through nodemailer’s transport for SES, and pauses while SES has paused the account', async () => {
-    let isPaused = true;
+  it.each([
+    [
+      'SES has paused the account',
+      { name: 'SendingPausedException', $metadata: { httpStatusCode: 400 } },
+      'relay_refuses',
+    ],
+    ['the credentials are missing', { name: 'CredentialsProviderError' }, 'login_rejected'],
+  ])('sends through nodemailer’s transport for SES, and pauses while %s', async (_, failure, reason) => {
+    let isRefused = true;
     const sent: any[] = [];
     class SendEmailCommand {
       constructor(readonly input: unknown) {}
     }
-    const paused = Object.assign(new Error('CANARY'), {
-      name: 'SendingPausedException',
-      $metadata: { httpStatusCode: 400 },
-    });
+    const refusal = Object.assign(new Error('CANARY'), failure);
     const sesClient = {
       send: ({ input }: SendEmailCommand) =>
-        isPaused ? Promise.reject(paused) : Promise.resolve({ MessageId: `ses-${sent.push(input)}` }),
+        isRefused ? Promise.reject(refusal) : Promise.resolve({ MessageId: `ses-${sent.push(input)}` }),
     };
     const transport = nodemailerTransport(createTransport({ SES: { sesClient, SendEmailCommand } } as never));
     const onProviderId = jest.fn();
     await (await mail.start(undefined, { message, onProviderId, email: { transport } })).send('ada@example.com');
-    expect(await mail.paused()).toBe('relay_refuses');
-    isPaused = false;
+    expect(await mail.paused()).toBe(reason);
+    isRefused = false;
     expect(await mail.ended()).toMatchObject([{ status: 'succeeded' }]);
     expect(sent).toMatchObject([{ Destination: { ToAddresses: ['ada@example.com', 'cleo@example.com'] } }]);
     expect(await simpleParser(sent[0].Content.Raw.Data, { keepCidLinks: true })).toMatchObject({

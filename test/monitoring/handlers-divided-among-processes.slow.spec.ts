@@ -1,4 +1,4 @@
-import { DeliveriesMetrics, scheduled } from 'nest-deliveries';
+import { DeliveriesMetrics, DeliveryOperations, scheduled } from 'nest-deliveries';
 import { Registry } from 'prom-client';
 import { ProcessReports } from '../../libs/queue/src/applications/process-reports';
 import { clockOf, sendAll } from '../handlers/jobs/support';
@@ -61,6 +61,14 @@ const start = (handlers: TestOptions['handlers']): Promise<DeliveriesApp> =>
       // The manual's query for an autoscaler.
       const backlog = 'max(deliveries_handler_due{handler="video"} * (1 - deliveries_handler_paused))';
       expect(prometheus.differenceOf(promtool!, backlog, 5)).toBe('');
+
+      const secondWeb = await start({ byName: { video: { concurrency: 0 } } });
+      await pass(1, { web, secondWeb });
+      expect(prometheus.differenceOf(promtool!, backlog, 6)).toBe('');
+
+      await web.module.get(DeliveryOperations).pause({ channel: 'handlers', lane: 'video' }, { actor: 'ada' });
+      await pass(1, { web, secondWeb });
+      expect(prometheus.differenceOf(promtool!, backlog, 0)).toBe('');
     });
   },
 );

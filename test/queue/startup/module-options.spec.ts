@@ -183,3 +183,10 @@ it.each([
 ])('explains a wrong URL of the database: %s', (cause, urls) => {
   expect(urls.filter((connection) => !refusal({ connection }).includes(cause))).toEqual([]);
 });
+
+it.each([
+  ['', 'listen.connection is empty'],
+  [undefined, 'listen.connection'],
+])('refuses %j as the direct connection beside a pooler', (connection, message) => {
+  expect(refusal({ listen: { connection } })).toContain(message);
+});
