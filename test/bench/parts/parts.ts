@@ -33,6 +33,7 @@ export const publishedParts: readonly Part[] = [
   carefulPart,
   setUpsPart,
   ...productionParts,
+  batchesPart,
   wholeWayPart,
   slotsPart,
   poolerPart,
@@ -49,7 +50,6 @@ export const publishedParts: readonly Part[] = [
 
 export const parts: readonly Part[] = [
   ...publishedParts,
-  batchesPart,
   importPart,
   outagePart,
   lanesPart,

@@ -1,4 +1,5 @@
 import { rounded } from '../part';
+import { batchBacklogs, inBatches, untuned } from '../parts/batches';
 import { drained as emptyJobs } from '../parts/drain';
 import { atRate, everydayRates } from '../parts/everyday';
 import { atRest } from '../parts/idle';
@@ -17,6 +18,15 @@ export const queues = {
   [polling]: 'pg-boss, polling',
   [notified]: 'pg-boss, NOTIFY',
   [bull]: 'BullMQ',
+};
+
+/** The column headings of the table of batches, by contender. */
+const batchingQueues = {
+  ours: queues.ours,
+  [inBatches]: 'With `batchSize`',
+  [graphile]: queues[graphile],
+  [untuned]: 'graphile-worker, untuned',
+  [notified]: queues[notified],
 };
 
 /** The kinds of work, each with its label. */
@@ -86,6 +96,25 @@ ${compared('Empty jobs per second', [
 
 This package claims only what its free slots can start, so the rest stays available to other processes. graphile-worker locks 500 jobs ahead, regardless of its slots.
 The other queues have 100 slots. In the last row, they have their fastest settings: 24 slots for graphile-worker, and batches for pg-boss.
+
+## A backlog in batches
+
+With [\`batchSize\`](../handlers/handlers.md#handle-many-events-in-one-call), one call of a handler gets many jobs. The time ends when the last outcome is stored.
+
+${comparison(
+  'One process',
+  batchingQueues,
+  [
+    { label: 'Empty jobs per second', what: batchBacklogs.empty, figure: 'rate' },
+    { label: 'Empty job: CPU time, µs', what: batchBacklogs.empty, figure: total },
+    { label: 'Transactional jobs per second', what: batchBacklogs.transactional, figure: 'rate' },
+    { label: 'Transactional job: CPU time, µs', what: batchBacklogs.transactional, figure: total },
+  ],
+  result.measured,
+)}
+
+Our batches have 500 empty jobs, and those of pg-boss have 1,000. A transactional job updates a row in the transaction that completes it. In batches, both queues update the rows of 100 such jobs in one statement.
+The untuned graphile-worker neither locks jobs ahead nor gathers their completions, which is its default.
 
 ## Idle
 
