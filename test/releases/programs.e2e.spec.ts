@@ -34,6 +34,7 @@ const firstApplications: Record<Release, FirstApplication> = {
   '1.2.0': { first: 'quick-start', ...handlers },
   '1.3.0': { first: 'quick-start', ...handlers },
   '1.4.0': { first: 'quick-start', ...handlers },
+  '1.5.0': { first: 'quick-start', ...handlers },
 };
 
 const allReleases = Object.keys(firstApplications) as Release[];

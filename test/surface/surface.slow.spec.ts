@@ -16,6 +16,7 @@ const digests = {
   '1.2.0': '1f1aac085b8f9285b7bc39a2beaa92dae5f377ecae948c2bc019c3f927b25b6a',
   '1.3.0': '733a59f7a8fcbd17a5af7f12d6b630fba59481af0397793b1f9c4f0871605b0d',
   '1.4.0': '14171335208a7af08cf9f1b63f58e133abfeb442e308ed26661d3f94be8bd7d7',
+  '1.5.0': 'd9fd4f11cf2424e751e94d0625e36ee74a35c1c4ad1335356d222143423f23b2',
 };
 
 /** What 0.1.0 offered and 1.0.0-rc.1 replaced, with the reason. Nothing of a later release belongs here. */

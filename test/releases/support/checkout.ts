@@ -14,6 +14,7 @@ export const releases = {
   '1.2.0': '5e4162757c0e26a6e5646cb52a959e9b6459f9ab',
   '1.3.0': '6666847506ffa91fc317afe8e03b27b0fa299dbb',
   '1.4.0': '16d0526471f6f7c334af963f8bfd21df890fbf81',
+  '1.5.0': 'e174c8d408d3559a145a15b617dd92f1426df5a2',
 } as const;
 
 export type Release = keyof typeof releases;
