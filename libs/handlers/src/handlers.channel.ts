@@ -29,6 +29,7 @@ import {
 } from './find-handlers';
 import { draftsOf, handlerNames } from './handler-draft';
 import type { HandlerRunner } from './handler-runner';
+import { hasCurrentTenant } from './placement';
 import { detectPoolTimeout } from './pool-timeout';
 import { TransactionLimit } from './transaction-limit';
 
@@ -101,6 +102,8 @@ export class HandlersChannel implements ChannelHandler {
         rates: rateLimitsByHandler(all),
         seats: globalConcurrencyByHandler(all),
         batchSizes: batchSizesByHandler(all),
+        mayShareCall: ({ lane, payload }, storedTenant) =>
+          hasCurrentTenant(handlers.get(lane!)!, payload, storedTenant),
         limit: this.transactionLimit,
         prioritized,
         holdsLanes: true,

@@ -2,6 +2,7 @@ import { BoundedSet } from '../../../utils/src';
 import type { Channel } from '../channel/channel-registry';
 import { tuning } from '../channel/tuning';
 import type { Claimer } from '../claim/claimer';
+import { handlerTenantOf } from '../delivery/handler-rows';
 import { type Claim, claimsOfCall, isOrdered, storedTenantOf } from '../delivery/row';
 import type { Sent } from '../send/send';
 
@@ -14,6 +15,13 @@ const maxFailingTenants = 10_000;
 /** Returns the `batchSize` of a claim's handler, if it has one. */
 const batchSizeOf = ({ instance }: Channel, { delivery: { lane } }: Claim): number | undefined =>
   lane === null ? undefined : instance[tuning]?.handlers?.batchSizes?.get(lane);
+
+/** Whether a claim's delivery may share a call with others of its stored tenant. */
+function mayShareCall({ instance }: Channel, claim: Claim): boolean {
+  const { delivery } = claim;
+  const storedTenant = handlerTenantOf(delivery.channel, delivery.lane, storedTenantOf(claim));
+  return instance[tuning]?.handlers?.mayShareCall?.(delivery, storedTenant) ?? true;
+}
 
 /**
  * Fills the batches of the handlers that have a `batchSize`.
@@ -35,7 +43,8 @@ export class Batches {
     if (batchSizeOf(channel, claim) === undefined) return false;
     const isRegularFirstAttempt = claim.attempt === 1 && claim.plannedAt === null && !claim.inHeldLane;
     // The handler had an ordering key when such a delivery was recorded.
-    return isRegularFirstAttempt && !isOrdered(claim) && !this.failingTenants.has(storedTenantOf(claim));
+    if (!isRegularFirstAttempt || isOrdered(claim)) return false;
+    return !this.failingTenants.has(storedTenantOf(claim)) && mayShareCall(channel, claim);
   }
 
   /**
@@ -47,7 +56,11 @@ export class Batches {
   async fill(channel: Channel, claim: Claim): Promise<void> {
     const slots = batchSizeOf(channel, claim)! - 1;
     // The claimer has reported an error, and the delivery can run alone.
-    const others = await this.claimer.claimBatch(claim, slots, channel.lease, channel.maxAge).catch(() => []);
+    const claimed = await this.claimer.claimBatch(claim, slots, channel.lease, channel.maxAge).catch(() => []);
+    const others: Claim[] = [];
+    const misfits: Claim[] = [];
+    for (const other of claimed) (mayShareCall(channel, other) ? others : misfits).push(other);
+    if (misfits.length > 0) await this.claimer.giveBack(misfits, ({ wasDueAt }) => wasDueAt);
     if (others.length > 0) claim.batch = { others };
   }
 

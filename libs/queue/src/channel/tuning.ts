@@ -36,6 +36,12 @@ export interface Tuning {
     readonly seats?: ReadonlyMap<string, number>;
     /** The `batchSize` of each handler that has one, by name. */
     readonly batchSizes?: ReadonlyMap<string, number>;
+    /**
+     * Whether a delivery may share a call with others that are stored like it.
+     *
+     * @param storedTenant what the handler's option `tenant` returned when the delivery was stored, if anything
+     */
+    readonly mayShareCall?: (delivery: Delivery, storedTenant: string | undefined) => boolean;
     readonly limit?: StartLimit;
     /** The names of the handlers that have a `priority`. */
     readonly prioritized?: ReadonlySet<string>;

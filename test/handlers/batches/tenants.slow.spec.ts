@@ -1,0 +1,45 @@
+// `handlers.around` sees only the first payload, so a batch must have one tenant, whichever options stored it.
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { AroundHandler, HandlerOptions } from 'nest-deliveries';
+import { record } from '../../support/fixture';
+import { noWorkers, sendAll } from '../jobs/support';
+import { handlerOf, useHandlers } from '../support';
+import { batchHandler, pageViewed, type View } from './support';
+
+const fixture = useHandlers();
+const currentShop = new AsyncLocalStorage<string | undefined>();
+const around: AroundHandler = ({ payload }, run) => currentShop.run(payload.shop, run);
+const viewsOfShops = (shops: string, from = 0) => shops.split('').map((shop, n) => pageViewed({ n: from + n, shop }));
+
+it.each<[string, Partial<HandlerOptions<View>>, string[]]>([
+  ['no tenant', {}, ['0', '1', '2', '3', '4', '5,7', '6,8']],
+  ['a priority', { priority: () => 1 }, ['0', '1', '2', '3', '4', '5,7', '6,8']],
+  ['another tenant function', { tenant: () => 'a' }, ['0,3,5,7', '1', '2', '4', '6,8']],
+])('a backlog that was stored with %s never runs as another shop', async (_, earlierOptions, expectedCalls) => {
+  const earlier = handlerOf(pageViewed, { name: 'analytics', ...earlierOptions });
+  await record(await fixture.start([earlier], noWorkers), ...viewsOfShops('abcab'));
+  const misplaced: View[] = [];
+  const { provider, calls } = batchHandler({ batchSize: 10, tenant: ({ shop }) => shop }, (payloads) => {
+    misplaced.push(...payloads.filter(({ shop }) => shop !== currentShop.getStore()));
+  });
+  const app = await fixture.start([provider], { ...noWorkers, handlers: { around } });
+  await record(app, ...viewsOfShops('abab', 5));
+
+  await sendAll(app);
+
+  expect(misplaced).toEqual([]);
+  expect(calls.map(String).toSorted()).toEqual(expectedCalls);
+  expect(await fixture.ended()).toMatchObject(Array(9).fill({ status: 'succeeded', attempts: 1 }));
+});
+
+it.each([
+  ['returns nothing', () => currentShop.getStore()],
+  ['throws', () => currentShop.getStore()!.toLowerCase()],
+])('the stored tenant counts if the tenant function %s outside a request', async (_, tenant) => {
+  const { provider, calls } = batchHandler({ batchSize: 10, tenant });
+  const app = await fixture.start([provider], noWorkers);
+  await currentShop.run('a', () => record(app, ...viewsOfShops('aa')));
+  await currentShop.run('b', () => record(app, ...viewsOfShops('bb', 2)));
+  await sendAll(app);
+  expect(calls.map(String)).toEqual(['0,1', '2,3']);
+});
