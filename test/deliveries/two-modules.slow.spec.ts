@@ -33,7 +33,7 @@ import { Registry } from 'prom-client';
 import supertest from 'supertest';
 import { DataSource } from 'typeorm';
 import { StatsCommand } from '../../libs/commands/src/list-and-show';
-import { TransportWatches } from '../../libs/email/src/relay/transport-breakers';
+import { TransportWatches } from '../../libs/email/src/breaker/transport-breakers';
 import { until } from '../support/until';
 import { compileApp, hostDatabase, startApp, testPace } from '../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';

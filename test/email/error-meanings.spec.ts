@@ -1,6 +1,6 @@
 import type { TransportResult } from 'nest-deliveries/email';
 import { resultOfTransportError } from '../../libs/email/src/providers/nodemailer-transport';
-import { getRefusalMark } from '../../libs/email/src/relay/refusal-marks';
+import { getRefusalMark } from '../../libs/email/src/answers/refusal-marks';
 
 /** Expands `a {b|c}` to `a b` and `a c`. */
 function variantsOf(text: string): string[] {

@@ -1,5 +1,5 @@
-import { EmailHealthIndicator } from '../../libs/email/src/relay/email-health';
-import type { Relay } from '../../libs/email/src/relay/relay';
+import { EmailHealthIndicator } from '../../libs/email/src/breaker/email-health';
+import type { Relay } from '../../libs/email/src/smtp/relay';
 import { stopClock } from '../support/waits';
 
 beforeEach(stopClock);

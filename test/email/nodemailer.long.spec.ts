@@ -15,7 +15,7 @@ import { startRelay } from './support/relay';
 
 let mockNodemailer: string;
 
-jest.mock('../../libs/email/src/relay/packages', () => ({
+jest.mock('../../libs/email/src/smtp/packages', () => ({
   loadMailer: () => {
     const load = require('node:module').createRequire(`${mockNodemailer}/package.json`);
     return {

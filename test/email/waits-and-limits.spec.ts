@@ -3,10 +3,10 @@ import { Dispatcher } from '../../libs/email/src/channel/dispatcher';
 import { EmailHandlersChannel } from '../../libs/email/src/channel/email-handlers.channel';
 import { EmailRates } from '../../libs/email/src/channel/email-rates';
 import { SendSlots } from '../../libs/email/src/channel/send-slots';
-import { EarlyFailures } from '../../libs/email/src/relay/early-failures';
-import { markRefusal } from '../../libs/email/src/relay/refusal-marks';
-import { SessionPool } from '../../libs/email/src/relay/session-pool';
-import { TransportBreaker } from '../../libs/email/src/relay/transport-breaker';
+import { EarlyFailures } from '../../libs/email/src/breaker/early-failures';
+import { markRefusal } from '../../libs/email/src/answers/refusal-marks';
+import { SessionPool } from '../../libs/email/src/smtp/session-pool';
+import { TransportBreaker } from '../../libs/email/src/breaker/transport-breaker';
 
 beforeEach(() => jest.useFakeTimers());
 afterEach(() => jest.useRealTimers());

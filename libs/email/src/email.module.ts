@@ -39,12 +39,12 @@ import type { NodemailerMailer } from './providers/nodemailer-transport';
 import { ApplicationMailer, asMailerService, mailerServiceClass } from './providers/application-mailer';
 import { EmailQueue } from './queue/email-queue';
 import { setUpQueue } from './queue/set-up-queue';
-import { EarlyFailures } from './relay/early-failures';
-import { EmailHealthIndicator } from './relay/email-health';
-import { hasOwnSender, Relay } from './relay/relay';
-import { TransportBreaker } from './relay/transport-breaker';
-import { TransportPause } from './relay/transport-pause';
-import { TransportWatches } from './relay/transport-breakers';
+import { EarlyFailures } from './breaker/early-failures';
+import { EmailHealthIndicator } from './breaker/email-health';
+import { hasOwnSender, Relay } from './smtp/relay';
+import { TransportBreaker } from './breaker/transport-breaker';
+import { TransportPause } from './breaker/transport-pause';
+import { TransportWatches } from './breaker/transport-breakers';
 
 /** Options for `EmailModule.forRootAsync`: a factory and its dependencies. */
 export interface EmailAsyncOptions extends Pick<ModuleMetadata, 'imports'>, Pick<FactoryProvider, 'inject'> {

@@ -26,10 +26,10 @@ import type { EmailKind } from './compose/email-kind';
 import { EmailOptionsError, plainNodemailerAdvice } from './errors';
 import { type NodemailerMailer, transporterOf } from './providers/nodemailer-transport';
 import { createKeyAdvice, encryptionKeysRule } from './queue/email-keys';
-import { dkim } from './relay/dkim';
-import { readRelayUrl, type RelayAddress } from './relay/relay-url';
-import type { OAuth2Login } from './relay/session';
-import type { EmailTransport } from './relay/transport';
+import { dkim } from './smtp/dkim';
+import { readRelayUrl, type RelayAddress } from './smtp/relay-url';
+import type { OAuth2Login } from './smtp/session';
+import type { EmailTransport } from './transport';
 
 /** Checks the option `kinds`: a list of message kinds with different names. */
 const kinds: Rule<readonly EmailKind[], readonly EmailKind[]> = {

@@ -4,7 +4,7 @@ import { keepNames } from '../../options/src';
 export { EmailModule, type EmailAsyncOptions } from './email.module';
 export { emailOptionDefaults, type EmailOptions } from './email.options';
 export type { Sender } from './compose/address';
-export type { OAuth2Login } from './relay/session';
+export type { OAuth2Login } from './smtp/session';
 
 // Queue any email
 export { EmailQueue } from './queue/email-queue';
@@ -29,13 +29,13 @@ export { emailAddress, type EmailAddress } from './compose/address';
 export type { Message } from './compose/composer';
 
 // Use another mailer
-export type { EmailTransport, TransportContext, TransportResult } from './relay/transport';
+export type { EmailTransport, TransportContext, TransportResult } from './transport';
 export { nestMail, type NestMailer } from './providers/nest-mail';
 export { nodemailerTransport, type NodemailerMailer } from './providers/nodemailer-transport';
-export { outcomeOfSmtpError } from './relay/smtp-errors';
+export { outcomeOfSmtpError } from './answers/smtp-errors';
 
 // Observe
-export { EmailHealthIndicator, type EmailHealth } from './relay/email-health';
+export { EmailHealthIndicator, type EmailHealth } from './breaker/email-health';
 
 // Errors
 export { EmailKindError, EmailOptionsError, EmailTemplateError, InvalidEmailError } from './errors';

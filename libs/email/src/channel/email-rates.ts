@@ -13,8 +13,8 @@ import {
   retryAfterMs,
 } from '../../../queue/src';
 import { minuteMs, secondMs } from '../../../utils/src';
-import { isThrottled } from '../relay/throttles';
-import type { PreparedEmail, TransportContext, TransportName, TransportResult } from '../relay/transport';
+import { isThrottled } from '../answers/throttles';
+import type { PreparedEmail, TransportContext, TransportName, TransportResult } from '../transport';
 import { RoundRobinWaiters } from './round-robin-waiters';
 
 /**

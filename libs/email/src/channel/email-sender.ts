@@ -6,7 +6,7 @@ import type { Composer, Message } from '../compose/composer';
 import type { Email } from '../compose/email';
 import { totalAttachmentBytes } from '../compose/read-extras';
 import { InvalidEmailError, plainNodemailerAdvice } from '../errors';
-import type { EmailTransport, MailerOptions, PreparedEmail } from '../relay/transport';
+import type { EmailTransport, MailerOptions, PreparedEmail } from '../transport';
 import type { Dispatcher } from './dispatcher';
 
 const logger = new Logger('Email');

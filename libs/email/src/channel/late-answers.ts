@@ -11,8 +11,8 @@ import {
 } from 'nest-deliveries';
 import { markUnansweredSql, prolong, type QueueSeam } from '../../../queue/src';
 import { BoundedMap, withTimeout } from '../../../utils/src';
-import { finalReplyTimeoutFactor } from '../relay/relay';
-import { noAnswerCode, type TransportBreaker } from '../relay/transport-breaker';
+import { finalReplyTimeoutFactor } from '../smtp/relay';
+import { noAnswerCode, type TransportBreaker } from '../breaker/transport-breaker';
 import { receiptOf } from './receipts';
 
 /** How many outcomes of overdue emails a process remembers. */

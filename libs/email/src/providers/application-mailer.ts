@@ -3,8 +3,8 @@ import { failed, retry, succeeded } from 'nest-deliveries';
 import { kindOfThrown } from '../../../queue/src';
 import { domainOf, isSameAddress, type Sender } from '../compose/address';
 import { InvalidEmailError } from '../errors';
-import { deniesRelaying } from '../relay/account-replies';
-import { isConnectionError } from '../relay/outages';
+import { deniesRelaying } from '../answers/wordings';
+import { isConnectionError } from '../breaker/outages';
 import {
   logRejectedCopies,
   mayConcernRecipient,
@@ -13,9 +13,9 @@ import {
   replyText,
   resultOfAmbiguousRefusal,
   resultOfSmtpError,
-} from '../relay/smtp-errors';
-import { markRefusal } from '../relay/refusal-marks';
-import type { MailerOptions, PreparedEmail, TransportResult } from '../relay/transport';
+} from '../answers/smtp-errors';
+import { markRefusal } from '../answers/refusal-marks';
+import type { MailerOptions, PreparedEmail, TransportResult } from '../transport';
 import { extractAddresses, checkAddresses } from './mailer-addresses';
 import { MailerContents } from './mailer-contents';
 import { MailerRendering, type RenderingMailer, TemplateError } from './mailer-rendering';

@@ -2,7 +2,7 @@ import type { Readable } from 'node:stream';
 import { types } from 'node:util';
 import { restoreBuffer } from '../compose/read-extras';
 import { InvalidEmailError } from '../errors';
-import type { MailerOptions } from '../relay/transport';
+import type { MailerOptions } from '../transport';
 
 /**
  * The options of `sendMail` that hold content: directly, as `{ content }`, `{ raw }` or `{ path }`, or in a list of

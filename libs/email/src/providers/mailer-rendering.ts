@@ -1,5 +1,5 @@
 import { getAsyncValue, withAsyncValue } from '../../../queue/src';
-import type { MailerOptions } from '../relay/transport';
+import type { MailerOptions } from '../transport';
 
 /** The callback with which an adapter or a plugin of nodemailer reports its end. */
 type DoneCallback = (error?: unknown) => void;

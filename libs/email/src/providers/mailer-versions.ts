@@ -1,6 +1,6 @@
 import { type Outcome, skipped } from 'nest-deliveries';
 import { isSameAddress } from '../compose/address';
-import type { MailerOptions } from '../relay/transport';
+import type { MailerOptions } from '../transport';
 
 /*
  * `MailerService` of `@nestjs-modules/mailer` has a time limit since version 2. Version 4 also retries, drops

@@ -1,5 +1,5 @@
 import { types } from 'node:util';
-import type { MailerOptions } from '../relay/transport';
+import type { MailerOptions } from '../transport';
 
 /** How much of a whole message in `raw` is searched for its header. */
 const maxRawHeaderBytes = 64 * 1_024;

@@ -2,8 +2,8 @@ import type * as NestMail from '@nestjs/mail';
 import { failed, retry, succeeded } from 'nest-deliveries';
 import { installAdvice } from '../../../options/src';
 import { EmailOptionsError } from '../errors';
-import { resultOfSmtpError } from '../relay/smtp-errors';
-import type { EmailTransport, TransportResult } from '../relay/transport';
+import { resultOfSmtpError } from '../answers/smtp-errors';
+import type { EmailTransport, TransportResult } from '../transport';
 import { resultOfProviderError } from './provider-error';
 
 /** The `Mailer` of `@nestjs/mail`. Declared here so that the package stays optional. */

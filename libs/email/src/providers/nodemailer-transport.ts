@@ -1,9 +1,9 @@
 import { failed, retry, succeeded } from 'nest-deliveries';
 import { encodedAddress } from '../compose/address';
 import { EmailOptionsError } from '../errors';
-import { toSendMailOptions } from '../relay/mail-options';
-import { logRejectedCopies, type RelayFailure, resultOfSmtpError } from '../relay/smtp-errors';
-import type { EmailTransport, TransportResult } from '../relay/transport';
+import { toSendMailOptions } from '../smtp/mail-options';
+import { logRejectedCopies, type RelayFailure, resultOfSmtpError } from '../answers/smtp-errors';
+import type { EmailTransport, TransportResult } from '../transport';
 import { isInvalidMessage, outcomeOfSuppression, sendOnce } from './mailer-versions';
 import { resultOfProviderError } from './provider-error';
 

@@ -1,8 +1,8 @@
 import { failed, retry, succeeded } from 'nest-deliveries';
-import { isThrottle, isUnknownMailbox, detectRefusal } from '../relay/account-replies';
-import { markRefusal } from '../relay/refusal-marks';
-import { markThrottle } from '../relay/throttles';
-import type { TransportResult } from '../relay/transport';
+import { isThrottle, isUnknownMailbox, detectRefusal } from '../answers/wordings';
+import { markRefusal } from '../answers/refusal-marks';
+import { markThrottle } from '../answers/throttles';
+import type { TransportResult } from '../transport';
 
 /** The error response of a provider's HTTP API. */
 export interface ProviderError {

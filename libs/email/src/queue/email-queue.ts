@@ -11,7 +11,7 @@ import {
   type QueueSeam,
 } from '../../../queue/src';
 import { EmailOptionsError, InvalidEmailError } from '../errors';
-import type { MailerOptions } from '../relay/transport';
+import type { MailerOptions } from '../transport';
 import { createKeyAdvice, type EmailKeys } from './email-keys';
 import type { EmailStore } from './email-store';
 import { firstAddress } from './first-address';

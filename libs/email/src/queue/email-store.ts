@@ -1,6 +1,6 @@
 import type { Delivery } from 'nest-deliveries';
 import { type CallerTransaction, GuardedStatement, isOpen, type QueueSeam } from '../../../queue/src';
-import type { MailerOptions } from '../relay/transport';
+import type { MailerOptions } from '../transport';
 import type { EmailKeys } from './email-keys';
 import { deserialize } from './serialize';
 

@@ -1,7 +1,7 @@
 import { promisify, types } from 'node:util';
 import { constants, deflateRaw, deflateRawSync, inflateRaw } from 'node:zlib';
 import { InvalidEmailError } from '../errors';
-import type { MailerOptions } from '../relay/transport';
+import type { MailerOptions } from '../transport';
 import { namesLocalFile, withFileContent } from './local-files';
 
 /*

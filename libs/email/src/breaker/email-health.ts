@@ -1,6 +1,6 @@
 import { healthResult } from '../../../options/src';
 import { singleFlight, withTimeout } from '../../../utils/src';
-import type { Relay, ProbeResult } from './relay';
+import type { Relay, ProbeResult } from '../smtp/relay';
 import type { TransportWatches } from './transport-breakers';
 
 /** The result of a terminus health indicator. Declared here so that terminus stays optional. */

@@ -3,7 +3,7 @@ import { failed, retry, succeeded } from 'nest-deliveries';
 import type SMTPConnection from 'nodemailer/lib/smtp-connection';
 import { encodedAddress, needsSmtpUtf8 } from '../compose/address';
 import type { Message } from '../compose/composer';
-import { isThrottle } from './account-replies';
+import { isThrottle } from '../answers/wordings';
 import { signedHeaders } from './dkim';
 import { toSendMailOptions, envelopeRecipients } from './mail-options';
 import {
@@ -13,12 +13,12 @@ import {
   replyText,
   resultOfAmbiguousRefusal,
   resultOfSmtpError,
-} from './smtp-errors';
+} from '../answers/smtp-errors';
 import { loadMailer } from './packages';
 import type { RelayAddress } from './relay-url';
 import { type Envelope, type OAuth2Login, Session } from './session';
 import { SessionPool } from './session-pool';
-import type { EmailTransport, TransportContext, TransportResult } from './transport';
+import type { EmailTransport, TransportContext, TransportResult } from '../transport';
 
 /** The shortest time limit for DNS, TCP, greeting and TLS together. */
 const minConnectTimeoutMs = 5_000;

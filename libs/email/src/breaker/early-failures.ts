@@ -1,7 +1,7 @@
 import type { DeliveryOperations } from 'nest-deliveries';
 import type { QueueSeam } from '../../../queue/src';
 import { BoundedMap, dayMs, hourMs } from '../../../utils/src';
-import type { TransportName } from './transport';
+import type { TransportName } from '../transport';
 
 /**
  * Finds the latest deliveries that failed with an error code.

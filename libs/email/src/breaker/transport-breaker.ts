@@ -4,10 +4,10 @@ import { minuteMs, withTimeout } from '../../../utils/src';
 import type { EarlyFailures } from './early-failures';
 import { type Outage, OutageWatch } from './outages';
 import { RefusalClassifier, type EmailAttempt } from './refusal-classifier';
-import { invalidSenderCode } from './smtp-errors';
-import { getRefusalMark } from './refusal-marks';
-import { type Relay, type ProbeResult, tlsRequiredCode } from './relay';
-import type { TransportName, TransportResult } from './transport';
+import { invalidSenderCode } from '../answers/smtp-errors';
+import { getRefusalMark } from '../answers/refusal-marks';
+import { type Relay, type ProbeResult, tlsRequiredCode } from '../smtp/relay';
+import type { TransportName, TransportResult } from '../transport';
 import type { TransportPause } from './transport-pause';
 
 /** The error code of an email that its transport has neither accepted nor refused. */

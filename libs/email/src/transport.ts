@@ -1,5 +1,5 @@
 import type { Outcome } from 'nest-deliveries';
-import type { Message } from '../compose/composer';
+import type { Message } from './compose/composer';
 
 /** Hands messages to a relay or a provider. It must not retry: the queue does. An exception counts as a retry. */
 export interface EmailTransport {

@@ -1,6 +1,6 @@
 import type { ChannelPauses } from 'nest-deliveries';
 import type { QueueSeam } from '../../../queue/src';
-import type { TransportName } from './transport';
+import type { TransportName } from '../transport';
 
 /**
  * Reads the pauses of one transport in a channel, with the ms that remain of each.

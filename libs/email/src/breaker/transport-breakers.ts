@@ -1,6 +1,6 @@
 import type { BeforeApplicationShutdown } from '@nestjs/common';
 import type { TransportBreaker } from './transport-breaker';
-import type { TransportName } from './transport';
+import type { TransportName } from '../transport';
 
 /** Keeps a circuit breaker for each transport that this process has used. */
 export class TransportWatches implements BeforeApplicationShutdown {

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import type SMTPConnection from 'nodemailer/lib/smtp-connection';
-import type { RelayFailure } from './smtp-errors';
+import type { RelayFailure } from '../answers/smtp-errors';
 import { loadMailer } from './packages';
 
 /**

@@ -3,7 +3,7 @@ import { isRelayError, noteRelayFault } from '../../../monitoring/src';
 import { emailHandlersChannel, kindOfThrown } from '../../../queue/src';
 import { minuteMs } from '../../../utils/src';
 import type { EmailAttempt } from './refusal-classifier';
-import type { TransportResult } from './transport';
+import type { TransportResult } from '../transport';
 
 /** How long a failure of a transport is reported if no further email shows whether it lasts. */
 const outageTtlMs = 5 * minuteMs;

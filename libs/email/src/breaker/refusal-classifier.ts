@@ -1,8 +1,8 @@
 import { EventEmitter, once } from 'node:events';
 import { BoundedSet, withTimeout } from '../../../utils/src';
 import { domainOf } from '../compose/address';
-import { getRefusalMark, type RefusalMark } from './refusal-marks';
-import type { TransportResult } from './transport';
+import { getRefusalMark, type RefusalMark } from '../answers/refusal-marks';
+import type { TransportResult } from '../transport';
 
 /** How many domains must get the same refusal, with no success in between, before the account is suspected. */
 const domainsToSuspectAccount = 3;

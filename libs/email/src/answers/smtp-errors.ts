@@ -1,11 +1,11 @@
 import { getSystemErrorName } from 'node:util';
 import { Logger } from '@nestjs/common';
 import { failed, retry, type Outcome } from 'nest-deliveries';
-import { isThrottle, isUnknownMailbox, detectRefusal } from './account-replies';
-import { markOutage, type OutageStage } from './outages';
+import { isThrottle, isUnknownMailbox, detectRefusal } from './wordings';
+import { markOutage, type OutageStage } from '../breaker/outages';
 import { markRefusal, type RefusalMark } from './refusal-marks';
 import { markThrottle } from './throttles';
-import type { TransportResult } from './transport';
+import type { TransportResult } from '../transport';
 
 /** The properties of a nodemailer error that are used here. */
 export interface RelayFailure {

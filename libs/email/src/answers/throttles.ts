@@ -1,5 +1,5 @@
 import type { Outcome } from 'nest-deliveries';
-import type { TransportResult } from './transport';
+import type { TransportResult } from '../transport';
 
 /** The outcomes of replies that ask to slow down. Like refusal marks, this is kept beside the public values. */
 const throttledOutcomes = new WeakSet<Outcome>();
