@@ -2,7 +2,6 @@ import {
   type DynamicModule,
   type FactoryProvider,
   Inject,
-  Logger,
   Module,
   type ModuleMetadata,
   type OnApplicationShutdown,
@@ -12,6 +11,7 @@ import {
   type Type,
 } from '@nestjs/common';
 import { ChannelPauses, deliveriesToken, DeliveryOperations, DeliveryRecorder, Obstacles } from 'nest-deliveries';
+import { DeliveriesLogger } from '../../options/src';
 import { DeliveryHandlers } from '../../handlers/src';
 import { LifecycleModule, QueueSeam } from '../../queue/src';
 import { Dispatcher } from './channel/dispatcher';
@@ -151,7 +151,7 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
   /** Tells operators if no relay or transport is configured, or the option `dkim` has no effect. */
   onModuleInit(): void {
     if (this.options.dkim && (!this.relay || this.options.kinds.length === 0)) {
-      new Logger('Email').warn(
+      new DeliveriesLogger('Email').warn(
         "The option dkim signs no email, because it applies only to the emails of kinds that go to url. To sign your mailer's emails, set dkim in its transport.",
       );
     }

@@ -1,5 +1,6 @@
 export { byDefault, either, group, listOf, nested, required } from './combinators';
 export { recognizeAcrossCopies, warnOfOtherCopy } from './copies';
+export { DeliveriesLogger } from './deliveries-logger';
 export { excerpt } from './excerpt';
 export { healthResult, isOurHealthDetail } from './health-result';
 export { keepNames } from './keep-names';
@@ -7,6 +8,7 @@ export { type FieldKinds, type ReadFieldsOptions, type Fields, InputReader, isTr
 export { continueWithoutPackage, installAdvice } from './optional-packages';
 export { undiciProblem, warnOfOutdatedPeers } from './versions';
 export { printable } from './printable';
+export { withoutSecrets } from './without-secrets';
 export {
   parseBoolean,
   matchChoice,

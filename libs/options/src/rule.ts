@@ -1,6 +1,6 @@
-import { Logger } from '@nestjs/common';
 import { closest } from 'fastest-levenshtein';
 import { types } from 'node:util';
+import { DeliveriesLogger } from './deliveries-logger';
 import { excerpt } from './excerpt';
 import { formatForError, hideTexts } from './format-value';
 import { isObject } from './values';
@@ -104,7 +104,7 @@ export class OptionPath {
       return;
     }
     reportedMaps.add(given);
-    new Logger('Deliveries').warn(
+    new DeliveriesLogger().warn(
       `${this.subject}: ${this.path || 'the object of options'} is a Map, so its entries are ignored. Pass a plain object, such as Object.fromEntries(map).`,
     );
   }

@@ -2,11 +2,11 @@ import {
   type DynamicModule,
   type FactoryProvider,
   Inject,
-  Logger,
   Module,
   type ModuleMetadata,
   type OnApplicationShutdown,
 } from '@nestjs/common';
+import { DeliveriesLogger } from '../../options/src';
 import { type OutboundHttpModuleOptions, type OutboundHttpOptions, readIsGlobal } from './options';
 import { OutboundHttp } from './request/outbound-http';
 
@@ -74,6 +74,6 @@ function createDynamicModule(
 
 /** Creates a client that writes its warnings to Nest's logger. */
 function createLoggingClient(options: OutboundHttpOptions): OutboundHttp {
-  const logger = new Logger(OutboundHttp.name);
+  const logger = new DeliveriesLogger(OutboundHttp.name);
   return new OutboundHttp(options, (message) => logger.warn(message));
 }

@@ -1,4 +1,5 @@
-import { type CanActivate, Logger, type Type } from '@nestjs/common';
+import { DeliveriesLogger } from '../../options/src';
+import { type CanActivate, type Type } from '@nestjs/common';
 import { MetadataScanner } from '@nestjs/core';
 
 /** A method of a controller that handles a route. */
@@ -63,7 +64,7 @@ export function injectsReflector(guard: Type<CanActivate> | CanActivate): boolea
   if (injected.some(isReflector)) return true;
   // Earlier releases didn't notice it in a minified bundle, and such an application must still start.
   if (injected.some(isRenamedReflector)) {
-    new Logger('Deliveries').warn(
+    new DeliveriesLogger().warn(
       `The guard ${type.name} injects Reflector, but the option decorators is not set, so the guard may allow everyone. Pass the ` +
         'decorators of your own routes, or [] if your guards need none.',
     );

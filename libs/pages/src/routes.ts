@@ -1,6 +1,7 @@
-import { type FactoryProvider, Logger, type OnModuleInit, RequestMethod, type Type } from '@nestjs/common';
+import { type FactoryProvider, type OnModuleInit, RequestMethod, type Type } from '@nestjs/common';
 import { ApplicationConfig, MetadataScanner, ModulesContainer } from '@nestjs/core';
 import { RoutePathFactory } from '@nestjs/core/router/route-path-factory';
+import { DeliveriesLogger } from '../../options/src';
 import { type IncomingRequest, requestPath } from './request';
 
 /**
@@ -95,7 +96,7 @@ export class SiteRoutes implements OnModuleInit {
     const inside = served.find(({ hasPrefix }) => hasPrefix);
     const outside = served.find(({ hasPrefix }) => !hasPrefix);
     if (inside && outside) {
-      new Logger(logContext).warn(
+      new DeliveriesLogger(logContext).warn(
         `Links and forms of the ${name} will answer 404, because only some of its routes are excluded from the global prefix: ` +
           `${inside.text} has the prefix, and ${outside.text} doesn't. Exclude all routes below "${path}" or none, or choose another path.`,
       );

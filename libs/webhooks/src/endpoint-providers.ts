@@ -1,6 +1,6 @@
-import { Logger, type Provider, type Type } from '@nestjs/common';
+import { type Provider, type Type } from '@nestjs/common';
 import { channelIn, deliveriesToken, DeliveryCleaner, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
-import { undiciProblem } from '../../options/src';
+import { DeliveriesLogger, undiciProblem } from '../../options/src';
 import { KeyedMutex } from '../../utils/src';
 import { LaneControl, QueueSeam, WakeUps } from '../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
@@ -63,7 +63,7 @@ function undiciCheckProvider(deliveries: string | undefined): Provider {
       seam.checkAtStart(async () => {
         const problem = undiciProblem();
         if (problem && seam.hasWorkers(endpointChannel)) {
-          new Logger('Webhooks').error(`This process can't send webhooks. ${problem}`);
+          new DeliveriesLogger('Webhooks').error(`This process can't send webhooks. ${problem}`);
         }
       }),
   };

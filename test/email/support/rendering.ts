@@ -10,6 +10,7 @@ import { startRelay } from './relay';
 const templates = {
   'hello.hbs': '<p>Hello {{name}}</p>',
   'styled.hbs': '<html><head><link rel="stylesheet" href="missing.css"></head><body>Hello</body></html>',
+  'link.hbs': '<a href="{{link.href}}">Reset</a>',
   'empty.hbs': '\n',
 };
 

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
-import { Injectable, Logger } from '@nestjs/common';
+import { Injectable } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
+import { DeliveriesLogger } from '../../../options/src';
 import { ChannelList } from '../../../operations/src';
 import {
   addCookie,
@@ -33,7 +34,7 @@ import type { View } from './view/view';
  */
 @Injectable()
 export class DashboardResponder {
-  private readonly logger = new Logger('Deliveries');
+  private readonly logger = new DeliveriesLogger();
   /** The recently submitted forms, so that a double click acts only once. */
   private readonly sentForms = new SentForms();
 

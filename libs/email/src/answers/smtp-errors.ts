@@ -1,6 +1,6 @@
 import { getSystemErrorName } from 'node:util';
-import { Logger } from '@nestjs/common';
 import { failed, retry, type Outcome } from 'nest-deliveries';
+import { DeliveriesLogger } from '../../../options/src';
 import { isThrottle, isUnknownMailbox, detectRefusal } from './wordings';
 import { markOutage, type OutageStage } from '../breaker/outages';
 import { markRefusal, type RefusalMark } from './refusal-marks';
@@ -33,7 +33,7 @@ export interface RelayFailure {
   readonly recipient?: unknown;
 }
 
-const logger = new Logger('Email');
+const logger = new DeliveriesLogger('Email');
 
 /** The error code of an email whose sender nodemailer doesn't accept as an address. */
 export const invalidSenderCode = 'invalid_sender';

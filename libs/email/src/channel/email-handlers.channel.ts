@@ -1,4 +1,3 @@
-import { Logger } from '@nestjs/common';
 import {
   type Attempt,
   type ChannelHandler,
@@ -9,6 +8,7 @@ import {
   type Outcome,
   postponed,
 } from 'nest-deliveries';
+import { DeliveriesLogger } from '../../../options/src';
 import {
   draftsOf,
   type Handler,
@@ -39,7 +39,7 @@ export const emailHandlersOptions = { ...emailChannel, name: emailHandlersChanne
 export class EmailHandlersChannel implements ChannelHandler {
   /** Tells the queue the rate limits of the email handlers, and that their lanes are never put on hold. */
   readonly [tuning]: Tuning;
-  private readonly logger = new Logger('Email');
+  private readonly logger = new DeliveriesLogger('Email');
   /** Each handler, paired with each event that it listens to. */
   private readonly subscriptions: (readonly [Handler, Source])[];
   /** The destinations for which a missing handler has been logged, so that each is logged once. */

@@ -1,5 +1,5 @@
-import { Logger } from '@nestjs/common';
 import { type Attempt, cancelled, type Delivery, failed, type Outcome } from 'nest-deliveries';
+import { DeliveriesLogger } from '../../../options/src';
 import { classNameOf, noteThrown } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
 import type { Composer, Message } from '../compose/composer';
@@ -9,7 +9,7 @@ import { InvalidEmailError, plainNodemailerAdvice } from '../errors';
 import type { EmailTransport, MailerOptions, PreparedEmail } from '../transport';
 import type { Dispatcher } from './dispatcher';
 
-const logger = new Logger('Email');
+const logger = new DeliveriesLogger('Email');
 
 /** Cancels a delivery because no relay is configured. Operators can retry it once there is one. */
 const cancelWithoutRelay = (): Outcome => cancelled('no_relay');

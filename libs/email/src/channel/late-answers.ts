@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Logger } from '@nestjs/common';
 import {
   type Attempt,
   type Delivery,
@@ -9,6 +8,7 @@ import {
   postponed,
   retry,
 } from 'nest-deliveries';
+import { DeliveriesLogger } from '../../../options/src';
 import { markUnansweredSql, prolong, type QueueSeam } from '../../../queue/src';
 import { BoundedMap, withTimeout } from '../../../utils/src';
 import { finalReplyTimeoutFactor } from '../smtp/relay';
@@ -37,7 +37,7 @@ interface TrackedAnswer {
 
 /** Keeps an overdue email in flight while its transport still has it, so that no process sends a second copy. */
 export class LateAnswers {
-  private readonly logger = new Logger('Email');
+  private readonly logger = new DeliveriesLogger('Email');
   /** The outcome for a further attempt in this process, in case the claim of an overdue email was lost. */
   private readonly outcomesByDeliveryId = new BoundedMap<string, Outcome>(maxRememberedOutcomes);
 

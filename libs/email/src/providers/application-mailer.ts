@@ -1,5 +1,5 @@
-import { Logger } from '@nestjs/common';
 import { failed, retry, succeeded } from 'nest-deliveries';
+import { DeliveriesLogger } from '../../../options/src';
 import { kindOfThrown } from '../../../queue/src';
 import { domainOf, isSameAddress, type Sender } from '../compose/address';
 import { InvalidEmailError } from '../errors';
@@ -16,6 +16,7 @@ import {
 } from '../answers/smtp-errors';
 import { markRefusal } from '../answers/refusal-marks';
 import type { MailerOptions, PreparedEmail, TransportResult } from '../transport';
+import { describeMailerError, quoteTemplate } from './describe-mailer-error';
 import { extractAddresses, checkAddresses } from './mailer-addresses';
 import { MailerContents } from './mailer-contents';
 import { MailerRendering, type RenderingMailer, TemplateError } from './mailer-rendering';
@@ -43,7 +44,7 @@ export function asMailerService(transporter: NodemailerMailer, from: Sender): No
 
 /** Sends through the application's `MailerService`, with its templates, defaults, plugins and transports. */
 export class ApplicationMailer {
-  private readonly logger = new Logger('Email');
+  private readonly logger = new DeliveriesLogger('Email');
   /** The options of the application's `MailerService`, such as its default addresses. */
   private readonly settings: MailerSettings;
   /** Watches each send to tell rendering errors from sending errors, and stops an email that got no body. */
@@ -156,7 +157,7 @@ export class ApplicationMailer {
       return { outcome: succeeded(), providerId: readProviderId(receipt) };
     } catch (error) {
       contents.discard();
-      if (error instanceof TemplateError) return this.resultOfTemplateError(error, id);
+      if (error instanceof TemplateError) return this.resultOfTemplateError(error, mail, id);
       const failedPart = contents.findFailedPart(error);
       if (failedPart) return this.logFailure(id, `could not read ${failedPart}`, resultOfSmtpError(error));
       const failure = findRejection(error) ?? (Object(error) as RelayFailure);
@@ -211,35 +212,26 @@ export class ApplicationMailer {
   }
 
   /** Logs the error of a template. The email is retried, since a deployment can correct the template. */
-  private resultOfTemplateError({ template, cause }: TemplateError, id: string): TransportResult {
-    const reason = describeCause(cause);
-    this.logger.error(`Delivery ${id}: the mailer failed with the template "${String(template)}": ${reason}`);
+  private resultOfTemplateError({ template, cause }: TemplateError, mail: MailerOptions, id: string): TransportResult {
+    const reason = describeMailerError(cause, mail);
+    this.logger.error(`Delivery ${id}: the mailer failed with the template ${quoteTemplate(template)}: ${reason}`);
     return { outcome: retry('template_error') };
   }
 
   /** Logs an error that no server has caused. The email is retried, since a deployment can correct the cause. */
-  private resultOfLocalError(error: unknown, { template }: MailerOptions, id: string): TransportResult {
+  private resultOfLocalError(error: unknown, mail: MailerOptions, id: string): TransportResult {
+    const { template } = mail;
     // A provider's SDK passes on the TypeError of `fetch`, whose cause has the code.
     const kind = kindOfThrown(error);
     if (isConnectionError(kind)) return this.logFailure(id, 'failed', { outcome: retry(kind) });
-    const { stack, name, code, syscall } = Object(error) as Partial<NodeJS.ErrnoException>;
+    const { name, code, syscall } = Object(error) as Partial<NodeJS.ErrnoException>;
     const isOfTemplate = template !== undefined && (code === undefined || syscall === 'open');
     const result = { outcome: isOfTemplate ? retry('template_error') : resultOfSmtpError(error).outcome };
     if (!isOfTemplate && name !== 'TypeError' && name !== 'ReferenceError') {
       return this.logFailure(id, 'failed', result);
     }
-    this.logger.error(
-      `Delivery ${id}: the mailer failed${template ? ` with the template "${template}"` : ''}: ${stack}`,
-    );
+    const withTemplate = template ? ` with the template ${quoteTemplate(template)}` : '';
+    this.logger.error(`Delivery ${id}: the mailer failed${withTemplate}: ${describeMailerError(error, mail)}`);
     return result;
   }
-}
-
-/** Returns an error's stack for the log, or its message if the stack lacks that, as it may from native code. */
-function describeCause(cause: unknown): string {
-  const { stack, message } = Object(cause) as Partial<Error>;
-  if (typeof message !== 'string') {
-    return String(cause);
-  }
-  return stack?.includes(message) ? stack : message;
 }

@@ -1,5 +1,5 @@
-import { Logger } from '@nestjs/common';
 import { failed, type Handling, retry, skipped } from 'nest-deliveries';
+import { DeliveriesLogger } from '../../../options/src';
 import type { BuiltInHandler } from '../../../handlers/src';
 import { queuedEmailHandler } from '../../../queue/src';
 import { SealBrokenError } from '../../../utils/src';
@@ -22,7 +22,7 @@ const keyProblems = {
 
 /** The built-in email handler, which returns the emails that `EmailQueue` has stored. */
 class QueuedEmails {
-  private readonly logger = new Logger('Email');
+  private readonly logger = new DeliveriesLogger('Email');
 
   constructor(private readonly store: EmailStore) {}
 

@@ -1,9 +1,9 @@
 import { inspect } from 'node:util';
+import { withoutSecrets } from '../../../options/src';
 import { writableKind } from '../delivery/outcome';
 import type { Claim, ThrownError } from '../delivery/row';
 import { causesOf, classNameOf, isError, propertyOf } from '../process/thrown';
 import { type Frame, framesOf, frameText } from './stack-frames';
-import { withoutSecrets } from './without-secrets';
 
 /** How many characters of a thrown error's place in the code, message and stack are stored with an attempt. */
 const maxStoredLengths = { place: 200, message: 1_000, stack: 6_000 };

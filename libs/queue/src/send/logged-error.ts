@@ -1,8 +1,8 @@
 import { inspect } from 'node:util';
+import { withoutSecrets } from '../../../options/src';
 import { kindPattern } from '../delivery/outcome';
 import { causesOf, isError, originalCodeOf, propertyOf } from '../process/thrown';
 import { classOf, safeMessage, statusCandidates } from './describe-thrown';
-import { withoutSecrets } from './without-secrets';
 
 /** How many characters of each error's stack frames are logged. */
 const maxLoggedFramesLength = 2_000;

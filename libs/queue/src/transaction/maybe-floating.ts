@@ -1,7 +1,7 @@
-import { Logger } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import { TransactionRequiredError } from '../errors';
 
-const logger = new Logger('Deliveries');
+const logger = new DeliveriesLogger();
 
 /**
  * The promise of a call whose `await` may have been forgotten. Node ends the process if a promise rejects that nothing

@@ -1,6 +1,7 @@
-import { HttpException, Inject, Injectable, Logger, StreamableFile } from '@nestjs/common';
+import { HttpException, Inject, Injectable, StreamableFile } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { WebhookError, Webhooks } from 'nest-deliveries/webhooks';
+import { DeliveriesLogger } from '../../../options/src';
 import {
   addCookie,
   requestHeader,
@@ -48,7 +49,7 @@ export interface PageAddress {
  */
 @Injectable()
 export class PortalServer {
-  private readonly logger = new Logger('Webhooks');
+  private readonly logger = new DeliveriesLogger('Webhooks');
   private readonly assets: PortalAssets;
 
   constructor(

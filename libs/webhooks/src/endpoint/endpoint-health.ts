@@ -1,4 +1,3 @@
-import { Logger } from '@nestjs/common';
 import {
   type Attempt,
   cancelled,
@@ -9,6 +8,7 @@ import {
   postponed,
   retry,
 } from 'nest-deliveries';
+import { DeliveriesLogger } from '../../../options/src';
 import { BatchLoader, classNameOf, type LaneControl, type QueueSeam } from '../../../queue/src';
 import { KeyedMutex, withTimeout } from '../../../utils/src';
 import { endpointChannel, type EndpointIdentity } from './endpoint-store';
@@ -55,7 +55,7 @@ const localErrorKinds = new Set(['withdrawn', 'aborted']);
  * are logged, and affect neither.
  */
 export class EndpointHealth {
-  private readonly logger = new Logger('Webhooks');
+  private readonly logger = new DeliveriesLogger('Webhooks');
   /** Reads the stored health of endpoints in batches. */
   private readonly healthLoader = new BatchLoader((ids: readonly string[]) => this.readHealthBatch(ids));
   private readonly endpointMutex = new KeyedMutex();

@@ -1,4 +1,5 @@
-import { Logger, type OnApplicationBootstrap } from '@nestjs/common';
+import { type OnApplicationBootstrap } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import { entriesFor } from '../catalog/entries';
 import type { TenantTables } from '../message/tenant-tables';
 
@@ -59,7 +60,7 @@ UPDATE ${schema}.webhook_endpoints e SET event_types = e.event_types || ${missin
 
 /** Adds the catalogue's new event types to the endpoints whose patterns match them, at startup. */
 export class PatternExpander implements OnApplicationBootstrap {
-  private readonly logger = new Logger('Webhooks');
+  private readonly logger = new DeliveriesLogger('Webhooks');
 
   constructor(
     private readonly tables: TenantTables,

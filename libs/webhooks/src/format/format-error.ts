@@ -1,5 +1,5 @@
 import { isNativeError } from 'node:util/types';
-import { Logger } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import { framesOf, frameText } from '../../../queue/src';
 
 /** How many stack frames of a format's error are logged. */
@@ -50,7 +50,7 @@ export function errorIfPromise(option: string, result: unknown): FormatError | u
 
 /** Logs each faulty function at most once a minute, because it usually fails for every message. */
 export class FormatErrorLog {
-  private readonly logger = new Logger('Webhooks');
+  private readonly logger = new DeliveriesLogger('Webhooks');
   /** When each faulty option was last logged, in ms since 1970. */
   private readonly loggedAt = new Map<string, number>();
 

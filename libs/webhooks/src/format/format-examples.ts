@@ -1,5 +1,6 @@
-import { Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
+import { type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
+import { DeliveriesLogger } from '../../../options/src';
 import { latin1HeaderPattern } from '../../../utils/src';
 import type { Catalog } from '../catalog/event-type';
 import type { ExampleRequest } from '../catalog/open-api';
@@ -85,7 +86,7 @@ export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
       for (const { name, bodies } of firstRenderings) {
         const changedType = types.find((type, index) => this.renderExampleBody(name, type) !== bodies[index]);
         if (changedType === undefined) continue;
-        new Logger('Webhooks').error(
+        new DeliveriesLogger('Webhooks').error(
           `endpoints.formats.${name}.body returned two different bodies for the example of ${changedType}, so a retry differs from ` +
             "the first attempt. Use the message's createdAt and id instead of the current time or random values.",
         );

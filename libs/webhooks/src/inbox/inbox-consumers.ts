@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Logger, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
+import { type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import type { Obstacles } from 'nest-deliveries';
+import { DeliveriesLogger } from '../../../options/src';
 import {
   Loop,
   type MessageSink,
@@ -26,7 +27,7 @@ const shutdownTimeoutMs = 5_000;
 
 /** Consumes the brokers of the senders that have the option `from`, and stores their messages in the inbox. */
 export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
-  private readonly logger = new Logger('Webhooks');
+  private readonly logger = new DeliveriesLogger('Webhooks');
   /** Tells the running consumers that the application is shutting down. */
   private readonly stopping = new AbortController();
   private readonly loops: Loop[] = [];

@@ -1,5 +1,6 @@
-import { HttpException, Injectable, Logger, RequestMethod } from '@nestjs/common';
+import { HttpException, Injectable, RequestMethod } from '@nestjs/common';
 import { type AbstractHttpAdapter, ApplicationConfig, DiscoveryService, HttpAdapterHost } from '@nestjs/core';
+import { DeliveriesLogger } from '../../../options/src';
 import { servedPath } from '../../../pages/src';
 import { WebhookConfigurationError } from '../errors';
 import { markRoute } from '../receive/early-bodies';
@@ -98,7 +99,7 @@ export class InboxRoutes {
     markRoute(handler, { source, limit, isOwn: true });
     const fullPath = servedPath(this.config, path, RequestMethod.POST);
     for (const method of methods) adapter[method](fullPath, handler);
-    new Logger('Webhooks').log(`Receiving webhooks from "${source}" at ${fullPath}`);
+    new DeliveriesLogger('Webhooks').log(`Receiving webhooks from "${source}" at ${fullPath}`);
   }
 
   /**

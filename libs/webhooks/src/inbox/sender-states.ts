@@ -1,4 +1,4 @@
-import { Logger } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import { endsStreak, maxStreakGapSql } from '../../../monitoring/src';
 import { codeOf, Loop, type OwnDatabase } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
@@ -73,7 +73,9 @@ export class SenderStates {
     } catch (error) {
       if (!this.isFailing) {
         const advice = codeOf(error) === '42501' ? 'Grant SELECT, INSERT and UPDATE on it' : 'It is tried again';
-        new Logger('Webhooks').warn(`The table webhook_senders could not be written (${codeOf(error)}). ${advice}.`);
+        new DeliveriesLogger('Webhooks').warn(
+          `The table webhook_senders could not be written (${codeOf(error)}). ${advice}.`,
+        );
       }
       this.isFailing = true;
       for (const result of results) this.add(result);

@@ -1,4 +1,5 @@
-import { type BeforeApplicationShutdown, Logger } from '@nestjs/common';
+import { type BeforeApplicationShutdown } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import { Loop, type QueueSeam } from '../../../queue/src';
 import type { OutboundResult } from 'nest-deliveries/outbound-http';
 import type { AttemptDetails, SentRequest } from './attempt-details';
@@ -59,7 +60,7 @@ export type AttemptResultColumns = Pick<LoggedAttempt, 'duration' | 'status' | '
  * log. The state of the deliveries doesn't depend on it.
  */
 export class AttemptLog implements BeforeApplicationShutdown {
-  private readonly logger = new Logger('Webhooks');
+  private readonly logger = new DeliveriesLogger('Webhooks');
   private readonly insertAttemptsSql: string;
   /** The attempts that haven't been written yet, oldest first. */
   private bufferedAttempts: LoggedAttempt[] = [];

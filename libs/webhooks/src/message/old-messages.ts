@@ -1,4 +1,5 @@
-import { Logger, type OnApplicationBootstrap } from '@nestjs/common';
+import { type OnApplicationBootstrap } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import type { QueueSeam } from '../../../queue/src';
 import { type Message, openMessage, SealBrokenError, type WebhookKeyring } from '../seal/keyring';
 import { parseBytea, openBody, sealBody } from './body';
@@ -88,7 +89,7 @@ type MessageKey = Pick<StoredMessage, 'tenant' | 'id'>;
 
 /** Converts the messages of 0.1.0 at startup, so that tenants see their types and bodies. */
 export class OldMessages implements OnApplicationBootstrap {
-  private readonly logger = new Logger('Webhooks');
+  private readonly logger = new DeliveriesLogger('Webhooks');
 
   constructor(
     private readonly seam: QueueSeam,

@@ -1,11 +1,11 @@
 import type { DeliveryOperations, Obstacles } from 'nest-deliveries';
 import type { QueueSeam } from '../../../queue/src';
 import { OutboundHttp, type OutboundHttpOptions } from 'nest-deliveries/outbound-http';
-import { Logger, type OnApplicationShutdown } from '@nestjs/common';
+import { type OnApplicationShutdown } from '@nestjs/common';
 import { type WebhookKeyring } from '../seal/keyring';
 import { attemptsInWindow, backoffForWindow, WebhookConfig } from './webhook-config';
 import { WebhookConfigurationError } from '../errors';
-import { type Given, instanceOf, OptionPath, required, type Rule } from '../../../options/src';
+import { DeliveriesLogger, type Given, instanceOf, OptionPath, required, type Rule } from '../../../options/src';
 import { WebhookSigningKey } from '../sign/signing-key';
 import { NamespaceStore, requireSameSettings, sealControl } from './namespace-store';
 import { WebhookOutbox } from './webhook-outbox';
@@ -49,7 +49,7 @@ export const webhookHttpOptions = {
 
 /** Opens the outboxes that this process works on, one per namespace. */
 export class WebhookOutboxes implements OnApplicationShutdown {
-  private readonly logger = new Logger('Webhooks');
+  private readonly logger = new DeliveriesLogger('Webhooks');
   private readonly byNamespace = new Map<string, WebhookOutbox>();
   /** Namespaces that are open or being opened. */
   private readonly reservedNamespaces = new Set<string>();

@@ -1,4 +1,4 @@
-import { Logger } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import { minuteMs } from '../../../utils/src';
 
 /** The values of the label `outcome` in the inbox's metric. */
@@ -99,7 +99,7 @@ export class SenderLog {
 
   /** Called with each result, so that the inbox can write it to `webhook_senders`. */
   onResult: ((noted: SenderResult) => void) | undefined;
-  private readonly logger = new Logger('Webhooks');
+  private readonly logger = new DeliveriesLogger('Webhooks');
   /** The number of messages by sender and metric label. */
   private readonly counts: ReadonlyMap<string, Map<MetricOutcome, number>>;
   /** When each pair of reason and sender was last logged, by `performance.now()`. */

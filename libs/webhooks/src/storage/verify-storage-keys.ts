@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto';
-import { Logger } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import { isBeingRestored, type QueueSeam } from '../../../queue/src';
 import { WebhookConfigurationError } from '../errors';
 import type { WebhookKeyring, WebhookStorageKey } from '../seal/keyring';
@@ -41,7 +41,7 @@ export function verifyStorageKeys({ database, schema }: QueueSeam, keyring: Webh
       if (digests.includes(storageKeyDigest(key))) continue;
       const { opensSome, failsSome, isUnused } = await tryKey(run, schema, keyring, key.id);
       if (!opensSome && (failsSome || digests.length > 0)) throw wrongKeyError(key.id, table, failsSome);
-      if (failsSome) new Logger('Webhooks').warn(sharedKeyIdWarning(key.id));
+      if (failsSome) new DeliveriesLogger('Webhooks').warn(sharedKeyIdWarning(key.id));
       // An older key may have rows that weren't searched, so only the key that encrypts is learned without proof.
       const isProven = opensSome || (isUnused && key === keyring.primary);
       if (isProven && rights?.learns) {

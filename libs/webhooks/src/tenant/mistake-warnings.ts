@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { Logger } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import type { NewEndpoint, WebhookEndpoint } from '../endpoint/endpoint-views';
 
 /** Fields with which a row of another system says that an endpoint is switched off. */
@@ -7,7 +7,7 @@ const statusFieldNames = ['disabled', 'enabled', 'active', 'status'];
 
 /** Warns of calls that succeed, but probably don't do what the application meant. Each warning appears once. */
 export class MistakeWarnings {
-  private readonly logger = new Logger('Webhooks');
+  private readonly logger = new DeliveriesLogger('Webhooks');
   /** The warnings that have been logged already. */
   private readonly loggedWarnings = new Set<string>();
 

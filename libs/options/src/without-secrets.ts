@@ -10,8 +10,9 @@ const secretNamePattern = String.raw`(?:pass(?:word|wd|phrase)|pwd|secret|token|
 const secretPatterns: readonly RegExp[] = [
   // Drizzle appends the values of a failed query.
   /^(Failed query: .*?\nparams: ).+/s,
-  // The user and password of a URL. Passwords are often not encoded, and a token may stand alone.
-  /(:\/\/)(?:[^\s/:@]*:(?!\d+[/?])\S*|[^\s/?#]+)(?=@)/g,
+  // The user and password of a URL. Passwords are often not encoded, and a token may stand alone. Our own advice
+  // shows the form of a URL with `user:password@host`.
+  /(:\/\/)(?!user:password@host\b)(?:[^\s/:@]*:(?!\d+[/?])\S*|[^\s/?#]+)(?=@)/g,
   /\b((?:Bearer|Basic) )(?![a-z]+(?:[\s,]|\.?$))[\w.~+/=-]{8,}/g,
   new RegExp(String.raw`(${secretNamePattern}\\?["']? ?[:=] ?)(?:\\?"(?:\\.|[^"\\])*"?|'[^']*'?)`, 'gi'),
   new RegExp(
