@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { mutants } from '../test/race-mutants.mjs';
+import { findStaleMutants, mutate } from './mutate.cjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const require = createRequire(import.meta.url);
@@ -24,6 +25,12 @@ const wanted = process.argv[2] ?? '';
 const chosen = mutants.filter(({ rule }) => rule.toLowerCase().includes(wanted.toLowerCase()));
 const tests = new Set(chosen.map(({ test }) => test));
 const problems = [];
+
+const stale = findStaleMutants(chosen, root);
+if (stale.length > 0) {
+  console.log(stale.join('\n'));
+  process.exit(1);
+}
 
 const server = await startTestServer();
 const folders = await Promise.all(Array.from({ length: copies }, copyTree));
@@ -52,14 +59,7 @@ async function copyTree() {
 async function tryMutant({ rule, file, changes, test }, folder) {
   const path = join(folder, file);
   const original = await readFile(path, 'utf8');
-  let changed = original;
-  for (const [text, replacement] of changes) {
-    const words = text.split(' ').map((word) => word.replaceAll(/[.*+?^${}()|[\]\\]/g, String.raw`\$&`));
-    const pattern = new RegExp(words.join(String.raw`\s+`), 'g');
-    if (!pattern.test(changed)) return void problems.push(`"${rule}": ${file} no longer contains ${text}`);
-    changed = changed.replaceAll(pattern, () => replacement);
-  }
-  await writeFile(path, changed);
+  await writeFile(path, mutate(original, changes));
   const { failed, passed } = await run(test, folder);
   await writeFile(path, original);
   console.log(`${String(failed).padStart(4)} failed, ${String(passed).padStart(3)} passed: ${rule}`);
