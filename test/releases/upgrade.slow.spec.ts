@@ -85,7 +85,10 @@ describe.each(startingPoints)('a database of $name', ({ name, release, prepare }
   });
 });
 
-it.each(withBookings)(
+/** CI has the oldest and the newest release with subscribers. */
+const subscribers = process.env.TEST_LONG ? withBookings : [withBookings[0]!, withBookings.at(-1)!];
+
+it.each(subscribers)(
   'a subscriber of %s gets what an upgraded application records before it returns',
   async (release) => {
     const old = await installationOf(release);

@@ -14,6 +14,7 @@ export interface Mail {
   readonly headers: ReadonlyMap<string, string>;
   readonly text: string;
   readonly html: string;
+  readonly attachments: readonly { readonly filename?: string; readonly content: Buffer }[];
 }
 
 /** An accepted message, in the order of arrival. */
@@ -84,7 +85,9 @@ export async function startMailSink(): Promise<MailSink> {
 /** @param to from the envelope */
 async function readMail(source: string, to: string): Promise<Mail> {
   const asSent = { skipHtmlToText: true, skipTextToHtml: true, skipTextLinks: true, skipImageLinks: true };
-  const { headerLines, subject = '', messageId = '', text: plain = '', html } = await simpleParser(source, asSent);
+  const parsed = await simpleParser(source, asSent);
+  const { headerLines, subject = '', messageId = '', text: plain = '', html } = parsed;
+  const attachments = parsed.attachments.map(({ filename, content }) => ({ filename, content }));
   const headers = headerLines.map(
     ({ key, line }) =>
       [
@@ -95,5 +98,5 @@ async function readMail(source: string, to: string): Promise<Mail> {
           .trim(),
       ] as const,
   );
-  return { to, subject, messageId, headers: new Map(headers), text: plain, html: html || '' };
+  return { to, subject, messageId, headers: new Map(headers), text: plain, html: html || '', attachments };
 }

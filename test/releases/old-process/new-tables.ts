@@ -6,13 +6,16 @@ import { startPgBouncer, testWithPgBouncer } from '../../queue/pooler/pgbouncer'
 import { startMailSink } from '../../support/mail-sink';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
-import { type Release, withBookings } from '../support/checkout';
+import type { Release } from '../support/checkout';
 import type { Message, Secrets } from '../support/fixture';
 import { installationOf } from '../support/installation';
 import { startReceiver } from '../support/receiver';
 import type { StartOld } from '../support/release-process';
 import { channelOf, namespaceSecrets, startShop } from '../support/shop';
 import { verifiedWebhook } from '../support/verify';
+
+/** The releases whose workers call functions behind a pooler. */
+const withWorkerFunctions: Release[] = ['1.1.0', '1.2.0', '1.3.0', '1.4.0'];
 
 /** The first migration that drops worker functions. */
 const firstDropVersion = 45;
@@ -135,8 +138,7 @@ export function testNewTables(release: Release, start: StartOld): void {
     await database.query('COMMIT');
     const callee = /worker_\w+/.exec(query)?.[0];
     const isDropped = (await database.query('SELECT FROM pg_proc WHERE proname = $1', [callee])).length === 0;
-    // Workers call functions since 1.1.0.
-    expect(callee !== undefined).toBe(withBookings.includes(release));
+    expect(callee !== undefined).toBe(withWorkerFunctions.includes(release));
     expect(isDropped || !['1.1.0', '1.2.0'].includes(release)).toBe(true);
     await database.query('SELECT pg_advisory_unlock(1)');
     await working;

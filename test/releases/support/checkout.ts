@@ -37,6 +37,9 @@ export const withStudio = withHousekeeping.slice(1);
 /** The releases with formats and a lane for each email handler, which `moved.ts` uses. */
 export const withFormats = withStudio.slice(1);
 
+/** The releases with `EmailQueue`, learned rates and batch handlers, which `campaign.ts` uses. */
+export const withCampaign = withFormats.slice(1);
+
 const root = join(__dirname, '..', '..', '..');
 /** Inside the repository, so that a release finds today's `node_modules`. */
 const cache = join(root, '.data', 'releases');

@@ -13,6 +13,7 @@ import {
   type Release,
   withBackOffice,
   withBookings,
+  withCampaign,
   withFormats,
   withHousekeeping,
   withStories,
@@ -208,6 +209,13 @@ async function main(): Promise<void> {
     fillMovedWaiting = await fillMoved(query, expected, (options) => startShop(url, options, [Letters], features));
   }
 
+  const campaign: typeof import('./fill-campaign') | undefined = withCampaign.includes(release)
+    ? require('./fill-campaign')
+    : undefined;
+  const fillCampaignWaiting = await campaign?.fillCampaign(query, expected, (options, emailQueue) =>
+    startShop(url, options, [], { smtpUrl, keyring: keyringOf('older'), ...api.options(), emailQueue }),
+  );
+
   if (withStories.includes(release)) {
     await (require('./fill-stories') as typeof import('./fill-stories')).fillStories(url, query);
   }
@@ -235,6 +243,7 @@ async function main(): Promise<void> {
   await shop.module.close();
   await fillMoreWaiting?.('older');
   await fillMovedWaiting?.();
+  await fillCampaignWaiting?.();
 
   shop = await start(0, 'newer', 'older');
   // The end of the overlap is encrypted, and has passed when a test runs. Only the new secret is sure to sign.
@@ -247,8 +256,14 @@ async function main(): Promise<void> {
     await (require('./fill-studio') as typeof import('./fill-studio')).fillStudio(url, query, expected);
   }
 
+  await campaign?.fillBatches(url, query, expected);
+
   shop = await startShop(url, { workers: 1 }, [Slow]);
   await fillInFlight();
+
+  // A held lane is probed at a random time, which must not fall into a test.
+  await query(`UPDATE deliveries.delivery_lanes SET turn_at = now() + interval '10 min', look_at = now() + interval '10 min'
+                WHERE lane IN ('held', 'minibar') AND look_at < now() + interval '10 min'`);
 
   const rows = await readRows({ query });
   // Keeps the machine's name out of the fixture.

@@ -47,6 +47,8 @@ export interface Expected {
     readonly rotatingEndpoint: string;
     readonly overlapEndsAt: string;
   };
+  /** Of releases that run `campaign.ts`: the id of the endpoint whose rate was learned. */
+  campaign?: { readonly throttlingEndpoint: string };
 }
 
 /** A database that a release filled; see `make-fixture.ts`. */

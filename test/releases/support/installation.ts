@@ -5,6 +5,7 @@ import { createTestDatabase, type TestDatabase } from '../../support/test-databa
 import { until } from '../../support/until';
 import { backOffice, effectsSql, effectsTable, senders, store } from './back-office';
 import { bookings, subscribe } from './bookings';
+import { emailQueueOf, type View, viewCounter } from './campaign';
 import { type Release, withHousekeeping, withStudio } from './checkout';
 import { copyOfRestored, type Message, moveTimes, readFixture, readRows, restore, type Rows } from './fixture';
 import { housekeeping } from './housekeeping';
@@ -47,8 +48,11 @@ export async function installationOf(release: Release, template?: TestDatabase) 
   const database = await (template ? copyOfRestored(template) : restore(release));
   const openedAt = Date.now();
   const rowsBefore = await readRows(database);
-  const [receiver, mail] = [await startReceiver(), await startMailSink()];
+  const statusByPath = new Map<string, number>();
+  const receiver = await startReceiver(({ path }) => [statusByPath.get(path) ?? 200]);
+  const mail = await startMailSink();
   const handled: Message[] = [];
+  const batchCalls: View[][] = [];
   const channels = ['parcels', 'paused', 'slow'].map((to) =>
     channelOf(to, ({ id, payload }) => (handled.push({ to, id, content: payload.text }), succeeded())),
   );
@@ -57,6 +61,7 @@ export async function installationOf(release: Release, template?: TestDatabase) 
   if (withHousekeeping.includes(release)) providers.push(housekeeping(handled));
   if (withStudio.includes(release)) providers.push(studio(handled));
   if (fixture.moved) providers.push(Letters);
+  if (fixture.campaign) providers.push(viewCounter(handled, batchCalls));
   if (fixture.backOffice) await database.query(effectsTable);
   const effects = async (): Promise<Message[]> => (fixture.backOffice ? database.query<Message>(effectsSql) : []);
   const signingKeys = () => Object.entries(logoutKeys).map(([alg, { privateKey }]) => ({ kid: alg, alg, privateKey }));
@@ -69,6 +74,7 @@ export async function installationOf(release: Release, template?: TestDatabase) 
       endpoints: fixture.moved ? withFormat() : saleEvents(),
       logoutKeys: { signingKeys },
       receive: senders,
+      ...(fixture.campaign && { emailQueue: emailQueueOf(mail.url, 'newer', 'older') }),
     };
     const all = { migrate: false, ...patient, ...(fixture.bookings && subscribe), ...options };
     const shop = await startShop(database.url, all, providers, features);
@@ -115,6 +121,10 @@ export async function installationOf(release: Release, template?: TestDatabase) 
     fixture,
     database,
     receiver,
+    /** What the receiver answers instead of 200. */
+    statusByPath,
+    mail,
+    batchCalls,
     start,
     stop,
     arrived,

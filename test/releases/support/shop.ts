@@ -113,21 +113,25 @@ export interface Features {
   readonly logoutKeys: object;
   /** The senders of the inbox. */
   readonly receive?: object;
+  /** What `EmailQueue` needs. */
+  readonly emailQueue?: { readonly encryptionKeys: string; readonly mailerModule: DynamicModule };
 }
 
 function modulesOf(
-  { smtpUrl, keyring, endpoints, logoutKeys, receive }: Features,
+  { smtpUrl, keyring, endpoints, logoutKeys, receive, emailQueue }: Features,
   { workers }: DeliveriesOptions,
 ): DynamicModule[] {
   const clientsOf = () => Promise.resolve([{ clientId: 'portal', logoutUri: `${fixedOrigin}/logout` }]);
   return [
     OutboundHttpModule.forRoot({ isGlobal: true, testMode: true }),
     BackchannelLogoutModule.forRoot({ issuer, clientsOf, ...logoutKeys } as never),
+    ...(emailQueue ? [emailQueue.mailerModule] : []),
     EmailModule.forRoot({
       url: smtpUrl,
       from: { name: 'Shop', address: 'shop@example.com' },
       kinds: [note],
       templates: join(__dirname, 'templates'),
+      ...(emailQueue && { encryptionKeys: emailQueue.encryptionKeys }),
     }),
     WebhooksModule.forRoot({
       keyring,
