@@ -25,7 +25,7 @@ export const mutants = [
     rule: 'A batch commits only while all of its claims hold',
     file: 'libs/queue/src/transaction/transactional-sends.ts',
     test: 'test/handlers/batches/transactions.slow.spec.ts',
-    changes: [['rows.length === claims.length', 'rows.length > 0']],
+    changes: [['settledCount === call.claims.length', 'settledCount > 0']],
   },
   {
     rule: 'A claim that takes over an expired lease has its own token',
@@ -177,9 +177,9 @@ export const mutants = [
   },
   {
     rule: 'A claim that arrives after its lease ended is not sent',
-    file: 'libs/queue/src/attempt/attempt-runner.ts',
+    file: 'libs/queue/src/attempt/admission.ts',
     test: 'test/queue/races/settle.slow.spec.ts',
-    changes: [['if (left <= 0)', 'if (left <= -60_000)']],
+    changes: [['if (lease.left() > 0)', 'if (lease.left() > -60_000)']],
   },
   {
     rule: 'A worker claims no more than it can start',

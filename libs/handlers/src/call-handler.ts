@@ -10,13 +10,12 @@ import {
   type Delivery,
   endOfAttempt,
   failed,
-  hasLostFirstOfBatch,
   isOutcome,
   type Outcome,
   postponed,
   retry,
-  setOutcomesOfCall,
   succeeded,
+  withDetails,
 } from '../../queue/src';
 import type { Handler } from './find-handlers';
 import type { BatchHandling, Handling } from './handler.decorator';
@@ -47,12 +46,16 @@ export async function callHandler(
 ): Promise<Outcome> {
   const result = await resultOfHandler(handler, opened, delivery, attempt, tx);
   const isListed = handler.batchSize !== undefined && isOutcomeList(result);
-  const outcome = isListed ? applyOutcomeList(handler, result, delivery, attempt) : toOutcome(result);
+  const outcome = isListed ? outcomeOfList(handler, result, delivery, attempt) : toOutcome(result);
   // An abort rolls a transactional handler back, regardless of its result.
   if (outcome.type !== 'succeeded' || handler.transactional || !attemptsThatReadSignal.has(attempt)) return outcome;
-  // The method may have stopped early, and the other deliveries of its batch still have their claims.
-  if (!isListed && hasLostFirstOfBatch(attempt)) return retry(claimLostKind);
-  warnIfReturnedAfterAbort(handler, delivery, attempt);
+  const abortKind = abortOfOpenAttempt(attempt);
+  const isShared = deliveriesOfCall(delivery, attempt).length > 1;
+  if (abortKind === claimLostKind) {
+    // The method may have stopped early, and the other deliveries of its batch still have their claims.
+    return isShared && !isListed ? retry(claimLostKind) : outcome;
+  }
+  if (abortKind !== undefined) warnOfSuccessAfterAbort(handler, delivery, abortKind, isShared);
   return outcome;
 }
 
@@ -73,8 +76,8 @@ function toOutcome(result: unknown): Outcome {
 const isOutcomeList = (result: unknown): result is readonly unknown[] =>
   Array.isArray(result) && result.some((item) => isOutcome(item) || uncalledFactoryName(item) !== undefined);
 
-/** Gives each delivery of a batch its outcome from the method's list, and returns the outcome of the whole call. */
-function applyOutcomeList(handler: Handler, list: readonly unknown[], delivery: Delivery, attempt: Attempt): Outcome {
+/** Turns a method's list into the outcome of its call, whose details have the outcome of each delivery. */
+function outcomeOfList(handler: Handler, list: readonly unknown[], delivery: Delivery, attempt: Attempt): Outcome {
   if (handler.transactional) {
     throw new TypeError(
       'The handler returned a list of outcomes, but its transaction commits for all payloads or none. Return one outcome, or remove transactional.',
@@ -87,18 +90,16 @@ function applyOutcomeList(handler: Handler, list: readonly unknown[], delivery: 
     );
   }
   // Unlike `map`, this visits the holes of a sparse list.
-  return setOutcomesOfCall(attempt, Array.from(list, toOutcome));
+  const listed = Array.from(list, toOutcome);
+  return listed.length === 1 ? listed[0]! : withDetails(succeeded(), { listed });
 }
 
 /** The attempts whose handler has read its signal. No other handler can have stopped because of it. */
 const attemptsThatReadSignal = new WeakSet<Attempt>();
 
-/** Warns if a handler returned after its signal was aborted, because its unfinished work counts as a success. */
-function warnIfReturnedAfterAbort({ name }: Handler, delivery: Delivery, attempt: Attempt): void {
-  const kind = abortOfOpenAttempt(attempt);
-  if (kind === undefined) return;
-  const isBatch = deliveriesOfCall(delivery, attempt).length > 1;
-  const which = `${isBatch ? 'the batch of ' : ''}delivery ${delivery.id}`;
+/** Warns that a handler returned after its signal was aborted, because its unfinished work counts as a success. */
+function warnOfSuccessAfterAbort({ name }: Handler, delivery: Delivery, kind: string, isShared: boolean): void {
+  const which = `${isShared ? 'the batch of ' : ''}delivery ${delivery.id}`;
   new DeliveriesLogger().warn(
     `Handler "${name}" returned after a ${kind} had aborted its signal, so ${which} counts as succeeded. If the handler stopped ` +
       'early, the rest of its work is not done. To stop and run again, call signal.throwIfAborted() instead of returning.',

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import {
   adviceForThrownOutcome,
   type AroundHandler,
@@ -15,6 +16,7 @@ import {
   type OutputMode,
   type Outputs,
   propertyOf,
+  readOutcome,
   type ResolvedOptions,
   retry,
   describeSettingSource,
@@ -108,7 +110,14 @@ export class HandlerRunner {
       this.logError(run, outer.reason, true);
     }
     if (inner?.status === 'fulfilled' && run.isFinal) return inner.value;
-    if (outer.status === 'fulfilled') return isOutcome(outer.value) ? outer.value : await started!;
+    if (outer.status === 'fulfilled') {
+      if (!isOutcome(outer.value)) return await started!;
+      // An outcome that equals the handler's own stands for it, with its details, such as the failures in a batch. Any
+      // other outcome is copied, because it may have the details of another call.
+      const returned = readOutcome(outer.value);
+      const isConfirmed = inner?.status === 'fulfilled' && isDeepStrictEqual(returned, readOutcome(inner.value));
+      return isConfirmed ? inner.value : returned;
+    }
     noteThrown(attempt, outer.reason, 'handlers.around');
     throw outer.reason;
   }

@@ -122,6 +122,7 @@ export {
   retry,
   type RetryAfter,
   skipped,
+  readOutcome,
   succeeded,
   shutdownKind,
   unnamedKind,
@@ -142,13 +143,12 @@ export {
   abortOfOpenAttempt,
   deliveriesOfCall,
   endOfAttempt,
-  hasLostFirstOfBatch,
   isProbe,
   noteReceipt,
   noteThrown,
   prolong,
-  setOutcomesOfCall,
-} from './send/send';
+} from './send/running-attempt';
+export { withDetails } from './send/outcome-details';
 export { framesOf, frameText } from './send/stack-frames';
 export { markUnansweredSql } from './change/late-answers.sql';
 export { nameHandlerInSpan } from './process/tracing';
@@ -309,7 +309,7 @@ export { QueueSeam } from './seam/queue-seam';
 export { RuntimeChannels } from './seam/runtime-channels';
 export { RuntimeChannel, type RuntimeHandler } from './seam/runtime-channel';
 export { committedEarlyKind, TransactionalSends } from './transaction/transactional-sends';
-export { AttemptAbortedError } from './send/send';
+export { AttemptAbortedError } from './send/attempt-in-flight';
 export { retryAfterHeaderMs, retryAfterMs } from './settle/decide-settlement';
 export type { ListenState } from './wake-up/listener';
 export { WakeUps } from './wake-up/wake-ups';
@@ -325,7 +325,7 @@ export {
   type EndedSend,
   type SendSubscriber,
 } from './attempt/attempt-observer';
-export type { DeliveredByHand } from './attempt/attempt-runner';
+export type { DeliveredByHand } from './attempt/call-result';
 export { DeliveryWorkers, type WorkerPulse } from './worker/delivery-workers';
 export { queueProviders } from './providers';
 export { purgeHook } from './channel/channel.decorator';

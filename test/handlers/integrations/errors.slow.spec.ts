@@ -7,7 +7,7 @@ import { cancelled, failed, postponed, retry, skipped, succeeded } from 'nest-de
 import { createTransport } from 'nodemailer';
 import { Pool } from 'pg';
 import { Subject } from 'rxjs';
-import { Lease } from '../../../libs/queue/src/attempt/attempt-lease';
+import { Lease } from '../../../libs/queue/src/send/call-lease';
 import { openPrisma } from '../../queue/transactions/clients/prisma';
 import { handlerOf, orderPaid, orders, useHandlers } from '../support';
 import { record } from '../../support/fixture';

@@ -2,7 +2,7 @@ import { settled as settledBy } from '../../support/settled';
 import { ScanCursor } from '../../../libs/queue/src/claim/scan-cursor';
 import type { Claim } from '../../../libs/queue/src/delivery/row';
 import { failed, type Outcome, retry, skipped, succeeded } from '../../../libs/queue/src/delivery/outcome';
-import { refusalToSend } from '../../../libs/queue/src/send/send';
+import { refusalToSend } from '../../../libs/queue/src/attempt/admission';
 import { probeSchedule } from '../../../libs/queue/src/limits/probing';
 import { decideSettlement, type Settlement } from '../../../libs/queue/src/settle/decide-settlement';
 import type { Settled } from '../../../libs/queue/src/settle/settler';

@@ -4,6 +4,8 @@ import { ScanCursor } from '../../../libs/queue/src/claim/scan-cursor';
 import type { WorkerDatabase } from '../../../libs/queue/src/database/worker-database';
 import type { Claim } from '../../../libs/queue/src/delivery/row';
 import type { Outcome } from '../../../libs/queue/src/delivery/outcome';
+import type { Channel } from '../../../libs/queue/src/channel/channel-registry';
+import { Call } from '../../../libs/queue/src/send/call';
 import { send, type Sent, Shutdown } from '../../../libs/queue/src/send/send';
 import { Settler, type SettleRow } from '../../../libs/queue/src/settle/settler';
 import { gate, type Gate } from '../../support/until';
@@ -113,20 +115,9 @@ export class Replica {
         return answer;
       },
     };
-    const nothing = () => undefined;
-    const lease = {
-      claim: inHand.claim,
-      left: () => 60_000,
-      isValid: async () => true,
-      keep: nothing,
-      startRenewing: nothing,
-      prolong: nothing,
-      release: nothing,
-      reportLate: nothing,
-      renews: false,
-      cover: async () => undefined,
-    };
-    const sent = send(handler, lease, 60_000, this.shutdown).then(({ outcome }) => outcome);
+    const channel = { instance: handler, lease: 600_000, sendTimeout: 60_000 } as unknown as Channel;
+    const call = new Call(channel, inHand.claim, undefined, { claimer: this.claimer });
+    const sent = send(call, 60_000, this.shutdown).then(({ outcome }) => outcome);
     const inFlight: InFlight = {
       ...inHand,
       sent,

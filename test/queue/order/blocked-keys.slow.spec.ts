@@ -1,5 +1,5 @@
 import { failed, retry, succeeded } from 'nest-deliveries';
-import { leaseOfAttempt } from '../../../libs/queue/src/send/send';
+import { callOf } from '../../../libs/queue/src/send/running-attempt';
 import { captureLog } from '../faults/support/captured-log';
 import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
@@ -107,7 +107,7 @@ describe('a delivery whose channel ignores the abort signal', () => {
     atEnd = never.open;
     to.on('deaf', async (_, attempt) => {
       // The worker stops waiting in the last second of the lease. For the worker, that second begins now and never ends.
-      jest.spyOn(leaseOfAttempt(attempt), 'left').mockReturnValue(1_000);
+      jest.spyOn(callOf(attempt)!.lease, 'left').mockReturnValue(1_000);
       if (attempt.number === 1) await never.passed;
       return succeeded();
     });

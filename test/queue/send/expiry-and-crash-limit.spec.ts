@@ -1,5 +1,5 @@
 import type { Claim } from '../../../libs/queue/src/delivery/row';
-import { refusalToSend } from '../../../libs/queue/src/send/send';
+import { refusalToSend } from '../../../libs/queue/src/attempt/admission';
 
 const hour = 3_600_000;
 const at = Date.UTC(2026, 10, 29, 12);

@@ -1,19 +1,18 @@
-import { type SendLease, send, Shutdown } from '../../../libs/queue/src/send/send';
+import type { Channel } from '../../../libs/queue/src/channel/channel-registry';
+import type { Claim } from '../../../libs/queue/src/delivery/row';
+import { Call } from '../../../libs/queue/src/send/call';
+import type { LeaseServices } from '../../../libs/queue/src/send/call-lease';
+import { send, Shutdown } from '../../../libs/queue/src/send/send';
 
 afterEach(() => jest.useRealTimers());
 
 it('stops waiting for a channel that ignores its signal a second before the lease ends, to store the outcome', async () => {
   jest.useFakeTimers();
-  const lease = {
-    claim: { attempt: 1, delivery: { traceparent: null } },
-    left: () => 6_000 - performance.now(),
-    keep: jest.fn(),
-    release: jest.fn(),
-    reportLate: jest.fn(),
-  };
-  const channel = { deliveries: () => [], send: () => new Promise<never>(() => undefined) };
-  const sent = send(channel, lease as unknown as SendLease, 100, new Shutdown());
-  const ended = sent.then(({ outcome }) => ({ outcome, leftMs: lease.left() }));
+  const instance = { deliveries: () => [], send: () => new Promise<never>(() => undefined) };
+  const channel = { name: 'mail', instance, lease: 6_000, sendTimeout: 100 } as unknown as Channel;
+  const claim = { attempt: 1, askedAt: performance.now(), delivery: {} } as Claim;
+  const call = new Call(channel, claim, undefined, {} as LeaseServices);
+  const ended = send(call, 100, new Shutdown()).then(({ outcome }) => ({ outcome, leftMs: call.lease.left() }));
   await jest.advanceTimersByTimeAsync(6_000);
   expect(await ended).toMatchObject({ outcome: { type: 'retry', kind: 'timeout' }, leftMs: 1_000 });
 });

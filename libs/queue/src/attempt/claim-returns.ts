@@ -1,10 +1,11 @@
 import type { Claimer } from '../claim/claimer';
 import { handlerNameOf } from '../delivery/handler-rows';
 import type { Outcome } from '../delivery/outcome';
-import { type Claim, claimsOfCall, databaseNow, isOrdered } from '../delivery/row';
+import { type Claim, databaseNow, isOrdered } from '../delivery/row';
 import type { Channel } from '../channel/channel-registry';
 import type { BacklogWait } from '../incoming/backlog-check';
 import type { LaneHolds } from '../pause/lane-holds';
+import type { Call, Slot } from '../send/call';
 import { maxHoldMs } from '../settle/decide-settlement';
 import { holdsLanes } from './update-lane-hold';
 
@@ -17,14 +18,6 @@ export interface Postponement {
   readonly outcome: Postponed;
 }
 
-/** The callbacks through which a worker learns that a claim of one of its slots is back in its place in the queue. */
-export interface ReturnEvents {
-  /** Called when a claim is returned with its due time, and its lane is held for a moment. */
-  keptPlace(claim: Claim): void;
-  /** Called when a claim is returned with its due time, and may be claimed again at once. */
-  returned(claim: Claim): void;
-}
-
 /** The attempt in which deliveries were postponed. */
 interface PostponingAttempt {
   /** The channel, with the settings of the deliveries' lane. */
@@ -33,7 +26,7 @@ interface PostponingAttempt {
   readonly startedAt: number;
   /** Whether the handler's rate limit has postponed the delivery, so that the channel was not called. */
   readonly isPaced: boolean;
-  readonly slot: ReturnEvents | undefined;
+  readonly slot: Slot | undefined;
 }
 
 /**
@@ -51,15 +44,15 @@ export class ClaimReturns {
     private readonly mayFallDue: () => void,
   ) {}
 
-  /** Returns a claim and the others of its batch with their old due times. */
-  giveBack(claim: Claim): Promise<void> {
-    return this.claimer.giveBack(claimsOfCall(claim), ({ wasDueAt }) => wasDueAt);
+  /** Returns claims with their old due times. */
+  giveBack(claims: readonly Claim[]): Promise<void> {
+    return this.claimer.giveBack(claims, ({ wasDueAt }) => wasDueAt);
   }
 
-  /** Returns a claim and the others of its batch with their old due times, and makes the worker claim them again. */
-  async returnToPlace(claim: Claim, slot: ReturnEvents | undefined): Promise<void> {
-    await this.giveBack(claim);
-    slot?.returned(claim);
+  /** Returns the claims of a call with their old due times, and makes the worker claim them again. */
+  async returnToPlace({ claims, first, slot }: Call): Promise<void> {
+    await this.giveBack(claims);
+    slot?.returned(first);
     this.mayFallDue();
   }
 

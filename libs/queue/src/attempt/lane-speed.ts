@@ -1,19 +1,19 @@
 import type { Channel } from '../channel/channel-registry';
 import { slowFromMs } from '../channel/reserved-capacity';
 import { tuning } from '../channel/tuning';
-import type { Sent } from '../send/send';
+import type { SendOutcome } from '../delivery/row';
 
 /**
  * Returns an attempt's duration if it shows how fast its lane is, and undefined otherwise. An attempt that ends quickly
  * because it sent no request would make a slow lane look fast, and that lane could then fill all slots. A slow attempt
  * always counts, because it has occupied its slot, regardless of its outcome.
  */
-export function speedSampleMs(channel: Channel, outcome: Sent['outcome'], durationMs: number): number | undefined {
+export function speedSampleMs(channel: Channel, outcome: SendOutcome, durationMs: number): number | undefined {
   return durationMs < slowFromMs && hasCalledNobody(channel, outcome) ? undefined : durationMs;
 }
 
 /** Whether an outcome says that the channel has not called its receiver, or that a handler has not done its work. */
-function hasCalledNobody({ instance }: Channel, outcome: Sent['outcome']): boolean {
+function hasCalledNobody({ instance }: Channel, outcome: SendOutcome): boolean {
   if (outcome.type === 'retry' || outcome.type === 'failed') {
     return instance[tuning]?.kindsWithoutCall?.has(outcome.kind) ?? false;
   }

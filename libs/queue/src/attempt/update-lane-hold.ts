@@ -18,7 +18,7 @@ export function updateLaneHold(
   channel: Channel,
   { delivery, inHeldLane, plannedAt }: Claim,
   settlement: Settlement,
-  times: SendTimes | undefined,
+  times: Pick<SendTimes, 'took'> | undefined,
   stopping: boolean,
 ): void {
   if (delivery.lane === null || settlement.status === 'cancelled') return;

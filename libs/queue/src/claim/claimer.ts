@@ -416,14 +416,14 @@ export class Claimer {
   }
 
   /**
-   * Renews the lease of a claim and those of its batch, so that they last `leaseMs` from now.
+   * Renews the lease of a claim and of the `others` in its batch, so that they last `leaseMs` from now.
    *
    * @returns false if the claim is no longer valid
    */
-  async renew({ delivery, token, batch }: Claim, leaseMs: number): Promise<boolean> {
-    if (batch) {
-      const ids = toArrayLiteral(batch.others.map((other) => other.delivery.id));
-      const values = [ids, batch.others[0]!.token, leaseMs];
+  async renew({ delivery, token }: Claim, leaseMs: number, others: readonly Claim[] = []): Promise<boolean> {
+    if (others.length > 0) {
+      const ids = toArrayLiteral(others.map((other) => other.delivery.id));
+      const values = [ids, others[0]!.token, leaseMs];
       await this.database.query('deliveries_renew_batch', this.cachedText(renewBatchSql), values);
     }
     const renewed = await this.database.query('deliveries_renew', this.cachedText(renewSql), [

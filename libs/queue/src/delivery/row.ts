@@ -1,7 +1,6 @@
 import type { Delivery } from './delivery';
 import type { Outcome } from './outcome';
 import { handlerMemberOf, shownTenantOf } from './handler-rows';
-import type { EmailReceipt } from './queued-emails';
 
 /** A delivery that this process may send until its lease expires. */
 export interface Claim {
@@ -34,46 +33,12 @@ export interface Claim {
    * `ScanLayout`.
    */
   readonly sharesAs?: { readonly group: string; readonly member: string } | undefined;
-  /** When the channel's `send` was called, by `performance.now()`. */
-  calledAt?: number;
-  /** The worker's slot, once the delivery has got one. */
-  slot?: SlotWaits;
-  /** Set if a caller, such as the testing kit, makes the attempt instead of a worker. */
-  isByHand?: boolean;
-  /**
-   * Set if a `StartLimit` applies to it. Waits for a place in that limit, or resolves to the outcome that postpones the
-   * delivery.
-   */
-  enterLimit?: (maxWaitMs: number) => Promise<Outcome | undefined>;
-  /** Set just before the call, if further deliveries share it because their handler has a `batchSize`. */
-  batch?: HandlerBatch;
-  /** Set when the send has written its success in its own transaction. */
-  isSettled?: boolean;
-  /** The output of a transactional handler as JSON, which is written with its success. */
-  output?: string | undefined;
-  /** Set when the send has thrown. `method` names the handler's or channel's method. */
-  thrown?: { readonly error: unknown; readonly method: string };
-  /** Set when the send has succeeded because a transport accepted an email. */
-  receipt?: EmailReceipt | undefined;
   /** When the next regular attempt is due, in ms since 1970, if this is an extra attempt. Otherwise null. */
   readonly plannedAt: number | null;
 }
 
 /** What a channel has said about an attempt, or that a shutdown has interrupted it. */
 export type SendOutcome = Outcome | { readonly type: 'interrupted'; readonly kind: string };
-
-/** The further deliveries in a handler's call. Only the first delivery takes a slot and counts for the limits. */
-export interface HandlerBatch {
-  /** At least one. They share a token, which is not that of the first delivery. */
-  readonly others: readonly Claim[];
-  /** The outcome of each delivery, beginning with the first one, if the handler has returned a list. */
-  outcomes?: readonly SendOutcome[];
-  /** Set when the call can't succeed, because one of its deliveries was cancelled or taken over. */
-  hasLostClaim?: true;
-}
-
-/** Returns a claim, followed by the others of its batch. */
-export const claimsOfCall = (claim: Claim): Claim[] => [claim, ...(claim.batch?.others ?? [])];
 
 /** Whether the claim's delivery has an ordering key. */
 export const isOrdered = (claim: Claim): boolean => claim.delivery.orderingKey !== null;

@@ -61,6 +61,12 @@ export class PermitWaiters {
     if (lane !== null) this.claimsByLane.get(lane)?.delete(claim);
   }
 
+  /** Stops tracking a claim whose channel is called. A channel that reports rates waits for the permit only then. */
+  recordCallStart(claim: Claim): void {
+    const { lane } = claim.delivery;
+    if (lane !== null && !this.learnedLanes.has(lane)) this.delete(claim);
+  }
+
   /** Remembers the rate that a channel has reported for a claim's lane, and counts the claim as waiting. */
   learnRate(claim: Claim, perSecond: number): void {
     const lane = claim.delivery.lane!;
@@ -171,14 +177,6 @@ export class PermitWaiters {
 
   /** Counts the claims of a lane that still wait for their permit. */
   private countWaiting(lane: string): number {
-    const claims = this.claimsByLane.get(lane);
-    if (!claims) return 0;
-    // A channel that reports rates waits for the permit after it was called.
-    if (this.learnedLanes.has(lane)) return claims.size;
-    let count = 0;
-    for (const { calledAt } of claims) {
-      if (calledAt === undefined) count += 1;
-    }
-    return count;
+    return this.claimsByLane.get(lane)?.size ?? 0;
   }
 }

@@ -8,7 +8,7 @@ import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Queue } from '../queue';
 import { maxPayloadBytes } from '../record/check-draft';
 import { strictJson } from '../record/strict-json';
-import { claimOfAttempt, deliveriesOfCall, endOfAttempt } from '../send/send';
+import { callOf, deliveriesOfCall, endOfAttempt } from '../send/running-attempt';
 import { AttemptOutput } from './attempt-output';
 import { type OutputWriteResult, storeOutputsSql } from './output.sql';
 
@@ -111,12 +111,13 @@ export function setOutput(delivery: Delivery, value: unknown): Promise<void> {
 function storeOutput(state: OutputState, json: string): Promise<void> {
   const { attempt, mode, writes } = state;
   if (!attempt) return Promise.resolve();
-  const claim = claimOfAttempt(attempt);
+  const call = callOf(attempt)!;
   if (mode === 'with_success') {
-    claim.output = json;
+    call.output = json;
     return Promise.resolve();
   }
   if (!state.output) {
+    const claim = call.first;
     const output = new AttemptOutput(claim.delivery.id, (newest) => writes.load({ claim, json: newest }));
     void endOfAttempt(attempt).then(() => output.stop());
     state.output = output;

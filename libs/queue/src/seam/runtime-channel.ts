@@ -5,7 +5,7 @@ import type { DeliveryDraft } from '../delivery/delivery';
 import { CommitWatch } from '../wake-up/commit-watch';
 import type { RecordedDelivery } from '../record/delivery-inserter';
 import { DeliveryRecorder } from '../record/delivery-recorder';
-import type { DeliveredByHand } from '../attempt/attempt-runner';
+import type { DeliveredByHand } from '../attempt/call-result';
 import { DeliveryWorkers } from '../worker/delivery-workers';
 
 /** The handler of a channel opened at run time. It has no `deliveries` method, so recorded events don't reach it. */

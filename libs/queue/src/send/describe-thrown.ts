@@ -1,7 +1,8 @@
 import { inspect } from 'node:util';
 import { withoutSecrets } from '../../../options/src';
 import { writableKind } from '../delivery/outcome';
-import type { Claim, ThrownError } from '../delivery/row';
+import type { ThrownError } from '../delivery/row';
+import type { Thrown } from './call';
 import { causesOf, classNameOf, isError, propertyOf } from '../process/thrown';
 import { type Frame, framesOf, frameText } from './stack-frames';
 
@@ -17,7 +18,7 @@ const maxStoredFrames = 10;
  *
  * @param withDetails whether to add the message and the stack
  */
-export function describeThrown(thrown: Claim['thrown'], withDetails = false): ThrownError | undefined {
+export function describeThrown(thrown: Thrown | undefined, withDetails = false): ThrownError | undefined {
   if (!thrown) return undefined;
   const chain = causesOf(thrown.error).map((error) => ({ error, frames: parseThrownFrames(error) }));
   const origin = chain.map(({ frames }) => frames.find((frame) => frame.isOfApplication)).findLast(Boolean);

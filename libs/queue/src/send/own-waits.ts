@@ -1,58 +1,25 @@
 import { once } from 'node:events';
 import type { Attempt } from '../delivery/delivery';
-import { type Outcome, postponed } from '../delivery/outcome';
-import type { Claim, SlotWaits } from '../delivery/row';
-import { findClaim, whileClockStopped } from './send';
+import type { Outcome } from '../delivery/outcome';
+import type { SlotWaits } from '../delivery/row';
+import type { AttemptInFlight } from './attempt-in-flight';
+import type { Call } from './call';
+import { waitTimedOut } from './outcome-details';
+import { callOf } from './running-attempt';
 
-/*
- * A claimed delivery may wait for a limit of this package: a transaction, a connection to the relay, or the rate of
- * emails. If that takes too long, the worker returns it with its due time. A new due time would send it behind the
- * whole backlog.
- */
+/* A channel may itself wait for a limit of this package: a transaction, a connection to the relay, or a rate. */
 
-/**
- * The delay in the outcome of an attempt whose wait has timed out. A worker keeps the old due time instead, so it only
- * applies where no worker has made the attempt, as in the channel contract.
- */
-const nominalDelayMs = 100;
-
-/** The claims whose wait for a limit of this package has timed out. */
-const timedOutClaims = new WeakSet<Claim>();
-
-/**
- * Marks a claim whose wait for a limit has timed out, and returns the outcome that puts its delivery back in its place.
- * The delivery is claimed again at once, so the caller must really have waited, or prevent that claim.
- */
-export function markWaitTimedOut(claim: Claim | undefined): Outcome {
-  if (claim) timedOutClaims.add(claim);
-  return postponed(nominalDelayMs);
-}
-
-/**
- * The outcome with which a channel puts a delivery back in its place in the queue, after its wait for a limit has timed
- * out; see {@link markWaitTimedOut}.
- */
-export const keepPlaceOf = (attempt: Attempt): Outcome => markWaitTimedOut(findClaim(attempt));
-
-/**
- * Whether a postponed attempt ended because its wait for a limit timed out.
- *
- * @param delay the delay of the attempt's outcome, which the application's code may have replaced
- */
-export const hasWaitTimedOut = (claim: Claim, delay: number): boolean =>
-  timedOutClaims.has(claim) && delay === nominalDelayMs;
+/** The outcome with which a channel puts an attempt's delivery back in its place; see {@link waitTimedOut}. */
+export const keepPlaceOf: (attempt: Attempt) => Outcome = waitTimedOut;
 
 /**
  * The callbacks through which an attempt tells its worker about waits under a rate limit. Undefined if no worker has
  * made the attempt.
  */
-export const slotOf = (attempt: Attempt): SlotWaits | undefined => findClaim(attempt)?.slot;
+export const slotOf = (attempt: Attempt): SlotWaits | undefined => callOf(attempt)?.slot?.waits;
 
 /** Whether a worker makes the attempt, and not a caller such as the testing kit. */
-export function isByWorker(attempt: Attempt): boolean {
-  const claim = findClaim(attempt);
-  return claim !== undefined && !claim.isByHand;
-}
+export const isByWorker = (attempt: Attempt): boolean => callOf(attempt)?.slot !== undefined;
 
 /** How long an attempt keeps a place (slot) in a start limit that it doesn't use yet. A query or two take less. */
 const keepUnusedPlaceMs = 250;
@@ -77,13 +44,13 @@ export interface LentPlace {
  * @param mayLend tells whether the place may be lent now. A timer repeats the call until it returns true
  */
 export function lendPlaceIfUnused(attempt: Attempt, withdraw: () => void, mayLend: () => boolean): LentPlace {
-  const claim = findClaim(attempt);
+  const call = callOf(attempt);
   let isLent = false;
   const lendIfAllowed = (): void => {
     if (mayLend()) {
       isLent = true;
       withdraw();
-      claim?.slot?.gotPermit();
+      call?.slot?.waits?.gotPermit();
     } else if (!attempt.signal.aborted) {
       timer = setTimeout(lendIfAllowed, keepUnusedPlaceMs);
     }
@@ -94,7 +61,9 @@ export function lendPlaceIfUnused(attempt: Attempt, withdraw: () => void, mayLen
     close,
     take() {
       close();
-      return isLent && claim?.enterLimit ? regainPlace(attempt, claim.enterLimit, withdraw) : undefined;
+      return isLent && call?.reenterLimit
+        ? regainPlace(attempt as AttemptInFlight, call.reenterLimit, withdraw)
+        : undefined;
     },
   };
 }
@@ -104,11 +73,11 @@ export function lendPlaceIfUnused(attempt: Attempt, withdraw: () => void, mayLen
  * aborted, because the application's code may hold a mutex meanwhile.
  */
 async function regainPlace(
-  attempt: Attempt,
-  enterLimit: NonNullable<Claim['enterLimit']>,
+  attempt: AttemptInFlight,
+  enterLimit: NonNullable<Call['reenterLimit']>,
   withdraw: () => void,
 ): Promise<Outcome | undefined> {
-  const entering = whileClockStopped(attempt, enterLimit);
+  const entering = attempt.whileClockStopped(enterLimit);
   const aborted = once(attempt.signal, 'abort').then(() => undefined);
   const outcome = await Promise.race([entering, aborted]);
   if (attempt.signal.aborted) {
@@ -131,7 +100,7 @@ export interface PlaceInQueue {
 
 /** The queue and due time of an attempt's delivery, by which waiting attempts are ordered. */
 export function placeInQueue(attempt: Attempt): PlaceInQueue {
-  const claim = findClaim(attempt);
+  const claim = callOf(attempt)?.first;
   const { channel, lane, tenant } = claim?.delivery ?? {};
   return { queue: JSON.stringify([channel, lane, tenant]), dueAt: claim?.wasDueAt ?? 0 };
 }

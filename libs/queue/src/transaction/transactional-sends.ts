@@ -9,9 +9,11 @@ import { WorkerDatabase } from '../database/worker-database';
 import type { Attempt } from '../delivery/delivery';
 import { storeRun, thisProcess } from '../delivery/last-run';
 import { claimLostKind, failed, type Outcome, retry, writableKind } from '../delivery/outcome';
-import { byId, claimsOfCall, stillPending, toArrayLiteral } from '../delivery/row';
+import { byId, stillPending, toArrayLiteral } from '../delivery/row';
 import { Queue } from '../queue';
-import { claimOfAttempt, leaseOfAttempt } from '../send/send';
+import type { Call } from '../send/call';
+import { withDetails } from '../send/outcome-details';
+import { callOf } from '../send/running-attempt';
 import { queryAsRole } from './own-role';
 import { textColumns } from '../clients/reshaped-results';
 import type { Scope } from './scope';
@@ -142,12 +144,13 @@ export class TransactionalSends {
     isolation?: Isolation,
   ): Promise<Outcome> {
     const { signal } = attempt;
-    const lease = leaseOfAttempt(attempt);
+    const call = callOf(attempt)!;
+    const { lease } = call;
     if (snapshotIsolationPattern.test(isolation ?? '')) await lease.cover(attempt.remaining());
     const hasOption = this.queue.options.transaction !== undefined;
     const guard = new TransactionGuard(this.database, this.beginGuard);
     // The option `transaction` may run the transaction again.
-    const outputBefore = lease.claim.output;
+    const outputBefore = call.output;
     let state: SendProgress = {};
     let stop!: (reason: unknown) => void;
     const stopped = new Promise<never>((_, reject) => (stop = reject));
@@ -156,7 +159,7 @@ export class TransactionalSends {
     const inTransaction = async (tx: TransactionHandle, scope: Scope): Promise<void> => {
       const { statements } = scope;
       state = {};
-      lease.claim.output = outputBefore;
+      call.output = outputBefore;
       signal.throwIfAborted();
       // This listener must come before those of `work`, which may want to write.
       signal.addEventListener('abort', () => {
@@ -178,11 +181,12 @@ export class TransactionalSends {
       const outcome = await this.surrounding.surround(scope, work).finally(() => (state.isEnding = true));
       signal.throwIfAborted();
       const succeeds = outcome.type === 'succeeded' || outcome.type === 'skipped';
-      if (succeeds && (await this.writeSuccess(await begin(), statements, attempt, guard, outcome))) {
-        state = { ...state, isWritten: true, outcome };
+      const settledCount = succeeds ? await this.writeSuccess(await begin(), statements, call, guard, outcome) : 0;
+      if (settledCount === call.claims.length) {
+        state = { ...state, isWritten: true, outcome: withDetails(outcome, { isStored: true }) };
         return;
       }
-      state = { ...state, rollsBack: true, outcome: succeeds ? retry(claimLostKind) : outcome };
+      state = { ...state, rollsBack: true, outcome: succeeds ? lostClaimOutcome(settledCount) : outcome };
       throw new RollBack();
     };
     const ended = this.surrounding
@@ -219,7 +223,6 @@ export class TransactionalSends {
     }
     if (!state.isWritten && (await guard.isCommitted())) return failed(committedEarlyKind);
     if ('error' in result && !state.rollsBack) throw result.error;
-    claimOfAttempt(attempt).isSettled = !state.rollsBack;
     return state.outcome!;
   }
 
@@ -252,37 +255,38 @@ export class TransactionalSends {
     };
     statements.hold = (text) => {
       if (begun || !earlySetPattern.test(text)) return begin();
-      if (snapshotIsolationPattern.test(text)) covered ??= leaseOfAttempt(attempt).cover(attempt.remaining());
+      if (snapshotIsolationPattern.test(text)) covered ??= callOf(attempt)!.lease.cover(attempt.remaining());
       return covered;
     };
     return begin;
   }
 
-  /** Settles the call's deliveries in the handler's transaction, and returns false if a claim no longer holds. */
+  /** Settles the call's deliveries in the handler's transaction, and returns how many of their claims still held. */
   private async writeSuccess(
     tx: CallerTransaction,
     { client }: StatementTracker,
-    attempt: Attempt,
+    { first, others, claims, isShared, output, runningMs }: Call,
     { xid, role }: TransactionGuard,
     outcome: Outcome,
-  ): Promise<boolean> {
-    const claim = claimOfAttempt(attempt);
-    const { calledAt, output, batch } = claim;
-    const claims = claimsOfCall(claim);
-    const ids = batch ? toArrayLiteral(claims.map(({ delivery }) => delivery.id)) : claim.delivery.id;
-    const tokens = batch ? toArrayLiteral([claim.token, batch.others[0]!.token]) : claim.token;
-    const values = [ids, tokens, xid!, String(performance.now() - calledAt!), thisProcess];
+  ): Promise<number> {
+    const ids = isShared ? toArrayLiteral(claims.map(({ delivery }) => delivery.id)) : first.delivery.id;
+    const tokens = isShared ? toArrayLiteral([first.token, others[0]!.token]) : first.token;
+    const values = [ids, tokens, xid!, String(runningMs), thisProcess];
     if (outcome.type === 'skipped') values.push(writableKind(outcome.reason));
     const { plain, withOutput, forBatch } = outcome.type === 'skipped' ? this.skip : this.succeed;
     const rows = await (output === undefined
-      ? queryAsRole(role, client, tx, batch ? forBatch : plain, values)
+      ? queryAsRole(role, client, tx, isShared ? forBatch : plain, values)
       : queryAsRole(role, client, tx, withOutput, [...values, output]));
-    const areAllValid = rows.length === claims.length;
-    // If no row was settled, the cause may be the transaction itself, and another run could end the same way.
-    if (batch && rows.length > 0 && !areAllValid) batch.hasLostClaim = true;
-    return areAllValid;
+    return rows.length;
   }
 }
+
+/**
+ * The outcome of a transaction that could not settle all deliveries of its call. If it settled none, the cause may be
+ * the transaction itself, and another run could end the same way.
+ */
+const lostClaimOutcome = (settledCount: number): Outcome =>
+  settledCount > 0 ? withDetails(retry(claimLostKind), { hasLostClaim: true }) : retry(claimLostKind);
 
 /** Resolves when `signal` is aborted. */
 const whenAborted = (signal: AbortSignal): Promise<undefined> =>

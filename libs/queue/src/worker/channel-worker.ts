@@ -356,10 +356,12 @@ export class ChannelWorker {
       for (const path of this.lanes.gotPermit(claim, restMs)) this.schedule.request(path);
       this.refill();
     };
-    claim.slot = { paces: (perSecond) => this.lanes.learnRate(claim, perSecond), gotPermit };
     try {
       await this.runner.deliver(this.channel, claim, {
-        sent: (took) => this.lanes.recordSendDuration(claim, took),
+        waits: { paces: (perSecond) => this.lanes.learnRate(claim, perSecond), gotPermit },
+        started: () => this.lanes.recordCallStart(claim),
+        sent: (took, others) => this.lanes.recordSendDuration(claim, took, others),
+        restLane: (durationMs) => this.lanes.rest(claim, durationMs),
         keptPlace: (returned) => this.lanes.rewindCursorTo(returned),
         returned: (returned) => this.rescanForReturned(returned),
         took: (further) => this.claimBackoff.recordStart(further.delivery.eventId),

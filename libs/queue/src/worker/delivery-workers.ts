@@ -18,7 +18,7 @@ import { inOwnContext } from '../process/own-context';
 import { Ticker } from '../schedule/ticker';
 import { Settler } from '../settle/settler';
 import { WakeUps } from '../wake-up/wake-ups';
-import type { DeliveredByHand } from '../attempt/attempt-runner';
+import type { DeliveredByHand } from '../attempt/call-result';
 import { Drain, type DrainLimits } from './drain';
 import { LeaseSlots } from './lease-slots';
 import { PollScheduler } from './poll-scheduler';

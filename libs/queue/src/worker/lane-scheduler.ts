@@ -307,9 +307,18 @@ export class LaneScheduler {
    * @returns the paths on which deliveries may have waited for that
    */
   gotPermit(claim: Claim, restMs: number): ScanPath[] {
-    const { lane } = claim.delivery;
-    if (restMs > 0 && lane !== null) this.waiters.rest(lane, restMs, () => this.announceCapacity());
+    if (restMs > 0) this.rest(claim, restMs);
     return this.stopWaitingForPermit(claim);
+  }
+
+  /** Claims nothing for the lane of this claim for a while. */
+  rest({ delivery: { lane } }: Claim, durationMs: number): void {
+    if (lane !== null) this.waiters.rest(lane, durationMs, () => this.announceCapacity());
+  }
+
+  /** Notes that the channel is called for a claim, which has therefore passed its handler's limits. */
+  recordCallStart(claim: Claim): void {
+    this.waiters.recordCallStart(claim);
   }
 
   /** Moves the scan cursor back to a claim that is returned with its due time, so that it is claimed again soon. */
@@ -338,11 +347,13 @@ export class LaneScheduler {
   /**
    * Records how long a send took, which decides whether its lane counts as slow. Call it after each send in the slot of
    * a claim.
+   *
+   * @param others the further deliveries of a batch
    */
-  recordSendDuration(claim: Claim, durationMs: number | undefined): void {
+  recordSendDuration(claim: Claim, durationMs: number | undefined, others: readonly Claim[]): void {
     this.shares.recordAnswer(claim, durationMs);
     this.floors.countSend(claim);
-    for (const other of claim.batch?.others ?? []) this.floors.countSend(other);
+    for (const other of others) this.floors.countSend(other);
   }
 
   /**

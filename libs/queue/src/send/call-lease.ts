@@ -4,21 +4,36 @@ import type { Claimer } from '../claim/claimer';
 import type { Claim } from '../delivery/row';
 import { outlastsLease } from '../options/channel-settings';
 import { DeliveriesLogger } from '../process/deliveries-logger';
-import type { SendLease } from '../send/send';
 
 const logger = new DeliveriesLogger();
 
 /** The shortest time between two renewals of a prolonged attempt's lease. */
 const minProlongedRenewalMs = 250;
 
-/** A claim with its settings and the end of its lease, which is all that storing its outcome needs. */
-export type LeasedClaim = Pick<Lease, 'channel' | 'claim' | 'endsAt' | 'left'>;
+/** The claims that share a lease, and their channel with the settings of their lane. */
+interface LeasedCall {
+  readonly channel: Channel;
+  readonly first: Claim;
+  readonly others: readonly Claim[];
+}
+
+/** What a lease needs to renew itself, and whom it tells. */
+export interface LeaseServices {
+  readonly claimer: Pick<Claimer, 'isValid' | 'renew'>;
+  /** Called when the attempt goes on after its timeout, and frees its slot. */
+  readonly onProlonged?: (() => void) | undefined;
+  /** Called when the lease was renewed after it had expired. Resolves to whether the attempt may go on. */
+  readonly onRegained?: () => Promise<boolean>;
+}
 
 /**
- * Tracks and renews the lease of one claim, by this process's clock. A long attempt renews its lease instead of taking
- * a longer one, so that a crash is noticed just as soon.
+ * Tracks and renews the lease of one call, by this process's clock. A long attempt renews its lease instead of taking a
+ * longer one, so that a crash is noticed just as soon. The first claim of a batch decides, because the others are
+ * claimed later and renewed together with it.
  */
-export class Lease implements SendLease {
+export class Lease {
+  /** Whether a renewal has found that the first delivery was cancelled or taken over. */
+  isLost = false;
   /** Whether the attempt goes on after its timeout, without a slot, for work that can't be aborted. */
   isProlonged = false;
   /** When the lease began or was last renewed: `performance.now()` before that statement was sent. */
@@ -31,18 +46,16 @@ export class Lease implements SendLease {
   private renewing: Promise<void> | undefined;
   /** The timer of the next renewal. Undefined while the lease is not being renewed. */
   private renewalTimer: NodeJS.Timeout | undefined;
+  /** The channel, with the settings of the call's lane. */
+  private readonly channel: Channel;
 
   constructor(
-    /** The channel, with the settings of the claim's lane. */
-    readonly channel: Channel,
-    readonly claim: Claim,
-    private readonly claimer: Claimer,
-    private readonly onProlonged?: () => void,
-    /** Called when the lease was renewed after it had expired. Resolves to whether the attempt may go on. */
-    private readonly onRegained?: () => Promise<boolean>,
+    private readonly call: LeasedCall,
+    private readonly services: LeaseServices,
   ) {
-    this.renewedAt = claim.askedAt;
-    this.mayBeOutlasted = outlastsLease(channel);
+    this.channel = call.channel;
+    this.renewedAt = call.first.askedAt;
+    this.mayBeOutlasted = outlastsLease(call.channel);
   }
 
   /** When the lease expires, by `performance.now()`. */
@@ -55,11 +68,6 @@ export class Lease implements SendLease {
     return this.endsAt - performance.now();
   }
 
-  /** Returns the lease of a claim in this claim's batch. Those are claimed later, and renewed together with this one. */
-  sharedWith(claim: Claim): LeasedClaim {
-    return { channel: this.channel, claim, endsAt: this.endsAt, left: () => this.left() };
-  }
-
   /** The time limit of the attempt, in ms. */
   attemptTimeoutMs(): number {
     return this.mayBeOutlasted ? this.channel.sendTimeout : Math.min(this.channel.sendTimeout, this.left());
@@ -67,7 +75,7 @@ export class Lease implements SendLease {
 
   /** Asks PostgreSQL whether the delivery still has this claim's token. */
   isValid(): Promise<boolean> {
-    return this.claimer.isValid(this.claim);
+    return this.services.claimer.isValid(this.call.first);
   }
 
   /** Plans the next renewal, after a quarter of the time that is left, if the attempt may outlast the lease. */
@@ -92,7 +100,7 @@ export class Lease implements SendLease {
   prolong(onLost: () => void): void {
     this.isProlonged = true;
     this.keep(onLost);
-    this.onProlonged?.();
+    this.services.onProlonged?.();
   }
 
   /** Whether renewals of this lease will write to the delivery's row. */
@@ -107,7 +115,7 @@ export class Lease implements SendLease {
     // A renewal that arrived later would shorten the lease again.
     await this.renewing;
     const askedAt = performance.now();
-    const isExtended = await this.claimer.renew(this.claim, remainingMs + this.channel.lease);
+    const isExtended = await this.renewFor(remainingMs + this.channel.lease);
     if (isExtended) this.renewedAt = askedAt + remainingMs;
   }
 
@@ -122,24 +130,29 @@ export class Lease implements SendLease {
     const { name, sendTimeout, declared } = this.channel;
     if (declared?.endsAtTimeout) return;
     logger.warn(
-      `${declared?.title ?? `Channel "${name}"`} is still running delivery ${this.claim.delivery.id} after its timeout of ${sendTimeout} ms. ` +
+      `${declared?.title ?? `Channel "${name}"`} is still running delivery ${this.call.first.delivery.id} after its timeout of ${sendTimeout} ms. ` +
         `Its result counts if it returns within ${Math.max(0, Math.floor(this.left() / 1_000) - 1)} s. Raise sendTimeout` +
         `${declared ? ` in ${describeSettingSource(declared, 'sendTimeout')}` : ''}, or pass its signal to what it waits for.`,
     );
+  }
+
+  /** Makes the leases of all claims last `leaseMs` from now. Resolves to whether the first claim still holds. */
+  private renewFor(leaseMs: number): Promise<boolean> {
+    return this.services.claimer.renew(this.call.first, leaseMs, this.call.others);
   }
 
   /** Renews the lease once, and plans the next renewal. Calls `onLost` instead if the attempt must end. */
   private async renew(onLost: () => void): Promise<void> {
     const askedAt = performance.now();
     const { isCovered } = this;
-    const request = isCovered ? this.isValid() : this.claimer.renew(this.claim, this.channel.lease);
+    const request = isCovered ? this.isValid() : this.renewFor(this.channel.lease);
     // Undefined means that PostgreSQL has not answered. The error is logged elsewhere.
     let isRenewed = await request.catch(() => undefined);
-    if (isRenewed === false && this.claim.batch) this.claim.batch.hasLostClaim = true;
+    if (isRenewed === false) this.isLost = true;
     if (isRenewed && !isCovered) {
       const hadExpired = this.left() <= 0;
       this.renewedAt = askedAt;
-      if (hadExpired && this.onRegained) isRenewed = await this.onRegained();
+      if (hadExpired && this.services.onRegained) isRenewed = await this.services.onRegained();
     }
     if (this.renewalTimer === undefined) return;
     // Without an answer, the attempt gives up before another worker can take over. A prolonged one goes on, because
