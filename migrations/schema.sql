@@ -70,6 +70,8 @@ CREATE TABLE deliveries (
   run_process text,
   -- The progress or result that its handler has set
   output jsonb,
+  -- Only for an email that has reached some of its recipients: their digests, so that a retry leaves them out
+  email_progress jsonb,
   CONSTRAINT deliveries_pkey PRIMARY KEY (id)
 ) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=10000, autovacuum_analyze_scale_factor=0.02);
 -- For operators: when the messages of a failing receiver expire

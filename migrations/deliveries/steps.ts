@@ -41,6 +41,7 @@ import { linearReportsStep } from './0043-linear-reports';
 import { vacuumSettingsStep } from './0044-vacuum-settings';
 import { queuedEmailsStep } from './0047-queued-emails';
 import { linearTriggersStep } from './0049-linear-triggers';
+import { emailProgressStep } from './0050-email-progress';
 import type { MigrationStep } from './step';
 import {
   workerFunctionsStep24,
@@ -102,6 +103,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   queuedEmailsStep,
   pacedLanesStep,
   linearTriggersStep,
+  emailProgressStep,
 ];
 
 /** The schema version that this release requires. */

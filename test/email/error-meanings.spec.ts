@@ -1,6 +1,5 @@
-import type { TransportResult } from 'nest-deliveries/email';
-import { resultOfTransportError } from '../../libs/email/src/providers/nodemailer-transport';
-import { getRefusalMark } from '../../libs/email/src/answers/refusal-marks';
+import { judgeRefusal } from '../../libs/email/src/answers/judge';
+import { readError } from '../../libs/email/src/answers/read-error';
 
 /** Expands `a {b|c}` to `a b` and `a c`. */
 function variantsOf(text: string): string[] {
@@ -8,11 +7,15 @@ function variantsOf(text: string): string[] {
   return group ? words!.split('|').flatMap((word) => variantsOf(text.replace(group, word))) : [text];
 }
 
-/** Whom an error concerns. A refused `message` may turn out to concern the account, but a `recipient` never does. */
+/**
+ * Whom an error concerns. A refused `message` may turn out to concern the account, but a `recipient` or a message's
+ * `size` never does.
+ */
 function meaningOf(error: object): string {
-  const { outcome, refused }: TransportResult = resultOfTransportError(error as Error, 'Hello@shop.example')!;
-  const ofFailure = getRefusalMark(outcome) ? 'message' : 'recipient';
-  return refused ?? (outcome.type === 'failed' ? ofFailure : outcome.type);
+  const { outcome, concerns, suspicion } = judgeRefusal(readError(error)!.refusal!, { sender: 'Hello@shop.example' });
+  if (concerns === 'login' || concerns === 'account' || concerns === 'sender') return concerns;
+  if (outcome.type !== 'failed') return outcome.type;
+  return concerns === 'message' && !suspicion ? 'size' : concerns!;
 }
 
 it.each([
@@ -46,8 +49,9 @@ it.each([
     '550 {Unroutable|No valid MX|Invalid MX|Null MX|NXDOMAIN|Unresolvable|Non-existent domain|Nonexistent host}',
     'recipient',
   ],
-  ['550 5.{2.1|2.3|2.121|2.122|3.4} {Daily limit|Too many messages}', 'message'],
-  ['550 {Daily limit of authorized recipients|Daily limit on size|<Daily limit>|daily limit@example.com}', 'message'],
+  ['550 5.{2.1|2.121|2.122} {Daily limit|Too many messages}', 'message'],
+  ['552 {5.2.3 Daily limit|5.3.4 Too many messages|Daily limit on size|Message too large|File too big}', 'size'],
+  ['550 {Daily limit of authorized recipients|<Daily limit>|daily limit@example.com}', 'message'],
   ["550 {Email|Recipient|Recipient's|Mailbox} account disabled", 'message'],
   ['550 5.7.1 {Mailbox|Inbox|Storage|Over} quota', 'message'],
   ['{500|599|550 5.1.4|550 5.2.250|550 5.2.256|550 5.7.504} Refused', 'message'],
@@ -66,6 +70,7 @@ it.each([
   ['400 {100|LimitExceededException|Throttling|ThrottlingException|Error Slow down}', 'retry'],
   ['{100|399|408|409|429|500|599} Error', 'retry'],
   ['422 {300|406|Error No such user}', 'recipient'],
+  ['{413 Error|400 Error Attachment too large}', 'size'],
   ['{400|405|410|499} {Error|constructor}', 'message'],
 ])('the status, code and text %j of a provider are classified as %s', (errors, meaning) => {
   const wrong = variantsOf(errors).filter((error) => {
@@ -76,8 +81,8 @@ it.each([
 });
 
 it.each([
-  [{ command: 'MAIL FROM', responseCode: 552, response: '552 5.3.4 Too big' }, 'message'],
-  [{ command: 'MAIL FROM', responseCode: 552, response: '552 SIZE exceeded' }, 'message'],
+  [{ command: 'MAIL FROM', responseCode: 552, response: '552 5.3.4 Too big' }, 'size'],
+  [{ command: 'MAIL FROM', responseCode: 552, response: '552 SIZE exceeded' }, 'size'],
   [{ command: 'EHLO', responseCode: 550 }, 'account'],
   [{ command: 'HELO', responseCode: 550 }, 'account'],
   [{ command: 'AUTH XOAUTH2', code: 'EAUTH' }, 'login'],

@@ -4,7 +4,8 @@ import { EmailHandlersChannel } from '../../libs/email/src/channel/email-handler
 import { EmailRates } from '../../libs/email/src/channel/email-rates';
 import { SendSlots } from '../../libs/email/src/channel/send-slots';
 import { EarlyFailures } from '../../libs/email/src/breaker/early-failures';
-import { markRefusal } from '../../libs/email/src/answers/refusal-marks';
+import { resultOf } from '../../libs/email/src/answers/results';
+import { RecipientTracker } from '../../libs/email/src/recipients/recipient-tracker';
 import { SessionPool } from '../../libs/email/src/smtp/session-pool';
 import { TransportBreaker } from '../../libs/email/src/breaker/transport-breaker';
 
@@ -41,12 +42,23 @@ it.each([
   const lateAnswers = { knownOutcome: () => undefined };
   const limits = { connections: 1, perSecond: undefined };
   const rates = new EmailRates({ schema: 'deliveries' } as never, unused, limits, () => true);
-  const dispatcher = new Dispatcher(breakers as never, lateAnswers as never, rates, limits);
+  const dispatcher = new Dispatcher(
+    breakers as never,
+    lateAnswers as never,
+    rates,
+    limits,
+    new RecipientTracker(unused, undefined),
+  );
   const send = jest.fn(() => new Promise((resolve) => setTimeout(resolve, 1_000, { outcome: { type: 'succeeded' } })));
   const endsAt = Date.now() + 1_000 + remainingMs;
   const attempt = { signal: new AbortController().signal, remaining: () => endsAt - Date.now() };
   const dispatch = (id: string) =>
-    dispatcher.send({ id } as never, { send, attachmentBytes: 0 } as never, attempt as never, unused);
+    dispatcher.send(
+      { id } as never,
+      { send, attachmentBytes: 0, recipients: ['ada@example.com'] } as never,
+      attempt as never,
+      unused,
+    );
 
   const outcomes = Promise.all([dispatch('first'), dispatch('second')]);
   await jest.advanceTimersByTimeAsync(2_000);
@@ -88,7 +100,7 @@ describe('a transport that is probed every 20 seconds', () => {
     const breaker = new TransportBreaker(undefined, store as never, obstacles as never, early, settings);
     const refuse = (id: number, refused?: 'login') =>
       breaker.sendGuarded({ id: `${id}`, to: `ada@${id}.example`, remaining: () => 0 }, () =>
-        Promise.resolve({ outcome: markRefusal(failed(550), { signature: '550' }), refused }),
+        Promise.resolve({ ...resultOf({ outcome: failed(550), suspicion: { signature: '550' } }), refused }),
       );
     return { store, breaker, refuse, early, lookBacksMs: () => queryForSend.mock.calls.map((call) => call[2][2]) };
   }
@@ -113,10 +125,17 @@ describe('a transport that is probed every 20 seconds', () => {
     expect(lookBacksMs()).toEqual([5, 86_400_000, 3_600_000]);
   });
 
-  it('postpones a refused trial for 30 seconds, and the other emails for 5', async () => {
-    const { refuse } = start();
+  it('keeps a refused trial from the transport for 30 seconds, but postpones it for only 5', async () => {
+    const { refuse, store } = start();
     await refuse(0, 'login');
-    expect(await Promise.all([refuse(1, 'login'), refuse(2, 'login')])).toEqual([postponed('30s'), postponed('5s')]);
+    expect(await Promise.all([refuse(1, 'login'), refuse(2, 'login')])).toEqual([postponed('5s'), postponed('5s')]);
+    const pauseCounts: number[] = [];
+    for (const waitMs of [0, 29_999, 1]) {
+      await jest.advanceTimersByTimeAsync(waitMs);
+      expect(await refuse(1, 'login')).toEqual(postponed('5s'));
+      pauseCounts.push(store.pause.mock.calls.length);
+    }
+    expect(pauseCounts).toEqual([2, 2, 3]);
   });
 
   it('brings paused emails back at the next probe or in 5 seconds, 20 ms apart, and within 10 minutes', async () => {

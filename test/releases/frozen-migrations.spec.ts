@@ -60,6 +60,7 @@ const frozen: string[] = [
   '47 DeliveriesQueueEmails1768694400000 017a1c021e758fd9af09a69bde840ad9',
   '48 DeliveriesAddPacedLanes1768780800000 9ae76e203c90c0a140ea033300826200',
   '49 DeliveriesDeleteByPrimaryKeys1768867200000 25fe99635467ef1e8eef676abe5027ce',
+  '50 DeliveriesStoreEmailProgress1768953600000 a2fe15d2486f166fe2e08aebb23480f4',
 ];
 
 it('no migration has changed, and each is frozen', () => {

@@ -31,6 +31,8 @@ export interface IssueOptions {
   notBefore?: Date;
   /** Default: in one day. Use a past date for an expired certificate. */
   notAfter?: Date;
+  /** Whether the certificate signs itself, and not the authority. Default: false. */
+  isSelfSigned?: boolean;
 }
 
 /** A certificate authority for local TLS receivers. Its key is only kept in memory. */
@@ -65,16 +67,18 @@ export async function createTestCa(): Promise<TestCa> {
 
   return {
     certificate: certificate.toString('pem'),
-    async issue({ hosts, notBefore, notAfter }) {
+    async issue({ hosts, notBefore, notAfter, isSelfSigned }) {
       const leaf = await newKeys();
+      const subject = 'CN=nest-deliveries test receiver';
+      const signer = isSelfSigned ? leaf : keys;
       const issued = await X509CertificateGenerator.create({
         serialNumber: serialNumber(),
-        subject: 'CN=nest-deliveries test receiver',
-        issuer: name,
+        subject,
+        issuer: isSelfSigned ? subject : name,
         notBefore: notBefore ?? new Date(Date.now() - 5 * MINUTE),
         notAfter: notAfter ?? new Date(Date.now() + DAY),
         publicKey: leaf.publicKey,
-        signingKey: keys.privateKey,
+        signingKey: signer.privateKey,
         signingAlgorithm: P256,
         extensions: [
           new BasicConstraintsExtension(false, undefined, true),
@@ -82,7 +86,7 @@ export async function createTestCa(): Promise<TestCa> {
           new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth]),
           // Clients compare the host only with these names, not with the common name (RFC 9525).
           new SubjectAlternativeNameExtension(hosts.map((host) => ({ type: isIP(host) ? 'ip' : 'dns', value: host }))),
-          await AuthorityKeyIdentifierExtension.create(keys.publicKey),
+          await AuthorityKeyIdentifierExtension.create(signer.publicKey),
         ],
       });
       return { certificate: issued.toString('pem'), key: pem(leaf.privateKey) };

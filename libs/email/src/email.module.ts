@@ -39,6 +39,8 @@ import type { NodemailerMailer } from './providers/nodemailer-transport';
 import { ApplicationMailer, asMailerService, mailerServiceClass } from './providers/application-mailer';
 import { EmailQueue } from './queue/email-queue';
 import { setUpQueue } from './queue/set-up-queue';
+import { RecipientTracker } from './recipients/recipient-tracker';
+import { retryEarlierPauses } from './breaker/earlier-pauses';
 import { EarlyFailures } from './breaker/early-failures';
 import { EmailHealthIndicator } from './breaker/email-health';
 import { hasOwnSender, Relay } from './smtp/relay';
@@ -246,6 +248,7 @@ function defineModule(
         ) => {
           const { transport, probeInterval: probeIntervalMs, timeout: replyTimeoutMs } = settings;
           if (!relay && !transport && !mailer) return undefined;
+          queue.seam.afterStart(() => retryEarlierPauses(queue.seam, queue.pauses, channels));
           const earlyFailures = new EarlyFailures(queue.seam, queue.operations, channels);
           const moduleTransportCount = relay || transport ? 1 : 0;
           const hasSingleTransport = (): boolean => moduleTransportCount + (mailer?.transportCount ?? 0) === 1;
@@ -276,6 +279,7 @@ function defineModule(
                 new LateAnswers(seam, operations, settings),
                 new EmailRates(seam, obstacles, settings, breakers.hasSingleTransport),
                 settings,
+                new RecipientTracker(seam, settings.encryptionKeys),
               ),
             {
               transport: relay ?? settings.transport,

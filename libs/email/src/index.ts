@@ -32,7 +32,7 @@ export type { Message } from './compose/composer';
 export type { EmailTransport, TransportContext, TransportResult } from './transport';
 export { nestMail, type NestMailer } from './providers/nest-mail';
 export { nodemailerTransport, type NodemailerMailer } from './providers/nodemailer-transport';
-export { outcomeOfSmtpError } from './answers/smtp-errors';
+export { outcomeOfSmtpError } from './answers/results';
 
 // Observe
 export { EmailHealthIndicator, type EmailHealth } from './breaker/email-health';

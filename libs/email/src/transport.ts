@@ -13,6 +13,12 @@ export interface TransportContext {
   readonly channel: string;
   /** Aborts at the attempt's deadline. The delivery stays in flight until `send` ends, so a later result counts. */
   readonly signal: AbortSignal;
+  /**
+   * Whether an earlier attempt has finished a recipient, who must not get the email again.
+   *
+   * @internal
+   */
+  readonly isFinished?: (address: string) => boolean;
 }
 
 /**
@@ -25,6 +31,8 @@ export type TransportName = 'module' | 'mailer' | `mailer:${string}`;
 export interface PreparedEmail {
   /** The recipient whose result counts. */
   readonly to: string;
+  /** All recipients, beginning with `to`. */
+  readonly recipients: readonly string[];
   readonly transport: TransportName;
   /** The email's `Message-ID` header, if it is known. */
   readonly messageId: string | undefined;

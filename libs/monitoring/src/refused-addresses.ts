@@ -1,11 +1,11 @@
-import { emailHandlersChannel, type EndedSend } from '../../queue/src';
+import { copyDeferredKind, emailHandlersChannel, type EndedSend } from '../../queue/src';
 import { BoundedSet } from '../../utils/src';
 
 /**
  * A pattern for SMTP's replies about a mailbox, and the email module's errors about an address. HTTP has none of these
  * statuses.
  */
-const emailOnlyErrors = '450|55[0-4]|invalid_email|smtputf8_unsupported';
+const emailOnlyErrors = '450|55[0-4]|copy_deferred|invalid_email|smtputf8_unsupported';
 /**
  * A pattern for the statuses with which relays and providers' APIs refuse a malformed address. Other servers use them
  * too.
@@ -51,8 +51,8 @@ export class RefusedAddresses {
     if (outcome === 'succeeded') this.streak = 0;
     const isRelayAtFault = relayFaultIds.delete(deliveryId);
     if (isRelayAtFault || !isRefusedAddress(channel, error)) return false;
-    // The module has refused these itself, without asking the relay.
-    if (error === 'invalid_email') return true;
+    // The module has refused an invalid email itself, and the relay has accepted one whose copy it defers.
+    if (error === 'invalid_email' || error === copyDeferredKind) return true;
     if (!this.refusedIds.has(deliveryId)) this.streak += 1;
     this.refusedIds.add(deliveryId);
     return this.streak < minRefusalsForOutage;

@@ -300,6 +300,8 @@ export {
 export {
   addressSubject,
   type EmailReceipt,
+  copyDeferredKind,
+  type EmailProgress,
   isAddressSubject,
   queuedEmailHandler,
   queuedEmailType,

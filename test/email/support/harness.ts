@@ -19,6 +19,8 @@ export const readers = (count: number): string[] => Array.from({ length: count }
 
 export interface MailOptions extends TestOptions {
   readonly email?: Partial<EmailOptions>;
+  /** Whether the module has no relay, sender and kinds, so that only a mailer sends. */
+  readonly isMailerOnly?: boolean;
   readonly message?: (to: string) => Email | Promise<Email>;
   readonly onProviderId?: (delivery: Delivery, providerId: string) => Promise<void> | void;
 }
@@ -32,7 +34,7 @@ export function useMail() {
 
   /** @param port of a relay on loopback; undefined with a transport */
   async function start(port: number | undefined, given: MailOptions = {}) {
-    const { email: options, message = receiptTo, onProviderId, imports = [], ...queue } = given;
+    const { email: options, isMailerOnly, message = receiptTo, onProviderId, imports = [], ...queue } = given;
     @DeliveryChannel(emailChannel)
     class Letters extends EmailChannel<string> {
       override onProviderId = onProviderId;
@@ -40,7 +42,8 @@ export function useMail() {
       message = ({ payload }: Delivery<string>) => message(payload);
     }
     const url = port === undefined ? undefined : `smtp://user:s3cret@127.0.0.1:${port}`;
-    const module = EmailModule.forRoot({ url, from, kinds: [receipt], templates, probeInterval: 100, ...options });
+    const own = isMailerOnly ? {} : { url, from, kinds: [receipt], templates };
+    const module = EmailModule.forRoot({ ...own, probeInterval: 100, ...options });
     const app = await fixture.start([Letters], {
       sendTimeout: '10s',
       lease: '15s',

@@ -1,12 +1,12 @@
 import { once } from 'node:events';
 import { createServer, type IncomingHttpHeaders } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { json } from 'node:stream/consumers';
+import { text } from 'node:stream/consumers';
 import { Mailer, MailModule, type MailTransport } from '@nestjs/mail';
 import { Test } from '@nestjs/testing';
 import { nestMail } from 'nest-deliveries/email';
 
-export type Answer = readonly [status: number, body: object, headers?: Record<string, string>] | 'lost';
+export type Answer = readonly [status: number, body: object, headers?: Record<string, string>] | 'lost' | 'silence';
 
 /** A provider's HTTP API on loopback. It gives the answers of the test, and accepts by default. */
 export async function startProvider() {
@@ -14,11 +14,13 @@ export async function startProvider() {
   const script: { answer: (body: any) => Answer | undefined } = { answer: () => undefined };
   const accepted: any[] = [];
   const server = createServer((request, response) => {
-    void json(request).then((body) => {
+    void text(request).then((raw) => {
+      const body = request.headers['content-type']?.includes('json') ? JSON.parse(raw) : raw;
       requests.push({ headers: request.headers, body });
       const id = `provider-${requests.length}`;
       const answer = script.answer(body);
       if (answer === 'lost') return void request.socket.destroy();
+      if (answer === 'silence') return undefined;
       if (!answer) accepted.push(body);
       const [status, content, headers] = answer ?? [200, { id, MessageID: id, MessageId: id }];
       return response

@@ -1,3 +1,36 @@
+/** What the providers' error codes mean, for errors that their HTTP status doesn't tell from others. */
+export const providerCodes = new Map<
+  string,
+  'accepted' | 'login' | 'account' | 'sender' | 'recipient' | 'rate' | 'temporary'
+>([
+  // Resend. With the first, it has sent an email under this key, whose content differed, as before a deployment.
+  ['invalid_idempotent_request', 'accepted'],
+  ['daily_quota_exceeded', 'account'],
+  ['monthly_quota_exceeded', 'account'],
+  // Postmark
+  ['10', 'login'], // Bad or missing token
+  ['100', 'temporary'], // Maintenance
+  ['300', 'recipient'], // Invalid request, usually an address
+  ['400', 'sender'], // No such sender signature
+  ['401', 'sender'], // Unconfirmed sender signature
+  ['405', 'account'], // No credits
+  ['406', 'recipient'], // Inactive recipient
+  ['412', 'account'], // The account's approval is pending
+  ['413', 'account'], // The account isn't approved
+  ['1235', 'account'], // No such message stream
+  // Amazon SES
+  ['AccountSuspendedException', 'account'],
+  ['SendingPausedException', 'account'],
+  ['AccountSendingPausedException', 'account'],
+  ['ConfigurationSetSendingPausedException', 'account'],
+  ['MailFromDomainNotVerifiedException', 'sender'],
+  ['ExpiredTokenException', 'login'],
+  ['UnrecognizedClientException', 'login'],
+  ['LimitExceededException', 'temporary'],
+  ['Throttling', 'rate'],
+  ['ThrottlingException', 'rate'],
+]);
+
 /** Replies that refuse to relay to a recipient. */
 const relayingDeniedPattern = /relay(?:ing)? (?:access )?(?:denied|not permitted)|unable to relay/;
 
@@ -35,6 +68,9 @@ const senderRefusalPattern =
  */
 const singleMessagePattern = /^\d+ \d\.(?:1\.(?:[1-36]|10)|2\.(?:[13]|12[12])|3\.4) |authorized recipients|\bsize\b/;
 
+/** Replies that say that a message is too large (RFC 3463, sections 3.3 and 3.4). */
+const tooLargePattern = /^\d+ \d\.(?:2\.3|3\.4) |\bsize\b|too (?:large|big)\b/;
+
 /** Replies that ask to slow down. Some relays send them with a 5xx code. */
 const throttlePattern =
   /too many (?:\w+ )?(?:requests|messages|e?mails|connections)|\brate[ -]?limit|sending rate|throttl|slow down|too fast|^4\d\d .*(?:too much mail|too many login|concurrent connections)/;
@@ -66,6 +102,9 @@ const normalizeReply = (reply: string): string =>
 /** Whether a reply asks the sender to slow down. */
 export const isThrottle = (reply: string): boolean =>
   throttlePattern.test(normalizeReply(reply)) && !singleMessagePattern.test(normalizeReply(reply));
+
+/** Whether a reply says that the message is too large. */
+export const isTooLarge = (reply: string): boolean => tooLargePattern.test(normalizeReply(reply));
 
 /** Whether a reply says that the recipient's mailbox or domain doesn't exist. */
 export const isUnknownMailbox = (reply: string): boolean =>

@@ -90,7 +90,7 @@ export class EmailHealthIndicator {
     const { refusal, outage } = this.watch?.all.get('module') ?? {};
     if (refusal || outage?.stage === 'message') return undefined;
     const answer = await this.probeCached(relay);
-    const isOutdated = answer.reached && outage !== undefined && outage.at > this.lastProbe!.at;
+    const isOutdated = describeState(answer) === 'up' && outage !== undefined && outage.at > this.lastProbe!.at;
     return isOutdated ? undefined : answer;
   }
 

@@ -1,7 +1,8 @@
 import { EventEmitter, once } from 'node:events';
 import { BoundedSet, withTimeout } from '../../../utils/src';
 import { domainOf } from '../compose/address';
-import { getRefusalMark, type RefusalMark } from '../answers/refusal-marks';
+import type { Suspicion } from '../answers/judge';
+import { verdictOf } from '../answers/results';
 import type { TransportResult } from '../transport';
 
 /** How many domains must get the same refusal, with no success in between, before the account is suspected. */
@@ -104,18 +105,18 @@ export class RefusalClassifier {
 
     const result = await this.sendAndRecord(email.id, send);
     if (result.outcome.type === 'succeeded') this.acceptedDomains.add(domainOf(email.to));
-    const mark = getRefusalMark(result.outcome);
+    const { suspicion } = verdictOf(result);
     if (result.refused || result.outcome.type !== 'failed') return { result, verdict: 'own' };
-    if (!mark) {
+    if (!suspicion) {
       this.excludedFromRetry.add(email.id);
       return { result, verdict: 'own' };
     }
     // If the account was repaired during the send, the id is gone, and this attempt no longer counts as the last.
     if (isLastAttempt && this.lastAttemptIds.delete(email.id)) return { result, verdict: 'own' };
 
-    const streak = this.extendStreak(mark, email);
+    const streak = this.extendStreak(suspicion, email);
     const hasRepeated = (): boolean =>
-      isDuringPause || mark.isCorroborated === true || streak.domains.size >= domainsToSuspectAccount;
+      isDuringPause || suspicion.isCorroborated === true || streak.domains.size >= domainsToSuspectAccount;
     const knownSuccesses = isDuringPause ? successesAtStart : this.successCount;
     // The emails of a burst are refused together. Waiting for their results keeps the first ones from failing.
     const pauseLimitMs = isDuringPause ? this.probeIntervalMs / 10 : Infinity;
@@ -132,11 +133,11 @@ export class RefusalClassifier {
       return { result, verdict: 'again' };
     }
     this.heldIds.add(email.id);
-    return { result, verdict: streak.isConfirmed || mark.isCorroborated ? 'account' : 'suspected' };
+    return { result, verdict: streak.isConfirmed || suspicion.isCorroborated ? 'account' : 'suspected' };
   }
 
   /** Adds a refused email to the streak of refusals with the same signature, and returns that streak. */
-  private extendStreak({ signature }: RefusalMark, { id, to }: EmailAttempt): RefusalStreak {
+  private extendStreak({ signature }: Suspicion, { id, to }: EmailAttempt): RefusalStreak {
     const streak: RefusalStreak = this.streaksBySignature.get(signature) ?? {
       domains: new BoundedSet(maxRememberedEntries),
       deliveryIds: new BoundedSet(maxRememberedEntries),

@@ -1,12 +1,13 @@
 import { type Obstacle, type Obstacles, type Outcome, postponed, retry } from 'nest-deliveries';
 import { ProbedPause, type Trouble } from '../../../queue/src';
 import { minuteMs, withTimeout } from '../../../utils/src';
+import { pauseReasons } from './earlier-pauses';
 import type { EarlyFailures } from './early-failures';
 import { type Outage, OutageWatch } from './outages';
 import { RefusalClassifier, type EmailAttempt } from './refusal-classifier';
-import { invalidSenderCode } from '../answers/smtp-errors';
-import { getRefusalMark } from '../answers/refusal-marks';
-import { type Relay, type ProbeResult, tlsRequiredCode } from '../smtp/relay';
+import { invalidSenderCode, tlsRequiredCode } from '../answers/answer';
+import { verdictOf } from '../answers/results';
+import type { Relay, ProbeResult } from '../smtp/relay';
 import type { TransportName, TransportResult } from '../transport';
 import type { TransportPause } from './transport-pause';
 
@@ -60,6 +61,8 @@ export class TransportBreaker {
   private readonly outages = new OutageWatch();
   /** The send of the one email that is testing whether the transport works again. */
   private trialInFlight: Promise<unknown> | undefined;
+  /** The email of the last refused trial, and when it may be on trial again, by `performance.now()`. */
+  private refusedTrial: { readonly id: string; readonly until: number } | undefined;
   /** Whether a probe has ended the last pause for a repeated refusal. Refusals before that must not extend it. */
   private hasProbeEndedPause = false;
   /** How many emails the transport has left unanswered for unusually long. */
@@ -156,11 +159,13 @@ export class TransportBreaker {
   async sendGuarded(email: EmailAttempt, send: () => Promise<TransportResult>): Promise<Outcome> {
     if (this.classifier.mustWait(email.id)) return postponed(this.classifier.holdDelayMs);
     if (!this.explicitTrouble) return this.handleResult(await this.sendAndClassify(email, send));
+    if (this.refusedTrial?.id === email.id && performance.now() < this.refusedTrial.until)
+      return this.postponeForPause();
     if (this.trialInFlight) {
       await this.trialInFlight;
       return this.explicitTrouble ? this.postponeForPause() : postponed(0);
     }
-    const trial = this.sendAndClassify(email, send).then((result) => this.handleTrialResult(result));
+    const trial = this.sendAndClassify(email, send).then((result) => this.handleTrialResult(email, result));
     this.trialInFlight = trial
       .catch(() => undefined)
       .finally(() => {
@@ -172,7 +177,7 @@ export class TransportBreaker {
   /** Returns the outcome for a result that arrives after {@link sendGuarded} has returned, and updates the pause. */
   async handleLateResult(email: EmailAttempt, lateResult: TransportResult): Promise<Outcome> {
     const result = await this.sendAndClassify(email, () => Promise.resolve(lateResult));
-    return this.explicitTrouble ? this.handleTrialResult(result) : this.handleResult(result);
+    return this.explicitTrouble ? this.handleTrialResult(email, result) : this.handleResult(result);
   }
 
   /** Stops probing the transport, at shutdown. */
@@ -217,7 +222,7 @@ export class TransportBreaker {
     const { kind } = result.outcome;
     if (this.pause.isStopped) return { outcome: retry(kind) };
     if (verdict === 'suspected') return { outcome: await this.reportSuspectedRefusal(kind) };
-    const maxPauseMs = getRefusalMark(result.outcome)?.isCorroborated ? Infinity : maxInferredPauseMs;
+    const maxPauseMs = verdictOf(result).suspicion?.isCorroborated ? Infinity : maxInferredPauseMs;
     const pauseMs = Math.min(this.settings.probeIntervalMs, maxPauseMs);
     return { outcome: await this.pauseForRepeatedRefusal(kind, pauseMs) };
   }
@@ -262,11 +267,13 @@ export class TransportBreaker {
   }
 
   /** Renews the pause if the trial email was refused, or ends it after a success. Returns the email's outcome. */
-  private async handleTrialResult({ outcome, refused }: TransportResult): Promise<Outcome> {
+  private async handleTrialResult({ id }: EmailAttempt, { outcome, refused }: TransportResult): Promise<Outcome> {
     if (refused && this.explicitTrouble) {
       await this.pause.pause(this.explicitTrouble);
-      // The delay is longer than the pause, so that the next trial is another email: this one may be the cause.
-      return postponed(1.5 * this.settings.probeIntervalMs);
+      // The next trial must be another email, because this one may be the cause. A long postponement would ensure that
+      // too, but would also delay the email after a restart with a corrected password.
+      this.refusedTrial = { id, until: performance.now() + 1.5 * this.settings.probeIntervalMs };
+      return this.postponeForPause();
     }
     if (outcome.type === 'succeeded') await this.pause.resume();
     return this.handleResult({ outcome, refused });
@@ -298,7 +305,7 @@ export class TransportBreaker {
 
   /** Turns a refusal into the cause of a pause, with its stored reason and its text for operators. */
   private createTrouble(refusal: Refusal, retryEarlyFailures?: () => Promise<void>): TransportTrouble {
-    const reason = refusal.refused === 'login' ? 'login_rejected' : 'relay_refuses';
+    const reason = refusal.refused === 'login' ? pauseReasons.login : pauseReasons.account;
     const obstacle = this.describeRefusal(refusal, retryEarlyFailures !== undefined);
     return { reason, refusal, retryEarlyFailures, obstacle };
   }

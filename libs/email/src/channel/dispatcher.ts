@@ -4,6 +4,7 @@ import { type Attempt, type Delivery, type Outcome, postponed, retry } from 'nes
 import { keepPlaceOf, placeInQueue } from '../../../queue/src';
 import type { PreparedEmail, TransportResult } from '../transport';
 import type { TransportWatches } from '../breaker/transport-breakers';
+import type { RecipientTracker } from '../recipients/recipient-tracker';
 import type { DispatchLimits, EmailRates } from './email-rates';
 import type { LateAnswers } from './late-answers';
 import { acceptedWith } from './receipts';
@@ -29,6 +30,7 @@ export class Dispatcher {
     private readonly lateAnswers: LateAnswers,
     private readonly rates: EmailRates,
     private readonly limits: DispatchLimits,
+    private readonly recipients: RecipientTracker,
   ) {}
 
   /**
@@ -36,7 +38,18 @@ export class Dispatcher {
    *
    * @param onProviderId receives the provider's id of an accepted email. It must not reject
    */
-  async send(
+  send(
+    delivery: Delivery,
+    email: PreparedEmail,
+    attempt: Attempt,
+    onProviderId: (id: string) => Promise<void>,
+  ): Promise<Outcome> {
+    return this.recipients.send(delivery.id, email, attempt, (open) =>
+      this.dispatch(delivery, open, attempt, onProviderId),
+    );
+  }
+
+  private async dispatch(
     delivery: Delivery,
     email: PreparedEmail,
     attempt: Attempt,

@@ -13,7 +13,7 @@ import {
   retryAfterMs,
 } from '../../../queue/src';
 import { minuteMs, secondMs } from '../../../utils/src';
-import { isThrottled } from '../answers/throttles';
+import { verdictOf } from '../answers/results';
 import type { PreparedEmail, TransportContext, TransportName, TransportResult } from '../transport';
 import { RoundRobinWaiters } from './round-robin-waiters';
 
@@ -137,7 +137,7 @@ export class EmailRates {
     const result = await this.learner.send(queue.key, () => email.send(context));
     const { outcome } = result;
     if (outcome?.type === 'succeeded') this.learner.accepted(queue.key, startedAt);
-    if (outcome?.type === 'retry' && isThrottled(result)) {
+    if (outcome?.type === 'retry' && verdictOf(result).concerns === 'rate') {
       const refused = this.learner.refused(queue.key, startedAt, retryAfterMs(outcome.retryAfter, Date.now()) ?? 0);
       void this.slowDown(email.transport, refused);
     }

@@ -6,6 +6,7 @@ import type { Composer, Message } from '../compose/composer';
 import type { Email } from '../compose/email';
 import { totalAttachmentBytes } from '../compose/read-extras';
 import { InvalidEmailError, plainNodemailerAdvice } from '../errors';
+import { envelopeRecipients } from '../smtp/mail-options';
 import type { EmailTransport, MailerOptions, PreparedEmail } from '../transport';
 import type { Dispatcher } from './dispatcher';
 
@@ -134,6 +135,7 @@ export class EmailSender {
     const composed = await this.render(delivery, message);
     return {
       to: composed.to,
+      recipients: envelopeRecipients(composed),
       transport: 'module',
       messageId: composed.messageId,
       attachmentBytes: totalAttachmentBytes(composed.attachments),

@@ -9,10 +9,16 @@ const storableIdPattern = /^[^\p{Cc}\p{Cs}]{1,998}$/u;
 
 const storableId = (id: unknown): string | null => (typeof id === 'string' && storableIdPattern.test(id) ? id : null);
 
+/** Returns the receipt of an accepted email, without the ids that can't be stored. */
+export const receiptWith = (messageId: string | undefined, providerId: string | undefined): EmailReceipt => ({
+  messageId: storableId(messageId),
+  providerId: storableId(providerId),
+});
+
 /** Returns a success that remembers the ids of the email that a transport has accepted. */
 export function acceptedWith(messageId: string | undefined, providerId: string | undefined): Outcome {
   const outcome: Outcome = { type: 'succeeded' };
-  receiptsByOutcome.set(outcome, { messageId: storableId(messageId), providerId: storableId(providerId) });
+  receiptsByOutcome.set(outcome, receiptWith(messageId, providerId));
   return outcome;
 }
 

@@ -112,6 +112,10 @@ export function encodedAddress(address: string): string {
 /** Whether the address needs a relay with SMTPUTF8 (RFC 6531). Domains can be encoded as ASCII, local parts can't. */
 export const needsSmtpUtf8 = (address: string): boolean => /\P{ASCII}.*@/u.test(address);
 
+/** Returns a form of an address that is the same regardless of case and of the encoding of the domain. */
+export const comparableAddress = (address: string): string =>
+  (address.includes('@') ? encodedAddress(address) : address).toLowerCase().normalize('NFC');
+
 /** Whether two email addresses are equal, ignoring case and the encoding of the domain. */
 export const isSameAddress = (one: string, other: string): boolean =>
-  encodedAddress(one).toLowerCase() === encodedAddress(other).toLowerCase();
+  comparableAddress(one) === comparableAddress(other);

@@ -1,32 +1,33 @@
-import { failed, retry, succeeded } from 'nest-deliveries';
+import { retry, succeeded } from 'nest-deliveries';
 import { DeliveriesLogger } from '../../../options/src';
-import { kindOfThrown } from '../../../queue/src';
-import { domainOf, isSameAddress, type Sender } from '../compose/address';
+import { type Answer, invalidEmail, invalidSenderCode } from '../answers/answer';
+import { type Circumstances, judge, judgeRefusal, type Recipients } from '../answers/judge';
+import { readError } from '../answers/read-error';
+import { readReceipt, readSmtpError } from '../answers/read-smtp';
+import { resultOf } from '../answers/results';
+import { domainOf, type Sender } from '../compose/address';
 import { InvalidEmailError } from '../errors';
-import { deniesRelaying } from '../answers/wordings';
-import { isConnectionError } from '../breaker/outages';
-import {
-  logRejectedCopies,
-  mayConcernRecipient,
-  refusesSender,
-  type RelayFailure,
-  replyText,
-  resultOfAmbiguousRefusal,
-  resultOfSmtpError,
-} from '../answers/smtp-errors';
-import { markRefusal } from '../answers/refusal-marks';
+import { openRecipients } from '../recipients/open-recipients';
 import type { MailerOptions, PreparedEmail, TransportResult } from '../transport';
 import { describeMailerError, quoteTemplate } from './describe-mailer-error';
 import { extractAddresses, checkAddresses } from './mailer-addresses';
 import { MailerContents } from './mailer-contents';
 import { MailerRendering, type RenderingMailer, TemplateError } from './mailer-rendering';
-import { isInvalidMessage, loadMailerPackage, outcomeOfSuppression, sendOnce } from './mailer-versions';
+import { loadMailerPackage, outcomeOfSuppression, sendOnce } from './mailer-versions';
 import { messageIdHeader, messageIdOf } from './message-id';
-import { type NodemailerMailer, readProviderId, resultOfTransportError } from './nodemailer-transport';
+import type { NodemailerMailer } from './nodemailer-transport';
 
 /** The private settings of `MailerService` that are used here. A mock has none. */
 interface MailerSettings {
   readonly defaults?: MailerOptions;
+}
+
+/** One attempt to send an email, as far as judging its answer needs it. */
+interface Sending {
+  /** The id of the delivery. */
+  readonly id: string;
+  readonly recipients: Recipients;
+  readonly circumstances: Circumstances;
 }
 
 /** Returns the class `MailerService`, if its package is installed. */
@@ -104,9 +105,11 @@ export class ApplicationMailer {
     // If there are only copies, as for a list in `bcc`, the first one decides the outcome. But a copy must not hide
     // that an account has no address.
     const hasBlankTo = mail['to'] !== undefined && to.length === 0 && [mail['to']].flat().some((entry) => !entry);
-    const envelopeRecipients = extractAddresses({ ...defaults, ...mail }['envelope']?.to);
+    const envelope: MailerOptions | undefined = { ...defaults, ...mail }['envelope'];
+    const envelopeRecipients = extractAddresses([envelope?.to, envelope?.cc, envelope?.bcc]);
     const headerRecipients = hasBlankTo ? [] : [...to, ...cc, ...bcc];
-    const mainRecipient = envelopeRecipients[0] ?? headerRecipients[0];
+    const addresses = envelopeRecipients.length > 0 ? envelopeRecipients : headerRecipients;
+    const [mainRecipient] = addresses;
     if (!mainRecipient) throw new InvalidEmailError('to', 'must be an address such as ada@example.com');
 
     const [defaultSender] = extractAddresses(defaults?.from);
@@ -114,16 +117,21 @@ export class ApplicationMailer {
     if (!messageIdHeader(mail['headers'])) mail['messageId'] ??= `<${id}@${domainOf(sender ?? 'localhost')}>`;
     return {
       to: mainRecipient,
+      recipients: addresses,
       transport: mail['transporterName'] ? `mailer:${mail['transporterName']}` : 'mailer',
       messageId: messageIdOf(mail),
       attachmentBytes: contents.attachmentBytes,
       hasOwnSender: from !== undefined && from !== defaultSender,
       discard: () => contents.discard(),
-      send: async () => {
-        const result = await this.send(mail, contents, { id, to: mainRecipient, from: sender });
-        // Without a default, only repetition shows whether this sender is that of all emails.
-        if (result.refused === 'sender' && !defaultSender) markRefusal(result.outcome, { signature: 'sender' });
-        return result;
+      send: async (context) => {
+        const recipients = openRecipients(addresses, context);
+        if (recipients.all.length === 0) {
+          contents.discard();
+          return { outcome: succeeded() };
+        }
+        const narrowed = recipients.excluded.length > 0 ? this.narrowEnvelope(mail, recipients.all) : mail;
+        const circumstances = { sender, hasNoDefaultSender: !defaultSender, accountReplies: this.accountReplies };
+        return this.send(narrowed, contents, { id, recipients, circumstances });
       },
     };
   }
@@ -137,41 +145,47 @@ export class ApplicationMailer {
     return addresses;
   }
 
-  /** Calls the mailer's `sendMail`, and maps its receipt or error to the result for the recipient `to`. */
-  private async send(
-    mail: MailerOptions,
-    contents: MailerContents,
-    { id, to, from }: { readonly id: string; readonly to: string; readonly from: string | undefined },
-  ): Promise<TransportResult> {
-    const findRejection = (answer: unknown): RelayFailure | undefined =>
-      (Object(answer) as RelayFailure).rejectedErrors?.find(({ recipient }) => isSameAddress(String(recipient), to));
+  /** Returns options that go only to these recipients, and keep their headers and their envelope sender. */
+  private narrowEnvelope(mail: MailerOptions, addresses: readonly string[]): MailerOptions {
+    const { envelope, from, sender, replyTo }: MailerOptions = { ...this.settings.defaults, ...mail };
+    const { cc: _cc, bcc: _bcc, ...others }: MailerOptions = envelope ?? { from: from || sender || replyTo };
+    return { ...mail, envelope: { ...others, to: addresses.map((address) => ({ name: '', address })) } };
+  }
+
+  /** Calls the mailer's `sendMail`, and has its receipt or error judged. */
+  private async send(mail: MailerOptions, contents: MailerContents, sending: Sending): Promise<TransportResult> {
+    const { id, recipients, circumstances } = sending;
     try {
       if (contents.streamError) throw contents.streamError as Error;
-      const sendMail = (): Promise<unknown> => sendOnce(this.mailer, mail);
-      const receipt = Object(await this.rendering.sendWatched(mail, sendMail)) as RelayFailure;
-      const suppression = outcomeOfSuppression(this.mailer, receipt, to);
+      const receipt = await this.rendering.sendWatched(mail, () => sendOnce(this.mailer, mail));
+      const suppression = outcomeOfSuppression(this.mailer, receipt, recipients.first);
       if (suppression) return { outcome: suppression };
-      const rejection = findRejection(receipt);
-      if (rejection) return this.resultOfSmtpFailure(rejection, from);
-      logRejectedCopies(id, receipt.rejectedErrors);
-      return { outcome: succeeded(), providerId: readProviderId(receipt) };
+      const answer = readReceipt(receipt);
+      return resultOf(judge(answer, recipients, circumstances), answer.providerId);
     } catch (error) {
       contents.discard();
       if (error instanceof TemplateError) return this.resultOfTemplateError(error, mail, id);
       const failedPart = contents.findFailedPart(error);
-      if (failedPart) return this.logFailure(id, `could not read ${failedPart}`, resultOfSmtpError(error));
-      const failure = findRejection(error) ?? (Object(error) as RelayFailure);
-      if (refusesSender(failure)) return this.resultOfInvalidSender(failure, mail, id);
-      if (isInvalidMessage(failure)) {
-        return this.logFailure(id, 'finds it invalid', { outcome: failed('invalid_email') });
-      }
-      if (failure.command === 'API') return this.logFailure(id, 'failed', this.resultOfSmtpFailure(failure, from));
-      if (failure.command !== undefined) return this.resultOfSmtpFailure(failure, from);
-      const result = resultOfTransportError(failure as Error, from);
-      return result
-        ? this.logFailure(id, 'got an error from its provider', result)
-        : this.resultOfLocalError(error, mail, id);
+      if (failedPart) return this.resultOfUnreadablePart(error, failedPart, id);
+      const answer = readError(error);
+      if (!answer?.refusal) return this.resultOfLocalError(error, mail, id);
+      const { stage, code } = answer.refusal;
+      if (code === invalidSenderCode) return this.resultOfInvalidSender(answer, mail, sending);
+      const result = resultOf(judge(answer, recipients, circumstances));
+      if (stage === 'request') return this.logFailure(id, 'got an error from its provider', result);
+      if (stage === 'validation') return this.logFailure(id, 'finds it invalid', result);
+      // The queue logs the code of each attempt, which says enough about a reply of the relay.
+      const { command = 'API' } = Object(error) as { readonly command?: unknown };
+      return command === 'API' ? this.logFailure(id, 'failed', result) : result;
     }
+  }
+
+  /** Logs which file, URL or stream of an email could not be read. The email is retried. */
+  private resultOfUnreadablePart(error: unknown, part: string, id: string): TransportResult {
+    const { code = 'mailer_error' } = readSmtpError(error).refusal;
+    const status = /^Invalid status code (\d{3})\b/.exec(String((Object(error) as Error).message))?.[1];
+    const what = `could not read ${part}${status ? `, whose URL answers ${status}` : ''}`;
+    return this.logFailure(id, what, resultOf(judgeRefusal({ stage: 'content', code }, {})));
   }
 
   /**
@@ -186,29 +200,21 @@ export class ApplicationMailer {
     return result;
   }
 
-  /** Maps an SMTP error of the mailer to a result, and marks a reply that may concern only the recipient. */
-  private resultOfSmtpFailure(failure: RelayFailure, from: string | undefined): TransportResult {
-    if (!mayConcernRecipient(failure, this.accountReplies)) {
-      return resultOfSmtpError(failure, from, this.accountReplies);
-    }
-    return resultOfAmbiguousRefusal(failure, !deniesRelaying(replyText(failure)));
-  }
-
   /**
    * Returns the result for a sender that nodemailer refuses. An invalid default concerns every email, and a deployment
    * can correct it. A sender that the email sets concerns only that email.
    */
-  private resultOfInvalidSender(failure: RelayFailure, mail: MailerOptions, id: string): TransportResult {
+  private resultOfInvalidSender(answer: Answer, mail: MailerOptions, { id, recipients }: Sending): TransportResult {
     const { defaults } = this.settings;
     const defaultSender: unknown = defaults?.['envelope']?.from ?? defaults?.from;
     const sender: unknown = mail['envelope']?.from ?? mail.from ?? defaultSender;
     if (!defaultSender || sender !== defaultSender) {
-      return this.logFailure(id, 'refuses its sender', { outcome: failed('invalid_email') });
+      return this.logFailure(id, 'refuses its sender', resultOf(judgeRefusal(invalidEmail, {})));
     }
     this.logger.warn(
       `Delivery ${id}: the mailer's defaults.from, ${JSON.stringify(defaultSender)}, is not a valid sender.`,
     );
-    return resultOfSmtpError(failure);
+    return resultOf(judge(answer, recipients, {}));
   }
 
   /** Logs the error of a template. The email is retried, since a deployment can correct the template. */
@@ -221,12 +227,10 @@ export class ApplicationMailer {
   /** Logs an error that no server has caused. The email is retried, since a deployment can correct the cause. */
   private resultOfLocalError(error: unknown, mail: MailerOptions, id: string): TransportResult {
     const { template } = mail;
-    // A provider's SDK passes on the TypeError of `fetch`, whose cause has the code.
-    const kind = kindOfThrown(error);
-    if (isConnectionError(kind)) return this.logFailure(id, 'failed', { outcome: retry(kind) });
     const { name, code, syscall } = Object(error) as Partial<NodeJS.ErrnoException>;
     const isOfTemplate = template !== undefined && (code === undefined || syscall === 'open');
-    const result = { outcome: isOfTemplate ? retry('template_error') : resultOfSmtpError(error).outcome };
+    const { outcome } = resultOf(judgeRefusal(readSmtpError(error).refusal, {}));
+    const result = { outcome: isOfTemplate ? retry('template_error') : outcome };
     if (!isOfTemplate && name !== 'TypeError' && name !== 'ReferenceError') {
       return this.logFailure(id, 'failed', result);
     }

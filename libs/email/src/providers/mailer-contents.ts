@@ -12,6 +12,13 @@ const contentOptionNames = ['text', 'html', 'watchHtml', 'amp', 'raw', 'icalEven
 
 const isStream = (value: unknown): value is Readable => typeof (value as Readable | null)?.pipe === 'function';
 
+/** Returns a URL without its login, query and fragment. */
+function locationOf(url: unknown): string | undefined {
+  if (typeof url !== 'string' || !/^https?:/i.test(url) || !URL.canParse(url)) return undefined;
+  const { origin, pathname } = new URL(url);
+  return origin + pathname;
+}
+
 /**
  * Inspects the bodies and attachments in the options of `sendMail`: it checks their types, measures them, and tracks
  * their streams.
@@ -49,12 +56,23 @@ export class MailerContents {
   /** Returns the part whose reading caused an error, such as `attachments[0]`. A file name could name a person. */
   findFailedPart(error: unknown): string | undefined {
     const { path, sourceUrl } = Object(error) as { readonly path?: unknown; readonly sourceUrl?: unknown };
-    return this.optionPathsBySource.get(error) ?? this.optionPathsBySource.get(path ?? sourceUrl);
+    return (
+      this.optionPathsBySource.get(error) ??
+      this.optionPathsBySource.get(path ?? sourceUrl) ??
+      this.findByRedactedUrl(sourceUrl)
+    );
   }
 
   /** Closes the streams of an email that is not handed over. The next attempt opens new ones. */
   discard(): void {
     for (const stream of this.streams) stream.destroy?.();
+  }
+
+  /** Finds the parts for a URL whose login and query nodemailer has hidden, as it does since version 11. */
+  private findByRedactedUrl(url: unknown): string | undefined {
+    const location = locationOf(url);
+    const parts = [...this.optionPathsBySource].filter(([source]) => location && locationOf(source) === location);
+    return parts.map(([, optionPath]) => optionPath).join(' or ') || undefined;
   }
 
   /** Inspects one content or a list of them, and returns it with its buffers restored. */

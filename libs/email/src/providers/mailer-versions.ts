@@ -1,3 +1,4 @@
+import { types } from 'node:util';
 import { type Outcome, skipped } from 'nest-deliveries';
 import { isSameAddress } from '../compose/address';
 import type { MailerOptions } from '../transport';
@@ -44,19 +45,32 @@ export function loadMailerPackage(): MailerPackage | undefined {
  * Calls the mailer's `sendMail` so that it sends at most one copy: without its retries, and without its time limit, at
  * which it rejects but goes on sending.
  *
- * @throws the transport's own error, also if the mailer has wrapped it
+ * @throws the transport's own error, also if the mailer has wrapped it, or the transport has returned it
  */
 export async function sendOnce(mailer: Mailer, mail: MailerOptions): Promise<unknown> {
   const hasTimeLimit = Boolean(mail['timeout'] ?? mailer.mailerOptions?.sendTimeout);
   try {
-    return await mailer.sendMail({
+    const result = await mailer.sendMail({
       ...mail,
       ...(hasTimeLimit && { timeout: 0 }),
       ...(mayRetry(mailer) && { retry: false }),
     });
+    throwReturnedError(result);
+    return result;
   } catch (error) {
     throw unwrapError(error);
   }
+}
+
+/** Throws the error in a result such as Resend's `{ data: null, error }`, unless that has a sign of acceptance too. */
+function throwReturnedError(result: unknown): void {
+  const { error, messageId, data, accepted, headers } = Object(result) as Readonly<Record<string, unknown>>;
+  const isAccepted = messageId || data || (Array.isArray(accepted) && accepted.length > 0);
+  if (isAccepted) return;
+  const thrown = [result, error].find(types.isNativeError);
+  if (thrown) throw thrown;
+  if (!error) return;
+  throw Object.assign(new Error('sendMail has returned an error.'), { headers }, typeof error === 'object' && error);
 }
 
 /**
@@ -78,14 +92,12 @@ function unwrapError(error: unknown): unknown {
  * Returns the outcome of an email whose recipient `to` the mailer has suppressed, or undefined if it hasn't. If only
  * copies were sent, the envelope shows that, unless the mailer redirects emails.
  */
-export function outcomeOfSuppression(mailer: Mailer, receipt: object, to: string): Outcome | undefined {
-  const { suppressed, envelope } = receipt as SuppressionReceipt;
+export function outcomeOfSuppression(mailer: Mailer, receipt: unknown, to: string | undefined): Outcome | undefined {
+  if (to === undefined) return undefined;
+  const { suppressed, envelope } = Object(receipt) as SuppressionReceipt;
   const { suppress, intercept } = mailer.mailerOptions ?? {};
   const hasRecipient = (addresses: unknown[]): boolean => addresses.some((other) => isSameAddress(String(other), to));
   const isListed = Array.isArray(suppressed) && hasRecipient(suppressed);
   const isLeftOut = Boolean(suppress) && !intercept && Array.isArray(envelope?.to) && !hasRecipient(envelope.to);
   return isListed || isLeftOut ? skipped('suppressed') : undefined;
 }
-
-/** Whether the mailer's own validation has refused an email. Its next attempt would be refused too. */
-export const isInvalidMessage = ({ name }: { readonly name?: unknown }): boolean => name === 'MailerMessageError';

@@ -1,10 +1,12 @@
 import type * as NestMail from '@nestjs/mail';
-import { failed, retry, succeeded } from 'nest-deliveries';
+import { succeeded } from 'nest-deliveries';
 import { installAdvice } from '../../../options/src';
 import { EmailOptionsError } from '../errors';
-import { resultOfSmtpError } from '../answers/smtp-errors';
-import type { EmailTransport, TransportResult } from '../transport';
-import { resultOfProviderError } from './provider-error';
+import { invalidEmail, type Refusal } from '../answers/answer';
+import { judgeRefusal } from '../answers/judge';
+import { readSmtpError } from '../answers/read-smtp';
+import { resultOf } from '../answers/results';
+import type { EmailTransport } from '../transport';
 
 /** The `Mailer` of `@nestjs/mail`. Declared here so that the package stays optional. */
 export interface NestMailer {
@@ -47,7 +49,7 @@ export function nestMail(mailer: NestMailer): EmailTransport {
         });
         return { outcome: succeeded(), providerId: providerMessageId };
       } catch (error) {
-        return resultOfNestMailError(error, from.address, errors);
+        return resultOf(judgeRefusal(readNestMailError(error, errors), { sender: from.address }));
       }
     },
   };
@@ -65,21 +67,21 @@ function loadErrorClasses(): typeof NestMail {
 }
 
 /**
- * Maps an error of `@nestjs/mail` to a result.
+ * Reads an error of `@nestjs/mail`. Over SMTP, it sends to all recipients or to none.
  *
  * @throws errors without a response, of which the queue stores only the code or class
  */
-function resultOfNestMailError(error: unknown, sender: string, errors: typeof NestMail): TransportResult {
+function readNestMailError(error: unknown, errors: typeof NestMail): Refusal {
   if (error instanceof errors.MailProviderError) {
     const { code, providerCode, message, retryAfterMs } = error;
-    return resultOfProviderError({ status: code, code: providerCode, text: message, retryAfter: retryAfterMs }, sender);
+    return { stage: 'request', status: code, code: providerCode, text: message, retryAfter: retryAfterMs };
   }
   if (error instanceof errors.MailSmtpError) {
     const response = [error.code, error.enhancedCode, error.response].filter(Boolean).join(' ');
-    const command = ['MAIL FROM', 'RCPT TO', 'DATA'].includes(error.command) ? error.command : 'CONN';
-    return resultOfSmtpError({ responseCode: error.code, command, response }, sender);
+    const command = ['MAIL FROM', 'RCPT TO', 'DATA', 'AUTH'].includes(error.command) ? error.command : 'CONN';
+    return readSmtpError({ responseCode: error.code, command, response }).refusal;
   }
-  if (error instanceof errors.MailMessageError) return { outcome: failed('invalid_email') };
-  if (error instanceof errors.MailTimeoutError) return { outcome: retry('timeout') };
+  if (error instanceof errors.MailMessageError) return invalidEmail;
+  if (error instanceof errors.MailTimeoutError) return { stage: 'session', code: 'timeout' };
   throw error instanceof errors.MailConnectionError ? (error.cause ?? error) : error;
 }

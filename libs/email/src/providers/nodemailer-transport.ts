@@ -1,35 +1,17 @@
-import { failed, retry, succeeded } from 'nest-deliveries';
-import { encodedAddress } from '../compose/address';
+import { succeeded } from 'nest-deliveries';
+import { judge } from '../answers/judge';
+import { readError } from '../answers/read-error';
+import { readReceipt } from '../answers/read-smtp';
+import { resultOf } from '../answers/results';
 import { EmailOptionsError } from '../errors';
-import { toSendMailOptions } from '../smtp/mail-options';
-import { logRejectedCopies, type RelayFailure, resultOfSmtpError } from '../answers/smtp-errors';
-import type { EmailTransport, TransportResult } from '../transport';
-import { isInvalidMessage, outcomeOfSuppression, sendOnce } from './mailer-versions';
-import { resultOfProviderError } from './provider-error';
+import { openRecipients } from '../recipients/open-recipients';
+import { envelopeRecipients, toSendMailOptions } from '../smtp/mail-options';
+import type { EmailTransport } from '../transport';
+import { outcomeOfSuppression, sendOnce } from './mailer-versions';
 
 /** A transporter of nodemailer, or the `MailerService` of `@nestjs-modules/mailer`. */
 export interface NodemailerMailer {
   sendMail(message: any): Promise<any>;
-}
-
-/** The properties of the result of `sendMail` that are used here. */
-interface SendReceipt extends Pick<RelayFailure, 'rejectedErrors'> {
-  readonly rejected?: readonly unknown[];
-  readonly response?: unknown;
-  readonly messageId?: unknown;
-}
-
-/** The properties of errors of nodemailer, the AWS SDK and other HTTP clients that are used here. */
-interface TransportError extends Error {
-  readonly command?: unknown;
-  readonly $metadata?: { readonly httpStatusCode?: number };
-  readonly statusCode?: unknown;
-  readonly status?: unknown;
-  readonly code?: unknown;
-  /** The provider's name for the error, from the mailer's own HTTP transports. */
-  readonly providerCode?: unknown;
-  readonly retryAfterMs?: number;
-  readonly response?: { readonly status?: unknown; readonly statusCode?: unknown };
 }
 
 /** The mailer behind each result of {@link nodemailerTransport}. */
@@ -44,23 +26,27 @@ export function nodemailerTransport(mailer: NodemailerMailer): EmailTransport {
     throw new EmailOptionsError('nodemailerTransport needs the result of createTransport(…), or a MailerService.');
   }
   const transport: EmailTransport = {
-    async send(message, { id }) {
+    async send(message, context) {
+      const recipients = openRecipients(envelopeRecipients(message), context);
+      if (recipients.all.length === 0) return { outcome: succeeded() };
+      const circumstances = { sender: message.from.address };
+      const mail = toSendMailOptions(
+        message,
+        (bytes) => bytes,
+        recipients.excluded.length > 0 ? recipients.all : undefined,
+      );
       try {
         // The signal isn't passed on: aborting a message that the relay already has would cause a second copy.
-        const mail = toSendMailOptions(message, (bytes) => bytes);
-        const receipt = Object(await sendOnce(mailer, mail)) as SendReceipt;
-        const suppression = outcomeOfSuppression(mailer, receipt, message.to);
+        const receipt = await sendOnce(mailer, mail);
+        const suppression = outcomeOfSuppression(mailer, receipt, recipients.first);
         if (suppression) return { outcome: suppression };
-        // The copies have arrived, so a retry would repeat them.
-        if (receipt.rejected?.includes(encodedAddress(message.to))) return { outcome: failed('partly_accepted') };
-        logRejectedCopies(id, receipt.rejectedErrors);
-        return { outcome: succeeded(), providerId: readProviderId(receipt) };
+        const answer = readReceipt(receipt);
+        return resultOf(judge(answer, recipients, circumstances), answer.providerId);
       } catch (error) {
-        if (isInvalidMessage(Object(error) as Error)) return { outcome: failed('invalid_email') };
-        const result = resultOfTransportError(Object(error) as TransportError, message.from.address);
-        // If an error has no response, the queue stores only its code or class.
-        if (!result) throw error;
-        return result;
+        const answer = readError(error);
+        // Of any other error, the queue stores only the code or class.
+        if (!answer) throw error;
+        return resultOf(judge(answer, recipients, circumstances));
       }
     },
   };
@@ -75,36 +61,4 @@ export function nodemailerTransport(mailer: NodemailerMailer): EmailTransport {
 export function transporterOf(transport: EmailTransport | undefined): NodemailerMailer | undefined {
   const mailer = transport && mailersByTransport.get(transport);
   return mailer && !('mailerOptions' in mailer) ? mailer : undefined;
-}
-
-/**
- * Returns the provider's id of an accepted message. The transport for SES has the id in `response`, where SMTP has its
- * reply.
- */
-export function readProviderId({ response, messageId }: SendReceipt): string | undefined {
-  const id = response ?? messageId;
-  return typeof id === 'string' && /^\S+$/.test(id) ? id : undefined;
-}
-
-/**
- * Maps an error of a nodemailer transport to a result. Returns undefined if it comes from neither SMTP nor a provider's
- * response.
- */
-export function resultOfTransportError(error: TransportError, sender: string | undefined): TransportResult | undefined {
-  if (error.command !== undefined) return resultOfSmtpError(error, sender);
-  if (error.name === 'CredentialsProviderError') return { outcome: retry(error.name), refused: 'login' };
-  const { $metadata, statusCode, response, code, providerCode = error.name, retryAfterMs } = error;
-  const status = [
-    $metadata?.httpStatusCode,
-    statusCode,
-    error.status,
-    response?.status,
-    response?.statusCode,
-    code,
-  ].find((candidate): candidate is number => typeof candidate === 'number' && candidate >= 100 && candidate < 600);
-  if (status === undefined) return undefined;
-  return resultOfProviderError(
-    { status, code: providerCode, text: error.message ?? '', retryAfter: retryAfterMs },
-    sender,
-  );
 }

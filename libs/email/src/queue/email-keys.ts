@@ -9,7 +9,7 @@ import {
   parseCipherKeys,
   unpackEncrypted,
 } from '../../../utils/src';
-import { encodedAddress } from '../compose/address';
+import { comparableAddress } from '../compose/address';
 
 /** How many bytes of an address's HMAC are stored. */
 const addressDigestBytes = 12;
@@ -45,7 +45,7 @@ export class EmailKeys {
 
   /** Returns the HMAC of an address under each key. New emails are stored with the first one. */
   digestsOf(address: string): string[] {
-    const canonical = (address.includes('@') ? encodedAddress(address) : address).toLowerCase().normalize('NFC');
+    const canonical = comparableAddress(address);
     return this.#addressKeys.map((key) =>
       createHmac('sha256', key).update(canonical).digest().toString('hex', 0, addressDigestBytes),
     );

@@ -32,8 +32,13 @@ function withCharset(attachment: LoadedAttachment): LoadedAttachment {
  * Converts a message to options for nodemailer's `sendMail`.
  *
  * @param convertContent converts the bytes of an attachment, for example to a stream
+ * @param onlyTo the recipients of the envelope, if the others have the message already
  */
-export function toSendMailOptions<Content>(message: Message, convertContent: (bytes: Buffer) => Content) {
+export function toSendMailOptions<Content>(
+  message: Message,
+  convertContent: (bytes: Buffer) => Content,
+  onlyTo?: readonly string[],
+) {
   const { from, to, cc, bcc, replyTo, subject, text, html, messageId, headers, boundary, attachments = [] } = message;
   // Pass objects, because nodemailer would parse text, and could find several recipients in it.
   const mailbox = (address: string): Sender => ({ name: message.names?.[address] ?? '', address });
@@ -42,7 +47,9 @@ export function toSendMailOptions<Content>(message: Message, convertContent: (by
     to: mailbox(to),
     ...(cc && { cc: cc.map(mailbox) }),
     ...(bcc && { bcc: bcc.map(mailbox) }),
-    ...(message.returnPath && { envelope: { from: message.returnPath, to: envelopeRecipients(message).map(mailbox) } }),
+    ...((message.returnPath || onlyTo) && {
+      envelope: { from: message.returnPath ?? from, to: (onlyTo ?? envelopeRecipients(message)).map(mailbox) },
+    }),
     ...(replyTo && { replyTo }),
     subject,
     ...(text && { text }),

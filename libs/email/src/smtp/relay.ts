@@ -3,17 +3,14 @@ import { failed, retry, succeeded } from 'nest-deliveries';
 import type SMTPConnection from 'nodemailer/lib/smtp-connection';
 import { encodedAddress, needsSmtpUtf8 } from '../compose/address';
 import type { Message } from '../compose/composer';
+import type { Answer } from '../answers/answer';
+import { type Circumstances, judge, judgeRefusal, type Recipients, type Verdict } from '../answers/judge';
+import { readReceipt, readSmtpError } from '../answers/read-smtp';
+import { resultOf } from '../answers/results';
 import { isThrottle } from '../answers/wordings';
+import { openRecipients } from '../recipients/open-recipients';
 import { signedHeaders } from './dkim';
 import { toSendMailOptions, envelopeRecipients } from './mail-options';
-import {
-  logRejectedCopies,
-  mayConcernRecipient,
-  type RelayFailure,
-  replyText,
-  resultOfAmbiguousRefusal,
-  resultOfSmtpError,
-} from '../answers/smtp-errors';
 import { loadMailer } from './packages';
 import type { RelayAddress } from './relay-url';
 import { type Envelope, type OAuth2Login, Session } from './session';
@@ -22,8 +19,6 @@ import type { EmailTransport, TransportContext, TransportResult } from '../trans
 
 /** The shortest time limit for DNS, TCP, greeting and TLS together. */
 const minConnectTimeoutMs = 5_000;
-/** The error code of a refusal because the connection isn't encrypted. */
-export const tlsRequiredCode = 'tls_required';
 /**
  * The reply to a whole message may take this many times as long as other replies. Giving up earlier would cause a
  * second copy.
@@ -123,25 +118,29 @@ export class Relay implements EmailTransport {
     );
   }
 
-  async send(message: Message, { id, signal }: TransportContext): Promise<TransportResult> {
-    const from = message.from.address;
+  async send(message: Message, context: TransportContext): Promise<TransportResult> {
+    const { signal } = context;
+    const recipients = openRecipients(envelopeRecipients(message), context);
+    if (recipients.all.length === 0) return { outcome: succeeded() };
+    let verdict: Verdict;
     try {
-      return await this.withSession(signal, (session, onWritten) =>
-        this.transferMessage(session, message, id, onWritten),
+      verdict = await this.withSession(signal, (session, onWritten) =>
+        this.transferMessage(session, message, recipients, onWritten),
       );
     } catch (error) {
       if (signal.aborted && error === signal.reason) return { outcome: retry('timeout') };
-      const result = this.resultOfError(error, from);
-      const { command } = Object(error) as RelayFailure;
-      const isOwnSender =
-        result.refused === 'sender' && hasOwnSender(message, this.settings.sender, this.settings.returnPath);
-      if (result.refused && !isOwnSender) this.refusedAfterMailFrom = command === 'RCPT TO' || command === 'DATA';
-      if (!isOwnSender || command !== 'MAIL FROM') return result;
-      // If the module's sender is refused too, the reply is about the account.
-      const answer = await this.verify(this.settings.timeout);
-      if (answer.reached) return result;
-      return { outcome: retry(answer.reason), ...(answer.refused && { refused: 'account' }) };
+      verdict = this.judgeError(error, message.from.address);
     }
+
+    const result = resultOf(verdict);
+    const isOwnSender =
+      result.refused === 'sender' && hasOwnSender(message, this.settings.sender, this.settings.returnPath);
+    if (result.refused && !isOwnSender) this.refusedAfterMailFrom = isAfterMailFrom(verdict);
+    if (!isOwnSender || verdict.stage !== 'sender') return result;
+    // If the module's sender is refused too, the reply is about the account.
+    const probe = await this.verify(this.settings.timeout);
+    if (probe.reached) return result;
+    return { outcome: retry(probe.reason), ...(probe.refused && { refused: 'account' }) };
   }
 
   /** Probes the relay: runs the SMTP commands of a message up to the step of the last refusal, but sends no message. */
@@ -164,14 +163,18 @@ export class Relay implements EmailTransport {
       }
       return { reached: true, isConclusive: !mustTestRecipient };
     } catch (error) {
-      const { outcome, refused } = this.resultOfError(error, sender);
+      const verdict = this.judgeError(error, sender);
+      const { outcome, refused } = resultOf(verdict);
       // A refusal of only this recipient proves nothing, because the sender's address may have no mailbox.
-      if (!refused && ['RCPT TO', 'DATA'].includes((error as RelayFailure).command as string)) {
+      if (!refused && verdict.concerns !== 'account' && isAfterMailFrom(verdict)) {
         return { reached: true, isConclusive: false };
       }
       const reason = !signal.aborted && 'kind' in outcome ? outcome.kind : 'timeout';
-      const asksToSlowDown = !refused && isThrottle(replyText(Object(error) as RelayFailure));
-      return { reached: false, refused, reason, ...(asksToSlowDown && { isThrottled: true }) };
+      // A login that is deferred without a reason may never succeed.
+      const { refusal } = readSmtpError(error);
+      const asksToSlowDown = verdict.concerns === 'rate' && refusal.status !== undefined && isThrottle(refusal.text);
+      if (asksToSlowDown) return { reached: false, reason, isThrottled: true };
+      return { reached: false, refused: verdict.concerns === 'account' ? 'account' : refused, reason };
     } finally {
       signal.removeEventListener('abort', abort);
       if (session.isOpen) session.close();
@@ -206,9 +209,9 @@ export class Relay implements EmailTransport {
       return false;
     } catch (error) {
       session.close();
-      const { outcome, refused } = this.resultOfError(error);
+      const { outcome, concerns } = this.judgeError(error);
       // The sender's address may have no mailbox.
-      return refused !== undefined || outcome.type !== 'failed';
+      return outcome.type !== 'failed' || concerns === 'account' || concerns === 'sender';
     }
   }
 
@@ -237,12 +240,7 @@ export class Relay implements EmailTransport {
         );
       });
     } catch (error) {
-      // After a rejected recipient, the session is as good as before.
-      const { command, responseCode } = Object(error) as RelayFailure;
-      const isUsable =
-        session.isOpen && command === 'RCPT TO' && responseCode !== 421 && !this.resultOfError(error).refused;
-      if (isUsable) await session.command('RSET').catch(() => session.close());
-      else session.close();
+      session.close();
       throw error;
     } finally {
       signal.removeEventListener('abort', abort);
@@ -251,73 +249,70 @@ export class Relay implements EmailTransport {
     }
   }
 
-  /** Builds a message and sends it in an open session. */
+  /** Builds a message, and sends it in an open session. */
   private async transferMessage(
     session: Session,
     message: Message,
-    id: string,
+    recipients: Recipients,
     onWritten: () => void,
-  ): Promise<TransportResult> {
+  ): Promise<Verdict> {
     const envelope: Envelope = {
       from: encodedAddress(message.returnPath ?? message.from.address),
-      to: envelopeRecipients(message),
+      to: [...recipients.all],
     };
-    const [to] = envelope.to;
     // Without SMTPUTF8, nodemailer would send such an address as raw bytes, and the relay might even accept it.
     if (!session.smtpUtf8 && [envelope.from, ...envelope.to].some(needsSmtpUtf8)) {
-      return { outcome: failed('smtputf8_unsupported') };
+      return { outcome: failed('smtputf8_unsupported'), concerns: 'message' };
     }
     const options = {
       ...toSendMailOptions(message, streamIfLarge),
       ...(this.settings.dkim && { dkim: { ...this.settings.dkim, headerFieldNames: signedHeaders } as never }),
     };
     const built = (await this.messageBuilder.sendMail(options)) as { readonly message: Readable };
-    const content = (): Readable => {
-      // A retry goes to all recipients, so none of them gets the message while one of them needs a retry.
-      const blocking = envelope.rejectedErrors?.find(
-        (error) => error.recipient === to || Number(error.responseCode) < 500 || isThrottle(replyText(error)),
-      );
-      if (blocking) throw blocking as Error;
-      return built.message;
-    };
-    try {
-      await session.send(envelope, content, onWritten).finally(() => built.message.destroy());
-    } catch (error) {
-      const { command } = Object(error) as RelayFailure;
-      // If all recipients are refused, nodemailer reports any of them.
-      const rejection = command === 'RCPT TO' && envelope.rejectedErrors?.find(({ recipient }) => recipient === to);
-      if (!rejection) throw error;
-      if (!mayConcernRecipient(rejection, this.settings.accountReplies)) throw rejection as Error;
-      // The session has ended if the relay has accepted a copy.
-      const isCorroborated = session.isOpen && (await this.refusesKnownRecipient(session));
-      return resultOfAmbiguousRefusal(rejection, isCorroborated);
+    const answer = await session
+      .send(envelope, built.message, onWritten)
+      .then(
+        () => readReceipt({ rejectedErrors: envelope.rejectedErrors }),
+        (error: unknown): Answer => {
+          const refused = readSmtpError(error);
+          if (refused.refusal.stage !== 'recipient') throw error;
+          return refused;
+        },
+      )
+      .finally(() => built.message.destroy());
+
+    const circumstances = this.circumstances(message.from.address);
+    const verdict = judge(answer, recipients, circumstances);
+    const { first } = recipients;
+    if (verdict.outcome.type === 'succeeded' && first && !needsSmtpUtf8(first)) this.lastAcceptedRecipient = first;
+    if (verdict.concerns === 'account' && verdict.suspicion) {
+      // A relay that has accepted a copy doesn't refuse everybody.
+      const needsTest = answer.refusal !== undefined && session.isOpen;
+      const refusesKnownRecipient = needsTest && (await this.refusesKnownRecipient(session));
+      return judge(answer, recipients, { ...circumstances, refusesKnownRecipient });
     }
-    logRejectedCopies(id, envelope.rejectedErrors);
-    if (!needsSmtpUtf8(to)) this.lastAcceptedRecipient = to;
-    return { outcome: succeeded() };
+    if (answer.refusal) {
+      // After a rejected recipient, the session is as good as before.
+      const isUsable = session.isOpen && answer.refusal.status !== 421 && !resultOf(verdict).refused;
+      if (isUsable) await session.command('RSET').catch(() => session.close());
+      else session.close();
+    }
+    return verdict;
   }
 
-  /** Maps an SMTP error to a result. A demand for TLS counts as a refusal of the account. */
-  private resultOfError(error: unknown, sender?: string): TransportResult {
-    const result = resultOfSmtpError(error, sender, this.settings.accountReplies);
-    return this.demandsTls(Object(error) as RelayFailure)
-      ? { outcome: retry(tlsRequiredCode), refused: 'account' }
-      : result;
+  private judgeError(error: unknown, sender?: string): Verdict {
+    return judgeRefusal(readSmtpError(error).refusal, this.circumstances(sender));
   }
 
-  /**
-   * Whether a reply demands the TLS that is turned off (RFC 3207, section 4; RFC 4954, section 6). The code 530 can
-   * also ask for a login.
-   */
-  private demandsTls(failure: RelayFailure): boolean {
-    const { requireTls, relay } = this.settings;
-    if (requireTls || relay.secure) return false;
-    if (failure.responseCode === 530) {
-      return this.offeredNoLogin || /\b(?:start)?tls\b|encrypt/i.test(replyText(failure));
-    }
-    return failure.responseCode === 538;
+  private circumstances(sender: string | undefined): Circumstances {
+    const { accountReplies, requireTls, relay } = this.settings;
+    const isEncrypted = requireTls || relay.secure;
+    return { sender, accountReplies, plainSession: isEncrypted ? undefined : { offeredNoLogin: this.offeredNoLogin } };
   }
 }
+
+/** Whether the relay has refused at a step that depends on the message. */
+const isAfterMailFrom = ({ stage }: Verdict): boolean => stage === 'recipient' || stage === 'message';
 
 /** Whether a message has another sender than the module, in `From` or in the envelope. */
 export const hasOwnSender = (message: Message, sender: string, returnPath: string | undefined): boolean =>

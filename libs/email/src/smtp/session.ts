@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import type SMTPConnection from 'nodemailer/lib/smtp-connection';
-import type { RelayFailure } from '../answers/smtp-errors';
+import type { SmtpError } from '../answers/read-smtp';
 import { loadMailer } from './packages';
 
 /**
@@ -32,8 +32,8 @@ export interface OAuth2Login {
 /** The SMTP envelope of a message. nodemailer adds the rejections to this object as the replies arrive. */
 export interface Envelope {
   readonly from: string;
-  readonly to: [string, ...string[]];
-  readonly rejectedErrors?: readonly RelayFailure[];
+  readonly to: string[];
+  readonly rejectedErrors?: readonly SmtpError[];
 }
 
 /**
@@ -107,11 +107,9 @@ export class Session {
   /**
    * Sends a message and waits for the relay's reply.
    *
-   * @param content called when the relay is ready for the message. If it throws, the session ends and no recipient gets
-   *   the message
    * @param onWritten called when the relay may have the whole message. From then on, the reply has no time limit
    */
-  async send(envelope: Envelope, content: () => AsyncIterable<Buffer>, onWritten: () => void): Promise<void> {
+  async send(envelope: Envelope, content: AsyncIterable<Buffer>, onWritten: () => void): Promise<void> {
     const timeout = this.socket?.timeout ?? 0;
     const stream = Readable.from(this.readChunks(content), { objectMode: false });
     stream.once('end', () => {
@@ -149,9 +147,9 @@ export class Session {
   }
 
   /** Yields the bytes of a message. If reading fails, it drops the connection, so that no partial message is sent. */
-  private async *readChunks(content: () => AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
+  private async *readChunks(content: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
     try {
-      yield* content();
+      yield* content;
     } catch (error) {
       this.close(error);
       throw new Error('The message was not sent.', { cause: error });

@@ -28,3 +28,17 @@ export interface EmailReceipt {
   readonly messageId: string | null;
   readonly providerId: string | null;
 }
+
+/** What the column `email_progress` stores for an email that has reached only some of its recipients. */
+export interface EmailProgress {
+  /** The digests of the recipients that need no further attempt. */
+  readonly finished: readonly string[];
+  /** Set once the first recipient has the email: when a recipient was last finished, in ms since 1970. */
+  readonly copiesSince?: number;
+}
+
+/**
+ * The error kind of an attempt after which only copies of an email are left to send. Its first recipient has the email,
+ * so the delivery succeeds when it runs out of time or attempts.
+ */
+export const copyDeferredKind = 'copy_deferred';

@@ -10,9 +10,11 @@ import {
 } from '../transaction/caller-transaction';
 import { OwnDatabase } from '../database/own-database';
 import { WorkerDatabase } from '../database/worker-database';
+import { readEmailProgressSql, storeEmailProgressSql } from '../change/email-progress.sql';
+import { callOf } from '../send/running-attempt';
 import { correctFailureSql } from '../change/late-answers.sql';
-import type { Delivery } from '../delivery/delivery';
-import type { EmailReceipt, QueuedEmailAccess } from '../delivery/queued-emails';
+import type { Attempt, Delivery } from '../delivery/delivery';
+import type { EmailProgress, EmailReceipt, QueuedEmailAccess } from '../delivery/queued-emails';
 import { Reactions } from '../reactions/reactions';
 import { MaybeFloating } from '../transaction/maybe-floating';
 import { SurroundingTransaction } from '../transaction/surrounding-transaction';
@@ -104,6 +106,36 @@ export class QueueSeam {
       ? this.reactions.runAndRecord<Row>(sql, values, ([written]) => (written?.corrected ? [cause] : []))
       : this.queryForSend<Row>('deliveries_late_email', sql, values));
     return row?.corrected;
+  }
+
+  /** Reads which recipients of an attempt's email are finished. Undefined if none is, or no worker makes the attempt. */
+  async readEmailProgress(attempt: Attempt): Promise<EmailProgress | undefined> {
+    const claim = callOf(attempt)?.first;
+    if (!claim) return undefined;
+    const sql = readEmailProgressSql(this.schema);
+    const rows = await this.queryForSend<{ progress: EmailProgress | null }>('deliveries_email_progress', sql, [
+      claim.delivery.id,
+    ]);
+    return rows[0]?.progress ?? undefined;
+  }
+
+  /**
+   * Stores which recipients of an attempt's email are finished. The first time that only copies remain, the same
+   * transaction records `emailSent` and frees the ordering key.
+   *
+   * @returns false if the attempt has lost its claim
+   */
+  async storeEmailProgress(attempt: Attempt, progress: EmailProgress, receipt: EmailReceipt): Promise<boolean> {
+    const claim = callOf(attempt)?.first;
+    if (!claim) return false;
+    const hasOnlyCopies = progress.copiesSince !== undefined;
+    const cause = hasOnlyCopies ? this.reactions.findForSuccess(claim.delivery, receipt) : undefined;
+    const rows = await this.reactions.runAndRecord<{ had_only_copies: boolean }>(
+      storeEmailProgressSql(this.schema),
+      [claim.delivery.id, claim.token, JSON.stringify(progress), hasOnlyCopies],
+      ([row]) => (cause && row && !row.had_only_copies ? [cause] : []),
+    );
+    return rows.length > 0;
   }
 
   /**

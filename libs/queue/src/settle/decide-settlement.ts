@@ -1,6 +1,7 @@
 import { milliseconds } from '../../../options/src';
 import { hourMs } from '../../../utils/src';
 import type { Outcome, RetryAfter } from '../delivery/outcome';
+import { copyDeferredKind } from '../delivery/queued-emails';
 import type { AttemptOutcome, DeliveryStatus } from '../delivery/delivery';
 
 /** The times on which the next state of a delivery depends, all by the database's clock. */
@@ -53,6 +54,12 @@ interface LaneHoldRequest {
 
 /** The longest time for which a lane is held after an attempt. */
 export const maxHoldMs = hourMs;
+
+/**
+ * The share of `maxAge` in which the copies of a sent email are retried. The rest is for a late claim, which would
+ * otherwise fail the email as expired.
+ */
+const copiesShareOfMaxAge = 0.8;
 
 /** Contents of an attempt's row. A plain success has none. */
 interface SettledAttempt {
@@ -117,7 +124,10 @@ function decideRetry(
   const hold = holdMs > 0 ? { holdLaneFor: Math.min(holdMs, maxHoldMs) } : {};
   const isOutOfAttempts =
     attempt >= (limits.maxAttempts ?? Infinity) || (isDelayList(limits.retry) && attempt > limits.retry.length);
-  const isTooLate = ages.sinceAccepted + dueIn > limits.maxAge || dueIn > (ages.untilDeadline ?? Infinity);
+  const isOnlyForCopies = kind === copyDeferredKind;
+  const maxAge = isOnlyForCopies ? limits.maxAge * copiesShareOfMaxAge : limits.maxAge;
+  const isTooLate = ages.sinceAccepted + dueIn > maxAge || dueIn > (ages.untilDeadline ?? Infinity);
+  if (isOnlyForCopies && (isOutOfAttempts || isTooLate)) return { status: 'succeeded' };
   return isOutOfAttempts || isTooLate
     ? { status: 'failed', attempt: { outcome: 'failed', error: kind }, ...hold }
     : { status: 'pending', attempt: { outcome: 'retried', error: kind }, dueIn, ...hold };

@@ -1,0 +1,141 @@
+import { setTimeout as sleep } from 'node:timers/promises';
+import { type Attempt, type Outcome, retry, succeeded } from 'nest-deliveries';
+import { DeliveriesLogger } from '../../../options/src';
+import { copyDeferredKind, type EmailProgress, type EmailReceipt, type QueueSeam } from '../../../queue/src';
+import { minuteMs } from '../../../utils/src';
+import { verdictOf } from '../answers/results';
+import { receiptWith } from '../channel/receipts';
+import type { EmailKeys } from '../queue/email-keys';
+import type { PreparedEmail, TransportContext, TransportResult } from '../transport';
+import { recipientDigests } from './recipient-digests';
+
+/**
+ * How long deferred copies are retried after the last recipient was reached. That outlasts greylisting. A mistyped
+ * domain is deferred for ever, and must not keep a sent email pending for a day.
+ */
+const copyWindowMs = 10 * minuteMs;
+/** The delay before a failed write of an email's progress is repeated. */
+const storeRetryDelayMs = 250;
+
+const logger = new DeliveriesLogger('Email');
+
+/** Gives each recipient of an email one copy, however many attempts and processes that takes. */
+export class RecipientTracker {
+  constructor(
+    private readonly seam: QueueSeam,
+    private readonly keys: EmailKeys | undefined,
+  ) {}
+
+  /**
+   * Calls `send` with an email that goes only to the recipients that earlier attempts have left, and returns the
+   * outcome of the attempt. An email with one recipient costs no statement.
+   */
+  async send(
+    id: string,
+    email: PreparedEmail,
+    attempt: Attempt,
+    send: (email: PreparedEmail) => Promise<Outcome>,
+  ): Promise<Outcome> {
+    if (email.recipients.length === 1) return send(email);
+    const progress = await this.seam.readEmailProgress(attempt).catch((error: unknown) => {
+      email.discard?.();
+      throw error;
+    });
+    const tracked = new TrackedAttempt(id, email, progress ?? { finished: [] }, {
+      digestsOf: (address) => recipientDigests(id, address, this.keys),
+      store: (next, receipt) => this.store(attempt, next, receipt),
+    });
+    return tracked.outcomeAfter(await send({ ...email, send: (context) => tracked.send(context) }));
+  }
+
+  /** Stores an email's progress, and returns whether it could. It keeps trying until the attempt times out. */
+  private async store(attempt: Attempt, progress: EmailProgress, receipt: EmailReceipt): Promise<boolean> {
+    for (;;) {
+      try {
+        return await this.seam.storeEmailProgress(attempt, progress, receipt);
+      } catch {
+        // Database errors are logged elsewhere.
+        if (attempt.signal.aborted || attempt.remaining() < storeRetryDelayMs) return false;
+      }
+      await sleep(storeRetryDelayMs);
+    }
+  }
+}
+
+/** How a {@link TrackedAttempt} names and stores its finished recipients. */
+interface ProgressStore {
+  digestsOf(address: string): string[];
+  store(progress: EmailProgress, receipt: EmailReceipt): Promise<boolean>;
+}
+
+/** One attempt of an email with several recipients. */
+class TrackedAttempt {
+  /** The codes of the copies that the relay has deferred in this attempt. */
+  private deferredCopies: readonly string[] = [];
+
+  constructor(
+    private readonly id: string,
+    private readonly email: PreparedEmail,
+    /** The progress that is stored. */
+    private progress: EmailProgress,
+    private readonly progressStore: ProgressStore,
+  ) {}
+
+  /** Sends to the open recipients. If another attempt may follow, it stores who is finished before it returns. */
+  async send(context: TransportContext): Promise<TransportResult> {
+    const { progressStore } = this;
+    const known = new Set(this.progress.finished);
+    const isFinished = (address: string): boolean =>
+      known.size > 0 && progressStore.digestsOf(address).some((digest) => known.has(digest));
+    const result = await this.email.send({ ...context, isFinished });
+
+    const { finished = [], refusedCopies = [], deferredCopies = [] } = verdictOf(result).split ?? {};
+    this.deferredCopies = deferredCopies;
+    this.logLostCopies(refusedCopies);
+    const isAccepted = result.outcome?.type === 'succeeded';
+    if (finished.length === 0 || (isAccepted && deferredCopies.length === 0)) return result;
+
+    const hasOnlyCopies = isAccepted || this.hasOnlyCopies;
+    const next: EmailProgress = {
+      finished: [...known, ...finished.map((address) => progressStore.digestsOf(address)[0]!)],
+      ...(hasOnlyCopies && { copiesSince: Date.now() }),
+    };
+    const isStored = await progressStore.store(next, receiptWith(this.email.messageId, result.providerId));
+    if (isStored) this.progress = next;
+    // A retry would repeat what has arrived, so the other copies are given up.
+    else if (this.hasOnlyCopies) this.progress = { ...next, copiesSince: 0 };
+    return result;
+  }
+
+  /** Returns the outcome of the attempt. Once the first recipient has the email, nothing can fail it. */
+  outcomeAfter(outcome: Outcome): Outcome {
+    const { copiesSince } = this.progress;
+    const isAccepted = outcome.type === 'succeeded';
+    if (copiesSince === undefined) {
+      if (isAccepted) this.logLostCopies(this.deferredCopies);
+      return outcome;
+    }
+    const needsRetry = outcome.type === 'retry' || (isAccepted && this.deferredCopies.length > 0);
+    if (Date.now() - copiesSince < copyWindowMs) {
+      if (outcome.type === 'postponed') return outcome;
+      if (needsRetry) return retry(copyDeferredKind);
+    }
+    const cause = 'kind' in outcome ? outcome.kind : outcome.type;
+    this.logLostCopies(isAccepted ? this.deferredCopies : [cause]);
+    // This success has no receipt, because `emailSent` was recorded with the progress.
+    return succeeded();
+  }
+
+  private get hasOnlyCopies(): boolean {
+    return this.progress.copiesSince !== undefined;
+  }
+
+  /** Warns of copies that won't be sent, without their addresses. */
+  private logLostCopies(codes: readonly string[]): void {
+    for (const code of new Set(codes)) {
+      const count = codes.filter((other) => other === code).length;
+      const who = count === 1 ? 'the recipient of a copy' : `the recipients of ${count} copies`;
+      logger.warn(`Delivery ${this.id}: the relay rejected ${who} (${code}).`);
+    }
+  }
+}
