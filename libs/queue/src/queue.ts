@@ -7,6 +7,7 @@ import type { ApplicationPool } from './clients/application-pool';
 import { TypeOrmPool } from './clients/typeorm/data-source';
 import { ApplicationTransactions, type TransactionOptions } from './transaction/application-transactions';
 import { HeldConnections } from './transaction/held-connections';
+import { RunningCalls } from './transaction/running-calls';
 import { explainMissingTables } from './channel/early-events';
 import { connectionOptionsOf, postgresOptionsOf } from './database/connection-options';
 import { withUrlMerged } from './database/connection-url';
@@ -29,6 +30,8 @@ export class Queue implements OnApplicationShutdown {
   readonly applicationPool: ApplicationPool | undefined;
   /** Tells whether code of the application holds a connection of the pool that its transactions come from. */
   readonly heldConnections: HeldConnections;
+  /** The running calls that commit by themselves. */
+  readonly runningCalls = new RunningCalls();
   /** Set by `EmailModule` if it has the option `encryptionKeys`. */
   queuedEmails: QueuedEmailAccess | undefined;
   /** Opens the transactions and connections in which code of the application runs. */
@@ -66,6 +69,11 @@ export class Queue implements OnApplicationShutdown {
     return this.transactions.run(work, options);
   }
 
+  /** Opens a transaction for a call that commits by itself, and in which no code of the application runs. */
+  runOwnStatements<T>(work: (tx: any) => Promise<T>): Promise<T> {
+    return this.transactions.runOwnStatements(work);
+  }
+
   /**
    * Returns the error to throw for a failed statement on the module's tables. During startup, an error about missing
    * tables becomes a `SchemaBehindError` with advice. Any other error is returned unchanged.
@@ -84,9 +92,10 @@ export class Queue implements OnApplicationShutdown {
    * Closes the connections that were opened for the application's transactions. Nest calls this after the hook in which
    * workers write their last outcomes.
    */
-  onApplicationShutdown(): Promise<void> {
+  async onApplicationShutdown(): Promise<void> {
     this.heldConnections.close();
-    return this.transactions.close();
+    await this.runningCalls.waitForAll();
+    await this.transactions.close();
   }
 }
 

@@ -11,6 +11,7 @@ import {
   DeliveryOperations,
   DeliveryRecorder,
 } from 'nest-deliveries';
+import { DataSource } from 'typeorm';
 import { runCommand } from '../../commands/support';
 import { spyOnLog } from './spy-on-log';
 import { enqueueOne } from '../faults/support/enqueue';
@@ -79,6 +80,63 @@ test('a password function in the option connection replaces the password in the 
   const password = jest.fn(() => server.password);
   await expectWorking({ connection: { password } }, { url: withPassword, ssl: { ca: server.ca } });
   expect(password).toHaveBeenCalled();
+});
+
+test("the reserve logs in with the password function of the application's pool", async () => {
+  const password = jest.fn(() => server.password);
+  const { hostname: host, port, pathname } = new URL(server.url);
+  const login = { host, port: Number(port), database: pathname.slice(1), username: 'postgres', password };
+  const dataSource = { ...login, ssl: { ca: server.ca }, poolSize: 1 };
+
+  await expectWorking({ connection: { password: server.password } }, dataSource, 'listening', async (module) => {
+    const callsBefore = password.mock.calls.length;
+    await module.get(DataSource).transaction(() => module.get(DeliveryRecorder).emit({ type: 'noted' }));
+    expect(password).toHaveBeenCalledTimes(callsBefore + 1);
+  });
+});
+
+describe.each([
+  ['an error', () => new Error('The vault says CANARY')],
+  ['an error whose code looks like an SQLSTATE', () => Object.assign(new Error('CANARY'), { code: 'EPERM' })],
+  ['a text', () => 'CANARY'],
+])('a password function that throws %s is named', (_, createError) => {
+  const named = /The function that provides the password for PostgreSQL has failed/;
+  const connectionWith = (password: () => string) => ({
+    connectionString: server.url,
+    ssl: { ca: server.ca },
+    password,
+  });
+
+  test('at the start', async () => {
+    const error = createError();
+    const connection = connectionWith(() => {
+      throw error;
+    });
+    const log = spyOnLog();
+
+    const thrown = await expectWorking({ connection }).catch((caught: Error) => caught);
+
+    expect(typeof error === 'string' ? thrown?.cause : thrown).toBe(error);
+    expect(log.filter((line) => named.test(line))).toHaveLength(1);
+  });
+
+  test('by the workers', async () => {
+    let isBroken = false;
+    const connection = connectionWith(() => {
+      if (isBroken) throw createError();
+      return server.password;
+    });
+    const log = spyOnLog();
+
+    await expectWorking({ connection: { ...connection, maxUses: 2 } }, undefined, 'listening', async () => {
+      isBroken = true;
+      await until('it is named', () => log.some((line) => named.test(line)));
+      isBroken = false;
+      await until('it has recovered', () => log.some((line) => line.includes('responds again')));
+    });
+
+    expect(log.join()).not.toMatch(/does not respond|CANARY/);
+  });
 });
 
 test('listen.connection to a server without TLS connects, although the module uses TLS', async () => {

@@ -41,6 +41,7 @@ it('has the defaults that the options table promises [SEND-4, SEND-9]', () => {
     connection: undefined,
     transaction: undefined,
     nestedTransactions: 'join',
+    watchClientTransactions: true,
     handlerTransactions: undefined,
     listen: true,
     passive: false,

@@ -23,6 +23,9 @@ describe.each([
   './isolation-and-role.slow',
   './late-work.slow',
   './leaving.slow',
+  './ordinary-code/beside-the-mailer.slow',
+  './ordinary-code/full-pool.slow',
+  './ordinary-code/warnings.slow',
   './unit-of-work.slow',
   '../../handlers/transaction-packages.slow',
 ])('%s', (name) => {

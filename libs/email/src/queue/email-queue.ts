@@ -51,7 +51,8 @@ export class EmailQueue {
 
   constructor(
     private readonly seam: QueueSeam,
-    private readonly recorder: DeliveryRecorder,
+    // The parameter stays, because the constructor is public.
+    _recorder: DeliveryRecorder,
     private readonly operations: DeliveryOperations,
   ) {}
 
@@ -67,34 +68,29 @@ export class EmailQueue {
 
   /**
    * Queues an email in `tx`, or else in the surrounding transaction. Without either, the email commits by itself. A
-   * malformed address doesn't reject, but fails the delivery with `invalid_email`.
+   * malformed address doesn't reject, but fails the delivery with `invalid_email`. If the transaction is rolled back
+   * during the call, the call resolves, and the email is not sent.
    *
    * @param mail what you would pass to your mailer's `sendMail`. A file in `path` is read now, and templates are
    *   rendered at each attempt
    * @throws InvalidEmailError if something in it can't be stored; the transaction stays usable
    * @throws EmailOptionsError without the option `encryptionKeys`
-   * @throws TransactionRequiredError, as `recorder.record` does
+   * @throws TransactionRequiredError if `tx` is no transaction, or has committed before the call
    */
   sendMail(mail: MailerOptions, options: SendMailOptions = {}): Promise<RecordedEvent> {
     // This method is not async. It must join the transaction before the caller can commit it, and its promise must be
     // the one that notices a missing `await`.
-    try {
+    return this.seam.recordEmail(() => {
       const settings = this.requireSettings();
       checkMail(mail);
       const { tx, group, data } = readOptions(options);
       const serialized = serialize(mail, settings.limitsFor(mail));
       const address = firstAddress(mail.to, mail.cc, mail.bcc, mail['envelope']?.to);
       const toHash = address === undefined ? null : settings.keys.digestsOf(address)[0]!;
-      const write = async (joined: CallerTransaction): Promise<RecordedEvent> => {
-        const compressed = await compress(serialized);
-        const recorded = await this.recorder.record(joined, queuedEmailEvent({ data, group, toHash }));
-        await settings.store.insert(joined, recorded.eventId, compressed);
-        return recorded;
-      };
-      return tx === undefined ? this.seam.joinSurrounding(write) : this.seam.joinTransaction(tx, write);
-    } catch (error) {
-      return Promise.reject(error);
-    }
+      const insert = async (joined: CallerTransaction, eventId: string): Promise<void> =>
+        settings.store.insert(joined, eventId, await compress(serialized));
+      return { tx, event: queuedEmailEvent({ data, group, toHash }), insert };
+    });
   }
 
   /**

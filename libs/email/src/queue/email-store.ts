@@ -14,12 +14,12 @@ export class EmailStore {
     private readonly keys: EmailKeys,
   ) {
     this.insertStatement = new GuardedStatement(
-      `stored AS (INSERT INTO ${seam.schema}.queued_emails (event_id, sealed) SELECT $2::text::uuid, decode($3::text, 'base64') WHERE ${isOpen()})`,
+      `stored AS (INSERT INTO ${seam.schema}.queued_emails (event_id, sealed) SELECT $2::text::uuid, decode($3::text, 'base64') WHERE ${isOpen()} ON CONFLICT DO NOTHING)`,
       { name: 'deliveries_queue_email' },
     );
   }
 
-  /** Encrypts a compressed email, and inserts it in the transaction that has recorded its event. */
+  /** Encrypts a compressed email, and inserts it in the transaction that records its event, unless it is stored already. */
   async insert(tx: CallerTransaction, eventId: string, compressed: Buffer): Promise<void> {
     await tx.query(this.insertStatement, [tx.token, eventId, this.keys.seal(eventId, compressed).toString('base64')]);
   }

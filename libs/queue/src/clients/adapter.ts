@@ -44,6 +44,11 @@ export interface ClientAdapter<Handle = any> {
    * it shouldn't open them.
    */
   hostOptions?(candidate: Partial<Handle>, timeout: number): object | undefined;
+  /**
+   * Returns the name of the method with which a root client runs a callback in a transaction on PostgreSQL. The module
+   * looks for such clients among the application's providers, to warn of calls that can't join those transactions.
+   */
+  transactionMethod?(candidate: Partial<Handle>): string | undefined;
   /** Whether the application can commit this `connection` of a transaction with its method `commit`. */
   hasCommitMethod?(candidate: Partial<Handle>): boolean;
   /**
@@ -57,6 +62,10 @@ export interface ClientAdapter<Handle = any> {
 export interface ClientErrors {
   /** The signs that the client has refused a statement because the transaction has ended. */
   readonly ended?: ErrorSigns;
+  /** The signs that such a refusal follows a commit. */
+  readonly committed?: ErrorSigns;
+  /** The signs that such a refusal follows a rollback. */
+  readonly rolledBack?: ErrorSigns;
   /** The signs that the client's pool had no free connection in time. */
   readonly poolTimeout?: ErrorSigns;
   /** Tests the SQLSTATE of an error that has it neither as its `code` nor as that of its `cause`. */

@@ -1,5 +1,6 @@
 import type { PoolClient } from 'pg';
 import type { Client, TransactionHandle } from './adapter';
+import type { Call } from './watch';
 
 /** The isolation levels of PostgreSQL, as TypeORM spells them. */
 export type Isolation = 'READ COMMITTED' | 'REPEATABLE READ' | 'SERIALIZABLE';
@@ -7,18 +8,15 @@ export type Isolation = 'READ COMMITTED' | 'REPEATABLE READ' | 'SERIALIZABLE';
 /** The application's own pool, if the module is configured with one. It is always a TypeORM `DataSource`. */
 export interface ApplicationPool {
   readonly client: Client;
+  /** Whether a request for a connection would now have to wait until another one is released. */
+  readonly isFull: boolean;
   /**
    * Runs `work` in a new transaction on this pool.
    *
-   * @param onConnection called before the transaction begins
    * @returns the result of `work`, after the commit
    */
-  transaction<T>(
-    work: (tx: TransactionHandle) => Promise<T>,
-    isolation: Isolation,
-    onConnection?: (client: PoolClient) => void,
-  ): Promise<T>;
-  /** Lends a connection outside any transaction. */
+  transaction<T>(work: (tx: TransactionHandle) => Promise<T>, options: PoolTransactionOptions): Promise<T>;
+  /** Lends a connection outside any transaction. If the pool is full, it may come from the reserve. */
   withConnection<T>(work: (client: PoolClient) => Promise<T>): Promise<T>;
   /**
    * Returns the tracked connection behind `tx`. It is undefined for a handle of another client or pool, and for a
@@ -39,7 +37,41 @@ export interface ApplicationPool {
    * @param check runs before each statement on a `connection`, and rejects if that must not run
    */
   checkStatements(check: (connection: object) => Promise<void> | undefined): void;
+  /**
+   * Reports the transactions that the application opens on this pool. It wraps methods of the client for that.
+   *
+   * @returns the functions that restore them
+   */
+  observeTransactions(observer: TransactionObserver): (() => void)[];
+  /** Closes the reserve. The pool itself belongs to the application. */
+  close(): Promise<void>;
 }
+
+/** How a transaction is opened on the application's pool. */
+export interface PoolTransactionOptions {
+  readonly isolation: Isolation;
+  /** Called before the transaction begins. */
+  readonly onConnection?: ((client: PoolClient) => void) | undefined;
+  /** Whether the connection may come from a small reserve if the pool is full. */
+  readonly mayUseReserve?: boolean | undefined;
+}
+
+/** An object of the client on which the application can begin and end transactions without a callback. */
+export interface Session {
+  isInTransaction(): boolean;
+}
+
+/** Is told of the application's transactions, in the async context of the code that opens them. */
+export interface TransactionObserver {
+  /** Stands in for a method that runs a callback in a transaction, and calls the original through `open`. */
+  readonly interceptCallback: (open: Call, args: unknown[]) => unknown;
+  onSession(session: Session): void;
+  /** @param method the method that the application has called, by which its frame is found in the call stack */
+  onBegin(session: Session, method: Function): void;
+}
+
+/** What has become of a transaction or a savepoint. A released savepoint shares the fate of its transaction. */
+export type Fate = 'open' | 'committed' | 'rolled back';
 
 /**
  * A connection whose client reports each BEGIN, SAVEPOINT and COMMIT. Calls on it need no token, which saves a
@@ -53,6 +85,8 @@ export interface FollowedConnection {
    * @throws TransactionRequiredError if no transaction is open
    */
   beginCall(): FollowedCall;
+  /** Returns a function that tells the fate of the innermost transaction or savepoint, or else of the last one. */
+  watchFate(): () => Fate | undefined;
   /** Sets or removes what runs before each COMMIT, which isn't sent if that rejects. */
   beforeCommit(work: (() => Promise<void>) | undefined): void;
 }

@@ -1,10 +1,11 @@
 import { TransactionRequiredError } from '../errors';
-import { propertyOf } from '../process/thrown';
+import { causesOf, propertyOf } from '../process/thrown';
 import type { ErrorSigns } from './adapter';
+import type { Fate } from './application-pool';
 import { adapters } from './registry';
 
 /** Collects the signs by which the adapters recognize one kind of client error. */
-const collectErrorSigns = (kind: 'ended' | 'poolTimeout'): ErrorSigns[] =>
+const collectErrorSigns = (kind: 'ended' | 'committed' | 'rolledBack' | 'poolTimeout'): ErrorSigns[] =>
   adapters.flatMap(({ errors }) => errors?.[kind] ?? []);
 
 /** Whether an error's name or message matches the signs. */
@@ -24,6 +25,14 @@ export function isEndedError(error: unknown): boolean {
   // Errors of PostgreSQL have an SQLSTATE, and their text doesn't count.
   if (/^[0-9A-Z]{5}$/.test(String(code))) return collectErrorSigns('ended').some((signs) => signs.code === code);
   return collectErrorSigns('ended').some((signs) => matchesSigns(error, signs)) || (!!cause && isEndedError(cause));
+}
+
+/** Returns how a transaction has ended, if a client's refusal of a statement in it says so. */
+export function fateInError(error: unknown): Fate | undefined {
+  const says = (kind: 'committed' | 'rolledBack'): boolean =>
+    causesOf(error).some((cause) => collectErrorSigns(kind).some((signs) => matchesSigns(cause, signs)));
+  if (says('committed')) return 'committed';
+  return says('rolledBack') ? 'rolled back' : undefined;
 }
 
 /** Whether a client's pool had no connection in time. It doesn't look at the error's cause. */

@@ -29,12 +29,17 @@ interface PrismaClient {
 
 const isPrisma = (candidate: Partial<PrismaClient>): boolean => hasMethod(candidate, '$queryRawUnsafe');
 
+const isOnPostgres = (candidate: Partial<PrismaClient>): boolean =>
+  isPrisma(candidate) && String(candidate['_activeProvider']).startsWith('postgres');
+
 /** The adapter that lets the module use Prisma's interactive transactions. */
 export const prisma: ClientAdapter<PrismaClient> = {
   name: 'prisma',
   advice: { passed: 'PrismaClient', instead: 'the client that prisma.$transaction(async (tx) => …) passes to you' },
   errors: {
     ended: { code: 'P2028', message: /transaction already/i },
+    committed: { message: /executed on a committed transaction/ },
+    rolledBack: { message: /executed on (a transaction that was rolled back|an expired transaction)/ },
     poolTimeout: {
       message:
         /Unable to start a transaction in the given time|Timed out fetching a new connection from the connection pool/,
@@ -57,11 +62,14 @@ export const prisma: ClientAdapter<PrismaClient> = {
   },
   identityMarks: (candidate) => (isPrisma(candidate) ? [candidate['_engine'], candidate['_extensions']] : undefined),
   hostOptions(candidate, timeout) {
-    if (!isPrisma(candidate) || !String(candidate['_activeProvider']).startsWith('postgres')) return undefined;
+    if (!isOnPostgres(candidate)) return undefined;
     // By default, Prisma waits 2 s for a connection, and ends a transaction after 5 s. Those of the module have no such
     // limits.
     return { timeout, maxWait: timeout };
   },
+  // A provider that is a proxy may react to a read, so `in` comes first.
+  transactionMethod: (candidate) =>
+    '$transaction' in candidate && isOnPostgres(candidate) ? '$transaction' : undefined,
 };
 
 /**

@@ -3,6 +3,7 @@ import type { DataSource } from 'typeorm';
 import { DatabaseUnreachableError } from '../errors';
 import { classNameOf, isError, propertyOf } from '../process/thrown';
 import { isRefusedAttempt } from './connection-refusals';
+import { isOfPasswordFunction } from './missing-password';
 
 /**
  * Adds a permanent error listener to every connection of a pool.
@@ -26,6 +27,7 @@ export function guardHostConnections(dataSource: DataSource): void {
 export function isOutage(error: unknown): boolean {
   const code = propertyOf(error, 'code');
   if (typeof code !== 'string' || code.length !== 5 || isRefusedAttempt(error)) return true;
+  if (isOfPasswordFunction(error)) return true;
   // SQLSTATE classes: 08 connection, 28 login, 3D database name, 53 resources, 57 operator intervention (shut-down,
   // crash, cancel), 58 system, XX000 internal. XX001 and XX002 are damaged rows, which concern only the statements that
   // read them.

@@ -2,6 +2,7 @@ import { Client, type ClientBase, type ClientConfig } from 'pg';
 import { propertyOf } from '../process/thrown';
 import { withoutNewTraces } from '../process/tracing';
 import { noteFailedConnect } from './connection-refusals';
+import { notingErrors } from './missing-password';
 import { noteUnusableOptions } from './tls-errors';
 
 /** The clients whose options `pg` has refused, each with the error. */
@@ -11,9 +12,10 @@ const optionErrors = new WeakMap<OwnClient, unknown>();
 const placeholderOptions = { ssl: false, sslnegotiation: 'postgres' } as ClientConfig;
 
 /**
- * The `pg` client of the module's connections. It differs from `Client` in two ways:
+ * The `pg` client of the module's connections. It differs from `Client` in three ways:
  *
  * - It starts no traces. With `pg` instrumented, each poll would otherwise be a separate trace.
+ * - The errors of a function for the password are marked, so that they aren't taken for an outage of the server.
  * - Only `connect` fails. `Client` reads certificate files in its constructor, and a pool also creates clients in
  *   callbacks, where an error would end the process.
  */
@@ -26,6 +28,8 @@ export class OwnClient extends Client {
       noteUnusableOptions(error);
       optionErrors.set(this, error);
     }
+    const password: unknown = this.password;
+    if (typeof password === 'function') Reflect.set(this, 'password', notingErrors(password.bind(this)));
   }
 
   // Both methods have several overloads.

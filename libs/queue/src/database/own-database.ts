@@ -2,7 +2,7 @@ import type { OnApplicationShutdown } from '@nestjs/common';
 import type { PoolClient, PoolConfig, QueryConfig } from 'pg';
 import { DatabaseUnreachableError, RequestTimeoutError } from '../errors';
 import { isError, propertyOf } from '../process/thrown';
-import { passwordProblemOf } from './missing-password';
+import { isOfPasswordFunction, passwordProblemOf } from './missing-password';
 import { obstacleInWords } from './obstacles';
 import { localSettings, type Settings } from './session-settings';
 import { tlsProblemOf } from './tls-errors';
@@ -121,6 +121,8 @@ export class OwnDatabase implements OnApplicationShutdown {
     const beginTimeoutMs = clientTimeoutMs && clientTimeoutMs + this.wakeUpTimeMs;
     const client = await this.pool.begin({ select, timeout: beginTimeoutMs }).catch((error: unknown) => {
       const password = passwordProblemOf(error);
+      // The application may catch the error of its own function by its class.
+      if (password && isOfPasswordFunction(error)) throw error;
       if (password) throw new Error(obstacleInWords(password), { cause: error });
       const tls = tlsProblemOf(error);
       // The driver's message names no setting. The error keeps its class and its code.

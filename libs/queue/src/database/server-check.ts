@@ -1,6 +1,7 @@
 import { DeliveriesOptionsError } from '../errors';
 import { DeliveriesLogger } from '../process/deliveries-logger';
 import { refusalOf } from './connection-refusals';
+import { isOfPasswordFunction, passwordProblemOf } from './missing-password';
 import { type Obstacle, obstacleInWords, type Obstacles } from './obstacles';
 import type { OwnDatabase } from './own-database';
 import { onlyRow } from './only-row';
@@ -83,6 +84,8 @@ export async function checkServer(database: OwnDatabase, obstacles: Obstacles): 
 
 /** Logs why the first connection was refused, and what to do. The driver's error, which programs may catch, doesn't say. */
 function logRefusal(error: unknown): void {
+  const password = isOfPasswordFunction(error) && passwordProblemOf(error);
+  if (password) return new DeliveriesLogger().error(`DeliveriesModule cannot start. ${obstacleInWords(password)}`);
   const refusal = refusalOf(error);
   if (!refusal) return;
   const { problem, action } = refusal.reason;

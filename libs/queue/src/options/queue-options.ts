@@ -146,6 +146,11 @@ const moduleOptions = {
    */
   nestedTransactions: byDefault('join', oneOf('join', 'separate')),
   /**
+   * Whether to warn of `emit` and `sendMail` inside a transaction of TypeORM or Prisma that they can't join. It wraps
+   * the methods that open transactions. Default: on, unless `NODE_ENV` is `production`.
+   */
+  watchClientTransactions: flag,
+  /**
    * Defaults for all handlers: `sendTimeout`, `maxAttempts`, `retry` and `maxAge`, as in `@DeliveryHandler`, and
    * `concurrency`, the number of attempts that a process runs at once for all of them. `around` wraps each attempt,
    * `structuredErrors` logs errors as objects, and `subscribe` also takes the events of other applications. `byName`

@@ -8,12 +8,16 @@ import { moduleOptionPath, type QueueOptions, type queueOptions } from './queue-
 type ModuleWideOptions = Omit<Resolved<typeof queueOptions>, keyof typeof commonSettings | 'dataSource'>;
 
 /** The queue's options with defaults applied, and durations in ms. */
-export interface ResolvedOptions extends Omit<ModuleWideOptions, 'migrate' | 'cleanUpInterval'> {
+export interface ResolvedOptions extends Omit<
+  ModuleWideOptions,
+  'migrate' | 'watchClientTransactions' | 'cleanUpInterval'
+> {
   /** Whether this process runs a command: it can record and operate, but runs no workers or background tasks. */
   readonly passive: boolean;
   /** Prefix of this module's timer names in Nest's `SchedulerRegistry`. */
   readonly timers: string;
   readonly migrate: boolean;
+  readonly watchClientTransactions: boolean;
   /** The time between clean-ups in ms; `undefined` if this process cleans up only on request. */
   readonly cleanUpInterval: number | undefined;
   /** How long events are kept in ms (`retention.events`); infinite for `'manual'`. */
@@ -38,12 +42,14 @@ export function resolveQueueOptions(
   const { events, ...retention } = kept;
   const { dataSource: _dataSource, ...moduleWide } = others;
   const { maxAge: _none, ...builtInDefaults } = channelSettings(moduleOptionPath, {});
+  const isProduction = process.env.NODE_ENV === 'production';
   const resolved: ResolvedOptions = {
     ...moduleWide,
     passive: false,
     name,
     timers: name === undefined ? `deliveries:${moduleWide.schema}` : `deliveries/${name}:${moduleWide.schema}`,
-    migrate: moduleWide.migrate ?? process.env.NODE_ENV !== 'production',
+    migrate: moduleWide.migrate ?? !isProduction,
+    watchClientTransactions: moduleWide.watchClientTransactions ?? !isProduction,
     cleanUpInterval: moduleWide.cleanUpInterval === false ? undefined : moduleWide.cleanUpInterval,
     eventRetention: events === manual ? Infinity : events,
     channelDefaults: { ...builtInDefaults, workers, concurrency, sendTimeout, lease, retry, retention },

@@ -83,6 +83,17 @@ export interface RecordedEvent {
 }
 
 /**
+ * A row of another table that belongs to an event. It is inserted first, so that a commit between the statements leaves
+ * no delivery without it.
+ *
+ * @internal
+ */
+export interface EventRow {
+  readonly eventId: string;
+  insert(tx: CallerTransaction): Promise<void>;
+}
+
+/**
  * Records deliveries in the caller's transaction: they commit together with the caller's changes, or not at all.
  *
  * It only uses the caller's connection. The only locks that can block other transactions are those on ordering keys and
@@ -144,7 +155,7 @@ export class DeliveryRecorder {
 
   /**
    * Records events like {@link record}, but in the surrounding transaction: that of {@link transaction}, of a
-   * transactional handler or of `@Transactional()`. Without one, the event commits by itself. It doesn't see a
+   * transactional handler or of `@Transactional()`. Without one, the event commits by itself. It can't join a
    * transaction that you opened with your database client.
    *
    * @throws the same errors as {@link record}
@@ -157,28 +168,46 @@ export class DeliveryRecorder {
     warnOfJobOptions(surplus, 'emit(…)');
     const events: readonly DeliveryEvent[] = Array.isArray(input) ? input : [input];
     const recorded = this.surrounding.use(
+      'recorder.emit',
       (tx) => this.record(tx, events),
-      () => this.outside(() => this.recordWithoutTransaction(events)),
+      () => this.recordWithoutTransaction(events),
     );
     return MaybeFloating.of(recorded.then((results) => oneOrMany(input, results)));
   }
 
+  /**
+   * Records an event together with its row, in a transaction that has been entered, or else in a new one. It serves
+   * `QueuedEmailRecorder`, and is protected so that users' mocks of this class don't need it.
+   *
+   * @internal
+   */
+  protected async recordWithRow(
+    tx: CallerTransaction | undefined,
+    event: DeliveryEvent,
+    row: EventRow,
+  ): Promise<RecordedEvent> {
+    if (!tx) return (await this.recordWithoutTransaction([event], row))[0]!;
+    const plan = await new FanOut(this.channels.all(), this.unwanted, [event], tx.handle, row.eventId).finish();
+    await row.insert(tx);
+    return (await this.writeRecords(tx, plan))[0]!;
+  }
+
   /** Records events outside any transaction: with one statement if possible, or else in a new transaction. */
-  private async recordWithoutTransaction(events: readonly DeliveryEvent[]): Promise<RecordedEvent[]> {
+  private async recordWithoutTransaction(events: readonly DeliveryEvent[], row?: EventRow): Promise<RecordedEvent[]> {
     if (events.length === 0) return [];
     const fanOut = (tx: TransactionHandle): Promise<FanOutResult> =>
-      new FanOut(this.channels.all(), this.unwanted, events, tx).finish();
-    const plan = await this.withoutTransaction.tryFanOut(events, fanOut);
-    const work = async (tx: CallerTransaction): Promise<RecordedEvent[]> =>
-      this.writeRecords(tx, plan ?? (await fanOut(tx.handle)));
-    if (plan?.queries.length === 0 && !plan.deliveries.flat().some(isKeyed)) {
-      return await this.surrounding.runSingleStatement(work);
+      new FanOut(this.channels.all(), this.unwanted, events, tx, row?.eventId).finish();
+    const earlyPlan = await this.withoutTransaction.tryFanOut(events, fanOut);
+    const work = async (tx: CallerTransaction): Promise<RecordedEvent[]> => {
+      const plan = earlyPlan ?? (await fanOut(tx.handle));
+      if (row) await row.insert(tx);
+      return await this.writeRecords(tx, plan);
+    };
+    const needsClient = !earlyPlan || earlyPlan.queries.length > 0;
+    if (needsClient || row || earlyPlan.deliveries.flat().some(isKeyed)) {
+      return await this.surrounding.runBriefTransaction(work, needsClient);
     }
-    return await this.surrounding.run(
-      (tx) => this.transactions.join(tx, work),
-      (_, inside) => inside(),
-      undefined,
-    );
+    return await this.surrounding.runSingleStatement(work);
   }
 
   /**

@@ -62,13 +62,15 @@ export class FanOut {
   /** The generator's latest step: either the value that it waits for, or its result. */
   private lastStep: IteratorResult<unknown, FanOutResult> = { done: false, value: undefined };
 
+  /** @param eventId the id of the only event, if the caller has chosen it */
   constructor(
     channels: readonly Channel[],
     unwanted: UnwantedEvents,
     events: readonly DeliveryEvent[],
     tx: TransactionHandle,
+    eventId?: string,
   ) {
-    this.steps = fanOutSteps(channels, unwanted, events, tx);
+    this.steps = fanOutSteps(channels, unwanted, events, tx, eventId);
   }
 
   /**
@@ -106,9 +108,10 @@ function* fanOutSteps(
   unwanted: UnwantedEvents,
   events: readonly DeliveryEvent[],
   tx: TransactionHandle,
+  eventId: string | undefined,
 ): Generator<unknown, FanOutResult, unknown> {
   const result: FanOutResult = {
-    events: events.map((event) => ({ id: uuidv7(), ...checkEvent(event) })),
+    events: events.map((event) => ({ id: eventId ?? uuidv7(), ...checkEvent(event) })),
     deliveries: [],
     queries: [],
   };

@@ -16,12 +16,13 @@ import { correctFailureSql } from '../change/late-answers.sql';
 import type { Attempt, Delivery } from '../delivery/delivery';
 import type { EmailProgress, EmailReceipt, QueuedEmailAccess } from '../delivery/queued-emails';
 import { Reactions } from '../reactions/reactions';
-import { MaybeFloating } from '../transaction/maybe-floating';
+import { callSite } from '../transaction/misuse-warnings';
 import { SurroundingTransaction } from '../transaction/surrounding-transaction';
 import type { ScanPath } from '../delivery/row';
 import { CommitWatch } from '../wake-up/commit-watch';
 import { OwnTransaction } from '../transaction/own-transaction';
-import { DeliveryRecorder } from '../record/delivery-recorder';
+import { DeliveryRecorder, type RecordedEvent } from '../record/delivery-recorder';
+import { type QueuedEmail, QueuedEmailRecorder } from '../record/queued-email-recorder';
 import { Queue } from '../queue';
 import { AttemptObserver } from '../attempt/attempt-observer';
 import { DeliveryWorkers } from '../worker/delivery-workers';
@@ -40,6 +41,7 @@ export class QueueSeam {
    * startup.
    */
   readonly isCommandProcess: boolean;
+  private readonly emails: QueuedEmailRecorder;
 
   constructor(
     private readonly registry: ChannelRegistry,
@@ -57,6 +59,7 @@ export class QueueSeam {
   ) {
     this.schema = queue.schema;
     this.isCommandProcess = queue.options.passive;
+    this.emails = new QueuedEmailRecorder(queue, recorder, transactions, surrounding, database);
   }
 
   /** Finds and decrypts queued emails. Undefined unless this process has the keys of `EmailQueue`. */
@@ -149,15 +152,21 @@ export class QueueSeam {
   }
 
   /**
-   * Runs `work` like {@link joinTransaction}, in the transaction that `recorder.emit` would use, or else in a new one.
+   * Runs `work` like {@link joinTransaction}, in the transaction that `recorder.transaction` would join, or else in a
+   * new one that can't deadlock the application's pool. `work` must run only the module's statements.
    *
    * @throws TransactionRequiredError
    */
   joinSurrounding<T>(work: (tx: CallerTransaction) => Promise<T>): Promise<T> {
     const { surrounding } = this;
-    const join = (tx: Transaction): Promise<T> => this.transactions.join(tx, work);
-    const inNewTransaction = (): Promise<T> => surrounding.run(join, (_, inside) => inside(), undefined);
-    return MaybeFloating.of(surrounding.use(join, () => surrounding.outside(inNewTransaction)));
+    if (surrounding.wouldJoin) return this.recorder.transaction((tx: Transaction) => this.transactions.join(tx, work));
+    const call = { name: 'A call for webhooks', site: callSite() } as const;
+    return surrounding.runAlone(call, () => surrounding.runBriefTransaction(work, false));
+  }
+
+  /** Records an email of `EmailQueue`; see {@link QueuedEmailRecorder.record}. */
+  recordEmail(prepare: () => QueuedEmail): Promise<RecordedEvent> {
+    return this.emails.record(prepare);
   }
 
   /**

@@ -19,7 +19,14 @@ export interface TransactionOptions {
   readonly timeout?: number;
   /** Called before the transaction begins, if the module takes the connection from the application's pool. */
   readonly onConnection?: (client: PoolClient) => void;
+  /** Whether this is a brief call that commits by itself. Its caller may hold a connection of the same pool. */
+  readonly mayUseReserve?: boolean;
 }
+
+/** The size of a `pg` pool without the option `max`. */
+const defaultPoolSize = 10;
+/** How many further connections brief calls may open while transactions fill the module's pool. */
+const reserveSize = 2;
 
 /**
  * Opens transactions for application code, such as `onFailed`. That code expects the handle of its own database client:
@@ -28,6 +35,10 @@ export interface TransactionOptions {
 export class ApplicationTransactions {
   /** The module's `pg` pool for application code, which is created on first use if the application has no pool. */
   private pool: ConnectionPool | undefined;
+  /** The pool for brief calls while the application's transactions fill {@link pool}. */
+  private reserve: ConnectionPool | undefined;
+  /** How many of the application's transactions hold or wait for a connection of {@link pool}. */
+  private pgTransactions = 0;
 
   constructor(
     private readonly connection: () => PoolConfig,
@@ -37,17 +48,17 @@ export class ApplicationTransactions {
   ) {}
 
   /** Runs `work` in a new transaction of the application's client, and returns its result after the commit. */
-  async run<T>(work: (tx: any) => Promise<T>, { isolation, onConnection }: TransactionOptions): Promise<T> {
-    if (this.option) return runWithTransactionOption(this.option, work, isolation);
-    const level = isolation ?? 'READ COMMITTED';
-    if (this.applicationPool) return this.applicationPool.transaction(work, level, onConnection);
-    let isReleased = false;
-    this.heldConnections.noteCheckout(() => isReleased);
-    try {
-      return await this.runOnPgClient(work, level);
-    } finally {
-      isReleased = true;
-    }
+  async run<T>(work: (tx: any) => Promise<T>, options: TransactionOptions): Promise<T> {
+    if (this.option) return runWithTransactionOption(this.option, work, options.isolation);
+    return await this.runOnPool(work, options);
+  }
+
+  /**
+   * Runs `work` in a new transaction, for a call that commits by itself and runs only the module's statements. It needs
+   * no handle of the application's client, so it doesn't wait for the pool behind the option `transaction`.
+   */
+  runOwnStatements<T>(work: (tx: any) => Promise<T>): Promise<T> {
+    return this.runOnPool(work, { mayUseReserve: true });
   }
 
   /**
@@ -56,17 +67,37 @@ export class ApplicationTransactions {
    */
   async withConnection<T>(work: (client: PoolClient) => Promise<T>): Promise<T> {
     if (this.applicationPool) return await this.applicationPool.withConnection(work);
-    return await this.fallbackPool().use(work, false);
+    return await this.poolForBriefCall().use(work, false);
   }
 
-  /** Closes the module's pool for application code, if it was created. */
+  /** Closes the connections that the module has opened for application code. */
   async close(): Promise<void> {
-    await this.pool?.end();
+    await Promise.all([this.pool?.end(), this.reserve?.end(), this.applicationPool?.close()]);
   }
 
-  /** Runs `work` in a transaction on a `pg` client of the module's pool. */
-  private async runOnPgClient<T>(work: (client: PoolClient) => Promise<T>, isolation: Isolation): Promise<T> {
-    const client = await this.fallbackPool().begin({ isolation });
+  /** Runs `work` in a transaction on the application's pool, or else on a `pg` client of the module. */
+  private async runOnPool<T>(work: (tx: any) => Promise<T>, options: TransactionOptions): Promise<T> {
+    const { isolation = 'READ COMMITTED', onConnection, mayUseReserve } = options;
+    if (this.applicationPool) return this.applicationPool.transaction(work, { isolation, onConnection, mayUseReserve });
+    if (mayUseReserve) return await this.runOnPgClient(this.poolForBriefCall(), work, isolation);
+    let isReleased = false;
+    this.heldConnections.noteCheckout(() => isReleased);
+    this.pgTransactions += 1;
+    try {
+      return await this.runOnPgClient(this.fallbackPool(), work, isolation);
+    } finally {
+      isReleased = true;
+      this.pgTransactions -= 1;
+    }
+  }
+
+  /** Runs `work` in a transaction on a `pg` client of one of the module's pools. */
+  private async runOnPgClient<T>(
+    pool: ConnectionPool,
+    work: (client: PoolClient) => Promise<T>,
+    isolation: Isolation,
+  ): Promise<T> {
+    const client = await pool.begin({ isolation });
     let failed = true;
     try {
       const result = await work(client);
@@ -81,12 +112,25 @@ export class ApplicationTransactions {
 
   /** Returns the module's `pg` pool for application code, and creates it on first use. */
   private fallbackPool(): ConnectionPool {
-    this.pool ??= new ConnectionPool({
+    this.pool ??= this.createPool({});
+    return this.pool;
+  }
+
+  /** Returns the pool for a brief call. If transactions fill the usual one, they may all be waiting for such calls. */
+  private poolForBriefCall(): ConnectionPool {
+    const isFull = this.pgTransactions > 0 && this.pgTransactions >= (this.connection().max ?? defaultPoolSize);
+    if (!isFull) return this.fallbackPool();
+    this.reserve ??= this.createPool({ min: 0, max: reserveSize });
+    return this.reserve;
+  }
+
+  private createPool(overrides: PoolConfig): ConnectionPool {
+    return new ConnectionPool({
       application_name: 'nest-deliveries transactions',
       ...this.connection(),
+      ...overrides,
       allowExitOnIdle: true,
     });
-    return this.pool;
   }
 }
 

@@ -3,6 +3,10 @@ import { TransactionRequiredError } from '../errors';
 
 const logger = new DeliveriesLogger();
 
+/** Returns the message of a TransactionRequiredError, and undefined for any other error. */
+const describeRefusal = (error: unknown): string | undefined =>
+  error instanceof TransactionRequiredError ? error.message : undefined;
+
 /**
  * The promise of a call whose `await` may have been forgotten. Node ends the process if a promise rejects that nothing
  * awaits. A TransactionRequiredError is logged instead, because it occurs after the caller's code has continued. If the
@@ -17,11 +21,17 @@ export class MaybeFloating<T> extends Promise<T> {
     return Promise;
   }
 
-  /** Wraps the promise of a call, so that a TransactionRequiredError is logged if the caller doesn't await it. */
-  static of<T>(call: Promise<T>): Promise<T> {
+  /**
+   * Wraps the promise of a call, so that its error is logged if the caller doesn't await it.
+   *
+   * @param describe returns the log's text for an error, or undefined if that error should end the process as usual.
+   *   Default: only a TransactionRequiredError is logged
+   */
+  static of<T>(call: Promise<T>, describe = describeRefusal): Promise<T> {
     const result = new MaybeFloating<T>((resolve) => resolve(call));
     call.catch((thrown: unknown) => {
-      if (thrown instanceof TransactionRequiredError) result.logIfFloating(thrown.message);
+      const message = describe(thrown);
+      if (message !== undefined) result.logIfFloating(message);
     });
     return result;
   }

@@ -10,6 +10,20 @@ const maxWarnings = 200;
 /** Where a call was made. V8 formats the stack only if it is read. */
 export type CallSite = Pick<Error, 'stack'>;
 
+/** A call of the application that may commit by itself. */
+export interface NamedCall {
+  readonly name: keyof typeof waysToPassTx;
+  readonly site: CallSite;
+}
+
+/** For each call that may commit by itself, how the application writes it with a transaction. */
+const waysToPassTx = {
+  sendMail: 'Write sendMail(mail, { tx })',
+  'recorder.emit': 'Write recorder.record(tx, event)',
+  'recorder.transaction': 'Use the tx of that transaction',
+  'A call for webhooks': 'Make it after the commit',
+};
+
 /**
  * Captures the caller's stack, so that a later warning can name the application's code.
  *
@@ -29,8 +43,14 @@ function describeCallSite({ stack = '' }: CallSite): string {
   return frame ? frameText(frame) : 'an unknown place';
 }
 
+/** Describes the three innermost frames of the application's code. The first is often a service that all callers share. */
+export function describeCallers({ stack = '' }: CallSite): string {
+  const frames = framesOf(stack, '').filter(({ isOfApplication }) => isOfApplication);
+  return frames.slice(0, 3).map(frameText).join(', called from ') || 'an unknown place';
+}
+
 /** Whether a package for `@Transactional()` opens a transaction here, as for `REQUIRES_NEW`. */
-function isPropagation({ stack = '' }: CallSite): boolean {
+export function isOpenedByPackage({ stack = '' }: CallSite): boolean {
   const frames = framesOf(stack, '');
   const first = frames.findIndex(({ isOfApplication }) => isOfApplication);
   const inner = first < 0 ? frames : frames.slice(0, first);
@@ -50,7 +70,7 @@ export class MisuseWarnings {
   warnOfSecondConnection(): void {
     // About 40 frames lie between a package's `REQUIRES_NEW` and this call.
     const site = callSite(80);
-    if (isPropagation(site)) return;
+    if (isOpenedByPackage(site)) return;
     this.warn(
       `The code at ${describeCallSite(site)} takes a second connection inside a transaction. Its statements are not part of the transaction, and ` +
         "concurrent requests can deadlock the pool. Use the transaction's tx, or recorder.outside(() => …) if this is deliberate.",
@@ -62,6 +82,15 @@ export class MisuseWarnings {
     this.warn(
       `The call at ${describeCallSite(callSite())} is inside a transaction of another DeliveriesModule, so it commits by itself, even if that ` +
         "transaction rolls back. Use that module's recorder, or recorder.outside(() => …) if this is deliberate.",
+    );
+  }
+
+  /** Warns that a call commits by itself, although it is inside a transaction of the application's database client. */
+  warnOfClientTransaction({ name, site }: NamedCall, isCertain: boolean): void {
+    this.warn(
+      `${name} at ${describeCallers(site)} ${isCertain ? 'is' : 'seems to be'} inside a transaction of your database client. It can't join ` +
+        `that, so it takes effect even after a rollback. ${waysToPassTx[name]}, or open the transaction with recorder.transaction. ` +
+        'If this is deliberate, make the call in recorder.outside(() => …).',
     );
   }
 
@@ -91,12 +120,21 @@ export class MisuseWarnings {
     );
   }
 
-  /** Warns if a call waits long for a database connection. Call the result when the wait is over. */
-  watchWaitForConnection(): () => void {
+  /** Warns if `recorder.transaction` waits long for a database connection. Call the result when the wait is over. */
+  watchWaitForConnection(site: CallSite): () => void {
     return this.warnLater(
       () =>
-        `recorder.transaction or recorder.emit has waited ${longWaitMs / 1_000} s for the database. If code inside your transactions takes a ` +
+        `recorder.transaction at ${describeCallers(site)} has waited ${longWaitMs / 1_000} s for the database. If code inside your transactions takes a ` +
         'second connection, the pool may be deadlocked. Run their statements on tx, and record their events with recorder.record(tx, …).',
+    );
+  }
+
+  /** Warns if a call that commits by itself takes long. Call the result when it has ended. */
+  watchCall({ name, site }: NamedCall): () => void {
+    return this.warnLater(
+      () =>
+        `${name} at ${describeCallers(site)} has waited ${longWaitMs / 1_000} s for the database. If it is inside a transaction, that may have locked ` +
+        `the same key, or the pool may be deadlocked, as behind a full pooler. ${waysToPassTx[name]}.`,
     );
   }
 

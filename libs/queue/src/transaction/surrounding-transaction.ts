@@ -1,18 +1,19 @@
-import { Injectable, type OnApplicationShutdown } from '@nestjs/common';
+import { Injectable, type OnApplicationShutdown, type OnModuleInit } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
 import type { TransactionHandle } from '../clients/adapter';
 import type { Isolation } from '../clients/application-pool';
 import { createTransactionPackages } from '../clients/packages/registry';
 import { Queue } from '../queue';
 import type { TransactionOptions } from './application-transactions';
-import { type CallerTransaction, CallerTransactions } from './caller-transaction';
+import { type CallerTransaction, CallerTransactions, type Transaction } from './caller-transaction';
+import { ClientTransactionWatch } from './client-transactions';
 import { afterCommit } from './late-work';
 import { nestedStillOpenError, rolledBackError } from './refusals';
 import { Scope } from './scope';
 import { SingleStatement } from './single-statement';
 import { StatementTracker } from './statements';
 import type { TransactionPackage } from './transaction-package';
-import { callSite, MisuseWarnings } from './misuse-warnings';
+import { callSite, MisuseWarnings, type NamedCall } from './misuse-warnings';
 
 /** A callback that runs in a transaction. */
 type Work<T> = (tx: TransactionHandle) => Promise<T>;
@@ -22,20 +23,22 @@ type Work<T> = (tx: TransactionHandle) => Promise<T>;
  * and each side can join the other's.
  */
 @Injectable()
-export class SurroundingTransaction implements OnApplicationShutdown {
+export class SurroundingTransaction implements OnModuleInit, OnApplicationShutdown {
   /** Logs warnings about uses of transactions that would hang or lose writes under load. */
   readonly warnings = new MisuseWarnings();
   /** Whether other calls and the packages join the transactions that the module opens. */
   private readonly joins: boolean;
   /** The adapters for the packages that provide `@Transactional()`. */
   private readonly packages: readonly TransactionPackage[];
+  /** Notices the transactions of the application's database client, if the option `watchClientTransactions` is on. */
+  private readonly clientTransactions = new ClientTransactionWatch();
   /** Stops listening for checkouts from the application's pool. */
   private unwatchPool: (() => void) | undefined;
 
   constructor(
     private readonly queue: Queue,
-    transactions: CallerTransactions,
-    discovery: DiscoveryService,
+    private readonly transactions: CallerTransactions,
+    private readonly discovery: DiscoveryService,
   ) {
     this.joins = queue.options.nestedTransactions === 'join';
     this.packages = createTransactionPackages(
@@ -43,6 +46,13 @@ export class SurroundingTransaction implements OnApplicationShutdown {
       discovery,
       transactions,
     );
+  }
+
+  /** Begins to watch the application's database clients, now that Nest has created all providers. */
+  onModuleInit(): void {
+    if (!this.queue.options.watchClientTransactions) return;
+    const providers = this.discovery.getProviders().map(({ instance }): unknown => instance);
+    this.clientTransactions.start(this.queue.applicationPool, providers);
   }
 
   /**
@@ -56,25 +66,23 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     prepare: (tx: TransactionHandle, work: () => Promise<T>, isUndone: boolean) => Promise<T>,
     isolation: Isolation | undefined,
   ): Promise<T> {
+    const { tx, scope } = this.findForNested();
+    if (tx) return await prepare(tx, () => work(tx), false);
+    const site = callSite();
     const runInNewTransaction = async (): Promise<T> => {
-      const cancelWarning = this.warnings.watchWaitForConnection();
-      const checked = async (scope: Scope): Promise<T> => {
+      const cancelWarning = this.warnings.watchWaitForConnection(site);
+      const checked = (opened: Scope): Promise<T> => {
         cancelWarning();
-        const result = await this.surround(scope, work);
-        await scope.statements.requireIntact();
-        return result;
+        return this.surroundAndCheck(opened, work);
       };
-      return await this.open((tx, scope) => prepare(tx, () => checked(scope), true), { isolation }).finally(
+      return await this.open((handle, opened) => prepare(handle, () => checked(opened), true), { isolation }).finally(
         cancelWarning,
       );
     };
-    const { tx, scope } = this.joins ? this.find() : { tx: this.packageTransaction(true), scope: undefined };
-    if (tx) return await prepare(tx, () => work(tx), false);
     if (!scope) {
-      if (this.joins) this.warnIfInOtherModule();
+      if (this.joins) this.warnIfNotJoined({ name: 'recorder.transaction', site });
       return await runInNewTransaction();
     }
-    const site = callSite();
     const joined = (): Promise<T> => prepare(scope.tx, () => work(scope.tx), true);
     // A package may still have the ended transaction, which the option `transaction` could join.
     const afterwards = this.packages.reduceRight(
@@ -89,22 +97,64 @@ export class SurroundingTransaction implements OnApplicationShutdown {
    *
    * @throws TransactionRequiredError for work that began in a transaction that was rolled back
    */
-  async use<T>(work: Work<T>, alone: () => Promise<T>): Promise<T> {
+  async use<T>(call: NamedCall['name'] | NamedCall, work: Work<T>, alone: () => Promise<T>): Promise<T> {
     const { tx, scope } = this.find();
-    if (!tx && !scope) this.warnIfInOtherModule();
-    return await (tx ? work(tx) : this.inOpenScope(scope, (open) => work(open.tx), alone));
+    if (tx) return await work(tx);
+    if (scope?.isOpen && !scope.isRolledBack && scope.statements.state !== 'committed') return await work(scope.tx);
+    const named = typeof call === 'string' ? { name: call, site: callSite() } : call;
+    return await this.inOpenScope(
+      scope,
+      (open) => work(open.tx),
+      () => this.runAlone(named, alone),
+    );
+  }
+
+  /**
+   * Runs a call that commits by itself, outside any transaction. It warns if the caller is inside one or if the call
+   * hangs, and makes a shutdown wait.
+   */
+  runAlone<T>(call: NamedCall, work: () => Promise<T>): Promise<T> {
+    this.warnIfNotJoined(call);
+    return this.queue.runningCalls.track(this.outside(work).finally(this.warnings.watchCall(call)));
   }
 
   /** Runs a call that writes with one statement on a borrowed connection, where that statement commits by itself. */
-  async runSingleStatement<T>(work: (tx: CallerTransaction) => Promise<T>): Promise<T> {
-    return await this.queue
-      .withConnection((client) => work(new SingleStatement(client)))
-      .finally(this.warnings.watchWaitForConnection());
+  runSingleStatement<T>(work: (tx: CallerTransaction) => Promise<T>): Promise<T> {
+    return this.queue.withConnection((client) => work(new SingleStatement(client)));
+  }
+
+  /**
+   * Opens the transaction of a call that commits by itself. It doesn't wait for a connection that the caller holds,
+   * unless only the option `transaction` or a package can open it.
+   *
+   * @param needsClient whether channels or their queries run in it, which expect the application's database client
+   */
+  runBriefTransaction<T>(work: (tx: CallerTransaction) => Promise<T>, needsClient: boolean): Promise<T> {
+    const join = (tx: TransactionHandle): Promise<T> => this.transactions.join(tx, work);
+    if (!needsClient) return this.queue.runOwnStatements(join);
+    return this.open((_, scope) => this.surroundAndCheck(scope, join), { mayUseReserve: true });
+  }
+
+  /** Whether {@link run} would now join a transaction around the calling code, or wait for its end. */
+  get wouldJoin(): boolean {
+    const { tx, scope } = this.findForNested();
+    return tx !== undefined || scope !== undefined;
+  }
+
+  /**
+   * Finds the transaction of a call that was given this one, or none: either a scope of the module, or a client's
+   * handle.
+   */
+  locate(given: Transaction | undefined): { readonly tx?: Transaction; readonly scope?: Scope | undefined } {
+    if (given === undefined) return this.find();
+    const scope = Scope.of(this);
+    return scope?.tx === given ? { scope } : { tx: given };
   }
 
   /** Calls `work` without the transactions of any module or package, but with the rest of the async context. */
   outside<T>(work: () => T): T {
-    return Scope.leave(this.packages.reduceRight((inner, adapter) => () => adapter.leave(inner), work));
+    const withoutPackages = this.packages.reduceRight((inner, adapter) => () => adapter.leave(inner), work);
+    return this.clientTransactions.leave(() => Scope.leave(withoutPackages));
   }
 
   /**
@@ -126,7 +176,7 @@ export class SurroundingTransaction implements OnApplicationShutdown {
       scope = newScope;
       const unwind = statements.client.nesting?.();
       try {
-        const result = await work(opened, newScope);
+        const result = await this.clientTransactions.leave(() => work(opened, newScope));
         if (unwind?.()) throw nestedStillOpenError();
         return result;
       } catch (error) {
@@ -136,7 +186,8 @@ export class SurroundingTransaction implements OnApplicationShutdown {
       }
     };
     try {
-      const result = await Scope.leave(() => this.begin(inTransaction, options), this);
+      const begin = (): Promise<T> => this.clientTransactions.leave(() => this.begin(inTransaction, options));
+      const result = await Scope.leave(begin, this);
       end(true);
       return result;
     } catch (error) {
@@ -161,6 +212,19 @@ export class SurroundingTransaction implements OnApplicationShutdown {
   onApplicationShutdown(): void {
     for (const adapter of this.packages) adapter.close?.();
     this.unwatchPool?.();
+    this.clientTransactions.stop();
+  }
+
+  /** Runs code like {@link surround}, and rejects if it has caught the error of a statement, which prevents the commit. */
+  private async surroundAndCheck<T>(scope: Scope, work: Work<T>): Promise<T> {
+    const result = await this.surround(scope, work);
+    await scope.statements.requireIntact();
+    return result;
+  }
+
+  /** Finds the transaction that a nested `recorder.transaction` joins, which depends on the option `nestedTransactions`. */
+  private findForNested(): { readonly tx?: TransactionHandle | undefined; readonly scope?: Scope | undefined } {
+    return this.joins ? this.find() : { tx: this.packageTransaction(true) };
   }
 
   /**
@@ -200,19 +264,21 @@ export class SurroundingTransaction implements OnApplicationShutdown {
     queue.applicationPool?.checkStatements((connection) => this.checkStatement(connection));
     this.unwatchPool ??= queue.applicationPool?.onCheckout(() => this.warnIfSecondConnection());
     if (this.joins) for (const adapter of this.packages) adapter.prepare?.();
-    for (const adapter of this.joins && !queue.options.transaction ? this.packages : []) {
+    // A package would wait for the full pool, and can't be given the reserve.
+    const needsReserve = options.mayUseReserve && queue.applicationPool?.isFull;
+    for (const adapter of this.joins && !queue.options.transaction && !needsReserve ? this.packages : []) {
       const opened = adapter.open(work, options);
       if (opened) return await opened;
     }
     return await queue.transaction(work, options);
   }
 
-  /** Warns of a call that is about to commit by itself, although its code is inside another module's transaction. */
-  private warnIfInOtherModule(): void {
+  /** Warns of a call that is about to commit by itself, although its code is inside a transaction that it can't join. */
+  private warnIfNotJoined(call: NamedCall): void {
     const ownScope = Scope.of(this);
-    if (Scope.all().some((scope) => scope !== ownScope && scope.isOpen)) {
-      this.warnings.warnOfOtherModule();
-    }
+    if (Scope.all().some((scope) => scope !== ownScope && scope.isOpen)) return this.warnings.warnOfOtherModule();
+    const certainty = this.clientTransactions.find();
+    if (certainty) this.warnings.warnOfClientTransaction(call, certainty === 'certain');
   }
 
   /** Warns of a second connection of the application's pool inside a transaction of the same client. */

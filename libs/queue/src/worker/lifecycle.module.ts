@@ -17,11 +17,15 @@ type ModuleEntry = NonNullable<ReturnType<ModulesContainer['get']>>;
 
 /** A module that NestJS 10 destroys first, so that it can stop the workers before any other provider is destroyed. */
 @Module({})
-class FarthestModule implements OnModuleDestroy {
+class FarthestModule implements OnModuleDestroy, OnApplicationShutdown {
   constructor(private readonly modules: ModulesContainer) {}
 
   async onModuleDestroy(): Promise<void> {
     await findInstances(this.modules, LifecycleModule)[0]?.stopAhead?.();
+  }
+
+  onApplicationShutdown(): Promise<void> {
+    return waitForCalls(this.modules);
   }
 }
 
@@ -72,18 +76,28 @@ export class LifecycleModule implements OnModuleInit, OnApplicationBootstrap, On
     await this.onModuleDestroy();
   }
 
-  /** Stops the workers of every queue, and waits for their sends. */
+  /**
+   * Stops the workers of every queue, and waits for their sends. It also waits for the calls that commit by themselves,
+   * because the application may close its pool in this phase.
+   */
   async onModuleDestroy(): Promise<void> {
     this.isDestroyed = true;
-    await Promise.all(
-      findInstances(this.modules, DeliveryWorkers).map(async (workers) => workers.beforeApplicationShutdown?.()),
-    );
+    await Promise.all([
+      ...findInstances(this.modules, DeliveryWorkers).map(async (workers) => workers.beforeApplicationShutdown?.()),
+      ...findInstances(this.modules, Queue).map(async ({ runningCalls }) => runningCalls?.waitForCurrent?.()),
+    ]);
   }
 
-  /** Runs the shutdown hooks that {@link stopAhead} has postponed. */
+  /** Waits for the last calls, and runs the shutdown hooks that {@link stopAhead} has postponed. */
   async onApplicationShutdown(signal?: string): Promise<void> {
+    await waitForCalls(this.modules);
     for (const shutDown of this.postponedShutdowns.splice(0)) await shutDown(signal);
   }
+}
+
+/** Waits for the calls that the last requests have left running, before `TypeOrmModule` closes its pool. */
+async function waitForCalls(modules: ModulesContainer): Promise<void> {
+  await Promise.all(findInstances(modules, Queue).map(async ({ runningCalls }) => runningCalls?.waitForAll?.()));
 }
 
 /** The instances of a provider in all modules. They are partial, because a test may have mocked them. */

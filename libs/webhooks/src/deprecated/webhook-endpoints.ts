@@ -202,7 +202,7 @@ export class WebhookEndpoints {
     const bytes = checkBody(body);
     const draft = this.messages.draft(await this.requireEnabledEndpoint(tenant, id), testKind, bytes);
     const test = { ...draft, payload: { ...draft.payload, test: true as const } };
-    await this.recorder.transaction((tx) => this.recorder.enqueue(tx, this.channelClass, test));
+    await this.seam.joinSurrounding((tx) => this.recorder.enqueue(tx, this.channelClass, test));
     const messageId = messageIdOf(draft.id!);
     await this.parts.resender.sendFirst(messageId);
     return messageId;

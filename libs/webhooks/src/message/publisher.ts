@@ -99,7 +99,7 @@ export class Publisher {
    */
   async sendTo(endpoint: string, tenant: string, content: Content, uuid?: string): Promise<string> {
     const checked = checkContent(content, this.rules.maxSize);
-    return this.transaction(async (joined) => {
+    return this.seam.joinSurrounding(async (joined) => {
       const { id: generatedId, now } = await this.newId(joined);
       const id = uuid ?? generatedId;
       const sealed = sealBody(this.keyring, tenant, id, checked.bodyAt(now)).toString('base64');
@@ -120,7 +120,7 @@ export class Publisher {
    * @returns the id of the delivery; undefined if the message was deleted
    */
   sendAgain(endpoint: string, tenant: string, id: string, isTest: boolean): Promise<string | undefined> {
-    return this.transaction(async (joined) => {
+    return this.seam.joinSurrounding(async (joined) => {
       const { id: delivery } = await this.newId(joined);
       const found = await joined.query(this.addDelivery, [joined.token, tenant, id, delivery]);
       if (found.length === 0) return undefined;
@@ -140,10 +140,6 @@ export class Publisher {
     const [row] = await joined.query<{ now: string }>(readClockStatement, [joined.token]);
     this.clock.correct(Number(row!.now), askedAt);
     return { now: this.clock.now(), id: this.clock.newId() };
-  }
-
-  private transaction<T>(work: (joined: CallerTransaction) => Promise<T>): Promise<T> {
-    return this.recorder.transaction((tx: Transaction) => this.seam.joinTransaction(tx, work));
   }
 }
 

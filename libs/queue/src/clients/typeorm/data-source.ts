@@ -1,10 +1,19 @@
 import type { PoolClient } from 'pg';
 import type { DataSource, EntityManager, EntitySubscriberInterface, QueryRunner } from 'typeorm';
 import { hostConnection } from '../../database/host-connection';
-import type { ApplicationPool, FollowedCall, FollowedConnection, Isolation } from '../application-pool';
+import type {
+  ApplicationPool,
+  Fate,
+  FollowedCall,
+  FollowedConnection,
+  PoolTransactionOptions,
+  TransactionObserver,
+} from '../application-pool';
 import { refuseWithoutTransaction } from '../registry';
 import { replaceMethod } from '../watch';
 import { dataSourceOf, queryRunnerOf } from './adapter';
+import { observeTransactions } from './observe-transactions';
+import { ConnectionReserve } from './reserve';
 import { type ConnectionState, type Level, TransactionLevels } from './transaction-levels';
 
 /** The subscriber that tracks the transactions of each data source. */
@@ -31,8 +40,15 @@ export class TypeOrmPool implements ApplicationPool {
   readonly client = 'typeorm';
   /** The TypeORM subscriber that runs the check of {@link checkStatements} before each statement. */
   private checker: EntitySubscriberInterface | undefined;
+  private readonly reserve: ConnectionReserve;
 
-  constructor(private readonly dataSource: DataSource) {}
+  constructor(private readonly dataSource: DataSource) {
+    this.reserve = new ConnectionReserve(dataSource);
+  }
+
+  get isFull(): boolean {
+    return this.reserve.isNeeded;
+  }
 
   /**
    * Runs `work` in a new transaction. Unlike `dataSource.transaction`, it saves a round trip if the requested isolation
@@ -40,10 +56,10 @@ export class TypeOrmPool implements ApplicationPool {
    */
   async transaction<T>(
     work: (tx: EntityManager) => Promise<T>,
-    isolation: Isolation,
-    onConnection?: (client: PoolClient) => void,
+    { isolation, onConnection, mayUseReserve }: PoolTransactionOptions,
   ): Promise<T> {
-    const runner = this.dataSource.createQueryRunner();
+    followTransactions(this.dataSource);
+    const runner = mayUseReserve ? this.reserve.createQueryRunner() : this.dataSource.createQueryRunner();
     try {
       onConnection?.(await connectRunner(runner));
       const isDefault =
@@ -65,7 +81,7 @@ export class TypeOrmPool implements ApplicationPool {
 
   /** Lends `work` a connection to the primary, outside any transaction. */
   async withConnection<T>(work: (client: PoolClient) => Promise<T>): Promise<T> {
-    const runner = this.dataSource.createQueryRunner('master');
+    const runner = this.reserve.createQueryRunner();
     try {
       return await work(await connectRunner(runner));
     } finally {
@@ -101,6 +117,14 @@ export class TypeOrmPool implements ApplicationPool {
     const { subscribers } = this.dataSource;
     if (!subscribers.includes(this.checker)) subscribers.push(this.checker);
   }
+
+  observeTransactions(observer: TransactionObserver): (() => void)[] {
+    return observeTransactions(this.dataSource, observer);
+  }
+
+  close(): Promise<void> {
+    return this.reserve.close();
+  }
 }
 
 /** A TypeORM query runner whose transaction and savepoints are tracked. */
@@ -120,6 +144,19 @@ class FollowedRunner implements FollowedConnection {
     return this.runner.isReleased || !level
       ? refuseWithoutTransaction('typeorm')
       : new RunnerCall(this.runner, this.state, level);
+  }
+
+  watchFate(): () => Fate | undefined {
+    const { state, runner } = this;
+    const levels = state.levels.length > 0 ? state.levels : [state.lastTransaction];
+    return () => {
+      const [transaction] = levels;
+      if (!transaction) return undefined;
+      if (levels.some((level) => level?.isUndone)) return 'rolled back';
+      if (state.levels[0] !== transaction) return 'committed';
+      // A runner is released inside its transaction if its connection is lost.
+      return runner.isReleased ? 'rolled back' : 'open';
+    };
   }
 
   /** Sets or removes the function that runs before each COMMIT of this runner. */

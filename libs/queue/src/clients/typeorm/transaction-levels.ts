@@ -4,6 +4,8 @@ import { findTransactionControls, type TransactionControl } from '../../database
 /** An open transaction, or a savepoint in it. */
 export interface Level {
   readonly savepoint: string;
+  /** Whether it has ended with a rollback. */
+  isUndone?: boolean;
 }
 
 /** A running call, for example of `record`. */
@@ -17,6 +19,8 @@ interface Call {
 export interface ConnectionState {
   /** The transaction and its savepoints, innermost last, as PostgreSQL has confirmed them. */
   levels: Level[];
+  /** The outermost level of the transaction that is open, or has ended last. */
+  lastTransaction?: Level | undefined;
   /** The number of statements such as BEGIN, COMMIT and SAVEPOINT that PostgreSQL has not answered yet. */
   pendingControls: number;
   /** The running calls, with promises that resolve when they have succeeded or failed. */
@@ -65,11 +69,11 @@ export class TransactionLevels implements EntitySubscriberInterface {
     if (controls.length === 0 || !state) return;
     state.pendingControls = Math.max(0, state.pendingControls - 1);
     if (success) {
-      for (const control of controls) state.levels = levelsAfter(state.levels, control);
+      for (const control of controls) applyControl(state, control);
     } else if (controls.some(({ savepoint }) => savepoint === '')) {
       // A failed COMMIT ends the transaction as well. A failed SAVEPOINT aborts it, and PostgreSQL refuses all further
       // statements.
-      state.levels = [];
+      applyControl(state, { does: 'rollback', savepoint: '' });
     }
   }
 }
@@ -108,6 +112,15 @@ function blockingCalls(
       return does === 'release' && levels.indexOf(level) >= savepointIndex(savepoint, levels);
     });
   return [...calls].flatMap(([call, ended]) => (isBlocking(call) ? [ended] : []));
+}
+
+/** Updates a connection's levels after a control statement, and marks those that it has undone. */
+function applyControl(state: ConnectionState, control: TransactionControl): void {
+  const before = state.levels;
+  state.levels = levelsAfter(before, control);
+  state.lastTransaction = state.levels[0] ?? state.lastTransaction;
+  if (control.does !== 'rollback' && control.does !== 'rollback to') return;
+  for (const level of before) level.isUndone = !state.levels.includes(level);
 }
 
 /** Returns the transaction and savepoints that are open after a control statement has succeeded. */
