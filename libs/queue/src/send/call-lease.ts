@@ -1,6 +1,5 @@
 import type { Channel } from '../channel/channel-registry';
 import { describeSettingSource } from '../channel/declared-lanes';
-import type { Claimer } from '../claim/claimer';
 import type { Claim } from '../delivery/row';
 import { outlastsLease } from '../options/channel-settings';
 import { DeliveriesLogger } from '../process/deliveries-logger';
@@ -19,7 +18,10 @@ interface LeasedCall {
 
 /** What a lease needs to renew itself, and whom it tells. */
 export interface LeaseServices {
-  readonly claimer: Pick<Claimer, 'isValid' | 'renew'>;
+  readonly claimer: {
+    isValid(claim: Claim): Promise<boolean>;
+    renew(first: Claim, leaseMs: number, others: readonly Claim[]): Promise<boolean>;
+  };
   /** Called when the attempt goes on after its timeout, and frees its slot. */
   readonly onProlonged?: (() => void) | undefined;
   /** Called when the lease was renewed after it had expired. Resolves to whether the attempt may go on. */
