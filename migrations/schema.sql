@@ -72,6 +72,10 @@ CREATE TABLE deliveries (
   output jsonb,
   -- Only for an email that has reached some of its recipients: their digests, so that a retry leaves them out
   email_progress jsonb,
+  -- If it has been the first delivery of a batch: the events of the other deliveries in its calls
+  batch_events uuid[],
+  -- If it has run in the batches of other deliveries: the first delivery of each
+  batch_firsts uuid[],
   CONSTRAINT deliveries_pkey PRIMARY KEY (id)
 ) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=10000, autovacuum_analyze_scale_factor=0.02);
 -- For operators: when the messages of a failing receiver expire

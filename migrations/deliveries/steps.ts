@@ -42,6 +42,7 @@ import { vacuumSettingsStep } from './0044-vacuum-settings';
 import { queuedEmailsStep } from './0047-queued-emails';
 import { linearTriggersStep } from './0049-linear-triggers';
 import { emailProgressStep } from './0050-email-progress';
+import { batchMembersStep } from './0051-batch-members';
 import type { MigrationStep } from './step';
 import {
   workerFunctionsStep24,
@@ -104,6 +105,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   pacedLanesStep,
   linearTriggersStep,
   emailProgressStep,
+  batchMembersStep,
 ];
 
 /** The schema version that this release requires. */

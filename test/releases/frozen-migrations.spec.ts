@@ -61,6 +61,7 @@ const frozen: string[] = [
   '48 DeliveriesAddPacedLanes1768780800000 9ae76e203c90c0a140ea033300826200',
   '49 DeliveriesDeleteByPrimaryKeys1768867200000 25fe99635467ef1e8eef676abe5027ce',
   '50 DeliveriesStoreEmailProgress1768953600000 a2fe15d2486f166fe2e08aebb23480f4',
+  '51 DeliveriesNoteBatchMembers1769040000000 c51f704e540ab3fd87247dcb828138a4',
 ];
 
 it('no migration has changed, and each is frozen', () => {
