@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { didYouMean, parseUuid } from '../../../options/src';
+import { DeliveriesLogger, didYouMean, parseUuid } from '../../../options/src';
 import {
   ChannelRegistry,
   DeliveryNotFoundError,
@@ -26,6 +26,7 @@ const maxNamesInError = 30;
 export class ProgressReader {
   /** The query that counts the outcomes of an event's deliveries. */
   private readonly statement: string;
+  private hasWarnedOfSharedWork = false;
 
   constructor(
     private readonly database: OwnDatabase,
@@ -55,11 +56,23 @@ export class ProgressReader {
     const catalog = this.withLocalNames(stored);
     requireKnownNames(names, groups, catalog);
     requireReceiverOfEvent(names, groups, catalog, eventType);
+    const ownGroups = groups.filter(({ isShared }) => !isShared);
+    if (ownGroups.length < groups.length) this.warnOfSharedWork(eventId);
     return {
       hasEnded: !groups.some(({ isActive }) => isActive),
-      counts: Object.fromEntries(names.map((name) => [name, countByOutcome(name, groups)])),
+      counts: Object.fromEntries(names.map((name) => [name, countByOutcome(name, ownGroups)])),
       deleted: groups.find(({ name }) => name === null)?.count ?? 0,
     };
+  }
+
+  /** Warns once that counts are incomplete, which the result doesn't show. */
+  private warnOfSharedWork(eventId: string): void {
+    if (this.hasWarnedOfSharedWork) return;
+    this.hasWarnedOfSharedWork = true;
+    new DeliveriesLogger().warn(
+      `eventProgress of event ${eventId} waits for deliveries that it doesn't count, because a handler with batchSize has ` +
+        "recorded them in a batch with the work of other events. To keep that work apart, give the handler the option tenant, such as the import's id.",
+    );
   }
 
   /** Adds the handlers and channels of this process, which stores them only at the end of its start, or never. */
