@@ -10,7 +10,9 @@ import {
   type Delivery,
   endOfAttempt,
   failed,
+  isError,
   isOutcome,
+  kindOfThrown,
   type Outcome,
   postponed,
   retry,
@@ -72,26 +74,39 @@ function toOutcome(result: unknown): Outcome {
   return isOutcome(result) ? result : succeeded();
 }
 
-/** Whether a result lists outcomes. Any other list, such as the rows that a bulk insert returns, is a success. */
+/** Whether a result lists outcomes or errors. Any other list, such as the rows of a bulk insert, is a success. */
 const isOutcomeList = (result: unknown): result is readonly unknown[] =>
-  Array.isArray(result) && result.some((item) => isOutcome(item) || uncalledFactoryName(item) !== undefined);
+  Array.isArray(result) &&
+  result.some((item) => isOutcome(item) || isError(item) || uncalledFactoryName(item) !== undefined);
 
-/** Turns a method's list into the outcome of its call, whose details have the outcome of each delivery. */
+/**
+ * Turns a method's list into the outcome of its call, whose details have the outcome of each delivery. An error in the
+ * list retries its delivery.
+ *
+ * @throws the list's first error, if it concerns the whole call
+ */
 function outcomeOfList(handler: Handler, list: readonly unknown[], delivery: Delivery, attempt: Attempt): Outcome {
+  const payloadCount = deliveriesOfCall(delivery, attempt).length;
+  const hasSeparateOutcomes = !handler.transactional && list.length === payloadCount && payloadCount > 1;
+  const firstError = list.find(isError);
+  if (firstError && !hasSeparateOutcomes) throw firstError;
   if (handler.transactional) {
     throw new TypeError(
       'The handler returned a list of outcomes, but its transaction commits for all payloads or none. Return one outcome, or remove transactional.',
     );
   }
-  const payloadCount = deliveriesOfCall(delivery, attempt).length;
   if (list.length !== payloadCount) {
     throw new TypeError(
       `The handler's list of outcomes must have the length of its batch, ${payloadCount}; got ${list.length}. Return one for each payload, with undefined for a success.`,
     );
   }
+  if (payloadCount === 1) return toOutcome(list[0]);
   // Unlike `map`, this visits the holes of a sparse list.
-  const listed = Array.from(list, toOutcome);
-  return listed.length === 1 ? listed[0]! : withDetails(succeeded(), { listed });
+  const listed = Array.from(list, (item) => (isError(item) ? retry(kindOfThrown(item)) : toOutcome(item)));
+  const listedErrors = new Map(
+    list.flatMap((error, index) => (isError(error) ? [[index, { error, method: handler.place }] as const] : [])),
+  );
+  return withDetails(succeeded(), { listed, listedErrors });
 }
 
 /** The attempts whose handler has read its signal. No other handler can have stopped because of it. */

@@ -150,6 +150,7 @@ export class DeliveryHandlers implements OnModuleInit {
     const { name, handlers: { byName = {} } = {} } = this.queue.options;
     checkOverrideNames(byName, this.known.local, () => handlerNamesOnTokens(this.discovery, name));
     this.warnIfCronJobsDisabled();
+    this.warnOfBatchesWithoutTenant();
     this.requireInbox();
     if (this.known.local.length === 0) return;
     const metric = new HandlerMetric(this.known.local);
@@ -217,6 +218,20 @@ export class DeliveryHandlers implements OnModuleInit {
     );
     const warning = cronJobsDisabledWarning(this.discovery, names);
     if (warning) new DeliveriesLogger().warn(warning);
+  }
+
+  /** Warns of the handlers whose batches could run one customer's payloads in the context of another. */
+  private warnOfBatchesWithoutTenant(): void {
+    if (!this.queue.options.handlers?.around) return;
+    for (const { name, batchSize, tenant, priority } of this.all()) {
+      if (batchSize === undefined || tenant) continue;
+      const cure = priority
+        ? 'If it sets a context for a customer, replace priority with the option tenant, or remove batchSize.'
+        : "If it sets a context for a customer, return that customer from the option tenant. Otherwise, write tenant: () => 'all'.";
+      new DeliveriesLogger().warn(
+        `Handler "${name}" has a batchSize but no tenant, and handlers.around sees only the first payload of a batch. ${cure}`,
+      );
+    }
   }
 
   /** Throws if a handler listens to received webhooks, but the application has no inbox. */

@@ -8,6 +8,7 @@ import {
   DeliveriesOptionsError,
   deliveriesOfCall,
   type Delivery,
+  detailsOf,
   isOutcome,
   LoggedError,
   nameHandlerInSpan,
@@ -63,7 +64,7 @@ export class HandlerRunner {
       const around = this.options?.around;
       return await (around
         ? this.runInsideAround(around, run, opened)
-        : this.runAndLogErrors(run, () => run.work(opened)));
+        : this.runAndLogErrors(run, () => this.work(run, opened)));
     } catch (error) {
       if (isPoolTimeout(error)) return retry(poolTimeoutKind);
       throw error;
@@ -83,7 +84,7 @@ export class HandlerRunner {
     let hasReturned = false;
     const work = (): Promise<Outcome> => {
       attempt.signal.throwIfAborted();
-      return run.work(opened);
+      return this.work(run, opened);
     };
     const start = (): Promise<Outcome> => {
       // The error is logged in here, where it has the context that `around` gives the logger.
@@ -107,7 +108,7 @@ export class HandlerRunner {
     const [inner] = started ? await Promise.allSettled([started]) : [];
     const isRethrown = outer.status === 'rejected' && inner?.status === 'rejected' && inner.reason === outer.reason;
     if (outer.status === 'rejected' && !isRethrown) {
-      this.logError(run, outer.reason, true);
+      this.logError(run, outer.reason, { isFromAround: true });
     }
     if (inner?.status === 'fulfilled' && run.isFinal) return inner.value;
     if (outer.status === 'fulfilled') {
@@ -120,6 +121,19 @@ export class HandlerRunner {
     }
     noteThrown(attempt, outer.reason, 'handlers.around');
     throw outer.reason;
+  }
+
+  /** Calls the handler. If its list of outcomes has errors, it logs the first one, because all may be alike. */
+  private work(run: HandlerRun, opened: OpenedMessage): Promise<Outcome> {
+    const working = run.work(opened);
+    if (run.handler.batchSize === undefined) return working;
+    return working.then((outcome) => {
+      const errors = [...(detailsOf(outcome).listedErrors ?? [])];
+      const deliveries = deliveriesOfCall(run.delivery, run.attempt);
+      const failed = errors.map(([index]) => deliveries[index]!);
+      if (errors[0]) this.logError(run, errors[0][1].error, { failed });
+      return outcome;
+    });
   }
 
   /** Runs a step of an attempt. If it throws, the error is attached to the attempt, logged and rethrown. */
@@ -136,10 +150,19 @@ export class HandlerRunner {
   /**
    * Logs what a handler or `handlers.around` threw. The log has the details, since by default the tables keep only the
    * error's class and place in the code.
+   *
+   * @param options.failed the deliveries that the error concerns. Default: all of the call
    */
-  private logError({ handler, delivery, attempt, timeout }: HandlerRun, error: unknown, isFromAround = false): void {
+  private logError(
+    run: HandlerRun,
+    error: unknown,
+    options: { isFromAround?: boolean; failed?: readonly Delivery[] } = {},
+  ): void {
+    const { handler, attempt, timeout } = run;
     const { name, transactional } = handler;
-    const otherCount = deliveriesOfCall(delivery, attempt).length - 1;
+    const { isFromAround = false, failed = deliveriesOfCall(run.delivery, attempt) } = options;
+    const delivery = failed[0]!;
+    const otherCount = failed.length - 1;
     const batch = otherCount > 0 ? ` and ${otherCount} more in its batch` : '';
     const which = `delivery ${delivery.id}${batch}, attempt ${attempt.number}`;
     const abort = attempt.signal.reason as AttemptAbortedError | undefined;

@@ -40,7 +40,10 @@ export interface Handling<Tx = undefined> {
  * all payloads of a call have the same event type and `attempt`.
  */
 export interface BatchHandling<Tx = undefined> extends Handling<Tx> {
-  /** The delivery of each payload, in the same order. Use their ids as idempotency keys, since retries run alone. */
+  /**
+   * The delivery of each payload, in the same order. Use their ids as idempotency keys, since a retry is in another
+   * batch.
+   */
   readonly deliveries: readonly Delivery[];
 }
 

@@ -148,14 +148,14 @@ export {
   noteThrown,
   prolong,
 } from './send/running-attempt';
-export { withDetails } from './send/outcome-details';
+export { detailsOf, withDetails } from './send/outcome-details';
 export { framesOf, frameText } from './send/stack-frames';
 export { markUnansweredSql } from './change/late-answers.sql';
 export { nameHandlerInSpan } from './process/tracing';
 export { LoggedError } from './send/logged-error';
 export { adviceForThrownOutcome } from './send/thrown-outcome';
 export { adviceForJobOption, warnOfJobOptions } from './record/job-options';
-export { causesOf, classNameOf, propertyOf } from './process/thrown';
+export { causesOf, classNameOf, isError, propertyOf } from './process/thrown';
 export type { AroundHandler } from './transaction/around-handler';
 export { runningSince } from './delivery/claim-token';
 export { lastRun } from './delivery/last-run';

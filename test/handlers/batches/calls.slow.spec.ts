@@ -230,13 +230,13 @@ describe('a bad payload', () => {
     if (payloads.some(({ n }) => n === bad)) throw new RangeError('bad');
   };
 
-  it('costs the others of its batch one attempt, because retries run alone', async () => {
+  it('costs the others of its batch one attempt', async () => {
     const { provider, calls } = batchHandler({ batchSize: 4, retry: [10, 10] }, throwsAt(2));
     await record(await fixture.start([provider]), ...views(4));
     await fixture.ended();
 
     expect(await states()).toEqual(['succeeded 2', 'succeeded 2', 'failed 3 RangeError', 'succeeded 2']);
-    expect(calls.map(({ length }) => length)).toEqual([4, 1, 1, 1, 1, 1]);
+    expect(calls[0]).toEqual([0, 1, 2, 3]);
     expect(fixture.errors[0]).toMatch(/^Handler "analytics" failed on delivery \S+ and 3 more in its batch, attempt 1/);
     const firstAttempts = await database.query('SELECT error_class FROM deliveries.delivery_attempts WHERE number = 1');
     expect(firstAttempts).toEqual(Array(4).fill({ error_class: 'RangeError' }));

@@ -43,3 +43,14 @@ it.each([
   await sendAll(app);
   expect(calls.map(String)).toEqual(['0,1', '2,3']);
 });
+
+it.each([
+  ['warns of a batch handler without a tenant', { around }, {}, 1],
+  ['is silent if the handler has a tenant', { around }, { tenant: () => 'all' }, 0],
+  ['is silent without handlers.around', {}, {}, 0],
+])('the start %s', async (_, handlers, options, count) => {
+  await fixture.start([batchHandler({ batchSize: 10, ...options }).provider], { handlers });
+  expect(fixture.warnings).toEqual(
+    Array(count).fill(expect.stringMatching(/"analytics" has a batchSize but no tenant/)),
+  );
+});

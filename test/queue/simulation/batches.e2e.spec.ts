@@ -14,7 +14,8 @@ it('an outage of four seconds tries at most 50 of 1,000 jobs, and the others sti
   expect(tried.size).toBeGreaterThan(40);
   expect(tried.size).toBeLessThanOrEqual(50);
   expect(report.lanes.index!.ended).toBe(1_000);
-  expect(countStatements(report, /^deliveries_claim_batch/)).toBeLessThanOrEqual(1_000 / 40 + 2);
+  // The retries of the first batch take five more, of 2, 4, 8 and 16 jobs and the rest.
+  expect(countStatements(report, /^deliveries_claim_batch/)).toBeLessThanOrEqual(1_000 / 40 + 2 + 5);
 });
 
 it('a quick handler starts at once beside a backlog of slow batches that could fill all slots', async () => {

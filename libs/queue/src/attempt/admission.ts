@@ -11,7 +11,7 @@ import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { Call } from '../send/call';
 import { waitTimedOut } from '../send/outcome-details';
 import type { Batches } from './batches';
-import { type CallResult, resultWithoutSend } from './call-result';
+import { type CallResult, resultWithoutSend, returningOf } from './call-result';
 
 /**
  * After this many crashes a delivery fails without another attempt, since it probably crashes every process that sends
@@ -52,7 +52,7 @@ export class Admission {
     (call) => checkDestination(call),
     (call) => (hasLimits(call) ? this.awaitLimits(call) : undefined),
     // The steps above see only the first delivery. A batch is filled last, so a crash counts only attempts that began.
-    (call) => (this.batches.mayFill(call) ? this.batches.fill(call) : undefined),
+    (call) => this.batches.fill(call),
     (call) => this.checkLease(call),
   ];
 
@@ -86,7 +86,7 @@ export class Admission {
   /** Frees what the steps have taken for a call: its place in the start limit, and its seat. */
   release({ channel, first }: Call, result: CallResult): void {
     findStartLimit(channel, first)?.leave(first.delivery);
-    this.parts.seats.leave(first, result.type === 'outcomes' ? result.returning : undefined);
+    this.parts.seats.leave(first, returningOf(result));
   }
 
   /** Ends the call of a `latestOnly` delivery that a newer one has replaced, or may replace. */

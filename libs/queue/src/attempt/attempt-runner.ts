@@ -11,8 +11,8 @@ import { hasShutdownHooks, shutdownHooksAdvice } from '../process/shutdown-hooks
 import { Call, type Slot } from '../send/call';
 import { send, type Sent, type Shutdown } from '../send/send';
 import { Admission, type AdmissionParts } from './admission';
-import { Batches } from './batches';
-import type { CallResult, DeliveredByHand } from './call-result';
+import { Batches, isInconclusive } from './batches';
+import { type CallResult, type DeliveredByHand, returningOf } from './call-result';
 import { type AfterCall, type FinishedDelivery, Finisher, type FinisherParts } from './finisher';
 import { InFlightCount } from './in-flight-count';
 import { speedSampleMs } from './lane-speed';
@@ -30,6 +30,8 @@ export class AttemptRunner {
   private readonly sending = new InFlightCount();
   /** The claims of prolonged attempts, which are still running but have given up their slot. */
   private readonly prolongedClaims = new Set<Claim>();
+  /** How many deliveries are being sent in the call of another one. */
+  private batchedCount = 0;
   /** Whether the workers are stopping, so that no further delivery is claimed for an ordering key or a batch. */
   private stopping = false;
   /** Whether the warning about missing shutdown hooks has been logged. */
@@ -81,6 +83,11 @@ export class AttemptRunner {
       .length;
   }
 
+  /** Counts the deliveries that are being sent in a batch, apart from the first one of each, which has the slot. */
+  countBatched(): number {
+    return this.batchedCount;
+  }
+
   /** Stops claiming the next delivery of an ordering key when an outcome is written. */
   stopChaining(): void {
     this.stopping = true;
@@ -128,9 +135,8 @@ export class AttemptRunner {
     const result = (await this.admission.admit(call)) ?? (await this.perform(call));
     this.admission.release(call, result);
     const finished = await this.finisher.finish(call, result, afterwards);
-    if (afterwards !== 'report' && result.type === 'outcomes' && result.returning) {
-      await keepSlotWhileSending(call, result.returning);
-    }
+    const returning = returningOf(result);
+    if (returning && afterwards !== 'report') await keepSlotWhileSending(call, returning);
     return finished;
   }
 
@@ -143,14 +149,17 @@ export class AttemptRunner {
     const untilDeadlineMs = delivery.deadline === null ? Infinity : delivery.deadline.getTime() - startedAt;
     const timeoutMs = Math.min(lease.attemptTimeoutMs(), Math.max(1, untilDeadlineMs));
 
+    this.batchedCount += call.others.length;
     const sent = await send(call, timeoutMs, this.shutdown, this.parts.errorDetails);
+    this.batchedCount -= call.others.length;
 
     const times = { took: databaseNow(first) - startedAt, endedAt: performance.now() };
     if (!lease.isProlonged) slot?.sent(speedSampleMs(channel, sent.outcome, times.took), call.others);
     if (mustRunAgain(call, sent)) return { type: 'requeued' };
-    const { outcomes, returning, isStored } = sent;
-    this.batches.learnFrom(call, outcomes);
-    return { type: 'outcomes', outcomes, returning, isStored, startedAt, times };
+    this.batches.learnFrom(call, sent);
+    const type = isInconclusive(call, sent) ? 'inconclusive' : 'outcomes';
+    const { outcomes, listedErrors, returning, isStored } = sent;
+    return { type, outcomes, listedErrors, returning, isStored, startedAt, times };
   }
 
   /**

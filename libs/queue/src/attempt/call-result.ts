@@ -20,13 +20,18 @@ export type CallResult =
   | { readonly type: 'behindBacklog'; readonly wait: BacklogWait };
 
 /** The result of a call that has an outcome for each of its deliveries. */
-export interface CallOutcomes extends Pick<Sent, 'outcomes' | 'returning' | 'isStored'> {
-  readonly type: 'outcomes';
+export interface CallOutcomes extends Pick<Sent, 'outcomes' | 'listedErrors' | 'returning' | 'isStored'> {
+  /** `inconclusive`: no attempt counts and the deliveries return to the queue, but a requested hold applies. */
+  readonly type: 'outcomes' | 'inconclusive';
   /** When the attempt started, by the database's clock, in ms since 1970. */
   readonly startedAt: number;
   /** Undefined if the channel was not called. */
   readonly times?: Omit<SendTimes, 'waited'>;
 }
+
+/** Returns a promise for the channel's return, if the worker has stopped waiting and the channel may still be sending. */
+export const returningOf = (result: CallResult): Promise<void> | undefined =>
+  'returning' in result ? result.returning : undefined;
 
 /** Returns the result of a call that ends with this outcome before its channel is called. */
 export const resultWithoutSend = (outcome: Outcome, deliveryCount: number, startedAt: number): CallResult =>

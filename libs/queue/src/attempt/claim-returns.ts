@@ -56,6 +56,12 @@ export class ClaimReturns {
     this.mayFallDue();
   }
 
+  /** Returns the claims of a call whose channel may still be sending. They are due when its lease would have ended. */
+  returnAfterLease({ claims, first, lease }: Call): Promise<void> {
+    const dueAtUs = (databaseNow(first) + lease.left()) * 1_000;
+    return this.claimer.giveBack(claims, () => dueAtUs);
+  }
+
   /** Puts off a `latestOnly` delivery that an incoming one may replace, so that its slot is free for other handlers. */
   async waitForBacklog(claim: Claim, { delay, holdsHandler, endsSoon }: BacklogWait): Promise<void> {
     const { channel, lane, destination } = claim.delivery;

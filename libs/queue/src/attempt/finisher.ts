@@ -5,7 +5,7 @@ import { type Claim, databaseNow, isOrdered, type SendOutcome } from '../deliver
 import type { LaneHolds } from '../pause/lane-holds';
 import type { Queue } from '../queue';
 import type { Reactions } from '../reactions/reactions';
-import type { Call } from '../send/call';
+import type { Call, Thrown } from '../send/call';
 import { describeThrown } from '../send/describe-thrown';
 import { decideSettlement, type Settlement } from '../settle/decide-settlement';
 import { HookedWrite, type OutcomeToWrite, type Settled, type Settler, type SettleResult } from '../settle/settler';
@@ -59,6 +59,7 @@ export interface Workers {
 interface Decision {
   readonly claim: Claim;
   readonly outcome: SendOutcome;
+  readonly thrown: Thrown | undefined;
   readonly settlement: Settlement;
 }
 
@@ -93,6 +94,9 @@ export class Finisher {
     switch (result.type) {
       case 'outcomes':
         return this.storeOutcomes(call, result, afterwards);
+      case 'inconclusive':
+        await this.returnUncounted(call, result);
+        return allReturned(call, 'postponed');
       case 'requeued':
         await this.returns.returnToPlace(call);
         return allReturned(call, 'postponed');
@@ -125,10 +129,12 @@ export class Finisher {
     const { claims } = call;
     const postponements: Postponement[] = [];
     const decisions: Decision[] = [];
+    // The deliveries of a call get the same jitter, so that their retries fall due together and can share calls.
+    const jitter = Math.random();
     for (const [index, claim] of claims.entries()) {
       const outcome = result.outcomes[index]!;
       if (outcome.type === 'postponed') postponements.push({ claim, outcome });
-      else decisions.push({ claim, outcome, settlement: decideNextState(call, claim, outcome, result) });
+      else decisions.push(decide(call, claim, index, result, jitter));
     }
     this.updateHold(call, decisions, result);
 
@@ -140,6 +146,12 @@ export class Finisher {
 
     const written = new Map((await Promise.all(writes)).map((finished) => [finished.delivery, finished]));
     return claims.map(({ delivery }) => written.get(delivery) ?? { delivery, result: 'postponed' });
+  }
+
+  /** Returns the deliveries of a failed call without counting their attempt, and holds the handler if it asks for that. */
+  private async returnUncounted(call: Call, result: CallOutcomes): Promise<void> {
+    this.updateHold(call, [decide(call, call.first, 0, result, Math.random())], result);
+    await (result.returning ? this.returns.returnAfterLease(call) : this.returns.returnToPlace(call));
   }
 
   /** Holds the call's lane or ends its hold. In a batch, the delivery that asks for the longest hold decides. */
@@ -200,7 +212,7 @@ export class Finisher {
       token,
       attempt,
       settlement,
-      thrown: describeThrown(call.thrown, this.parts.errorDetails),
+      thrown: describeThrown(decision.thrown, this.parts.errorDetails),
       startedAt: result.startedAt,
       took: handlerChannels.includes(channel.name) ? result.times?.took : undefined,
       giveUpAt: lease.endsAt - Math.min(1_000, channel.lease / 10),
@@ -260,8 +272,15 @@ const allReturned = ({ claims }: Call, result: 'lost' | 'postponed'): FinishedDe
 const holdMsOf = ({ settlement }: Decision): number =>
   settlement.status === 'succeeded' ? 0 : (settlement.holdLaneFor ?? 0);
 
-/** Decides the next state of one delivery of a call, by calling {@link decideSettlement} with the current times. */
-function decideNextState(call: Call, claim: Claim, outcome: SendOutcome, { returning }: CallOutcomes): Settlement {
+/**
+ * Decides the next state of one delivery of a call, by calling {@link decideSettlement} with the current times.
+ *
+ * @param index the claim's place in the call
+ * @param jitter at least 0 and below 1
+ */
+function decide(call: Call, claim: Claim, index: number, result: CallOutcomes, jitter: number): Decision {
+  const { outcomes, listedErrors, returning } = result;
+  const outcome = outcomes[index]!;
   // A channel that has not returned may still be sending until the lease expires. After a shutdown, only its key waits
   // for that.
   const busyFor = returning && (isOrdered(claim) || outcome.type !== 'interrupted') ? call.lease.left() : 0;
@@ -274,5 +293,6 @@ function decideNextState(call: Call, claim: Claim, outcome: SendOutcome, { retur
     untilDeadline: deadline ? deadline.getTime() - now : undefined,
     untilPlanned: claim.plannedAt === null ? undefined : claim.plannedAt - now,
   };
-  return decideSettlement(outcome, claim.attemptSinceRetry, ages, call.channel, Math.random());
+  const settlement = decideSettlement(outcome, claim.attemptSinceRetry, ages, call.channel, jitter);
+  return { claim, outcome, thrown: listedErrors?.get(index) ?? call.thrown, settlement };
 }

@@ -63,6 +63,18 @@ export interface RecordedClaims {
   readonly wasLate: boolean;
 }
 
+/** The limits of the claim for a batch. */
+interface BatchLimits {
+  /** The most deliveries. */
+  readonly slots: number;
+  /** The size of the payloads as JSON from which no further delivery is taken. */
+  readonly maxBytes: number;
+  /** The duration of the lease, in ms. */
+  readonly lease: number;
+  /** The age from which a delivery is left to the scans, which fail it, in ms. */
+  readonly maxAge: number;
+}
+
 /** The first row of a scan's result, with its report. */
 type ScanRow = { readonly report: Omit<ScanResult, 'claims' | 'start'> };
 
@@ -210,16 +222,18 @@ export class Claimer {
     return this.scan<never>(statement, cursor, limits, floors, () => ({ channel, slots, lease }));
   }
 
-  /**
-   * Claims up to `slots` further deliveries for the call of `first`, longest due first.
-   *
-   * @param lease in ms
-   * @param maxAge in ms
-   */
-  async claimBatch(first: Claim, slots: number, lease: number, maxAge: number): Promise<Claim[]> {
+  /** Claims further deliveries for the call of `first`, longest due first. */
+  async claimBatch(first: Claim, limits: BatchLimits): Promise<Claim[]> {
     const { channel, destination } = first.delivery;
     const position = { channel, ordering_key: null, lane: first.delivery.lane!, tenant: storedTenantOf(first) };
-    const values = { ...position, slots, lease, destination, dueFrom: first.wasDueAt, maxAge };
+    const values = {
+      ...position,
+      ...limits,
+      destination,
+      firstId: first.delivery.id,
+      attempt: first.attempt,
+      dueFrom: first.wasDueAt,
+    };
     const { claims } = await this.runClaim(statements.batch, values, position);
     return claims.toSorted(compareDueTimes);
   }

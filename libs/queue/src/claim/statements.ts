@@ -101,7 +101,17 @@ export const statements = {
   },
   batch: {
     name: 'deliveries_claim_batch',
-    parameters: [...claimParameters, 'tenant', 'lane', 'destination', 'dueFrom', 'maxAge'],
+    parameters: [
+      ...claimParameters,
+      'tenant',
+      'lane',
+      'destination',
+      'firstId',
+      'attempt',
+      'dueFrom',
+      'maxAge',
+      'maxBytes',
+    ],
     sql: claimBatchSql,
     isUniform: true,
   },

@@ -59,6 +59,10 @@ export function isConnectionLost(error: unknown): boolean {
   return lostConnectionPattern.test(String(propertyOf(error, 'message')));
 }
 
+/** Whether a statement has run out of time, in PostgreSQL (57014) or in the driver. */
+export const isStatementTimeout = (error: unknown): boolean =>
+  propertyOf(error, 'code') === '57014' || propertyOf(error, 'message') === 'Query read timeout';
+
 /** Whether an error of a statement on the application's connections means that PostgreSQL could not be reached. */
 export function isUnreachable(error: unknown): boolean {
   if (error instanceof DatabaseUnreachableError) return true;

@@ -84,6 +84,11 @@ export class Call {
     return this.#others.length > 0;
   }
 
+  /** Whether the call has several deliveries, and this is not their first attempt. */
+  get isSharedRetry(): boolean {
+    return this.isShared && this.first.attempt > 1;
+  }
+
   /** The first error that the application's code has thrown, for the rows of the attempts. */
   get thrown(): Thrown | undefined {
     return this.#thrown;

@@ -1,4 +1,5 @@
 import { type Outcome, postponed } from '../delivery/outcome';
+import type { Thrown } from './call';
 
 /**
  * What the package's own channels can say about a call beyond the public outcomes. The details are part of the value
@@ -8,6 +9,8 @@ import { type Outcome, postponed } from '../delivery/outcome';
 export interface OutcomeDetails {
   /** The outcome of each delivery of a batch, in the order of the call. They replace the outcome of the whole call. */
   readonly listed?: readonly Outcome[];
+  /** The errors in the handler's list, by their index in `listed`, where each has become a retry. */
+  readonly listedErrors?: ReadonlyMap<number, Thrown>;
   /** The handler's transaction has stored the outcome, so the worker must not write it. */
   readonly isStored?: true;
   /** The handler's transaction was rolled back, because one delivery of its batch was cancelled or taken over. */

@@ -110,10 +110,10 @@ async function awaitResult(call: Call, attempt: AttemptInFlight): Promise<Sent> 
   const { instance } = call.channel;
   try {
     const returned = await instance.send(call.first.delivery, attempt);
-    const { listed, isStored, hasLostClaim, hasWaitTimedOut } = detailsOf(returned);
+    const { listed, listedErrors, isStored, hasLostClaim, hasWaitTimedOut } = detailsOf(returned);
     const outcome = checkOutcome(returned, attempt);
     const outcomes = listed?.map((item) => checkOutcome(item, attempt)) ?? sameForAll(call, outcome).outcomes;
-    return { outcome, outcomes, isStored, hasLostClaim, hasWaitTimedOut };
+    return { outcome, outcomes, listedErrors, isStored, hasLostClaim, hasWaitTimedOut };
   } catch (error) {
     // Handlers log their own errors.
     if (!call.thrown) warnOfThrownOutcome(instance, error);

@@ -180,7 +180,8 @@ export class TransactionalSends {
       signal.throwIfAborted();
       const outcome = await this.surrounding.surround(scope, work).finally(() => (state.isEnding = true));
       signal.throwIfAborted();
-      const succeeds = outcome.type === 'succeeded' || outcome.type === 'skipped';
+      // A skip of several retries counts for none of them; see `isInconclusive`.
+      const succeeds = outcome.type === 'succeeded' || (outcome.type === 'skipped' && !call.isSharedRetry);
       const settledCount = succeeds ? await this.writeSuccess(await begin(), statements, call, guard, outcome) : 0;
       if (settledCount === call.claims.length) {
         state = { ...state, isWritten: true, outcome: withDetails(outcome, { isStored: true }) };

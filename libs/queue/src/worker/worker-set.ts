@@ -88,7 +88,7 @@ export class WorkerSet {
 
   /**
    * How many deliveries of a channel, or of all channels, are being sent. That includes prolonged attempts, which have
-   * no slot.
+   * no slot. A batch counts once.
    */
   inFlight(channel?: string): number {
     return this.forChannel(channel).reduce((sum, worker) => sum + worker.inFlight, this.runner.countProlonged(channel));
@@ -127,9 +127,10 @@ export class WorkerSet {
     // This runs at the same time as the sends, so that a claim that hangs doesn't use up their grace period.
     const claimsEnded = this.stopClaiming();
     await withTimeout(graceMs, this.runner.whenSendsEnded());
-    if (this.inFlight() > 0) {
+    const count = this.inFlight() + this.runner.countBatched();
+    if (count > 0) {
       new DeliveriesLogger().warn(
-        `${this.inFlight()} ${this.inFlight() === 1 ? 'delivery is' : 'deliveries are'} still being sent at the end of the grace period, and will be aborted.`,
+        `${count} ${count === 1 ? 'delivery is' : 'deliveries are'} still being sent at the end of the grace period, and will be aborted.`,
       );
       this.shutdown.abort();
       await withTimeout(abortGraceMs + 100, this.runner.whenSendsEnded());

@@ -19,8 +19,6 @@ export interface Job {
    */
   state: 'recording' | 'pending' | 'blocked' | 'running' | 'done' | 'replaced';
   attempts: number;
-  /** One of its attempts has failed, as opposed to being postponed. */
-  hasFailed?: boolean;
   firstStartAt?: number;
   /** The process of its last attempt. */
   process?: Process;

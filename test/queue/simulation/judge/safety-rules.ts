@@ -23,7 +23,7 @@ export const noRepeats = (): Rule => ({
   beforeBatch: (_, others) => findRepeat(others),
 });
 
-/** A batch keeps to its size, and has only first attempts from one queue of one handler. */
+/** A batch keeps to its size, and has only jobs from one queue of one handler that have never crashed. */
 export const batchContents = (): Rule => ({
   beforeBatch(first, others) {
     if (others.length >= (first.lane.plan.jobsPerCall ?? 1)) {
@@ -33,8 +33,8 @@ export const batchContents = (): Rule => ({
     if (stranger) {
       return `job ${stranger.id} shares a call with job ${first.id} of another queue`;
     }
-    const retried = [first, ...others].find(({ hasFailed, crashes }) => hasFailed || crashes > 0);
-    return retried && `job ${retried.id} shares a call after it has failed or crashed`;
+    const crashed = [first, ...others].find(({ crashes }) => crashes > 0);
+    return crashed && `job ${crashed.id} shares a call after it has crashed`;
   },
 });
 

@@ -149,7 +149,6 @@ export class Stage {
     const endsAll = culprit === job || kind === 'refuse' || lane.plan.transactional;
     for (const each of jobs) {
       const runsAgain = endsAll || each === culprit;
-      each.hasFailed ||= runsAgain && isFailure;
       this.ledger.ended(each, runsAgain ? Math.max(forMs, defaults.retryMs) * 1.1 + delaySlackMs : undefined);
     }
     const mayRest = isFailure && lane.plan.jobsPerCall !== undefined;
