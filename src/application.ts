@@ -1,9 +1,10 @@
 import type { INestApplication, LoggerService, LogLevel } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
-import { DocumentBuilder, SwaggerModule } from '@nestjs/swagger';
 import type { AddressInfo } from 'node:net';
+import { serveApiPage } from './api-page';
 import { AppModule } from './app.module';
 import type { Configuration } from './configuration';
+import { StorableTextPipe } from './input/storable-text.pipe';
 
 /** A running application. */
 export interface Application {
@@ -34,8 +35,8 @@ export async function startApplication(
     forceCloseConnections: true,
   });
   try {
-    const document = new DocumentBuilder().setTitle('nest-deliveries: the reference application').build();
-    SwaggerModule.setup('api', nest, SwaggerModule.createDocument(nest, document));
+    nest.useGlobalPipes(new StorableTextPipe());
+    serveApiPage(nest);
     const host = configuration.host ?? (configuration.testLogin ? '127.0.0.1' : undefined);
     await (host === undefined ? nest.listen(port) : nest.listen(port, host));
   } catch (error) {

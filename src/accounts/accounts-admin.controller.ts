@@ -11,7 +11,6 @@ import {
 } from '@nestjs/common';
 import {
   ApiBadRequestResponse,
-  ApiBearerAuth,
   ApiBody,
   ApiConflictResponse,
   ApiNoContentResponse,
@@ -49,7 +48,6 @@ class Alert {
 
 /** Lets operators migrate, disable, delete and alert accounts. */
 @ApiTags('accounts, for operators')
-@ApiBearerAuth()
 @UseGuards(ProgramGuard)
 @Controller('admin/accounts')
 export class AccountsAdminController {

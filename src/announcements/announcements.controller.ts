@@ -12,7 +12,6 @@ import {
 import {
   ApiAcceptedResponse,
   ApiBadRequestResponse,
-  ApiBearerAuth,
   ApiBody,
   ApiConflictResponse,
   ApiCreatedResponse,
@@ -77,7 +76,6 @@ class SentAnnouncement extends NewAnnouncement implements AnnouncementProgress {
 }
 
 @ApiTags('announcements')
-@ApiBearerAuth()
 @UseGuards(ProgramGuard)
 @Controller('admin/announcements')
 export class AnnouncementsController {

@@ -14,7 +14,6 @@ import {
 } from '@nestjs/common';
 import {
   ApiBadRequestResponse,
-  ApiBearerAuth,
   ApiBody,
   ApiConflictResponse,
   ApiCreatedResponse,
@@ -58,7 +57,6 @@ class LogoutUri {
 
 /** Lets operators register OpenID clients, and change where their logout tokens are sent. */
 @ApiTags('oidc clients')
-@ApiBearerAuth()
 @UseGuards(ProgramGuard)
 @Controller('admin/oidc-clients')
 export class ClientsController {

@@ -1,5 +1,5 @@
 import { Controller, Get, HttpCode, Post, UseGuards } from '@nestjs/common';
-import { ApiBearerAuth, ApiOkResponse, ApiTags, ApiUnauthorizedResponse } from '@nestjs/swagger';
+import { ApiOkResponse, ApiTags, ApiUnauthorizedResponse } from '@nestjs/swagger';
 import { InjectDataSource } from '@nestjs/typeorm';
 import { DeliveryRecorder } from 'nest-deliveries';
 import { Received, VerifyWebhook, WebhookReceipts, type ReceivedMessage } from 'nest-deliveries/webhooks';
@@ -45,7 +45,6 @@ export class InboxController {
   }
 
   @Get('admin/webhooks/inbox')
-  @ApiBearerAuth()
   @UseGuards(ProgramGuard)
   @ApiOkResponse({ description: 'What the other party needs to send webhooks.' })
   forTheSender(): { path: string; secret: string } {

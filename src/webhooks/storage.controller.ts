@@ -1,11 +1,10 @@
 import { Controller, HttpCode, Post, UseGuards } from '@nestjs/common';
-import { ApiBearerAuth, ApiOkResponse, ApiTags } from '@nestjs/swagger';
+import { ApiOkResponse, ApiTags } from '@nestjs/swagger';
 import { type StorageKeyUse, WebhookStorage } from 'nest-deliveries/webhooks';
 import { ProgramGuard } from '../operators/program.guard';
 
 /** Lets operators encrypt stored webhook data with the current storage key, after they have changed it. */
 @ApiTags('webhooks')
-@ApiBearerAuth()
 @Controller('admin/webhooks')
 @UseGuards(ProgramGuard)
 export class StorageController {
