@@ -3,7 +3,7 @@
 import { writeSync } from 'node:fs';
 import { constants } from 'node:os';
 import { parseArgs } from 'node:util';
-import type { Release } from '../../releases/support/checkout';
+import { type Release, withCampaign as withBatches } from '../../releases/support/checkout';
 import { compare } from './compare';
 import { type PlanName, plans } from './plans';
 import { randomPlan, randomPlanForReleases } from './random-plan';
@@ -33,7 +33,8 @@ function runsOf(argument: string): Run[] {
     throw new Error(`"${argument}" is neither a seed nor one of the plans: ${Object.keys(plans).join(', ')}.`);
   }
   const seeds = Array.from({ length: Number(last) - Number(first) + 1 }, (_, index) => Number(first) + index);
-  const planOf = (flags.release ?? flags.compare) ? randomPlanForReleases : randomPlan;
+  const lacksBatches = [flags.release, flags.compare].some((name) => name && !withBatches.includes(name as Release));
+  const planOf = lacksBatches ? randomPlanForReleases : randomPlan;
   return seeds.map((seed) => ({ seed, plan: planOf(seed) }));
 }
 

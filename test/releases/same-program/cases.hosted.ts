@@ -1,4 +1,4 @@
-// Situations that a program of 1.4.0 can meet. Each returns what the program has seen.
+// Situations that a program of the last release can meet. Each returns what the program has seen.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -346,6 +346,7 @@ const cases = {
 } satisfies Record<string, () => Promise<Readings>>;
 
 export type CaseName = keyof typeof cases;
+export const caseNames = Object.keys(cases) as CaseName[];
 
 export async function start([, url]: string[]): Promise<Hosted> {
   connection = url!;

@@ -1,4 +1,4 @@
-// A shop that uses only what 1.4.0 offered, and what its operators and their programs can read.
+// A shop that uses only what the last release offered, and what its operators and their programs can read.
 import { MailerModule } from '@nestjs-modules/mailer';
 import { Controller, Get, type INestApplication, Inject } from '@nestjs/common';
 import { ModulesContainer } from '@nestjs/core';
