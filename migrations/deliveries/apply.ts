@@ -16,6 +16,9 @@ export const defaultSchema = 'deliveries';
  * version, and then find nothing to do. If a process is killed, PostgreSQL rolls back its transaction and releases the
  * lock.
  *
+ * The transaction may go on to the steps after `upTo`, so a step that blocks writers waits for their tables too. If
+ * only those stay in use until the timeout, it goes ahead without them.
+ *
  * @throws the driver's error with code `55P03`, which names the blocking connections, if a lock isn't free within the
  *   session's `lock_timeout`, or else within a minute
  */
@@ -24,7 +27,7 @@ export function applyMigrations(
   schema: string,
   upTo = currentVersion,
 ): Promise<readonly MigrationStep[]> {
-  return applySteps(execute, schema, { choose: (missing) => missing.filter(({ version }) => version <= upTo) });
+  return applySteps(execute, schema, { choose: (missing) => missing.filter(({ version }) => version <= upTo), upTo });
 }
 
 export interface Run {
@@ -35,6 +38,8 @@ export interface Run {
    * theirs.
    */
   readonly commitsAfter?: boolean;
+  /** The last version that the transaction is sure to apply. Default: the newest. */
+  readonly upTo?: number;
   /** Gets a sentence about every ten seconds while the migration waits for a lock. */
   readonly onWait?: (note: string) => void;
 }
@@ -57,7 +62,7 @@ export async function applySteps(execute: Execute, schema: string, run: Run): Pr
     const needsTableLocks = keepsLocks && applied !== undefined;
     for (const step of steps) {
       const later = (run.commitsAfter ? steps : missing).filter(({ version }) => version > step.version);
-      for (const action of actionsOf(quoted, step, later)) {
+      for (const action of actionsOf(quoted, step, later, run.upTo)) {
         if (typeof action === 'string') {
           await applyStatement(execute, action, schema);
         } else if (needsTableLocks && (await holds(execute, action.onlyIf ?? 'true'))) {

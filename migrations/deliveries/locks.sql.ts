@@ -72,7 +72,9 @@ BEGIN
   IF obstacle IS NOT NULL THEN
     waited := ${now} - (wait->>'since')::float8;
     obstacle := obstacle || ', held by ' || (${blockers});
-    IF stuck THEN
+    IF (stuck OR waited >= patience) AND wait->'required' IS NOT NULL THEN
+      PERFORM set_config('deliveries.failed_wait_since', wait->>'since', true);
+    ELSIF stuck THEN
       RAISE lock_not_available USING MESSAGE = format('Gave up waiting for %s, which waits for a lock of this transaction. Try again, in a transaction without other changes.', obstacle);
     ELSIF waited >= patience THEN
       RAISE lock_not_available USING MESSAGE = format('Gave up after %s s waiting for %s. Try again when that has ended.', round(waited), obstacle);
@@ -180,22 +182,40 @@ const takeLocks = `
       pause := 0.2 + 2 * (${now} - began);
     END;`;
 
+/**
+ * A wait that can't get its optional tables goes on with the required ones. The later waits of that transaction then
+ * count from the same start, because writers queue behind the locks that it already has.
+ */
+const dropOptionalTables = `
+    IF current_setting('deliveries.failed_wait_since', true) <> '' THEN
+      wait := wait - 'required' || jsonb_build_object('tables', coalesce(wait->'required', wait->'tables'),
+        'since', current_setting('deliveries.failed_wait_since')::float8);
+    END IF;`;
+
 /** The same for all steps and schemas. */
 export const tablesTurn = oneTurn(
   `\n  deadlock CONSTANT float8 := ${secondsOf('deadlock_timeout')}; target record; earlier text[]; began float8;`,
-  keepVacuumsOut + outwaitOpenTransactions + takeLocks,
+  dropOptionalTables + keepVacuumsOut + outwaitOpenTransactions + takeLocks,
 );
 
 /**
  * @param schema quoted
  * @param online whether writers must wait less than a second
+ * @param required the part of `locks` that is enough if the rest can't be had
  */
-export function waitForTables(schema: string, locks: Locks, online = true): Wait {
-  const tables = Object.entries(locks)
-    .toSorted(([a], [b]) => usualOrder.indexOf(a) - usualOrder.indexOf(b))
-    .map(([table, mode], n) => ({ n, name: `${schema}.${table}`, mode, conflicts: conflictsFrom[mode] }));
-  return [beginWait({ tables, online }), tablesTurn];
+export function waitForTables(schema: string, locks: Locks, online = true, required = locks): Wait {
+  const tablesOf = (modes: Locks): object[] =>
+    Object.entries(modes)
+      .toSorted(([a], [b]) => usualOrder.indexOf(a) - usualOrder.indexOf(b))
+      .map(([table, mode], n) => ({ n, name: `${schema}.${table}`, mode, conflicts: conflictsFrom[mode] }));
+  const hasOptional = Object.entries(locks).some(([table, mode]) => required[table] !== mode);
+  const state = { tables: tablesOf(locks), online, ...(hasOptional && { required: tablesOf(required) }) };
+  return [beginWait(state), tablesTurn];
 }
+
+/** Whether the application's statements wait for one of these locks. */
+export const blocksWriters = (locks: Locks): boolean =>
+  Object.values(locks).some((mode) => mode !== 'SHARE UPDATE EXCLUSIVE');
 
 /** The strongest mode for each table. */
 export const combine = (all: readonly Locks[]): Locks =>

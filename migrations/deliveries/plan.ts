@@ -1,6 +1,6 @@
 import { SchemaNameError } from '../errors';
 import { firstLayoutStep, hasFirstLayout } from './0004-first-layout';
-import { combine, type Wait, waitForTables } from './locks.sql';
+import { blocksWriters, combine, type Wait, waitForTables } from './locks.sql';
 import { lastBlockingVersion, locksOf, type StepLocks } from './released-locks';
 import type { Locks, MigrationStep } from './step';
 import { migrationSteps } from './steps';
@@ -24,25 +24,36 @@ export function quoteSchema(schema: string): string {
 /** A statement, or a wait for locks under an SQL condition. */
 export type Action = string | { readonly wait: Wait; readonly onlyIf: string | undefined };
 
+const combinedLocks = (steps: readonly MigrationStep[]): Locks => combine(steps.map((step) => locksOf(step).locks));
+
 /**
  * What applies and records a step, for both the runner and the script.
  *
  * @param later the steps that may follow in the same transaction
+ * @param upTo the last version that is sure to follow. The step goes ahead if only tables of later ones stay in use
  */
-export function actionsOf(quoted: string, step: MigrationStep, later: readonly MigrationStep[]): Action[] {
+export function actionsOf(
+  quoted: string,
+  step: MigrationStep,
+  later: readonly MigrationStep[],
+  upTo = Infinity,
+): Action[] {
   const { locks, unlocked = 0, onlyIf } = locksOf(step);
   const actions: Action[] = [...step.up(quoted)];
+  const waitFor = (steps: readonly MigrationStep[], ...conditions: StepLocks['onlyIf'][]): Action => {
+    const required = steps.filter(({ version }) => version <= upTo);
+    return {
+      wait: waitForTables(quoted, combinedLocks(steps), step.version > lastBlockingVersion, combinedLocks(required)),
+      onlyIf: conditions.flatMap((condition) => (condition ? `(${condition(quoted)})` : [])).join(' AND ') || undefined,
+    };
+  };
   if (Object.keys(locks).length > 0) {
     // All at once. Otherwise a later step could wait for a process that waits for this one.
-    const next = later.map(locksOf);
-    const always = [locks, ...next.filter((each) => !each.onlyIf).map((each) => each.locks)];
-    const waitFor = (all: readonly Locks[], ...conditions: StepLocks['onlyIf'][]): Action => ({
-      wait: waitForTables(quoted, combine(all), step.version > lastBlockingVersion),
-      onlyIf: conditions.flatMap((condition) => (condition ? `(${condition(quoted)})` : [])).join(' AND ') || undefined,
-    });
+    const next = blocksWriters(locks) ? later : [];
+    const always = [step, ...next.filter((each) => !locksOf(each).onlyIf)];
     const sometimes = next
-      .filter((each) => each.onlyIf)
-      .map((each) => waitFor([...always, each.locks], onlyIf, each.onlyIf));
+      .filter((each) => locksOf(each).onlyIf)
+      .map((each) => waitFor([...always, each], onlyIf, locksOf(each).onlyIf));
     actions.splice(unlocked, 0, ...sometimes, waitFor(always, onlyIf));
   }
   const record = `INSERT INTO ${quoted}.schema_migrations (version, name) VALUES (${step.version}, '${step.name}') ON CONFLICT DO NOTHING`;
