@@ -236,7 +236,25 @@ export function DeliveryHandler<const Events extends Handled | readonly Handled[
   events: EventOrList<Events>,
   options: BatchHandlerOptions<NoInfer<PayloadOfAny<Events>>>,
 ): BatchHandlerDecorator<PayloadOfAny<Events>, undefined>;
-// This is for wrappers that take their options' type from the last signature, and add `transactional`.
+// The next two are for a call that names the payload, as in `DeliveryHandler<View>(…)`.
+export function DeliveryHandler<Payload>(
+  event: Handled<Payload>,
+  options: BatchHandlerOptions<NoInfer<Payload>> & { readonly transactional: true },
+): BatchHandlerDecorator<Payload, any>;
+export function DeliveryHandler<Payload>(
+  event: Handled<Payload>,
+  options: BatchHandlerOptions<NoInfer<Payload>>,
+): BatchHandlerDecorator<Payload, undefined>;
+// The next three are for wrappers that take their options' type from the last signature, and name the payload or add
+// `transactional`.
+export function DeliveryHandler<Payload>(
+  event: Handled<Payload>,
+  options: DeliveryHandlerOptions<NoInfer<Payload>> & { readonly transactional: true; readonly batchSize?: number },
+): HandlerDecorator<Payload, any>;
+export function DeliveryHandler<Payload>(
+  event: Handled<Payload>,
+  options: DeliveryHandlerOptions<NoInfer<Payload>> & { readonly batchSize?: number },
+): HandlerDecorator<Payload, undefined>;
 export function DeliveryHandler<const Events extends Handled | readonly Handled[]>(
   events: EventOrList<Events>,
   options: DeliveryHandlerOptions<NoInfer<PayloadOfAny<Events>>> & {

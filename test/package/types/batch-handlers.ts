@@ -28,6 +28,13 @@ export class Handlers {
   @DeliveryHandler([pageViewed, pageLeft], { name: 'b', batchSize: 2, transactional: true })
   severalEvents(_views: { n: number }[], _handling: Handling<EntityManager>): void {}
 
+  @DeliveryHandler<View>(pageViewed, { name: 'f', batchSize: 2, transactional: true })
+  namedPayload(_views: View[], _handling: BatchHandling<EntityManager>): void {}
+
+  // @ts-expect-error The method must also take a list if the payload is named.
+  @DeliveryHandler<View>(pageViewed, { name: 'g', batchSize: 2 })
+  namedButNotAList(_view: View): void {}
+
   @DeliveryHandler(pageViewed, anyOptions)
   @DeliveryHandler(pageViewed, singleOptions)
   single(_view: View): void {}

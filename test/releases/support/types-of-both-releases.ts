@@ -4,7 +4,9 @@ import type {
   Delivery,
   DeliveryPage,
   Handled,
+  HandlerDecorator,
   Handling,
+  PayloadOf,
   PendingCount,
   TransactionHandle,
 } from 'nest-deliveries';
@@ -61,3 +63,36 @@ export const kindsOf = (options: NonNullable<Parameters<typeof EmailModule.forRo
 
 // `map` passes an index as the second argument.
 export const messagesOf = (own: TenantWebhooks, ids: string[]) => Promise.all(ids.map(own.message.bind(own)));
+
+// Wrappers of 1.4.0 that name the payload, or pass on its type, with options from the last signature.
+type HandlerOptions = Parameters<typeof DeliveryHandler>[1];
+const Named = <P>(event: Handled<P>, options: HandlerOptions) => DeliveryHandler<P>(event, options);
+const NamedInTransaction = <P>(event: Handled<P>, options: HandlerOptions) =>
+  DeliveryHandler<P>(event, { ...options, transactional: true });
+const Inferred = <P>(event: Handled<P>, options: HandlerOptions): HandlerDecorator<P, undefined> =>
+  DeliveryHandler(event, options);
+const Listed = <E extends readonly Handled[]>(
+  events: E,
+  options: HandlerOptions,
+): HandlerDecorator<PayloadOf<E[number]>, undefined> => DeliveryHandler<E>(events, options);
+const ListedInTransaction = <E extends readonly Handled[]>(
+  events: E,
+  options: HandlerOptions,
+): HandlerDecorator<PayloadOf<E[number]>, any> => DeliveryHandler(events, { ...options, transactional: true });
+export class Receipts {
+  @Named(orderPaid, { name: 'named' })
+  @Inferred(orderPaid, { name: 'inferred' })
+  @Listed([orderPaid], { name: 'listed' })
+  print(_id: string): void {}
+
+  @NamedInTransaction(orderPaid, { name: 'named-tx' })
+  @ListedInTransaction([orderPaid], { name: 'listed-tx' })
+  store(_id: string, _handling: Handling<PoolClient>): void {}
+
+  // @ts-expect-error -- another payload
+  @Named(orderPaid, { name: 'wrong' })
+  count(_count: number): void {}
+}
+
+// A wrapper of 1.5.0 may have `batchSize` in those options.
+export const batchOptions: HandlerOptions = { name: 'index', batchSize: 10 };
