@@ -101,7 +101,9 @@ async function pacedBacklog(age: `${number}m`, fill: (shop: Shop) => Promise<unk
   for (const [name, value] of Object.entries(readings).filter(isCount)) {
     readings[name] = name.startsWith('deliveries_in_flight') ? 'measured' : value !== 0;
   }
-  return { ...readings, 'first line': String(readings['first line']).replaceAll(/\d[\d.]*( m?s)?/g, 'N') };
+  // So does whether their speed is known yet, from which the end of the backlog follows.
+  const firstLine = String(readings['first line']).replace(/, the last [\w ]+ at about <time>/, '');
+  return { ...readings, 'first line': firstLine.replaceAll(/\d[\d.]*( m?s)?/g, 'N') };
 }
 
 const fillEmails = (shop: Shop) => shop.record('news', ...addresses(300));

@@ -13,7 +13,9 @@ type Differences = Record<string, [released: unknown, today: unknown]>;
 const release = '1.5.0';
 
 /** The cases whose readings differ on purpose. */
-const intended: Partial<Record<CaseName, Differences>> = {};
+const intended: Partial<Record<CaseName, Differences>> = {
+  'migrations beside an open transaction': { whileOpen: ['55P03', 'applied'] },
+};
 
 jest.setTimeout(600_000);
 const starts = [useRelease(release), useRelease('today')];
