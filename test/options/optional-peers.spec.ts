@@ -40,12 +40,14 @@ beforeEach(() => {
 });
 
 afterEach(() => {
-  for (const name of ['prom-client', 'amqplib']) {
+  for (const name of ['prom-client', '@prometheus-io/client', 'amqplib']) {
     jest.dontMock(name);
   }
 });
 
 describe('an optional peer', () => {
+  beforeEach(() => failToLoad('@prometheus-io/client', notFound("Cannot find module '@prometheus-io/client'")));
+
   const registryAfterStart = async (metrics?: DeliveriesOptions['metrics']): Promise<unknown> => {
     const { module } = await fixture.start([], { metrics });
     return module.get(DeliveriesMetrics).registry;

@@ -1,7 +1,6 @@
 import type * as PromClient from 'prom-client';
 import type { Metric, Registry } from 'prom-client';
 import { Injectable, type OnApplicationBootstrap, type OnApplicationShutdown, type OnModuleInit } from '@nestjs/common';
-import { continueWithoutPackage, installAdvice } from '../../options/src';
 import {
   AttemptObserver,
   AttemptTally,
@@ -11,7 +10,6 @@ import {
   DeliveryCleaner,
   DeliveryWorkers,
   KnownHandlers,
-  type MetricsOptions,
   Queue,
   WakeUps,
 } from '../../queue/src';
@@ -20,6 +18,7 @@ import { HandlerRuns } from './handler-runs';
 import type { MetricDefinition, MetricsSource, Sample } from './metric';
 import { metricDefinitions } from './metric-definitions';
 import { QueueCounter } from './queue-counter';
+import { selectRegistry } from './select-registry';
 
 /** This library's metrics in each registry. A WeakMap, so that unused registries can be garbage-collected. */
 const metricsByRegistry = new WeakMap<Registry, Map<string, SharedMetric>>();
@@ -93,9 +92,15 @@ class SharedMetric {
 /**
  * Adds a source to a metric, and registers the metric if this is its first source.
  *
- * @throws DeliveriesOptionsError if the registry has another metric with the same name
+ * @throws DeliveriesOptionsError if the registry has another metric with the same name, unless this one is optional
  */
-function addSource(registry: Registry, definition: MetricDefinition, prefix: string, source: MetricsSource): void {
+function addSource(
+  registry: Registry,
+  definition: MetricDefinition,
+  prefix: string,
+  source: MetricsSource,
+  isOptional: boolean,
+): void {
   const name = prefix + definition.name;
   const metrics = metricsByRegistry.get(registry) ?? new Map<string, SharedMetric>();
   metricsByRegistry.set(registry, metrics);
@@ -104,7 +109,7 @@ function addSource(registry: Registry, definition: MetricDefinition, prefix: str
   if (!metric || registry.getSingleMetric(name) !== (metric as unknown)) {
     if (registry.getSingleMetric(name)) {
       const problem = `DeliveriesModule: metrics.registry has a metric named "${name}" already, which does not belong to this module. Set metrics.prefix, or rename the other metric.`;
-      if (!definition.isOptional) throw new DeliveriesOptionsError(problem);
+      if (!isOptional) throw new DeliveriesOptionsError(problem);
       new DeliveriesLogger().warn(`${problem} Until then, the module leaves out its own.`);
       return;
     }
@@ -126,14 +131,16 @@ function removeSource(registry: Registry, definition: MetricDefinition, prefix: 
   if (registry.getSingleMetric(name) === (metric as unknown)) registry.removeSingleMetric(name);
 }
 
-/** Registers this application's metrics with prom-client until the application shuts down. */
+/** Registers this application's metrics with its Prometheus client until the application shuts down. */
 @Injectable()
 export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, OnApplicationShutdown {
   /** The metrics that this application has registered, and must remove at shutdown. */
   private readonly registered: MetricDefinition[] = [];
 
-  /** The prom-client registry that holds the metrics, or `undefined` if metrics are off. */
+  /** The registry that holds the metrics, or `undefined` if metrics are off. */
   readonly registry: PromClient.Registry | undefined;
+  /** Whether a metric of the application with the same name causes a warning instead of an error. */
+  private readonly yieldsNames: boolean;
   private readonly prefix: string;
   /** This module's services, from which the metrics read their values. */
   private readonly source: MetricsSource;
@@ -150,7 +157,9 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
     private readonly handlers: KnownHandlers,
   ) {
     const { metrics } = queue.options;
-    this.registry = resolveRegistry(metrics);
+    const selected = selectRegistry(metrics);
+    this.registry = selected?.registry;
+    this.yieldsNames = selected?.yieldsNames ?? false;
     this.prefix = metrics ? (metrics.prefix ?? '') : '';
     this.source = { queue, channels, tally, observer, counter, workers, cleaner, wakeUps, runs: new HandlerRuns() };
   }
@@ -194,12 +203,13 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
   add(definition: MetricDefinition): boolean {
     const { registry } = this;
     if (!registry) return false;
+    const isOptional = this.yieldsNames || definition.isOptional === true;
     const register = (): void => {
-      addSource(registry, definition, this.prefix, this.source);
+      addSource(registry, definition, this.prefix, this.source, isOptional);
       this.registered.push(definition);
     };
     // The application's startup hooks may still register a metric with that name.
-    if (definition.isOptional) this.queue.start.afterwards(register);
+    if (isOptional) this.queue.start.afterwards(register);
     else register();
     return true;
   }
@@ -216,25 +226,5 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
     for (const definition of this.registered.splice(0)) {
       removeSource(this.registry, definition, this.prefix, this.source);
     }
-  }
-}
-
-/**
- * Returns the prom-client registry that the option `metrics` selects, or `undefined` if metrics are off.
- *
- * @param options `undefined` for the default: prom-client's global registry, if prom-client is installed
- * @throws DeliveriesOptionsError if metrics are configured but prom-client is not installed
- */
-function resolveRegistry(options: MetricsOptions | false | undefined): PromClient.Registry | undefined {
-  if (options === false) return undefined;
-  if (options?.registry) return options.registry;
-  try {
-    // Not `import()`: in compiled code, Jest supports it only with `--experimental-vm-modules`.
-    return (require('prom-client') as typeof PromClient).register;
-  } catch (error) {
-    if (options === undefined) return continueWithoutPackage('prom-client', error);
-    throw new DeliveriesOptionsError(
-      `DeliveriesModule: metrics needs prom-client, which is not installed. ${installAdvice('prom-client', error)}, or set metrics: false.`,
-    );
   }
 }

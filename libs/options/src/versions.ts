@@ -16,6 +16,7 @@ export const lowestPeerVersions: Readonly<Record<string, string>> = {
   '@nestjs/schedule': '3.0.0',
   '@nestjs/swagger': '7.0.0',
   '@opentelemetry/api': '1.0.0',
+  '@prometheus-io/client': '0.16.0',
   amqplib: '0.10.0',
   jose: '4.15.0',
   'nest-commander': '3.9.0',

@@ -1,5 +1,4 @@
 import type { InjectionToken } from '@nestjs/common';
-import type { Registry } from 'prom-client';
 import { defaultSchema } from 'nest-deliveries/migrations';
 import {
   byDefault,
@@ -22,6 +21,7 @@ import { connection } from './connection-rule';
 import { handlerDefaults } from './handler-defaults';
 import type { RunTransaction } from '../transaction/application-transactions';
 import { DeliveriesOptionsError } from '../errors';
+import type { MetricsRegistry } from './metrics-registry';
 
 /** The rules for the options that identify a module and its tables. */
 export const placeOptions = {
@@ -65,8 +65,11 @@ const metrics = {
     'must be one line of 1 to 100 characters',
     "Write, for example, queue: 'billing-staging'",
   ),
-  /** The prom-client registry to use. Default: prom-client's global registry, which PrometheusModule serves. */
-  registry: like<Registry>(
+  /**
+   * The registry of `prom-client` or `@prometheus-io/client` to use. Default: the global registry of the first of them
+   * that is installed.
+   */
+  registry: like<MetricsRegistry>(
     (registry) => typeof registry?.registerMetric === 'function',
     'must be a prom-client Registry',
     'Pass new Registry() of prom-client, or leave it out for its own registry',
@@ -113,7 +116,7 @@ const moduleOptions = {
   cleanUpInterval: byDefault('10m', either(false, duration('1s', '1d'))),
   /** How long shutdown waits for sends in flight before it aborts them. */
   shutdownGrace: byDefault('10s', duration(0, '1h')),
-  /** Prometheus metrics: `{ prefix, queue, registry }`, or `false`. Default: on, if `prom-client` is installed. */
+  /** Prometheus metrics: `{ prefix, queue, registry }`, or `false`. Default: on, if a Prometheus client is installed. */
   metrics: either(false, group(metrics)),
   /** Readiness: how long a due delivery may wait for a worker, and how long PostgreSQL may take to respond. */
   health: group(health),

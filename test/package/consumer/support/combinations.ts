@@ -43,6 +43,7 @@ export const testedPeers = {
   '@nestjs/schedule': '^3.0.0 || ^4.0.0 || ^5.0.0 || ^6.0.0 || ^12.0.0',
   '@nestjs/swagger': '>=7.0.0',
   '@opentelemetry/api': '>=1.0.0',
+  '@prometheus-io/client': '>=0.16.0',
   amqplib: '>=0.10.0',
   jose: '>=4.15.0',
   'nest-commander': '>=3.9.0',
