@@ -368,6 +368,8 @@ CREATE TABLE delivery_processes (
   has_shutdown_hooks boolean,
   -- The schedules that it has switched off: channel, name, and the option that does so as offBy
   off_schedules jsonb DEFAULT '[]'::jsonb NOT NULL,
+  -- The default sender of its queued emails. Null without one, and for processes of 1.5.0
+  email_sender text,
   CONSTRAINT delivery_processes_pkey PRIMARY KEY (id)
 ) WITH (fillfactor=50);
 
@@ -1494,6 +1496,19 @@ BEGIN
     RAISE EXCEPTION '%', 'payload is too large or nested too deeply' USING ERRCODE = 'check_violation';
   END IF;
   RETURN NEW;
+END $function$;
+
+-- Stores email_sender for a process that has called report_process
+CREATE OR REPLACE FUNCTION deliveries.report_email_sender(process uuid, sender text)
+ RETURNS void
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  UPDATE "deliveries".delivery_processes p SET email_sender = left(sender, 400)
+   WHERE p.id = process AND p.email_sender IS DISTINCT FROM left(sender, 400);
 END $function$;
 
 -- Stores retention.events for a process that has called report_process. Does nothing for null

@@ -44,6 +44,7 @@ import { linearTriggersStep } from './0049-linear-triggers';
 import { emailProgressStep } from './0050-email-progress';
 import { batchMembersStep } from './0051-batch-members';
 import type { MigrationStep } from './step';
+import { emailSendersStep } from './0052-email-senders';
 import {
   workerFunctionsStep24,
   workerFunctionsStep29,
@@ -106,6 +107,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   linearTriggersStep,
   emailProgressStep,
   batchMembersStep,
+  emailSendersStep,
 ];
 
 /** The schema version that this release requires. */

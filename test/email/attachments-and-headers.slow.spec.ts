@@ -91,10 +91,8 @@ it('refuses text that would add a header or a recipient, and invalid attachments
   const evil = 'x\r\nBcc: eve@example.com';
   const file = { name: 'a.pdf', content: 'a' };
   const wrong: [object, string][] = [
-    [{ replyTo: `bob@example.com\r\nBcc: eve` }, 'replyTo must be an address'],
     [{ from: bob }, 'from must be { name, address }'],
     [{ cc: `${bob},eve@example.com` }, 'cc[0] must be one address'],
-    [{ bcc: [bob, 'Eve eve@example.com'] }, 'bcc[1] must be an address'],
     [{ cc: Array.from({ length: 50 }, (_, n) => `${n}@example.com`) }, 'cc and bcc must have at most 49'],
     [{ headers: { [evil]: 'a' } }, 'headers must have names'],
     [{ headers: { BCC: 'eve@example.com' } }, 'headers.BCC cannot be set'],
@@ -115,6 +113,16 @@ it('refuses text that would add a header or a recipient, and invalid attachments
   for (const [, rule] of wrong) expect(mail.log().join()).toContain(`This email is invalid: ${rule}`);
   expect(await mail.everythingKept()).not.toContain('eve@');
   expect(relay.mailboxes.size).toBe(0);
+});
+
+it('sends an email of a kind without its malformed replyTo and copies [MAIL-27]', async () => {
+  const extras = { replyTo: `bob@example.com\r\nBcc: eve`, bcc: [bob, 'Eve eve@example.com'] } as EmailExtras;
+  const relay = mail.keep(await startRelay());
+  await (await mail.start(relay.port, { message: (to) => receiptTo(to, extras) })).send(ada);
+  expect(await mail.ended()).toMatchObject([{ status: 'succeeded' }]);
+  expect([...relay.mailboxes.keys()]).toEqual([ada, bob]);
+  expect(relay.received(ada)[0]).not.toMatch(/^(Reply-To|Bcc)/m);
+  expect(mail.log().join()).toContain('The email is sent without that address, and without 1 more.');
 });
 
 it('text with line breaks in names, headers and attachments adds no header [MAIL-27]', async () => {

@@ -132,12 +132,11 @@ const transport = nodemailerTransport(createTransport({ jsonTransport: true }));
 const mailerService = new MailerService({ transport: { jsonTransport: true } }, undefined as never);
 
 it.each([
-  ['nothing to send with', {}, recipe],
   ['url without kinds', { url: 'smtp://127.0.0.1:2525', from }, recipe],
   ['another transport without kinds', { transport: { send() {} }, from }, recipe],
   ['a MailerService as the transport', { transport: nodemailerTransport(mailerService), from }, recipe],
   ['empty kinds without a folder', { transport, from, kinds: [], templates: join(templates, 'missing') }, recipe],
-  ['no sender', { transport }, 'from'],
+  ['a sender that is no address', { transport, from: 'Shop' }, 'from'],
   ['an option that only kinds use', { transport, from, returnPath: from.address }, 'returnPath needs the option kinds'],
 ])('refuses to start with %s, and says what to do', async (_what, options: object, advice) => {
   await expect(start(EmailModule.forRoot(options))).rejects.toThrow(advice);

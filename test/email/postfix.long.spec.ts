@@ -1,6 +1,9 @@
 import { simpleParser } from 'mailparser';
 import { emailAddress } from 'nest-deliveries/email';
-import { receiptTo, useMail } from './support/harness';
+import { receiptTo, statuses, useMail } from './support/harness';
+import { until } from '../support/until';
+import { expectedCopies, mixes, mixLetters } from './support/mixes';
+import { smtpWays } from './support/transports';
 import { hasPostfix, startPostfix } from './support/postfix';
 
 (hasPostfix ? describe : describe.skip)('with Postfix', () => {
@@ -24,6 +27,33 @@ import { hasPostfix, startPostfix } from './support/postfix';
     await send('cleo@outside.example');
     expect((await mail.ended())[1]).toMatchObject({ status: 'failed', error: '554' });
     expect(mail.log().join()).not.toContain('Paused');
+  });
+
+  it.each(['nodemailer 8', 'nodemailer 11'])('gives each recipient one copy in every mix, with %s', async (name) => {
+    const postfix = mail.keep(await startPostfix());
+    const refusal = (pattern: string) => `/${pattern}/ 550 5.1.1 User unknown`;
+    postfix.setRules([refusal('^refused'), '/^deferred/ 450 4.1.2 Domain not found']);
+    const start = async () => mail.start(undefined, await smtpWays[name]!.options(postfix.port, 10_000));
+    const copies = async () => {
+      const recipients = (await postfix.queued()).flatMap((message) => message.recipients);
+      return Object.fromEntries(mixes.flat().map((to) => [to, recipients.filter((each) => each === to).length]));
+    };
+
+    const first = await start();
+    await first.send(...mixLetters);
+    await until('each email has ended or was retried', async () =>
+      (await mail.rows()).every(({ status, attempts }) => status !== 'pending' || attempts > 1),
+    );
+    await first.app.close();
+    postfix.setRules([refusal('^refused')]);
+    const { app } = await start();
+    const rows = await mail.ended();
+    expect(await copies()).toEqual(expectedCopies((to) => to.startsWith('refused')));
+
+    postfix.setRules([refusal('^refused-.*-[12]@')]);
+    for (const { id, status } of rows) if (status === 'failed') await app.operations.retry(id, { actor: 'test' });
+    expect(statuses(await mail.ended())).toEqual({ succeeded: 27 });
+    expect(await copies()).toEqual(expectedCopies((to) => /^refused-.*-[12]@/.test(to)));
   });
 
   it('attaches an email without base64, and text with its charset', async () => {

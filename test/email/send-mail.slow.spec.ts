@@ -233,10 +233,12 @@ it('sends a Buffer from the payload in every place for content', async () => {
   expect(relay.received(to)).toEqual(Array(places.size).fill(expect.stringMatching(/X-Part: 1|WC1QYXJ0OiAx/)));
 });
 
-it('refuses an entry without an address if it is the only one in to, or has other fields', async () => {
-  const { send, ended } = await start(heldTransport().transport, { letter: (given) => given });
+it('refuses an entry without an address only if it is the only one in to', async () => {
+  const { send, ended } = await start({ jsonTransport: true }, { letter: (given) => given });
   await send({ to: { name: 'Bob' }, cc: to }, { to, cc: { name: 'Bob', email: 'bob@example.com' } });
-  expect(await ended()).toMatchObject([{ error: 'invalid_email' }, { error: 'invalid_email' }]);
+  expect(await ended()).toEqual(
+    expect.arrayContaining([{ error: 'invalid_email' }, { error: null }].map((row) => expect.objectContaining(row))),
+  );
 });
 
 it('closes the streams of an email that has to wait', async () => {

@@ -62,6 +62,7 @@ const frozen: string[] = [
   '49 DeliveriesDeleteByPrimaryKeys1768867200000 25fe99635467ef1e8eef676abe5027ce',
   '50 DeliveriesStoreEmailProgress1768953600000 a2fe15d2486f166fe2e08aebb23480f4',
   '51 DeliveriesNoteBatchMembers1769040000000 c51f704e540ab3fd87247dcb828138a4',
+  '52 DeliveriesReportEmailSenders1769126400000 731f5637e341d657268f98637e6290eb',
 ];
 
 it('no migration has changed, and each is frozen', () => {

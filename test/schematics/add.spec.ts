@@ -172,6 +172,19 @@ describe('shutdown hooks', () => {
     expect(String(run({ ...plain, 'src/main.ts': mainWith(create) }).said)).not.toContain('Every entry point');
   });
 
+  it('are not requested for a script whose module does not lead to DeliveriesModule', () => {
+    const script = (name: string) => mainWith(`const app = await NestFactory.createApplicationContext(${name});`);
+    const { said } = run({
+      ...plain,
+      'src/main.ts': mainWith(create),
+      'src/seed.ts': script('SeedModule'),
+      'src/seed.module.ts': '@Module({ imports: [TypeOrmModule.forRoot()] })\nexport class SeedModule {}',
+      'src/worker.ts': script('WorkerModule'),
+      'src/worker.module.ts': '@Module({ imports: [AppModule] })\nexport class WorkerModule {}',
+    });
+    expect(said).toContainEqual(expect.stringMatching(/^Every entry point .* Check src\/worker.ts\.$/));
+  });
+
   it('are left alone if a helper enables them', () => {
     const main = mainWith(create, 'setUp(app);');
     const { files, said } = run({

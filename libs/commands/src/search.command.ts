@@ -11,7 +11,7 @@ import {
 import type { OneArgument } from './command';
 import { OperationsCommand } from './operations';
 import { print, printJson, printTable } from './output';
-import { printStory, deliveryStatusLabel } from './story.command';
+import { addressLimitNote, printStory, deliveryStatusLabel } from './story.command';
 
 /** `search`: finds messages and receivers by the names that people know. */
 export class SearchCommand extends OperationsCommand {
@@ -34,7 +34,7 @@ export class SearchCommand extends OperationsCommand {
       operations.search(story?.text ?? text, { ...narrowed, recipients: true }),
     );
     if (options.json) return printJson(all);
-    if (!story && all.length === 0) return print(`Nothing found. ${searchLimit}\n`);
+    if (!story && all.length === 0) return print(`Nothing found. ${searchLimit}${addressLimitNote(text)}\n`);
     const hits = story ? hitsOutsideStory(story, all) : all;
     if (story) printStory(story);
     if (story && hits.length > 0) print('\n');

@@ -35,10 +35,16 @@ export class StoryCommand extends OperationsCommand {
     if (options.json) return printJson(story);
     if (story.entries.length > 0) return printStory(story);
     print(
-      'Nothing found. The text must match exactly. The command search also finds event types, customers and receivers.\n',
+      `Nothing found. The text must match exactly. The command search also finds event types, customers and receivers.${addressLimitNote(text)}\n`,
     );
   }
 }
+
+/** Returns a further sentence for a search that has found nothing, if its text may be an email address. */
+export const addressLimitNote = (text: string): string =>
+  text.includes('@')
+    ? " Commands can't find queued emails by address, because they lack the keys. Search the dashboard for the first recipient."
+    : '';
 
 /** Prints a subject's timeline as a table, with hints on how to see what it leaves out. */
 export function printStory(story: Story): void {

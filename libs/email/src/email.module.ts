@@ -29,6 +29,7 @@ import {
   type EmailOptions,
   type MailerOnlyOptions,
   type NodemailerOptions,
+  type OptionalTransportOptions,
   type OptionsWithSenderText,
   type ResolvedEmailOptions,
   resolveEmailOptions,
@@ -64,11 +65,12 @@ type LateOptions =
   | Omit<MailerOnlyOptions, 'deliveries'>
   | Omit<NodemailerOptions, 'deliveries'>;
 
-/** Options for `EmailModule.forRootAsync` whose factory may return the sender as a text. */
+/** The options whose sender may be a text, or whose sender and transport may be missing. */
+type LooseOptions = OptionsWithSenderText | OptionalTransportOptions;
+
+/** Options for `EmailModule.forRootAsync` whose factory may return the sender as a text, or none. */
 interface AsyncOptionsWithSenderText extends Omit<EmailAsyncOptions, 'useFactory'> {
-  readonly useFactory: (
-    ...injected: never[]
-  ) => LateOptions | OptionsWithSenderText | Promise<LateOptions | OptionsWithSenderText>;
+  readonly useFactory: (...injected: never[]) => LateOptions | LooseOptions | Promise<LateOptions | LooseOptions>;
 }
 
 /** The injection token of the checked options. */
@@ -101,14 +103,15 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
     @Inject(optionsToken) private readonly options: ResolvedEmailOptions,
     @Inject(queueToken) private readonly queue: Queue,
     @Optional() @Inject(Relay) private readonly relay: Relay | undefined,
+    @Optional() @Inject(ApplicationMailer) private readonly mailer?: ApplicationMailer,
   ) {}
 
   /**
-   * Sets up email with a sender such as `'Shop <shop@example.com>'`.
+   * Sets up email with a sender such as `'Shop <shop@example.com>'`, or with a sender or transport that may be missing.
    *
    * @throws EmailOptionsError, EmailTemplateError at startup
    */
-  static forRoot(options: OptionsWithSenderText): DynamicModule;
+  static forRoot(options: LooseOptions): DynamicModule;
   /**
    * Sets up email through plain nodemailer.
    *
@@ -122,7 +125,7 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
    */
   static forRoot(options?: EmailOptions | MailerOnlyOptions): DynamicModule;
   // `Parameters<…>` takes the last signature, so a wider union there would break the wrappers of applications.
-  static forRoot(options: EmailOptions | MailerOnlyOptions | OptionsWithSenderText = {}): DynamicModule {
+  static forRoot(options: EmailOptions | MailerOnlyOptions | LooseOptions = {}): DynamicModule {
     return defineModule([], options?.deliveries, {
       provide: optionsToken,
       useFactory: () => resolveEmailOptions(options),
@@ -150,13 +153,14 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
     });
   }
 
-  /** Tells operators if no relay or transport is configured, or the option `dkim` has no effect. */
+  /** Tells operators if no relay, mailer or sender is configured, or the option `dkim` has no effect. */
   onModuleInit(): void {
     if (this.options.dkim && (!this.relay || this.options.kinds.length === 0)) {
       new DeliveriesLogger('Email').warn(
         "The option dkim signs no email, because it applies only to the emails of kinds that go to url. To sign your mailer's emails, set dkim in its transport.",
       );
     }
+    this.reportMissingMailer();
     if (this.relay || this.options.transport || this.options.isMailerOnly) return;
     const channels = this.options.channels.join(', ');
     this.queue.obstacles.report('email:relay', {
@@ -165,6 +169,26 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
       // Only a note: a missing relay may be intended, for example in development.
       isNote: true,
     });
+  }
+
+  /** Notes that options of `sendMail` can't be sent. It doesn't stop the start, because email may be turned off. */
+  private reportMissingMailer(): void {
+    const { options, mailer } = this;
+    const retryAdvice = 'Then send them with: nest-deliveries retry --status cancelled --error no_mailer';
+    if (!mailer && (options.isMailerOnly || options.encryptionKeys)) {
+      this.queue.obstacles.report('email:mailer', {
+        problem: 'Emails are not sent: the application has no mailer. They are cancelled (no_mailer).',
+        action: `If email is meant to be on, import MailerModule of @nestjs-modules/mailer. ${plainNodemailerAdvice}. ${retryAdvice}`,
+        isNote: true,
+      });
+    } else if (lacksSender(options, mailer)) {
+      this.queue.obstacles.report('email:mailer', {
+        problem:
+          'Emails without their own sender are not sent: the option from is empty. They are cancelled (no_mailer).',
+        action: `Set the sender's address, which the application passes to EmailModule as from. ${retryAdvice}`,
+        isNote: true,
+      });
+    }
   }
 
   /** Closes the connections to the relay. This hook runs after the one in which workers finish their sends. */
@@ -206,12 +230,9 @@ function defineModule(
         provide: ApplicationMailer,
         inject: [optionsToken, { token: mailerServiceClass() ?? Symbol('no mailer'), optional: true }],
         useFactory: (settings: ResolvedEmailOptions, mailerService?: NodemailerMailer) => {
-          const { isMailerOnly, accountReplies, transporter, from } = settings;
-          const mailer = transporter ? asMailerService(transporter, from) : mailerService;
-          if (mailer || !isMailerOnly) return mailer && new ApplicationMailer(mailer, accountReplies);
-          throw new EmailOptionsError(
-            `EmailModule has nothing to send with. Import MailerModule of @nestjs-modules/mailer, or set the options from, kinds and url. ${plainNodemailerAdvice}.`,
-          );
+          const { accountReplies, allowAddressLists = false, transporter, from, missingSender } = settings;
+          const mailer = transporter ? asMailerService(transporter, missingSender ? undefined : from) : mailerService;
+          return mailer && new ApplicationMailer(mailer, { accountReplies, allowAddressLists });
         },
       },
       {
@@ -285,6 +306,8 @@ function defineModule(
               transport: relay ?? settings.transport,
               hasOwnSender: (message) => hasOwnSender(message, settings.from.address, settings.returnPath),
               mailer,
+              isMailerOnly: settings.isMailerOnly,
+              lacksSender: lacksSender(settings, mailer),
             },
           ),
       },
@@ -338,6 +361,10 @@ function defineModule(
     exports: [EmailQueue, EmailSender, EmailHealthIndicator],
   };
 }
+
+/** Whether the option `from` is there but empty, and the transporter has no default sender either. */
+const lacksSender = ({ missingSender, transporter }: ResolvedEmailOptions, mailer?: ApplicationMailer): boolean =>
+  transporter !== undefined && missingSender === 'empty' && !mailer?.defaultSender;
 
 /** Marks providers as optional in the `inject` list of a factory. */
 const optionalTokens = (...tokens: Type[]) => tokens.map((token) => ({ token, optional: true }));

@@ -118,8 +118,8 @@ const moduleOptions = {
   /** Logs in to the relay with OAuth2 instead of a password: the OAuth2 options of nodemailer. Default: none. */
   oauth2,
   /**
-   * The sender, `{ name, address }` or `'Name <address>'`, whose domain is used in the `Message-ID`. Omit it if only
-   * your mailer sends.
+   * The sender, `{ name, address }` or `'Name <address>'`, whose domain is used in the `Message-ID`. Only `kinds` need
+   * it. Your mailer keeps its own.
    */
   from: required(senderRule),
   /** The envelope sender, which gets the bounces. Default: the address in `from`. */
@@ -135,8 +135,13 @@ const moduleOptions = {
   templates: byDefault('templates/email', text(/./, 'must be the path of a folder', 'Leave it out for the default')),
   /** The language of the templates that have none in their name. */
   language: byDefault('en', language),
-  /** Maximum size of all attachments of an email, in bytes before encoding. */
+  /** Maximum size of all attachments of a queued email or an email of a kind, in bytes before encoding. */
   attachmentLimit: byDefault(20_971_520, count(1, 104_857_600)),
+  /**
+   * Sends options of `sendMail` that have several addresses in one string. Typed text can then add a recipient.
+   * Default: such an email fails.
+   */
+  allowAddressLists: flag,
   /**
    * Maximum number of emails per second, for all channels and processes together, up to 1,000. `30 / 60` is 30 a
    * minute. Default: no limit.
@@ -204,7 +209,9 @@ export interface ResolvedEmailOptions extends Omit<
   /** Whether only options of `sendMail` are sent. Without `transporter`, `from` is then a placeholder. */
   readonly isMailerOnly: boolean;
   /** The transporter of nodemailer that sends instead of a `MailerService`. `transport` is then undefined. */
-  readonly transporter?: NodemailerMailer;
+  readonly transporter?: NodemailerMailer | undefined;
+  /** Set if `from` is a placeholder beside `transporter`, because the option was `omitted` or its value is `empty`. */
+  readonly missingSender?: 'omitted' | 'empty' | undefined;
 }
 
 // `encryptionKeys: undefined` stops the start, so it must not be among the defaults, which applications may spread.
@@ -216,8 +223,11 @@ export const emailOptionDefaults = declaredDefaults(optionsWithDefaults);
 /** Reads the options of `EmailModule`, and throws errors that name the module and the option. */
 const optionPath = new OptionPath('EmailModule', EmailOptionsError);
 
-/** The options that apply to the application's `MailerService` too. */
-const sharedOptions = [
+/** The options that apply to the application's mailer too. `attachmentLimit` does only for queued emails. */
+const mailerOptionNames = [
+  'encryptionKeys',
+  'attachmentLimit',
+  'allowAddressLists',
   'perSecond',
   'accountReplies',
   'channels',
@@ -228,15 +238,16 @@ const sharedOptions = [
   'deliveries',
 ] as const;
 
-/** The options of `EmailQueue`. `attachmentLimit` applies to a mailer's emails only if they are queued. */
-const queueOptions = ['encryptionKeys', 'attachmentLimit'] as const;
-
-/** Returns the names of the options that apply to the application's mailer, given all of the module's options. */
-const mailerOptionNames = (options: object): readonly string[] =>
-  'encryptionKeys' in options ? [...sharedOptions, ...queueOptions] : sharedOptions;
+const appliesToMailer = (name: string): boolean => (mailerOptionNames as readonly string[]).includes(name);
 
 /** Options of `EmailModule.forRoot` if only the application's `MailerService` sends. */
-export type MailerOnlyOptions = Pick<EmailOptions, (typeof sharedOptions | typeof queueOptions)[number]>;
+export type MailerOnlyOptions = Pick<EmailOptions, (typeof mailerOptionNames)[number]>;
+
+/** Options of `EmailModule.forRoot` for software whose operator may have set no relay or no sender. */
+export type OptionalTransportOptions = MailerOnlyOptions & {
+  readonly transport: EmailTransport | undefined;
+  readonly from?: string | { readonly name?: string | undefined; readonly address: string | undefined } | undefined;
+};
 
 /** Options of `EmailModule.forRoot` if plain nodemailer sends: `transport` is a `nodemailerTransport(…)`. */
 export type NodemailerOptions = MailerOnlyOptions & Required<Pick<EmailOptions, 'from' | 'transport'>>;
@@ -263,12 +274,12 @@ export function resolveEmailOptions(options: EmailOptions | MailerOnlyOptions): 
     optionPath.at('encryptionKeys').refuseSecret('is undefined', createKeyAdvice);
   }
   const transporter = given.kinds === undefined ? transporterOf(given.transport) : undefined;
-  if (transporter) {
+  const isTurnedOff = 'transport' in given && !given.transport && !given.url && given.kinds === undefined;
+  if (transporter || isTurnedOff) {
     return resolveNodemailerOptions(given, transporter);
   }
   refuseOptionsForMailer(given);
-  const isMailerOnly =
-    isObject(options) && Object.keys(options).every((name) => mailerOptionNames(options).includes(name));
+  const isMailerOnly = isObject(options) && Object.keys(options).every(appliesToMailer);
   const {
     url: relay,
     deliveries: _early,
@@ -314,18 +325,31 @@ function refuseOptionsForMailer(options: Partial<EmailOptions>): void {
   optionPath.at(misplaced).refuseSecret('applies only to the emails of kinds that go to url', advice);
 }
 
-/** Checks the options of a module without `kinds`, whose emails a transporter of nodemailer sends. */
-function resolveNodemailerOptions(options: Partial<EmailOptions>, transporter: NodemailerMailer): ResolvedEmailOptions {
-  const resolved = resolveEmailOptions({ ...options, kinds: [] });
-  const supportedNames: readonly string[] = [...mailerOptionNames(options), 'from', 'transport'];
+/**
+ * Checks the options of a module without `kinds`, whose emails a transporter of nodemailer sends.
+ *
+ * @param transporter undefined if the application has turned email off
+ */
+function resolveNodemailerOptions(
+  options: Partial<EmailOptions>,
+  transporter: NodemailerMailer | undefined,
+): ResolvedEmailOptions {
+  const { name: senderName, address = options.from } = Object(options.from) as Partial<Record<string, unknown>>;
+  const isBlank = (value: unknown): boolean => !value || (typeof value === 'string' && value.trim() === '');
+  const hasBlankAddress = isObject(options.from) && 'address' in options.from && isBlank(options.from.address);
+  const hasSender = !isBlank(options.from) && !hasBlankAddress;
+  const sender = isBlank(senderName) ? address : options.from;
+  const from = hasSender ? (sender as EmailOptions['from']) : mailerOnlyPlaceholders.from;
+  const resolved = resolveEmailOptions({ ...options, transport: options.transport || undefined, from, kinds: [] });
   for (const [name, value] of Object.entries(options)) {
     // An empty environment variable counts as unset.
-    if (value !== undefined && value !== '' && !supportedNames.includes(name)) {
+    if (value !== undefined && value !== '' && !appliesToMailer(name) && name !== 'from' && name !== 'transport') {
       const advice = 'Remove it, and set it in createTransport(…) or in each email';
       optionPath.at(name).refuseSecret('needs the option kinds', advice);
     }
   }
-  return { ...resolved, transport: undefined, isMailerOnly: true, transporter };
+  const missingSender = 'from' in options ? 'empty' : 'omitted';
+  return { ...resolved, transport: undefined, isMailerOnly: true, transporter, ...(!hasSender && { missingSender }) };
 }
 
 /**

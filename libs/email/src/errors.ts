@@ -1,4 +1,5 @@
 import { DeliveriesError } from 'nest-deliveries';
+import { excerpt, printable } from '../../options/src';
 
 /** An option of `EmailModule` is missing, unknown or out of range. Thrown at startup, and by `EmailQueue` without keys. */
 export class EmailOptionsError extends DeliveriesError {
@@ -19,15 +20,17 @@ export class EmailTemplateError extends DeliveriesError {
 export class InvalidEmailError extends DeliveriesError {
   readonly code = 'EMAIL_INVALID';
 
-  /**
-   * @param path the invalid part: `to`, `content.link`, `unsubscribe`
-   * @param rule what it must be
-   */
+  /** The invalid part: `to`, `content.link`, `unsubscribe`. It is cut and escaped, because it may quote a user's key. */
+  readonly path: string;
+
+  /** @param rule what the part must be */
   constructor(
-    readonly path: string,
+    path: string,
     readonly rule: string,
   ) {
-    super(`This email is invalid: ${path} ${rule}.`);
+    const shownPath = printable(excerpt(path));
+    super(`This email is invalid: ${shownPath} ${rule}.`);
+    this.path = shownPath;
   }
 }
 

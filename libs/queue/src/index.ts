@@ -54,6 +54,8 @@ export {
   type Drafts,
 } from './channel/channel.decorator';
 export { type DeclaredLane, laneSettingNames, describeSettingSource } from './channel/declared-lanes';
+export { forgetEmailEvents } from './clean-up/forget-emails.sql';
+export { callSite, describeCallers } from './transaction/misuse-warnings';
 export { purgeMark } from './clean-up/clean-up.sql';
 export { type CleanUpBatch, DeliveryCleaner } from './clean-up/delivery-cleaner';
 export { type CleanUpReport, cleanUpInWords } from './clean-up/retention';
@@ -303,6 +305,7 @@ export {
   copyDeferredKind,
   type EmailProgress,
   isAddressSubject,
+  queuedEmailLabelSql,
   queuedEmailHandler,
   queuedEmailType,
 } from './delivery/queued-emails';

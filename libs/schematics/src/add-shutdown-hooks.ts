@@ -30,10 +30,30 @@ export function warnOfOtherEntries(tree: Tree, { logger }: Context, sourceRoot: 
   const main = String(tree.read(entry) ?? '');
   const lacksHooks = (text: string): boolean =>
     /\bNestFactory\s*\.create/.test(blankCommentsAndStrings(text)) && !enablesShutdownHooks(text);
-  const others = findSources(tree, sourceRoot, (text) => text !== main && lacksHooks(text));
+  const others = findSources(
+    tree,
+    sourceRoot,
+    (text) => text !== main && lacksHooks(text) && mayRunHandlers(tree, sourceRoot, text),
+  );
   if (others.length > 0) {
     logger.warn(`Every entry point that runs handlers needs app.enableShutdownHooks(). Check ${others.join(', ')}.`);
   }
+}
+
+/** Whether a module that an entry file names leads to `DeliveriesModule`. A seed script's own module often doesn't. */
+function mayRunHandlers(tree: Tree, sourceRoot: string, entryText: string): boolean {
+  const [, root] =
+    /\bNestFactory\s*\.create\w*\s*(?:<[^(]*>)?\(\s*(\w+)/.exec(blankCommentsAndStrings(entryText)) ?? [];
+  const findModule = (name: string): string | undefined =>
+    findSource(tree, sourceRoot, (text) => new RegExp(`\\bclass\\s+${name}\\b`).test(text));
+  if (root === undefined || findModule(root) === undefined) return true;
+  const modules = new Set([root]);
+  for (const name of modules) {
+    const path = findModule(name);
+    const code = path === undefined ? '' : blankCommentsAndStrings(String(tree.read(path)));
+    for (const [imported] of code.matchAll(/\b\w+Module\b/g)) modules.add(imported);
+  }
+  return modules.has('DeliveriesModule');
 }
 
 /**

@@ -79,9 +79,8 @@ export function transportFor(resend: Resend) {
     async sendMail({ from, to, cc, bcc, replyTo, subject, text, html, headers, attachments, messageId }) {
       const sender = from.name ? `${JSON.stringify(from.name)} <${from.address}>` : (from.address ?? from);
       const mail = { from: sender, to, cc, bcc, replyTo, subject, text, html, headers, attachments };
-      const { data, error } = await resend.emails.send(mail, { idempotencyKey: messageId });
-      if (error) throw Object.assign(new Error(error.name), error);
-      return { messageId: data!.id };
+      const result = await resend.emails.send(mail, { idempotencyKey: messageId });
+      return { ...result, messageId: result.data?.id };
     },
   });
   return transport;

@@ -12,8 +12,8 @@ export const withRowLevelSecurity = () => [
       handlers: {
         around: ({ handler, payload }, run) =>
           cls.run(() => {
-            // A reaction, such as to gaveUp, has the original payload inside its own.
-            const tenantId = payload?.tenantId ?? payload?.payload?.tenantId;
+            // A reaction has the original payload inside its own. That of a queued email has `data`.
+            const tenantId = payload?.tenantId ?? payload?.payload?.tenantId ?? payload?.payload?.data?.tenantId;
             if (!tenantId && !handlersWithoutTenant.has(handler)) throw new Error('The event has no tenantId');
             cls.set('tenantId', tenantId);
             return run();

@@ -41,7 +41,7 @@ beforeAll(async () => {
   fixture.keep(app);
   await app.listen(0, '127.0.0.1');
   root = `${await app.getUrl()}/admin/deliveries/`;
-  const emails = { sent: {}, failed: { code: 550 }, waiting: { code: 452 } };
+  const emails = { sent: {}, failed: { code: 550 }, waiting: { code: 452, template: 'reset' } };
   for (const [name, mail] of Object.entries(emails)) {
     const options = name === 'waiting' ? {} : { group: 'invoices', data: { invoiceId: 7 } };
     ids[name] = (await app.get(EmailQueue).sendMail({ ...reset, ...mail }, options)).deliveries[0]!.id;
@@ -56,10 +56,11 @@ const open = (path: string, operator = 'grace') => ServedPage.open(root + path, 
 it('finds the emails to an address for those who may see recipients, and says what happened', async () => {
   const rows = (await open(search)).rows('Deliveries');
   expect(rows).toEqual([
-    expect.stringMatching(/^Queued email .*Retrying .*full/),
+    expect.stringMatching(/^Queued email \(reset\) .*Retrying .*full/),
     expect.stringMatching(/^Queued email \(invoices\) .*Failed .*mailbox doesn’t exist/),
     expect.stringMatching(/^Queued email \(invoices\) .*Succeeded/),
   ]);
+  expect((await open('search?q=copy@example.com')).text).toMatch(/^Nothing found.*only by its first recipient/);
   expect((await open(search, 'bob')).text).toMatch(/^Nothing found.*Recipients were not searched/);
 });
 

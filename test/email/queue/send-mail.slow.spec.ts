@@ -66,7 +66,9 @@ it('passes all values and unknown options to the mailer as they were at the call
   const { deliveries } = await queued;
   expect(deliveries).toMatchObject([{ channel: 'email.handlers', state: 'inserted' }]);
   expect(await fixture.ended()).toMatchObject([{ lane: 'email-queue', status: 'succeeded', error: null }]);
-  expect(sent).toStrictEqual([{ ...mailOf(), from, messageId: `<${deliveries[0]!.id}@shop.example>` }]);
+  expect(sent).toStrictEqual([
+    { ...mailOf(), from, date: expect.any(String), messageId: `<${deliveries[0]!.id}@shop.example>` },
+  ]);
   expect(await fixture.rows()).toMatchObject([{ payload: { data: { invoiceId: 7 }, group: 'invoices' } }]);
 });
 
@@ -265,11 +267,11 @@ describe('the start', () => {
     return Promise.all(modules.map((module) => expect(resolve(module)).rejects.toThrow(message)));
   });
 
-  it('fails if there is no mailer', async () => {
-    const encryptionKeys = keys('a');
-    await expect(startWith(EmailModule.forRoot({ encryptionKeys }))).rejects.toThrow('nothing to send with');
+  it('works beside kinds without a mailer, and cancels queued emails', async () => {
     const kinds = { url: 'smtp://127.0.0.1:1', from, kinds: [receipt], templates };
-    await expect(startWith(EmailModule.forRoot({ encryptionKeys, ...kinds }))).rejects.toThrow('has no mailer');
+    const { module } = await startWith(EmailModule.forRoot({ encryptionKeys: keys('a'), ...kinds }));
+    await module.get(EmailQueue).sendMail(reset);
+    expect(await fixture.ended()).toMatchObject([{ status: 'cancelled', error: 'no_mailer' }]);
   });
 
   it('works without the option, also with spread defaults, but sendMail rejects and there is no handler', async () => {

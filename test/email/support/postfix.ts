@@ -23,6 +23,8 @@ export const hasPostfix = existsSync(master) && process.getuid?.() === 0;
 
 export interface Postfix {
   readonly port: number;
+  /** Replaces its rules for recipients, each a regular expression and a reply. New connections follow them. */
+  setRules(rules: readonly string[]): void;
   /** The messages that it has accepted. */
   queued(): Promise<{ recipients: string[]; source: string }[]>;
   close(): Promise<void>;
@@ -45,6 +47,9 @@ async function freePort(): Promise<number> {
 export async function startPostfix({ postscreen = false } = {}): Promise<Postfix> {
   const [root, port] = [mkdtempSync(join(tmpdir(), 'postfix-')), await freePort()];
   const [config, queue, log] = [join(root, 'config'), join(root, 'queue'), join(root, 'log')];
+  const rulesFile = join(root, 'recipients');
+  const setRules = (rules: readonly string[]) => writeFileSync(rulesFile, `${rules.join('\n')}\n`);
+  setRules([]);
   chmodSync(root, 0o755);
   for (const folder of [config, queue]) mkdirSync(folder);
   const settings = {
@@ -61,6 +66,9 @@ export async function startPostfix({ postscreen = false } = {}): Promise<Postfix
     alias_maps: '',
     relay_domains: 'example.com',
     smtpd_relay_restrictions: 'reject_unauth_destination',
+    smtpd_recipient_restrictions: `check_recipient_access regexp:${rulesFile}`,
+    // Each connection gets a new process, which reads the rules again.
+    max_use: '1',
     smtpd_peername_lookup: 'no',
     in_flow_delay: '0',
     postscreen_cache_map: '',
@@ -93,6 +101,7 @@ export async function startPostfix({ postscreen = false } = {}): Promise<Postfix
   const incoming = join(queue, 'incoming');
   return {
     port,
+    setRules,
     queued: () => Promise.all(readdirSync(incoming).map((name) => read(join(incoming, name)))),
     async close() {
       child.kill();

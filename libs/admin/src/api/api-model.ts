@@ -98,6 +98,8 @@ export class DeliverySummaryModel implements DeliverySummary {
   @ApiProperty({ ...nullableStringSchema, example: 'worker-1:42' }) process?: string | null;
   /** The kind of message, as its channel describes it, or else the type of its event. */
   @ApiProperty({ ...nullableStringSchema, example: 'order.paid' }) title?: string | null;
+  @ApiProperty({ type: String, required: false, description: 'The group or template of a queued email' })
+  label?: string;
   /** What the delivery is about, such as the id of an order. */
   @ApiProperty({ ...nullableStringSchema, example: 'ord_123' }) subject?: string | null;
   @ApiProperty(nullableStringSchema) customer?: string | null;
@@ -184,6 +186,8 @@ export class MessageViewModel implements MessageView {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String, description: 'The id by which receivers know it' }) id: string;
   @ApiProperty(nullableStringSchema) title: string | null;
+  @ApiProperty({ type: String, required: false, description: 'The group or template of a queued email' })
+  label?: string;
   @ApiProperty(nullableStringSchema) subject: string | null;
   @ApiProperty(nullableStringSchema) key: string | null;
   @ApiProperty(nullableStringSchema) customer: string | null;
@@ -446,6 +450,8 @@ export class StoryEntryModel implements StoryEntry {
   @ApiProperty({ type: String, description: 'Of the event, or of the published message' }) id: string;
   @ApiProperty(dateTimeSchema) at: Date;
   @ApiProperty(nullableStringSchema) title: string | null;
+  @ApiProperty({ type: String, required: false, description: 'The group or template of a queued email' })
+  label?: string;
   @ApiProperty(nullableStringSchema) subject: string | null;
   @ApiProperty({ ...nullableStringSchema, description: "The sender's id, or the idempotency key" }) key: string | null;
   /** The name of the inbox sender from which the message was received. */

@@ -3,6 +3,7 @@ import { DeliveriesLogger } from '../../../options/src';
 import { classNameOf, noteThrown } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
 import type { Composer, Message } from '../compose/composer';
+import { dropTypos } from '../compose/drop-typos';
 import type { Email } from '../compose/email';
 import { totalAttachmentBytes } from '../compose/read-extras';
 import { InvalidEmailError, plainNodemailerAdvice } from '../errors';
@@ -12,8 +13,13 @@ import type { Dispatcher } from './dispatcher';
 
 const logger = new DeliveriesLogger('Email');
 
-/** Cancels a delivery because no relay is configured. Operators can retry it once there is one. */
-const cancelWithoutRelay = (): Outcome => cancelled('no_relay');
+/** Warns that an email is sent without some malformed addresses. The errors never contain them. */
+function logDroppedAddresses({ id }: Delivery, errors: readonly InvalidEmailError[]): void {
+  const [first] = errors;
+  if (!first) return;
+  const others = errors.length > 1 ? `, and without ${errors.length - 1} more` : '';
+  logger.warn(`Delivery ${id}: ${first.path} ${first.rule}. The email is sent without that address${others}.`);
+}
 
 /**
  * Fails a delivery whose message can't be composed.
@@ -34,7 +40,13 @@ interface Routes {
   /** Whether a message has another sender than the module's default. */
   readonly hasOwnSender?: (message: Message) => boolean;
   /** Sends the emails that are given as options of `sendMail`. */
-  readonly mailer?: { prepareEmail(options: MailerOptions, id: string): PreparedEmail } | undefined;
+  readonly mailer?:
+    | { prepareEmail(options: MailerOptions, id: string, onDropped: (error: InvalidEmailError) => void): PreparedEmail }
+    | undefined;
+  /** Whether the application has no kinds, so that it lacks a mailer and not a relay if it can't send. */
+  readonly isMailerOnly?: boolean;
+  /** Whether the option `from` is empty, so that only emails with their own sender can be sent. */
+  readonly lacksSender?: boolean;
 }
 
 /** Composes messages and sends them through the relay or transport. Inject it into custom email channels. */
@@ -51,12 +63,13 @@ export class EmailSender {
   }
 
   /**
-   * Whether the application has a `MailerService`.
+   * The outcome of every email if the application has nothing to send with. Operators can retry them once it has.
    *
    * @internal
    */
-  get hasMailer(): boolean {
-    return this.routes.mailer !== undefined;
+  get cancellation(): Outcome | undefined {
+    const { transport, mailer, isMailerOnly } = this.routes;
+    return transport || mailer ? undefined : cancelled(isMailerOnly ? 'no_mailer' : 'no_relay');
   }
 
   /**
@@ -98,14 +111,16 @@ export class EmailSender {
     attempt: Attempt,
     onProviderId?: (providerId: string) => Promise<void> | void,
   ): Promise<Outcome> {
-    if (!this.dispatcher) return cancelWithoutRelay();
+    if (!this.dispatcher) return this.cancellation ?? cancelled('no_relay');
     let prepared: PreparedEmail | Outcome;
+    const typos: InvalidEmailError[] = [];
     try {
-      prepared = await this.prepareEmail(delivery, message);
+      prepared = await this.prepareEmail(delivery, message, (error) => typos.push(error));
     } catch (error) {
       return failInvalidEmail(delivery, attempt, error);
     }
     if ('type' in prepared) return prepared;
+    logDroppedAddresses(delivery, typos);
     return this.dispatcher.send(delivery, prepared, attempt, async (providerId) => {
       if (!onProviderId) return;
       // Neither an error nor a delay may cause a retry: the message is sent.
@@ -120,10 +135,15 @@ export class EmailSender {
   }
 
   /** Prepares a message for its transport, or returns a cancellation if the application has no transport for it. */
-  private async prepareEmail(delivery: Delivery, message: Email | MailerOptions): Promise<PreparedEmail | Outcome> {
-    const { transport, hasOwnSender, mailer } = this.routes;
+  private async prepareEmail(
+    delivery: Delivery,
+    message: Email | MailerOptions,
+    onDropped: (error: InvalidEmailError) => void,
+  ): Promise<PreparedEmail | Outcome> {
+    const { transport, hasOwnSender, mailer, lacksSender } = this.routes;
     if (!isEmail(message)) {
-      if (mailer) return mailer.prepareEmail(message, delivery.id);
+      if (lacksSender && !message.from) return cancelled('no_mailer');
+      if (mailer) return mailer.prepareEmail(message, delivery.id, onDropped);
       logger.error(
         `Delivery ${delivery.id} of channel ${delivery.channel} is cancelled (no_mailer): it has options for sendMail, but there is no MailerService. ` +
           `Import MailerModule, or return email(kind, …). ${plainNodemailerAdvice}. ` +
@@ -131,8 +151,8 @@ export class EmailSender {
       );
       return cancelled('no_mailer');
     }
-    if (!transport) return cancelWithoutRelay();
-    const composed = await this.render(delivery, message);
+    if (!transport) return cancelled('no_relay');
+    const composed = await this.render(delivery, dropTypos(message, onDropped));
     return {
       to: composed.to,
       recipients: envelopeRecipients(composed),
@@ -161,6 +181,13 @@ const isEmail = (message: Email | MailerOptions): message is Email =>
 /** What a channel's `message` or an email handler returns: an email to send, or an outcome that ends the attempt. */
 export type EmailResult = Email | MailerOptions | Outcome;
 
+/** An email that is loaded by a function, which also decides when, and learns when the email has left the memory. */
+export class LazyEmail {
+  constructor(
+    readonly loadAndSend: (attempt: Attempt, send: (mail: MailerOptions) => Promise<Outcome>) => Promise<Outcome>,
+  ) {}
+}
+
 /** Calls `load` and sends the message that it returns. If `load` returns an outcome instead, returns that outcome. */
 export async function loadAndSend(
   sender: EmailSender,
@@ -169,7 +196,8 @@ export async function loadAndSend(
   attempt: Attempt,
   onProviderId?: (providerId: string) => Promise<void> | void,
 ): Promise<Outcome> {
-  if (!sender.hasRelay && !sender.hasMailer) return cancelWithoutRelay();
+  const { cancellation } = sender;
+  if (cancellation) return cancellation;
   let message: EmailResult;
   try {
     message = await load();
@@ -182,6 +210,7 @@ export async function loadAndSend(
   } catch (error) {
     return failInvalidEmail(delivery, attempt, error);
   }
+  if (message instanceof LazyEmail) return message.loadAndSend(attempt, (mail) => sender.send(delivery, mail, attempt));
   return 'type' in message && !('to' in message) && !knownMailerOptions.has(message)
     ? (message as Outcome)
     : sender.send(delivery, message, attempt, onProviderId);

@@ -83,6 +83,14 @@ function isDomain(domain: string): boolean {
   return !/[/\\?#%]/.test(domain) && /^[\w-]{1,63}(?:\.[\w-]{1,63})*$/.test(domainToASCII(domain));
 }
 
+/** Counts what looks like an address at the start of a text, except in a quoted name. */
+export const countAddresses = (text: string): number =>
+  text
+    .slice(0, 4 * maxAddressBytes)
+    .replace(/^\s*"(?:[^"\\]|\\.)*"(?!@)/, '')
+    .normalize('NFKC')
+    .match(/\S@[^\s@.]*\./g)?.length ?? 0;
+
 /** An address with a display name. */
 export interface Sender {
   /** The display name: the application's or organisation's name. */

@@ -10,11 +10,11 @@ import { InvalidEmailError } from '../errors';
 import { openRecipients } from '../recipients/open-recipients';
 import type { MailerOptions, PreparedEmail, TransportResult } from '../transport';
 import { describeMailerError, quoteTemplate } from './describe-mailer-error';
-import { extractAddresses, checkAddresses } from './mailer-addresses';
+import { type AddressPolicy, extractAddresses, checkAddresses } from './mailer-addresses';
 import { MailerContents } from './mailer-contents';
 import { MailerRendering, type RenderingMailer, TemplateError } from './mailer-rendering';
 import { loadMailerPackage, outcomeOfSuppression, sendOnce } from './mailer-versions';
-import { messageIdHeader, messageIdOf } from './message-id';
+import { findHeader, messageIdOf } from './message-id';
 import type { NodemailerMailer } from './nodemailer-transport';
 
 /** The private settings of `MailerService` that are used here. A mock has none. */
@@ -33,14 +33,26 @@ interface Sending {
 /** Returns the class `MailerService`, if its package is installed. */
 export const mailerServiceClass = (): Function | undefined => loadMailerPackage()?.MailerService;
 
-/** Gives a transporter of nodemailer the members of a `MailerService` whose default sender is `from`. */
-export function asMailerService(transporter: NodemailerMailer, from: Sender): NodemailerMailer {
+/**
+ * Gives a transporter of nodemailer the members of a `MailerService`.
+ *
+ * @param from the default sender. Without it, the transporter's own applies
+ */
+export function asMailerService(transporter: NodemailerMailer, from: Sender | undefined): NodemailerMailer {
+  // oxlint-disable-next-line no-underscore-dangle -- nodemailer has no public accessor
+  const defaults = (transporter as { _defaults?: MailerOptions })._defaults;
   const service = {
     transporter,
-    mailerOptions: { defaults: { from } },
-    sendMail: (mail: MailerOptions) => transporter.sendMail({ ...mail, from: mail.from || { ...from } }),
+    mailerOptions: { defaults: { ...defaults, ...(from && { from }) } },
+    sendMail: (mail: MailerOptions) => transporter.sendMail(from ? { ...mail, from: mail.from || { ...from } } : mail),
   };
   return service;
+}
+
+/** The options of `EmailModule` that apply to the application's mailer. */
+interface MailerPolicy {
+  readonly accountReplies: RegExp | undefined;
+  readonly allowAddressLists: boolean;
 }
 
 /** Sends through the application's `MailerService`, with its templates, defaults, plugins and transports. */
@@ -53,7 +65,7 @@ export class ApplicationMailer {
 
   constructor(
     private readonly mailer: NodemailerMailer,
-    private readonly accountReplies: RegExp | undefined,
+    private readonly policy: MailerPolicy,
   ) {
     this.settings = (mailer as { mailerOptions?: MailerSettings }).mailerOptions ?? {};
     this.rendering = new MailerRendering(mailer as RenderingMailer);
@@ -63,6 +75,14 @@ export class ApplicationMailer {
   get transportCount(): number {
     const { transporter, transporters } = this.mailer as { transporter?: object; transporters?: Map<string, object> };
     return Math.max(1, (transporter ? 1 : 0) + (transporters?.size ?? 0));
+  }
+
+  /** The sender of the emails that have none, as text. Undefined if there is none, or if a mock hides it. */
+  get defaultSender(): string | undefined {
+    const from: unknown = this.settings.defaults?.from;
+    const { name, address } = Object(from) as Partial<Sender>;
+    if (typeof from === 'string') return from.trim() || undefined;
+    return name && address ? `${name} <${address}>` : address;
   }
 
   /** Whether nodemailer would read the files that these options name. Its option `disableFileAccess` forbids that. */
@@ -80,13 +100,17 @@ export class ApplicationMailer {
    * Checks the addresses and contents of options for `sendMail`, and prepares them for sending. nodemailer keeps other
    * text from adding headers.
    *
+   * @param onDropped gets the error of each malformed address that the email can do without
    * @throws InvalidEmailError
    */
-  prepareEmail(options: MailerOptions, id: string): PreparedEmail {
+  prepareEmail(options: MailerOptions, id: string, onDropped: AddressPolicy['onDropped']): PreparedEmail {
     const contents = new MailerContents(options);
     try {
       contents.check();
-      return this.prepareChecked({ ...options, ...contents.options }, contents, id);
+      return this.prepareChecked({ ...options, ...contents.options }, contents, id, {
+        allowsLists: this.policy.allowAddressLists,
+        onDropped,
+      });
     } catch (error) {
       contents.discard();
       throw error;
@@ -94,13 +118,18 @@ export class ApplicationMailer {
   }
 
   /** Checks the addresses in `mail`, adds a `Message-ID` that is the same on every attempt, and picks the transport. */
-  private prepareChecked(mail: Record<string, any>, contents: MailerContents, id: string): PreparedEmail {
+  private prepareChecked(
+    mail: Record<string, any>,
+    contents: MailerContents,
+    id: string,
+    policy: AddressPolicy,
+  ): PreparedEmail {
     const { defaults } = this.settings;
-    const to = this.cleanAddressOption(mail, 'to');
-    const cc = this.cleanAddressOption(mail, 'cc');
-    const bcc = this.cleanAddressOption(mail, 'bcc');
-    const [from] = this.cleanAddressOption(mail, 'from');
-    this.cleanAddressOption(mail, 'replyTo');
+    const to = this.cleanAddressOption(mail, 'to', policy);
+    const cc = this.cleanAddressOption(mail, 'cc', policy);
+    const bcc = this.cleanAddressOption(mail, 'bcc', policy);
+    const [from] = this.cleanAddressOption(mail, 'from', policy);
+    this.cleanAddressOption(mail, 'replyTo', policy);
 
     // If there are only copies, as for a list in `bcc`, the first one decides the outcome. But a copy must not hide
     // that an account has no address.
@@ -114,7 +143,7 @@ export class ApplicationMailer {
 
     const [defaultSender] = extractAddresses(defaults?.from);
     const sender = from ?? defaultSender;
-    if (!messageIdHeader(mail['headers'])) mail['messageId'] ??= `<${id}@${domainOf(sender ?? 'localhost')}>`;
+    if (!findHeader(mail['headers'], 'message-id')) mail['messageId'] ??= `<${id}@${domainOf(sender ?? 'localhost')}>`;
     return {
       to: mainRecipient,
       recipients: addresses,
@@ -130,17 +159,21 @@ export class ApplicationMailer {
           return { outcome: succeeded() };
         }
         const narrowed = recipients.excluded.length > 0 ? this.narrowEnvelope(mail, recipients.all) : mail;
-        const circumstances = { sender, hasNoDefaultSender: !defaultSender, accountReplies: this.accountReplies };
+        const circumstances = {
+          sender,
+          hasNoDefaultSender: !defaultSender,
+          accountReplies: this.policy.accountReplies,
+        };
         return this.send(narrowed, contents, { id, recipients, circumstances });
       },
     };
   }
 
   /** Checks and cleans one address option in `mail`, and returns its addresses, or those of the mailer's default. */
-  private cleanAddressOption(mail: Record<string, any>, name: string): readonly string[] {
+  private cleanAddressOption(mail: Record<string, any>, name: string, policy: AddressPolicy): readonly string[] {
     // A key that is present replaces the mailer's default, even if it is empty.
     if (!(name in mail)) return extractAddresses(this.settings.defaults?.[name]);
-    const { value, addresses } = checkAddresses(mail[name], name);
+    const { value, addresses } = checkAddresses(mail[name], name, policy);
     mail[name] = value;
     return addresses;
   }

@@ -1,5 +1,5 @@
 import { installAdvice } from '../../../options/src';
-import { readAddress, readMailbox, type Sender } from '../compose/address';
+import { countAddresses, readAddress, readMailbox, type Sender } from '../compose/address';
 import { toSingleLine } from '../compose/clean';
 import { readText } from '../compose/email-kind';
 import { readSender } from '../compose/read-extras';
@@ -52,16 +52,92 @@ export const extractAddresses = (value: unknown): string[] =>
     )
     .flatMap(({ address }) => (typeof address === 'string' && address !== '' ? address : []));
 
+/** What to do with the entries of an address option that aren't one valid address. */
+export interface AddressPolicy {
+  /** The option `allowAddressLists`. */
+  readonly allowsLists: boolean;
+  /** Gets the error of each malformed entry, which is then left out. Without it, that error is thrown. */
+  readonly onDropped?: ((error: InvalidEmailError) => void) | undefined;
+}
+
+/** The result for an entry that is left out. */
+const dropped: CheckedAddresses = { value: undefined, addresses: [] };
+
+/** Whether an option has a string with several addresses. It loads no parser. */
+export const hasAddressList = (value: unknown): boolean =>
+  [value].flat(Infinity).some((entry) => typeof entry === 'string' && isList(entry));
+
+/** Whether a text has several addresses, and isn't one mailbox whose name repeats its address. */
+function isList(text: string): boolean {
+  if (countAddresses(text) < 2) return false;
+  try {
+    readMailbox(text, 'to');
+    return false;
+  } catch {
+    return true;
+  }
+}
+
 /**
- * Checks `from`, `to`, `cc`, `bcc` or `replyTo`.
+ * Checks `from`, `to`, `cc`, `bcc` or `replyTo`. The first entry of `to` is never left out, because its result is that
+ * of the email.
  *
  * @throws InvalidEmailError
  */
-export function checkAddresses(value: unknown, path: string): CheckedAddresses {
-  if (Array.isArray(value)) {
-    const all = value.map((entry, index) => checkAddresses(entry, `${path}[${index}]`));
-    return { value: all.map((entry) => entry.value), addresses: all.flatMap((entry) => entry.addresses) };
+export function checkAddresses(
+  value: unknown,
+  path: string,
+  policy: AddressPolicy = { allowsLists: false },
+): CheckedAddresses {
+  if (Array.isArray(value)) return checkList(value, path, policy);
+  try {
+    return checkEntry(value, path);
+  } catch (error) {
+    if (!(error instanceof InvalidEmailError) || path === 'from') throw error;
+    const text: unknown = (Object(value) as Partial<Sender>).address ?? value;
+    const hasSeveral = typeof text === 'string' && countAddresses(text) > 1;
+    const entries = hasSeveral && policy.allowsLists && text === value ? flattenGroups(parseAddresses(text)) : [];
+    if (entries.length > 1) return checkSplitText(text as string, entries, path, policy);
+    const problem = hasSeveral ? addressListError(path) : error;
+    // A refused list fails its email, so that an operator can allow lists and retry it.
+    const isRequired = /^to(?:\[0\])*$/.test(path) || (hasSeveral && !path.startsWith('replyTo'));
+    if (isRequired || !policy.onDropped) throw problem;
+    policy.onDropped(problem);
+    return dropped;
   }
+}
+
+/** Returns the error for a string with several addresses. */
+function addressListError(path: string): InvalidEmailError {
+  const example = `${path.replace(/\[.*/, '')}: ['ada@example.com', 'bob@example.com']`;
+  const advice = `For several, write ${example}, or set allowAddressLists: true in EmailModule`;
+  return new InvalidEmailError(path, `must be one address in each string. ${advice}`);
+}
+
+function checkList(entries: readonly unknown[], path: string, policy: AddressPolicy): CheckedAddresses {
+  const all = entries.map((entry, index) => checkAddresses(entry, `${path}[${index}]`, policy));
+  const kept = all.filter((entry) => entry !== dropped);
+  return { value: kept.map((entry) => entry.value), addresses: kept.flatMap((entry) => entry.addresses) };
+}
+
+/** Checks the entries of a string with several addresses, and keeps the string unless one of them needs cleaning. */
+function checkSplitText(
+  text: string,
+  entries: readonly ParsedAddress[],
+  path: string,
+  policy: AddressPolicy,
+): CheckedAddresses {
+  // The parser reads an entry without `@` as a name.
+  const mailboxes = entries.map(({ name = '', address = '' }) => (address ? { name, address } : name));
+  const { value, addresses } = checkList(mailboxes, path, policy);
+  const checked = value as (Sender | string)[];
+  const isClean = text === toSingleLine(text) && mailboxes.every((mailbox, index) => mailbox === checked[index]);
+  const asText = (entry: Sender | string): string => (typeof entry === 'string' ? entry : formatMailbox(entry));
+  return { value: isClean ? text : checked.map(asText).join(', '), addresses };
+}
+
+/** Checks one address, as text or as an object. */
+function checkEntry(value: unknown, path: string): CheckedAddresses {
   // nodemailer skips a name without an address. Any other field, such as `email`, may be a misnamed address.
   if (typeof value === 'object' && Object.keys(value ?? {}).join() === 'name') return { value: '', addresses: [] };
   const isObject = typeof value === 'object' && value !== null && 'address' in value;
@@ -70,15 +146,8 @@ export function checkAddresses(value: unknown, path: string): CheckedAddresses {
     throw new InvalidEmailError(path, 'must be an address, { name, address } or a list of them');
   }
   if (text.trim() === '') return { value: value && '', addresses: [] };
-  try {
-    return isObject
-      ? checkAddressObject(value as Sender, path)
-      : (acceptUnchanged(text, path) ?? cleanAddressText(text, path));
-  } catch (error) {
-    if (path === 'from' || countAddresses(text) < 2) throw error;
-    const example = `${path.replace(/\[.*/, '')}: ['ada@example.com', 'bob@example.com']`;
-    throw new InvalidEmailError(path, `must be one address in each string. For several, write ${example}`);
-  }
+  if (isObject) return checkAddressObject(value as Sender, path);
+  return acceptUnchanged(text, path) ?? cleanAddressText(text, path);
 }
 
 /** Checks a `{ name, address }`, and keeps the original object unless it needs cleaning. */
@@ -111,9 +180,12 @@ function acceptUnchanged(text: string, path: string): CheckedAddresses | undefin
 function cleanAddressText(text: string, path: string): CheckedAddresses {
   // A sender often comes from an environment variable, and Docker passes the quotes around its value on.
   const unquoted = path === 'from' ? text.replace(/^(["'])(.*@[^"']*)\1$/, '$2') : text;
-  const { name, address } = readMailbox(unquoted, path);
-  return { value: name ? `"${name.replaceAll(/["\\]/g, '\\$&')}" <${address}>` : address, addresses: [address] };
+  const mailbox = readMailbox(unquoted, path);
+  return { value: formatMailbox(mailbox), addresses: [mailbox.address] };
 }
+
+const formatMailbox = ({ name, address }: Sender): string =>
+  name ? `"${name.replaceAll(/["\\]/g, '\\$&')}" <${address}>` : address;
 
 /** Whether an address is valid without any cleaning. */
 function isCleanAddress(address: string): boolean {
@@ -123,11 +195,3 @@ function isCleanAddress(address: string): boolean {
     return false;
   }
 }
-
-/** Counts what looks like an address, except in a quoted name at the start. */
-const countAddresses = (text: string): number =>
-  text
-    .slice(0, maxParsedLength)
-    .replace(/^\s*"(?:[^"\\]|\\.)*"(?!@)/, '')
-    .normalize('NFKC')
-    .match(/\S@[^\s@.]*\./g)?.length ?? 0;

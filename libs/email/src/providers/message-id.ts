@@ -4,16 +4,16 @@ import type { MailerOptions } from '../transport';
 /** How much of a whole message in `raw` is searched for its header. */
 const maxRawHeaderBytes = 64 * 1_024;
 
-/** Returns the `Message-ID` among the headers. nodemailer takes them as an object or a list of `{ key, value }`. */
-export function messageIdHeader(headers: unknown): { readonly value: unknown } | undefined {
+/** Finds a header by its lowercase name. nodemailer takes headers as an object or a list of `{ key, value }`. */
+export function findHeader(headers: unknown, wanted: string): { readonly value: unknown } | undefined {
   const entries = Object.entries(Object(headers) as Record<string, { key?: string; value?: unknown } | undefined>);
-  const found = entries.find(([name, header]) => /^message-id$/i.test(header?.key ?? name));
+  const found = entries.find(([name, header]) => String(header?.key ?? name).toLowerCase() === wanted);
   return found && { value: found[1]?.value ?? found[1] };
 }
 
 /** Returns the `Message-ID` with which nodemailer sends these options, if they show it. */
 export function messageIdOf({ raw, messageId, headers }: MailerOptions): string | undefined {
-  const given = raw ? messageIdInRaw(raw) : messageId || [messageIdHeader(headers)?.value].flat()[0];
+  const given = raw ? messageIdInRaw(raw) : messageId || [findHeader(headers, 'message-id')?.value].flat()[0];
   if (typeof given !== 'string' || given.trim() === '') return undefined;
   // nodemailer adds the brackets if they are missing.
   return `<${given.trim().replace(/^<|>$/g, '')}>`;

@@ -55,11 +55,17 @@ export class EmailKeys {
 /** The advice in errors about the option `encryptionKeys`. */
 export const createKeyAdvice = 'Set its variable to the output of: echo "1:$(openssl rand -base64 32)"';
 
+/** The advice for keys that are there but malformed. Replacing them would make the stored emails unreadable. */
+const repairKeyAdvice =
+  'Copy the key again, with its id and its final =. Keep the other keys and their ids, because stored emails and forget need them. ' +
+  'A new key is an unused id, a colon, and the output of: openssl rand -base64 32';
+
 /** Checks the option `encryptionKeys`, and parses it. No error shows any part of the text. */
 export const encryptionKeysRule: Rule<string | undefined, EmailKeys> = {
   read(value, at) {
+    const advice = typeof value === 'string' && /[^\s"',]/.test(value) ? repairKeyAdvice : createKeyAdvice;
     const refuse = (problem: string): never =>
-      at.refuseSecret(`must be id:base64 pairs, separated by commas, but ${problem}`, createKeyAdvice);
+      at.refuseSecret(`must be id:base64 pairs, separated by commas, but ${problem}`, advice);
     if (typeof value !== 'string') return refuse('it is not a string');
     const keys = parseCipherKeys(trimAndUnquote(value), refuse);
     if (keys.length === 0) return refuse('it is empty');

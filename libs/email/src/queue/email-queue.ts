@@ -1,8 +1,11 @@
 import type { DeliveryOperations, DeliveryRecorder, RecordedEvent, Transaction } from 'nest-deliveries';
 import { maxTenantLength } from '../../../handlers/src';
-import { integerAsText, isObject } from '../../../options/src';
+import { DeliveriesLogger, integerAsText, isObject } from '../../../options/src';
 import {
   type CallerTransaction,
+  callSite,
+  describeCallers,
+  forgetEmailEvents,
   emailHandlersChannel,
   handlersChannel,
   InvalidDraftError,
@@ -10,7 +13,9 @@ import {
   maxPayloadBytes,
   type QueueSeam,
 } from '../../../queue/src';
+import { BoundedSet } from '../../../utils/src';
 import { EmailOptionsError, InvalidEmailError } from '../errors';
+import { hasAddressList } from '../providers/mailer-addresses';
 import type { MailerOptions } from '../transport';
 import { createKeyAdvice, type EmailKeys } from './email-keys';
 import type { EmailStore } from './email-store';
@@ -32,11 +37,17 @@ interface SendMailOptions {
 export interface EmailQueueSettings {
   readonly keys: EmailKeys;
   readonly store: EmailStore;
+  readonly allowsAddressLists: boolean;
   limitsFor(mail: MailerOptions): EmailLimits;
 }
 
 /** The size limit of `data`. It leaves room for the other fields of the payload. */
 const maxDataBytes = maxPayloadBytes - 1_024;
+
+/** The longest name of a template that is stored for operators. */
+const maxTemplateNameLength = 100;
+/** How many places in the code a process remembers to have warned of. */
+const maxWarnedPlaces = 200;
 
 /**
  * Stores emails encrypted in your transaction, and sends them through your mailer after the commit, with retries.
@@ -48,6 +59,8 @@ export class EmailQueue {
    * this class.
    */
   private settings: EmailQueueSettings | 'starting' | 'no_keys' = 'starting';
+  /** The places in the application's code that have passed several addresses in one string. */
+  private readonly warnedPlaces = new BoundedSet<string>(maxWarnedPlaces);
 
   constructor(
     private readonly seam: QueueSeam,
@@ -68,8 +81,8 @@ export class EmailQueue {
 
   /**
    * Queues an email in `tx`, or else in the surrounding transaction. Without either, the email commits by itself. A
-   * malformed address doesn't reject, but fails the delivery with `invalid_email`. If the transaction is rolled back
-   * during the call, the call resolves, and the email is not sent.
+   * malformed first recipient doesn't reject, but fails the delivery with `invalid_email`. If the transaction is rolled
+   * back during the call, the call resolves, and the email is not sent.
    *
    * @param mail what you would pass to your mailer's `sendMail`. A file in `path` is read now, and templates are
    *   rendered at each attempt
@@ -85,16 +98,18 @@ export class EmailQueue {
       checkMail(mail);
       const { tx, group, data } = readOptions(options);
       const serialized = serialize(mail, settings.limitsFor(mail));
+      if (!settings.allowsAddressLists && hasAddressList([mail.to, mail.cc, mail.bcc])) this.warnOfAddressList();
       const address = firstAddress(mail.to, mail.cc, mail.bcc, mail['envelope']?.to);
       const toHash = address === undefined ? null : settings.keys.digestsOf(address)[0]!;
       const insert = async (joined: CallerTransaction, eventId: string): Promise<void> =>
         settings.store.insert(joined, eventId, await compress(serialized));
-      return { tx, event: queuedEmailEvent({ data, group, toHash }), insert };
+      return { tx, event: queuedEmailEvent({ data, group, toHash, ...(group === null && templateOf(mail)) }), insert };
     });
   }
 
   /**
-   * Erases the queued emails whose first recipient is this address, sent or not, and their reactions.
+   * Erases the queued emails whose first recipient is this address, sent or not, and their reactions. It reads the
+   * whole table of events, to find those whose deliveries clean-up has deleted.
    *
    * @returns the number of deleted deliveries
    * @throws InvalidEmailError, EmailOptionsError, and the errors of `operations.purge`
@@ -107,14 +122,27 @@ export class EmailQueue {
         throw new InvalidEmailError('the address to forget', 'must be text such as ada@example.com');
       }
       let deleted = 0;
-      for (const toHash of keys.digestsOf(cleaned)) {
+      const hashes = keys.digestsOf(cleaned);
+      for (const toHash of hashes) {
         // The emails come first. One that succeeds meanwhile records its reactions, which the second purge then sees.
         for (const channel of [emailHandlersChannel, handlersChannel]) {
           deleted += await this.operations.purge(joined, channel, { recipient: recipientOf(toHash) });
         }
       }
+      await joined.query(forgetEmailEvents(this.seam.schema), [joined.token, JSON.stringify(hashes)]);
       return deleted;
     });
+  }
+
+  /** Warns once for each place in the code, because the worker that fails the email no longer knows the place. */
+  private warnOfAddressList(): void {
+    const place = describeCallers(callSite());
+    if (this.warnedPlaces.has(place)) return;
+    this.warnedPlaces.add(place);
+    new DeliveriesLogger('Email').warn(
+      `sendMail at ${place} has several addresses in one string, so its email will fail with invalid_email. ` +
+        'Pass an array, or set allowAddressLists: true in EmailModule and retry the failed emails.',
+    );
   }
 
   private requireSettings(): EmailQueueSettings {
@@ -140,6 +168,13 @@ function checkMail(mail: unknown): void {
   if (content !== undefined && isObject(kind?.fields)) {
     throw new InvalidEmailError(path, 'is the result of email(kind, …). Return that from an @EmailHandler instead');
   }
+}
+
+/** Returns the payload's field for the name of an email's template, if it has a name that fits into a line. */
+function templateOf({ template }: MailerOptions): Pick<QueuedEmailPayload, 'template'> {
+  const isName =
+    typeof template === 'string' && /^[^\p{C}]+$/u.test(template) && template.length <= maxTemplateNameLength;
+  return isName ? { template } : {};
 }
 
 /** Checks the second argument of `sendMail`, and copies `data`, which the caller may change before it is written. */

@@ -4,6 +4,11 @@ import type { MailerOptions } from '../transport';
 import type { EmailKeys } from './email-keys';
 import { deserialize } from './serialize';
 
+/** An email is large if it is stored with more bytes than this. */
+const maxSmallStoredBytes = 1_024 * 1_024;
+/** An email that compresses well is large too, if it unpacks to more bytes than this. */
+const maxSmallUnpackedBytes = 3 * 1_024 * 1_024;
+
 /** Writes and reads the table `queued_emails`. Triggers on `deliveries` delete its rows. */
 export class EmailStore {
   /** $2 event · $3 the encrypted email in base64 */
@@ -33,6 +38,28 @@ export class EmailStore {
     const sql = `SELECT encode(sealed, 'base64') AS sealed FROM ${this.seam.schema}.queued_emails WHERE event_id = $1::uuid`;
     const [row] = await this.seam.queryForSend<{ sealed: string }>('deliveries_queued_email', sql, [eventId]);
     return row && deserialize(this.keys.open(eventId, Buffer.from(row.sealed, 'base64')));
+  }
+
+  /**
+   * Like {@link read}, but returns only `largeBytes` for a large email, which is a lower limit of its size.
+   *
+   * @throws SealBrokenError
+   */
+  async readIfSmall(eventId: string): Promise<{ readonly mail?: MailerOptions; readonly largeBytes?: number }> {
+    const sql = `
+SELECT octet_length(sealed) AS bytes, CASE WHEN octet_length(sealed) <= $2::integer THEN encode(sealed, 'base64') END AS sealed
+  FROM ${this.seam.schema}.queued_emails WHERE event_id = $1::uuid`;
+    type Row = { bytes: number; sealed: string | null };
+    const [row] = await this.seam.queryForSend<Row>('deliveries_small_email', sql, [eventId, maxSmallStoredBytes]);
+    if (!row) return {};
+    if (row.sealed === null) return { largeBytes: Number(row.bytes) };
+    try {
+      const compressed = this.keys.open(eventId, Buffer.from(row.sealed, 'base64'));
+      return { mail: await deserialize(compressed, maxSmallUnpackedBytes) };
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ERR_BUFFER_TOO_LARGE') throw error;
+      return { largeBytes: maxSmallUnpackedBytes };
+    }
   }
 
   /** Whether a delivery's email has or had another delivery, whose end may have deleted it. A replay adds one. */

@@ -1,9 +1,21 @@
-import { failed, type Handling, retry, skipped } from 'nest-deliveries';
-import { DeliveriesLogger } from '../../../options/src';
+import {
+  type Attempt,
+  type Delivery,
+  failed,
+  type Handling,
+  type Outcome,
+  postponed,
+  retry,
+  skipped,
+} from 'nest-deliveries';
 import type { BuiltInHandler } from '../../../handlers/src';
-import { queuedEmailHandler } from '../../../queue/src';
+import { DeliveriesLogger } from '../../../options/src';
+import { keepPlaceOf, placeInQueue, queuedEmailHandler } from '../../../queue/src';
 import { SealBrokenError } from '../../../utils/src';
-import { asMailerOptions, type EmailResult } from '../channel/email-sender';
+import { asMailerOptions, LazyEmail } from '../channel/email-sender';
+import { SendSlots } from '../channel/send-slots';
+import { findHeader } from '../providers/message-id';
+import type { MailerOptions } from '../transport';
 import type { EmailStore } from './email-store';
 import { queuedEmailEvent, type QueuedEmailPayload, recipientOf } from './queued-email';
 
@@ -20,19 +32,35 @@ const keyProblems = {
   },
 } as const;
 
+/** How many large emails a process has in memory at most. Their bytes usually limit them first. */
+const maxLoadedLargeEmails = 8;
+
+type Send = (mail: MailerOptions) => Promise<Outcome>;
+
 /** The built-in email handler, which returns the emails that `EmailQueue` has stored. */
 class QueuedEmails {
   private readonly logger = new DeliveriesLogger('Email');
+  /** A large email waits here before it is read, because it takes several times its size in memory until it is sent. */
+  private readonly largeEmailSlots = new SendSlots(maxLoadedLargeEmails);
 
   constructor(private readonly store: EmailStore) {}
 
-  /** Returns the delivery's email. A missing key causes a retry, because a deployment can add it. */
-  async load(_payload: QueuedEmailPayload, { delivery }: Handling): Promise<EmailResult> {
-    try {
-      const mail = await this.store.read(delivery.eventId);
-      if (mail) return asMailerOptions(mail);
+  /** Returns the delivery's email, which is read when it can be sent. */
+  load(_payload: QueuedEmailPayload, { delivery }: Handling): LazyEmail {
+    return new LazyEmail((attempt, send) => this.readAndSend(delivery, attempt, send));
+  }
+
+  /** Reads and sends an email. A missing key causes a retry, because a deployment can add it. */
+  private async readAndSend(delivery: Delivery, attempt: Attempt, send: Send): Promise<Outcome> {
+    const sendIfStored = async (mail: MailerOptions | undefined): Promise<Outcome> => {
+      if (mail) return send(asMailerOptions(withDate(mail, delivery.createdAt)));
       // A skip counts as a success, so it must not hide an email that was lost.
       return (await this.store.hasOtherDelivery(delivery)) ? skipped('email_deleted') : failed('email_missing');
+    };
+    try {
+      const { mail, largeBytes } = await this.store.readIfSmall(delivery.eventId);
+      if (largeBytes === undefined) return await sendIfStored(mail);
+      return await this.inSlot(attempt, largeBytes, async () => sendIfStored(await this.store.read(delivery.eventId)));
     } catch (error) {
       if (!(error instanceof SealBrokenError)) throw error;
       const { code, advice } = keyProblems[error.reason];
@@ -40,6 +68,35 @@ class QueuedEmails {
       return retry(code);
     }
   }
+
+  /** Runs `work` in a slot for a large email. Postpones the email if too little of its attempt would be left. */
+  private async inSlot(attempt: Attempt, bytes: number, work: () => Promise<Outcome>): Promise<Outcome> {
+    const slots = this.largeEmailSlots;
+    const postpone = (): Outcome => {
+      const delayMs = slots.nextPostponeDelayMs(bytes);
+      return delayMs === undefined ? keepPlaceOf(attempt) : postponed(delayMs);
+    };
+    const acquired = await slots.acquire(placeInQueue(attempt), bytes, attempt.remaining() / 2);
+    if (!acquired) return postpone();
+    try {
+      if (acquired === 'waited' && attempt.remaining() < 2 * slots.slowestSendMs) return postpone();
+      const startedAt = performance.now();
+      const outcome = await work();
+      if (outcome.type === 'succeeded') slots.recordDuration(performance.now() - startedAt);
+      return outcome;
+    } finally {
+      slots.release(bytes);
+    }
+  }
+}
+
+/**
+ * Dates an email by its call, so that a mail program sorts several reset links correctly after an outage. The date is
+ * text, because a wrapper may pass the options on to an SDK that accepts no `Date`.
+ */
+function withDate(mail: MailerOptions, calledAt: Date): MailerOptions {
+  if (mail['date'] || findHeader(mail['headers'], 'date')) return mail;
+  return { ...mail, date: calledAt.toUTCString().replace('GMT', '+0000') };
 }
 
 /**

@@ -7,6 +7,8 @@ export interface QueuedEmailPayload {
   readonly group: string | null;
   /** The HMAC of the first address, from which replays and reactions get their recipient. Null without an address. */
   readonly toHash: string | null;
+  /** The name of the template, by which operators tell emails apart. It is stored only for an email without a group. */
+  readonly template?: string;
 }
 
 /** Creates the event of a queued email. */

@@ -67,10 +67,14 @@ export async function compress(serialized: Buffer): Promise<Buffer> {
   return await promisify(deflateRaw)(serialized, { ...options, chunkSize: 1_024 * 1_024 });
 }
 
-/** Restores the options of `sendMail` from a result of {@link compress}. */
-export async function deserialize(compressed: Buffer): Promise<MailerOptions> {
+/**
+ * Restores the options of `sendMail` from a result of {@link compress}.
+ *
+ * @throws a RangeError with the code `ERR_BUFFER_TOO_LARGE` if they have more than `maxOutputLength` bytes
+ */
+export async function deserialize(compressed: Buffer, maxOutputLength?: number): Promise<MailerOptions> {
   const chunkSize = Math.max(constants.Z_DEFAULT_CHUNK, compressed.length);
-  const bytes = await promisify(inflateRaw)(compressed, { chunkSize });
+  const bytes = await promisify(inflateRaw)(compressed, { chunkSize, ...(maxOutputLength && { maxOutputLength }) });
   if (bytes[0] !== formatVersion) throw new RangeError('A newer release has queued this email, in a newer format.');
   const jsonEnd = headerBytes + bytes.readUInt32BE(1);
   const encoded = JSON.parse(bytes.toString('utf8', headerBytes, jsonEnd)) as Encoded;

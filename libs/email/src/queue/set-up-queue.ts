@@ -1,6 +1,5 @@
 import type { BuiltInHandler } from '../../../handlers/src';
 import { addressSubject, type QueueSeam } from '../../../queue/src';
-import { EmailOptionsError, plainNodemailerAdvice } from '../errors';
 import type { ApplicationMailer } from '../providers/application-mailer';
 import type { EmailKeys } from './email-keys';
 import type { EmailQueueSettings } from './email-queue';
@@ -12,6 +11,7 @@ import { createQueuedEmailHandler } from './queued-email-handler';
 interface QueueOptions {
   readonly encryptionKeys: EmailKeys | undefined;
   readonly attachmentLimit: number;
+  readonly allowAddressLists: boolean | undefined;
 }
 
 /**
@@ -19,26 +19,21 @@ interface QueueOptions {
  *
  * @param module the name of the `DeliveriesModule`
  * @returns undefined without the option `encryptionKeys`
- * @throws EmailOptionsError if the application has no mailer
  */
 export function setUpQueue(
-  { encryptionKeys: keys, attachmentLimit }: QueueOptions,
+  { encryptionKeys: keys, attachmentLimit, allowAddressLists }: QueueOptions,
   mailer: ApplicationMailer | undefined,
   seam: QueueSeam,
   module: string | undefined,
 ): { readonly settings: EmailQueueSettings; readonly handler: BuiltInHandler } | undefined {
   if (!keys) return undefined;
-  if (!mailer) {
-    throw new EmailOptionsError(
-      `EmailModule: encryptionKeys is set, but EmailQueue has no mailer to send with. Import MailerModule of @nestjs-modules/mailer. ${plainNodemailerAdvice}.`,
-    );
-  }
   const store = new EmailStore(seam, keys);
   seam.queuedEmails = {
     subjectsOf(text) {
       const address = text.includes('@') ? firstAddress(text) : undefined;
       return address === undefined ? [] : keys.digestsOf(address).map(addressSubject);
     },
+    defaultSender: mailer?.defaultSender,
     readAll: () => store.readAll(),
   };
   return {
@@ -46,7 +41,11 @@ export function setUpQueue(
     settings: {
       keys,
       store,
-      limitsFor: (mail) => ({ attachmentBytes: attachmentLimit, mayReadFiles: mailer.mayReadFiles(mail) }),
+      allowsAddressLists: allowAddressLists === true,
+      limitsFor: (mail) => ({
+        attachmentBytes: attachmentLimit,
+        mayReadFiles: mailer?.mayReadFiles(mail) ?? !mail['disableFileAccess'],
+      }),
     },
   };
 }

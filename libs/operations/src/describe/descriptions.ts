@@ -16,6 +16,10 @@ import {
   isHandlerChannelSql,
   OwnDatabase,
   Queue,
+  queuedEmailLabelSql,
+  queuedEmailType,
+  eventDestination,
+  queuedEmailHandler,
   replacedBySql,
 } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
@@ -66,6 +70,7 @@ SELECT d.id,
        CASE WHEN ${shownChannelSql('d.channel')} = ANY ($2::text[])
             THEN jsonb_build_array(d.payload, d.recipient) END AS data,
        (SELECT nullif(e.type, 'delivery_enqueued') FROM ${schema}.events e WHERE e.id = d.event_id) AS type,
+       CASE WHEN d.destination || '' = '${eventDestination(queuedEmailHandler, queuedEmailType)}' THEN ${queuedEmailLabelSql('d.payload')} END AS label,
        ${withSubjects ? subjectSql(schema) : 'NULL'} AS subject,
        ${withStatusCodes ? statusCodeSql(schema) : 'NULL'} AS "statusCode",
        ${withPayloads ? smallPayloadSql : 'NULL'} AS payload
@@ -100,6 +105,7 @@ interface SourceRow {
   readonly tenant: string;
   readonly data: readonly [payload: unknown, recipient: unknown] | null;
   readonly type: string | null;
+  readonly label: string | null;
   readonly subject: StoredSubject | null;
   readonly statusCode: number | null;
   readonly payload: unknown;
@@ -115,7 +121,7 @@ export interface DeliveryRow extends DeliverySummary {
 }
 
 /** A message and the channel that found it. */
-export interface ChannelMessage extends FoundMessage {
+export interface ChannelMessage extends FoundMessage, Pick<MessageView, 'label'> {
   readonly channel: string;
 }
 
@@ -227,16 +233,19 @@ export class Descriptions {
     const stored = await this.readStates(messages.flatMap(({ deliveryIds }) => deliveryIds.filter(isUuid)));
     const withStates = messages.map((message) => ({ ...message, states: collectDeliveryStates(message, stored) }));
     await this.names.of(withStates.flatMap(({ states }) => states));
-    return withStates.map(({ channel, id, title, subject, key, customer, deliveryIds: [first = ''], states }) => ({
-      channel,
-      id: id ?? first,
-      title: title ?? null,
-      subject: subject ?? null,
-      key: key ?? null,
-      customer: customer ?? null,
-      createdAt: stored.get(first)?.createdAt ?? uuidTimestamp(first),
-      deliveries: this.sortByReceiver(states),
-    }));
+    return withStates.map(
+      ({ channel, id, title, label, subject, key, customer, deliveryIds: [first = ''], states }) => ({
+        channel,
+        id: id ?? first,
+        title: title ?? null,
+        ...(label !== undefined && { label }),
+        subject: subject ?? null,
+        key: key ?? null,
+        customer: customer ?? null,
+        createdAt: stored.get(first)?.createdAt ?? uuidTimestamp(first),
+        deliveries: this.sortByReceiver(states),
+      }),
+    );
   }
 
   /** Reads the states of the deliveries with these ids, by id. Deleted deliveries are missing from the result. */
@@ -269,9 +278,19 @@ export class Descriptions {
   }
 
   /** Returns a copy of a delivery with its title, subject, customer and receiver name. */
-  private withLabels<T extends DeliverySummary>(delivery: T, described: MessageDescription = {}): T {
-    const { title = null, subject = null, customer = null } = described;
-    return { ...delivery, title, subject, customer, receiverName: this.names.named(delivery).name };
+  private withLabels<T extends DeliverySummary>(
+    delivery: T,
+    described: MessageDescription & Pick<MessageView, 'label'> = {},
+  ): T {
+    const { label, title = null, subject = null, customer = null } = described;
+    return {
+      ...delivery,
+      title,
+      ...(label !== undefined && { label }),
+      subject,
+      customer,
+      receiverName: this.names.named(delivery).name,
+    };
   }
 
   private async readEventDeliveryIds(event: string): Promise<readonly string[]> {
@@ -310,13 +329,14 @@ export class Descriptions {
  * channel's, and the channel's over one that is inherited from a cause.
  */
 function mergeDescription(
-  { channel, lane, tenant, type, subject }: SourceRow,
+  { channel, lane, tenant, type, label, subject }: SourceRow,
   described: MessageDescription = {},
 ): MessageDescription {
   const recordedSubject = subject?.isOwn ? subject.name : undefined;
   const customer = handlerTenantOf(channel, lane, tenant);
   return {
     ...(customer !== undefined && { customer }),
+    ...(label !== null && { label }),
     ...described,
     title: described.title ?? type,
     subject: recordedSubject ?? described.subject ?? subject?.name ?? null,

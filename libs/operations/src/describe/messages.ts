@@ -8,6 +8,8 @@ export interface MessageView {
   readonly id: string;
   /** What kind of message it is, such as `order.paid`. */
   readonly title: string | null;
+  /** Only for a queued email: its group, or else the name of its template. */
+  readonly label?: string;
   readonly subject: string | null;
   readonly key: string | null;
   readonly customer: string | null;

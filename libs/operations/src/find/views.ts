@@ -50,6 +50,8 @@ export interface DeliverySummary {
    * cause.
    */
   readonly subject?: string | null;
+  /** Only for a queued email: its group, or else the name of its template. */
+  readonly label?: string;
   readonly customer?: string | null;
   /** The name of its receiver, as in `Receiver`. */
   readonly receiverName?: string;

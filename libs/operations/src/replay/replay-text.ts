@@ -1,4 +1,4 @@
-import { handlersChannel, scheduleDestination } from '../../../queue/src';
+import { handlersChannel, queuedEmailHandler, scheduleDestination } from '../../../queue/src';
 import type { ListedHandler } from '../processes/handler-list';
 import type { EventRange } from './event-range';
 import type { Replay, ReplayPreview, ReplaySkips } from './replay';
@@ -44,10 +44,14 @@ export function replayWarnings(
   { from, subject, again }: EventRange,
   storedPeriod: StoredPeriod | undefined,
 ): string[] {
+  const repeatedEmails =
+    name === queuedEmailHandler
+      ? 'Queued emails that were already sent are skipped, because they were deleted.'
+      : 'Emails that were already sent are sent again.';
   const repeats =
     channel === handlersChannel
       ? 'Events that the handler already got run again under new delivery ids, so its writes and emails are repeated, also if it is transactional.'
-      : 'Emails that were already sent are sent again.';
+      : repeatedEmails;
   const oldest = storedPeriod?.oldest;
   return [
     again && repeats,

@@ -172,7 +172,7 @@ function selectStoryDeliveries(event: EventRow, { found, causes }: StoryNodes): 
 
 /** Drafts the timeline entry of an event, a received message, or directly enqueued deliveries. */
 function eventDraft(
-  { id, type, at, subject, causedBy, received }: EventRow,
+  { id, type, at, subject, label, causedBy, received }: EventRow,
   deliveryIds: string[],
   omitted: number,
 ): EntryDraft {
@@ -182,6 +182,7 @@ function eventDraft(
     id,
     at,
     title: received?.kind ?? type,
+    ...(label !== null && { label }),
     subject,
     key: received?.id ?? null,
     sender: inboxSenderOf(received?.destination ?? '') ?? null,

@@ -49,7 +49,7 @@ const entryVerbs: Readonly<Record<StoryEntry['kind'], string>> = {
  * entry's key or subject, unless the story is named after it.
  */
 export function entryHeading(
-  { kind, title, sender, causedBy, key, subject }: StoryEntry,
+  { kind, title, label, sender, causedBy, key, subject }: StoryEntry,
   story: Story,
 ): { verb: string; title: string | null; origin: string | null; note: string | null } {
   const cause = causedBy === null ? undefined : storyDeliveries(story).find(({ id }) => id === causedBy);
@@ -57,7 +57,7 @@ export function entryHeading(
   const note = kind === 'received' ? key : subject;
   return {
     verb: entryVerbs[kind],
-    title: emailEventTitle(title) ?? title,
+    title: emailEventTitle(title, label) ?? title,
     origin: sender === null ? by : `from ${sender}`,
     note: note === story.text || isAddressSubject(note ?? '') ? null : note,
   };

@@ -1,4 +1,11 @@
-import { type DeliveryStatus, deliveryStatuses, handlersChannel, wholeEvent } from '../../../queue/src';
+import {
+  type DeliveryStatus,
+  deliveryStatuses,
+  handlersChannel,
+  queuedEmailLabelSql,
+  queuedEmailType,
+  wholeEvent,
+} from '../../../queue/src';
 import { eventTreeSql } from '../find/event-tree.sql';
 import { maxCauseDepth } from '../find/subject.sql';
 
@@ -72,6 +79,7 @@ export interface EventRow {
   readonly type: string | null;
   readonly at: Date;
   readonly subject: string | null;
+  readonly label: string | null;
   readonly causedBy: string | null;
   /** The ids of the event's first deliveries. */
   readonly ids: readonly string[];
@@ -88,6 +96,7 @@ export const eventsSql = (schema: string): string => `
 SELECT e.id, nullif(e.type, 'delivery_enqueued') AS type, e.occurred_at AS at,
        to_jsonb(e.delivery_ids[:$2]) AS ids, cardinality(e.delivery_ids) AS count,
        (SELECT s.name FROM ${schema}.delivery_subjects s WHERE s.event_id = e.id AND s.delivery_id = '${wholeEvent}') AS subject,
+       CASE WHEN e.type = '${queuedEmailType}' THEN ${queuedEmailLabelSql('e.payload')} END AS label,
        (SELECT c.cause_delivery_id FROM ${schema}.delivery_causes c WHERE c.event_id = e.id) AS "causedBy",
        CASE WHEN e.type = 'delivery_enqueued' AND e.payload->>'channel' = '${handlersChannel}' THEN (
          SELECT d.payload || jsonb_build_object('destination', d.destination) FROM ${schema}.deliveries d

@@ -22,6 +22,8 @@ export interface StoryEntry {
   readonly at: Date;
   /** The type of the event, or the kind of the message. */
   readonly title: string | null;
+  /** Only for a queued email: its group, or else the name of its template. */
+  readonly label?: string;
   /** The subject that was recorded with this entry, not one inherited from its cause. */
   readonly subject: string | null;
   /** The sender's id of a received message, or the idempotency key of a published one. */

@@ -86,7 +86,7 @@ WITH process AS MATERIALIZED (
 )
 SELECT ${epochSecondsSql('now()')} AS now,
        (SELECT coalesce(json_agg(p), '[]')
-          FROM (SELECT application, application_schema AS schema, is_production AS "isProduction", channels, build, recorded,
+          FROM (SELECT application, application_schema AS schema, is_production AS "isProduction", channels, build, recorded, email_sender AS "emailSender",
                        ${epochSecondsSql('started_at')} AS "startedAt", ${epochSecondsSql('seen_at')} AS "seenAt", live_until > now() AS "isLive"
                   FROM process ORDER BY started_at) p) AS processes,
        (SELECT coalesce(json_object_agg(build, handlers), '{}') FROM (SELECT DISTINCT ON (build) build, handlers FROM process) p) AS builds,
@@ -136,6 +136,8 @@ export interface ReportedProcess {
   /** The schema of the application's own tables, if known. */
   readonly schema: string | null;
   readonly isProduction: boolean;
+  /** The default sender of its queued emails, if it has one. */
+  readonly emailSender: string | null;
   /** The channels that the process sends. */
   readonly channels: readonly string[];
   /** A hash of the process's handlers, which replicas share. It is their key in `MismatchFacts.builds`. */

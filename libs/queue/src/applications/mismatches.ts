@@ -9,6 +9,7 @@ import {
   type ReportedHandler,
   type ReportedProcess,
 } from './mismatches.sql';
+import { queuedEmailHandler } from '../delivery/queued-emails';
 import { findRenames, type Rename } from './renames';
 
 /** A way in which the applications on one database don't fit together. */
@@ -16,7 +17,7 @@ export interface Mismatch {
   /**
    * - `missed_events`: an application records events without a handler that another one runs, or did so until it
    *   subscribed
-   * - `shared_tables`: two environments take each other's deliveries
+   * - `shared_tables`: two environments take each other's deliveries, or two applications each other's queued emails
    * - `missing_handler`: deliveries wait for a handler that no live process has
    * - `renamed_handler`: another name has taken the place of a handler that still has a subscription or deliveries
    */
@@ -85,7 +86,13 @@ export async function findMismatches(run: WorkerStatement, schema: string): Prom
     if (!(await isReplayed(period))) misses.push(mismatch);
   }
   const renames = findRenames(facts, deploymentOverlapSeconds).map(describeRename);
-  return [...findSharedTables(facts, schema), ...misses, ...renames, ...findMissingHandlers(facts)];
+  return [
+    ...findSharedTables(facts, schema),
+    ...findSharedEmails(facts, schema),
+    ...misses,
+    ...renames,
+    ...findMissingHandlers(facts),
+  ];
 }
 
 /**
@@ -356,6 +363,41 @@ function findSharedTables({ processes, builds }: MismatchFacts, tables: string):
     }
   }
   return [...found.values()];
+}
+
+/**
+ * Finds live processes that queue emails with different default senders. Every process that runs the built-in handler
+ * takes all queued emails, and sends them as its own.
+ */
+function findSharedEmails({ now, processes, builds }: MismatchFacts, tables: string): Mismatch[] {
+  const withSender = processes.filter(({ isLive, emailSender }) => isLive && emailSender !== null);
+  const sender = withSender.find(({ build }) =>
+    builds[build]!.some(({ name, runs }) => runs && name === queuedEmailHandler),
+  );
+  const sideBySideSince = (process: ReportedProcess): number => Math.max(process.startedAt, sender!.startedAt);
+  // A deployment of one application may be changing the sender.
+  const mayBeDeployment = (process: ReportedProcess): boolean =>
+    process.isProduction &&
+    process.application === sender!.application &&
+    now - sideBySideSince(process) < deploymentOverlapSeconds;
+  const other =
+    sender && withSender.find((process) => process.emailSender !== sender.emailSender && !mayBeDeployment(process));
+  if (!sender || !other) return [];
+  const describeApplication = ({ application, emailSender }: ReportedProcess): string =>
+    `${quoteName(application)} with the sender ${quoteName(emailSender)}`;
+  return [
+    {
+      kind: 'shared_tables',
+      key: `senders:${[sender.emailSender!, other.emailSender!].toSorted().join(' ')}`,
+      problem:
+        `${describeApplication(sender)} and ${describeApplication(other)} both queue emails in ${tables}, so one sends the ` +
+        "other's emails, with its own sender, templates and relay.",
+      action:
+        'Give each application its own tables with the option schema of DeliveriesModule. If they are services of one ' +
+        'application, give them the same default sender.',
+      since: epochSecondsToDate(sideBySideSince(other)),
+    },
+  ];
 }
 
 /**

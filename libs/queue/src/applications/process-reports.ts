@@ -262,6 +262,8 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     if (offSchedules.length > 0) {
       await run(`SELECT ${schema}.report_off_schedules($1, $2::text::jsonb)`, [this.id, JSON.stringify(offSchedules)]);
     }
+    const sender = this.queue.queuedEmails?.defaultSender;
+    if (sender !== undefined) await run(`SELECT ${schema}.report_email_sender($1, $2)`, [this.id, sender]);
     const row = rows[0]!;
     this.hadShutdownHooks = row.has_hooks;
     this.handlers.updateStored(row.stored);

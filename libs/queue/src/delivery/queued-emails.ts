@@ -15,10 +15,16 @@ export const addressSubject = (digest: string): string => `email-to:${digest}`;
 /** Whether a subject is a result of {@link addressSubject}, which says nothing to a reader. */
 export const isAddressSubject = (subject: string): boolean => /^email-to:[0-9a-f]{24}$/.test(subject);
 
+/** Returns SQL for what tells a queued email from others to the same address, given the SQL of its payload. */
+export const queuedEmailLabelSql = (payload: string): string =>
+  `coalesce(${payload}->>'group', ${payload}->>'template')`;
+
 /** What only a process with the keys of `EmailQueue` can do. */
 export interface QueuedEmailAccess {
   /** Returns the subjects under which emails to the address in a text are stored: one for each key, or none. */
   subjectsOf(text: string): string[];
+  /** The sender of the emails that have none. Processes report it, since they all take from the same queue. */
+  readonly defaultSender: string | undefined;
   /** Decrypts the emails that have not been sent, oldest first. */
   readAll(): Promise<Record<string, any>[]>;
 }

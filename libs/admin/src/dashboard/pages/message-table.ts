@@ -21,6 +21,7 @@ export interface MessageRow {
   readonly hasPage: boolean;
   /** The event type, if it is known. Otherwise the destination or the id. */
   readonly title: string;
+  readonly label?: string | undefined;
   readonly subject: string | null;
   readonly customer: string | null;
   readonly receiver: Receiver;
@@ -36,11 +37,12 @@ export interface MessageRow {
 }
 
 export function deliveryRow(delivery: DeliveryRow, hindrances: Hindrances): MessageRow {
-  const { id, title, subject = null, customer = null, receiverName, destination, channel, lane } = delivery;
+  const { id, title, label, subject = null, customer = null, receiverName, destination, channel, lane } = delivery;
   return {
     id,
     hasPage: true,
     title: title ?? destination,
+    label,
     subject,
     customer,
     receiver: { channel, lane, name: receiverName ?? lane ?? channel },
@@ -53,7 +55,7 @@ export function deliveryRow(delivery: DeliveryRow, hindrances: Hindrances): Mess
 
 /** Returns a row for each receiver of a message. Only the last delivery to it says whether it has the message. */
 export const messageRows = (
-  { id, title, subject, customer, createdAt, deliveries }: MessageView,
+  { id, title, label, subject, customer, createdAt, deliveries }: MessageView,
   hindrances: Hindrances,
 ): MessageRow[] =>
   deliveries
@@ -62,6 +64,7 @@ export const messageRows = (
       id: delivery.id,
       hasPage: !delivery.isDeleted,
       title: title ?? id,
+      label,
       subject,
       customer,
       receiver: delivery.receiver,

@@ -20,6 +20,7 @@ import { jsonExcerpt } from '../view/json-excerpt';
 interface NamedFields {
   readonly destination: string | null;
   readonly title?: string | null;
+  readonly label?: string | undefined;
   readonly subject?: string | null;
   readonly customer?: string | null;
 }
@@ -34,10 +35,10 @@ export const isAboutQueuedEmail = ({ title }: Pick<NamedFields, 'title'>): boole
 
 /** Puts an email's event type into words, and leaves out the hash of its address. Its group is no customer. */
 export function withEmailNamed<T extends NamedFields>(delivery: T): T {
-  const { subject, customer } = delivery;
-  const title = emailEventTitle(delivery.title) ?? delivery.title;
+  const { subject, label } = delivery;
+  const title = emailEventTitle(delivery.title, label) ?? delivery.title;
   const named = { ...delivery, title, subject: isAddressSubject(subject ?? '') ? null : subject };
-  return isQueuedEmail(delivery) && customer ? { ...named, title: `${title} (${customer})`, customer: null } : named;
+  return isQueuedEmail(delivery) ? { ...named, customer: null } : named;
 }
 
 /** Returns a headline that speaks of the email instead of its handler, or undefined if the usual one is as good. */

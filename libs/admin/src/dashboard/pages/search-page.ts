@@ -110,8 +110,9 @@ export function searchPage(view: View, facts: SearchFacts): PageContent {
           html`Only deliveries of <bdi>${customer}</bdi>. ${link(view, withQuery('search', { q: text }), 'Search all customers')}`,
         hits.length === 0 &&
           text.includes('@') &&
-          !view.canSeePayload &&
-          'Recipients were not searched, because you may not see them.',
+          (view.canSeePayload
+            ? 'A queued email is found only by its first recipient, and not by a further one in to, cc or bcc.'
+            : 'Recipients were not searched, because you may not see them.'),
       ],
     })}
     ${hits.length === 0 ? card({ isFlush: true }, view.hasOnlyHandlers ? handlerSearchTips : searchTips) : results}`,

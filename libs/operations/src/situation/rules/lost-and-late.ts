@@ -3,6 +3,7 @@ import {
   emailHandlersChannel,
   everyChannel,
   handlersChannel,
+  queuedEmailHandler,
   hasHandlers,
   isHold,
   preparedOf,
@@ -186,7 +187,9 @@ function defaultAdvice(finding: Finding, facts: Facts): string | null {
 /** Returns the sentence that tells an operator what to do about lost or late work. */
 function nextStep({ kind, harm, error, blocked, channel, handler }: Finding, { waiting }: Facts): string | undefined {
   if (harm === 'lost' && !blocked && isRefusedAddress(channel ?? '', error)) {
-    return 'The address may be mistyped. Correct it and retry, or cancel what is no longer needed.';
+    return handler === queuedEmailHandler
+      ? "The address may be mistyped. A queued email can't be changed, so correct the address in the application, send a new email from there, and cancel this one."
+      : 'The address may be mistyped. Correct it and retry, or cancel what is no longer needed.';
   }
   if (harm === 'lost') return blocked ? undefined : 'Fix the cause and retry, or cancel what is no longer needed.';
   if (harm !== 'late') return undefined;

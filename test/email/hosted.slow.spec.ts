@@ -1,0 +1,117 @@
+import { Logger } from '@nestjs/common';
+import { DeliveryOperations } from 'nest-deliveries';
+import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
+import { createTransport } from 'nodemailer';
+import { runCommand } from '../commands/support';
+import { hostedApplication, type Settings } from '../docs/email/hosted';
+import { startApp } from '../support/deliveries-app';
+import { useApp } from '../support/fixture';
+import { startTcpProxy } from '../support/tcp-proxy';
+import { until } from '../support/until';
+import { ada, keys, queueImports, reset } from './queue/support';
+import { startRelay } from './support/relay';
+
+let warnings: () => string;
+beforeEach(() => {
+  const warn = jest.spyOn(Logger.prototype, 'warn').mockImplementation();
+  warnings = () => warn.mock.calls.join('\n');
+});
+
+describe('the guide’s set-up', () => {
+  const fixture = useApp({ empty: true, tearDown: () => jest.restoreAllMocks() });
+
+  async function start(settings: Partial<Settings>) {
+    const env = { APP_SECRET: 'secret', DATABASE_URL: fixture.database.url, ...settings };
+    const { imports, MailService } = hostedApplication(env);
+    const module = await startApp({ imports, providers: [MailService] });
+    let closed: Promise<void> | undefined;
+    return fixture.keep({ mail: module.get(MailService), module, close: () => (closed ??= module.close()) });
+  }
+
+  it('starts before its database, without a relay and without a sender, and sends the emails later', async () => {
+    const url = new URL(fixture.database.url);
+    const proxy = fixture.keep(await startTcpProxy({ host: url.hostname, port: Number(url.port) }));
+    proxy.refuse();
+    const late = setTimeout(() => proxy.accept(), 500);
+    fixture.onCleanup(() => clearTimeout(late));
+    const off = await start({ DATABASE_URL: Object.assign(url, { hostname: '127.0.0.1', port: proxy.port }).href });
+    expect(warnings()).toContain('Emails are not sent: the application has no mailer');
+    await off.mail.sendInvitation(ada);
+    expect(await fixture.ended()).toMatchObject([{ status: 'cancelled', error: 'no_mailer' }]);
+    await off.close();
+
+    const relay = fixture.keep(await startRelay());
+    const SMTP_URL = `smtp://127.0.0.1:${relay.port}`;
+    const withoutSender = await start({ SMTP_URL, MAIL_FROM: '' });
+    expect(warnings()).toContain('the option from is empty');
+    await withoutSender.mail.sendInvitation(ada);
+    await fixture.reach(2, 'cancelled');
+    await withoutSender.close();
+
+    const on = await start({ SMTP_URL, MAIL_FROM: 'Wiki <wiki@wiki.example>' });
+    for (const { id } of await fixture.rows()) await on.module.get(DeliveryOperations).retry(id, { actor: 'test' });
+    await fixture.reach(2);
+    await on.mail.sendTestEmail(ada);
+    expect(relay.received(ada)).toEqual(Array(3).fill(expect.stringContaining('From: Wiki <wiki@wiki.example>')));
+    expect(await fixture.rows()).toHaveLength(2);
+  });
+});
+
+describe('other set-ups', () => {
+  const fixture = useApp({ tearDown: () => jest.restoreAllMocks() });
+  const encryptionKeys = keys('a');
+  const start = async (options: object) => {
+    const app = await fixture.start([], { imports: [EmailModule.forRoot({ encryptionKeys, ...options })] });
+    return app.module.get(EmailQueue);
+  };
+
+  it('starts without MailerModule, warns, and cancels emails with no_mailer', async () => {
+    await (await start({ attachmentLimit: 1_000 })).sendMail(reset);
+    expect(await fixture.ended()).toMatchObject([{ status: 'cancelled', error: 'no_mailer' }]);
+    expect(warnings()).toContain('the application has no mailer');
+  });
+
+  it('takes attachmentLimit as the only option', async () => {
+    await expect(fixture.start([], { imports: [EmailModule.forRoot({ attachmentLimit: 1 })] })).resolves.toBeDefined();
+  });
+
+  it.each([
+    ['is left out', {}, 'own@shop.example'],
+    ['has no address', { from: { name: 'Wiki', address: undefined } }, 'own@shop.example'],
+    ['has no name', { from: { name: '', address: 'wiki@wiki.example' } }, 'wiki@wiki.example'],
+  ])('uses the best known sender if from %s', async (_, options, sender) => {
+    const relay = fixture.keep(await startRelay());
+    const transporter = createTransport(`smtp://127.0.0.1:${relay.port}`, { from: 'own@shop.example' });
+    await (await start({ transport: nodemailerTransport(transporter), ...options })).sendMail(reset);
+    await fixture.reach(1);
+    expect(relay.received(ada)).toEqual([expect.stringContaining(`From: ${sender}`)]);
+    expect(warnings()).not.toContain('not sent');
+  });
+
+  it('sends an email that has its own sender while from is empty', async () => {
+    const transport = nodemailerTransport({ sendMail: () => Promise.resolve({}) });
+    await (await start({ transport, from: undefined })).sendMail({ ...reset, from: 'own@shop.example' });
+    expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
+  });
+
+  it('names two applications with different senders in the log, doctor and the situation', async () => {
+    const withSender = (address: string) =>
+      fixture.start([], { imports: queueImports(undefined, { from: { name: 'Shop', address } }) });
+    await withSender('one@shop.example');
+    await withSender('one@shop.example');
+    expect(warnings()).not.toContain('queue emails');
+
+    const { operations } = await withSender('two@shop.example');
+    const cure = /one@shop\.example.*two@shop\.example.*both queue emails.*its own tables with the option schema/s;
+    await until('the mismatch is logged', () => cure.test(warnings()));
+    expect(JSON.stringify(await operations.situation())).toMatch(cure);
+    expect((await runCommand(['doctor'], fixture.database.url)).stdout.replaceAll(/\s+/g, ' ')).toMatch(cure);
+  });
+
+  it('advises to keep the existing keys if a second one is incomplete', async () => {
+    const { providers } = EmailModule.forRoot({ encryptionKeys: keys('a', 'b').slice(0, -9) });
+    const error = await (async () => (providers![0] as any).useFactory())().catch((thrown: Error) => thrown.message);
+    expect(error).toMatch(/key 2 .*Keep the other keys and their ids/);
+    expect(error).not.toContain('"1:');
+  });
+});
