@@ -77,7 +77,7 @@ CREATE TABLE deliveries (
   -- If it has run in the batches of other deliveries: the first delivery of each
   batch_firsts uuid[],
   CONSTRAINT deliveries_pkey PRIMARY KEY (id)
-) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=10000, autovacuum_analyze_scale_factor=0.02);
+) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=500, autovacuum_analyze_scale_factor=0.002);
 -- For operators: when the messages of a failing receiver expire
 CREATE INDEX deliveries_deadline_idx ON deliveries USING btree (channel, lane, deadline) WHERE status = 'pending'::text AND deadline IS NOT NULL;
 -- For recording: at most one delivery per channel and dedupe key
@@ -224,7 +224,7 @@ CREATE TABLE delivery_lanes (
   parkings integer DEFAULT 0 NOT NULL,
   CONSTRAINT delivery_lanes_pkey PRIMARY KEY (channel, lane),
   CONSTRAINT delivery_lanes_times CHECK (LEAST(held_since, held_until, turn_at, look_at) >= '1970-01-01 00:00:00+00'::timestamp with time zone AND GREATEST(held_since, held_until, turn_at, look_at) < '10000-01-01 00:00:00+00'::timestamp with time zone)
-) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=10000, autovacuum_analyze_scale_factor=0.02);
+) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=500, autovacuum_analyze_scale_factor=0.002);
 -- For workers: the lanes to look at
 CREATE INDEX delivery_lanes_look_idx ON delivery_lanes USING btree (channel, look_at);
 -- For forgetting a tenant of webhooks
@@ -307,7 +307,7 @@ CREATE TABLE delivery_orderings (
   purged_ordinal bigint,
   CONSTRAINT delivery_orderings_pkey PRIMARY KEY (channel, ordering_key),
   CONSTRAINT delivery_orderings_times CHECK (LEAST(last_recorded_at) >= '1970-01-01 00:00:00+00'::timestamp with time zone AND GREATEST(last_recorded_at) < '10000-01-01 00:00:00+00'::timestamp with time zone)
-) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=10000, autovacuum_analyze_scale_factor=0.02);
+) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=500, autovacuum_analyze_scale_factor=0.002);
 
 -- Times of at least a minute in which a receiver accepted nothing. Inserted when it accepts messages again
 CREATE TABLE delivery_outages (
@@ -1002,6 +1002,7 @@ CREATE OR REPLACE FUNCTION deliveries.fan_out()
  SET search_path TO 'pg_catalog', 'pg_temp'
  SET enable_seqscan TO 'off'
  SET enable_bitmapscan TO 'off'
+ SET enable_sort TO 'off'
  SET jit TO 'off'
  SET plan_cache_mode TO 'force_generic_plan'
 AS $function$
@@ -1038,7 +1039,11 @@ BEGIN
          SET channel = handler.incoming, lane = handler.name, tenant = handler.name, ordering_key = handler.name,
              ordinal = "deliveries".next_incoming_ordinal(), due_at = d.created_at, waiting_since = d.created_at, ready_at = greatest(d.created_at, committed_at)
        WHERE d.id = delivery AND d.created_at >= now();
-      IF FOUND THEN DELETE FROM "deliveries".delivery_subjects s WHERE s.event_id = NEW.id AND s.delivery_id = delivery; END IF;
+      IF FOUND THEN
+        -- Only the primary key has this order.
+        DELETE FROM "deliveries".delivery_subjects WHERE ctid = ANY (ARRAY (
+          SELECT s.ctid FROM "deliveries".delivery_subjects s WHERE s.event_id = NEW.id AND s.delivery_id = delivery ORDER BY s.kind));
+      END IF;
       CONTINUE;
     END IF;
 
@@ -1070,6 +1075,7 @@ BEGIN
   IF NOT FOUND THEN RETURN false; END IF;
   -- Overrides an earlier SET CONSTRAINTS ALL IMMEDIATE.
   SET CONSTRAINTS "deliveries".fan_out DEFERRED;
+  SET LOCAL deliveries.fans_out = 'on';
   RETURN true;
 END $function$;
 
@@ -1345,6 +1351,47 @@ BEGIN
         VALUES (ids[n], event, 'handlers', destinations[n], body, lanes[n], lanes[n], traceparent, moment, moment, moment, claim, lease_end, 1);
       END LOOP;
       RETURN concat(pg_current_xact_id(), ' ', (extract(epoch FROM moment) * 1000000)::bigint, ' ', body);
+    END IF;
+  END IF;
+  FOR n IN 1 .. cardinality(ids) LOOP
+    INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, payload, lane, tenant, traceparent, due_at, waiting_since, created_at)
+    VALUES (ids[n], event, 'handlers', destinations[n], body, lanes[n], lanes[n], traceparent, moment, moment, moment);
+  END LOOP;
+  RETURN '[]';
+END $function$;
+
+-- For the recorder: stores one event for handlers, and leases its deliveries if they may run. Skips the check of pauses if checked_in names this database
+CREATE OR REPLACE FUNCTION deliveries.record_leased(token text, event_id text, event_type text, event_payload text, actor text, id_list text, lane_list text, destination_list text, traceparent text, claim_token text, lease_ms text, checked_in text)
+ RETURNS text
+ LANGUAGE plpgsql
+AS $function$
+DECLARE
+  moment timestamptz := statement_timestamp();
+  event uuid := event_id::uuid;
+  claim uuid := claim_token::uuid;
+  lease_end timestamptz := moment + lease_ms::float8 * interval '1 ms';
+  body jsonb := event_payload::jsonb;
+  ids uuid[] := id_list::uuid[];
+  lanes text[] := lane_list::text[];
+  destinations text[] := destination_list::text[];
+  -- A pooler can switch to a copy with the same names and ids, but its server has started at another time.
+  here bigint := hashnameextended(current_database(), (date_part('epoch', pg_postmaster_start_time()) * 1000000)::bigint);
+BEGIN
+  IF strpos(coalesce(current_setting('deliveries.open', true), ''), token) = 0 THEN RETURN NULL; END IF;
+  -- First, because this insert decides whether a subscription's trigger runs at the commit.
+  INSERT INTO "deliveries".events (id, type, payload, actor, delivery_ids, occurred_at)
+  VALUES (event, event_type, body, actor, ids, moment);
+  body := coalesce(body, 'null');
+  -- An older snapshot may miss a pause or a subscription. A role that only records may not write a lease.
+  IF current_setting('transaction_isolation') = 'read committed' AND has_table_privilege('"deliveries".deliveries'::regclass, 'INSERT') THEN
+    IF checked_in = here::text AND current_setting('deliveries.fans_out', true) IS DISTINCT FROM 'on'
+       OR NOT "deliveries".closed_handlers(event_type) && array_append(lanes, '') THEN
+      -- For few handlers, a loop costs less than one INSERT from the arrays.
+      FOR n IN 1 .. cardinality(ids) LOOP
+        INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, payload, lane, tenant, traceparent, due_at, waiting_since, created_at, claim_token, lease_expires_at, attempts)
+        VALUES (ids[n], event, 'handlers', destinations[n], body, lanes[n], lanes[n], traceparent, moment, moment, moment, claim, lease_end, 1);
+      END LOOP;
+      RETURN concat(pg_current_xact_id(), ' ', (extract(epoch FROM moment) * 1000000)::bigint, ' ', here, ' ', body);
     END IF;
   END IF;
   FOR n IN 1 .. cardinality(ids) LOOP
@@ -1965,6 +2012,7 @@ CREATE OR REPLACE FUNCTION deliveries.webhook_publish(call jsonb)
  SET plan_cache_mode TO 'force_generic_plan'
  SET jit TO 'off'
  SET enable_hashjoin TO 'on'
+ SET enable_sort TO 'on'
 AS $function$
 DECLARE
   now_ms CONSTANT float8 := date_part('epoch', clock_timestamp()) * 1000;
@@ -2030,6 +2078,7 @@ BEGIN
   END IF;
 
   -- Takes back what was stored. Also deletes holders that 1.0.0-rc.1 committed without their deliveries, and that were never sent.
+  SET LOCAL enable_sort = off;
   DECLARE
     unsent record;
   BEGIN

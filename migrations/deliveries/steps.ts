@@ -45,6 +45,8 @@ import { emailProgressStep } from './0050-email-progress';
 import { batchMembersStep } from './0051-batch-members';
 import type { MigrationStep } from './step';
 import { emailSendersStep } from './0052-email-senders';
+import { sharedChecksStep } from './0053-shared-checks';
+import { freshStatisticsStep } from './0054-fresh-statistics';
 import {
   workerFunctionsStep24,
   workerFunctionsStep29,
@@ -108,6 +110,8 @@ export const migrationSteps: readonly MigrationStep[] = [
   emailProgressStep,
   batchMembersStep,
   emailSendersStep,
+  sharedChecksStep,
+  freshStatisticsStep,
 ];
 
 /** The schema version that this release requires. */

@@ -63,6 +63,8 @@ const frozen: string[] = [
   '50 DeliveriesStoreEmailProgress1768953600000 a2fe15d2486f166fe2e08aebb23480f4',
   '51 DeliveriesNoteBatchMembers1769040000000 c51f704e540ab3fd87247dcb828138a4',
   '52 DeliveriesReportEmailSenders1769126400000 731f5637e341d657268f98637e6290eb',
+  '53 DeliveriesShareChecksOfPauses1769212800000 af931ba36220acd277501b655efa4920',
+  '54 DeliveriesAnalyzeSooner1769299200000 f665c5ecda1dc9b86853f4aa92a81ad2',
 ];
 
 it('no migration has changed, and each is frozen', () => {

@@ -4,7 +4,7 @@ import { handlersChannel } from '../delivery/handler-rows';
 import { callWithStory, type StoryCall, storySql } from '../story/story.sql';
 
 /** The number of arguments of `record_leased` after the call's token. */
-const recordLeasedArity = 10;
+const recordLeasedArity = 11;
 
 /**
  * The two statements that call `record_leased`: as the first statement of a call, and in a transaction that was

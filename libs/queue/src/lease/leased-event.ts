@@ -18,6 +18,14 @@ export interface DeliveryToLease {
   readonly draft: { readonly lane: string; readonly destination: string };
 }
 
+/** A check that found a handler neither paused nor held. */
+export interface PauseCheck {
+  /** The time just before its statement was sent, by `performance.now()`. */
+  readonly checkedAt: number;
+  /** The number by which `record_leased` identifies the server and the database that answered. */
+  readonly database: string;
+}
+
 /** Quotes a text as an element of a PostgreSQL array literal. */
 const quoteArrayElement = (text: string): string => `"${text.replaceAll(/["\\]/g, '\\$&')}"`;
 
@@ -44,6 +52,8 @@ export class LeasedEvent {
   xid: string | undefined;
   /** The due time of the deliveries, by the database's clock, in microseconds since 1970. */
   dueAt = 0;
+  /** Identifies the server and the database that recorded the event. Empty until the statement has answered. */
+  database = '';
   /** The payload as `jsonb` returns it, so that all attempts see the keys in the same order. */
   private payload = 'null';
 
@@ -53,6 +63,8 @@ export class LeasedEvent {
     readonly event: EventToLease,
     /** The event's deliveries that have not started yet. */
     public deliveries: readonly DeliveryToLease[],
+    /** An earlier event's check of pauses, which spares this one its own if it is recorded in the same database. */
+    private readonly sharedCheck: PauseCheck | undefined,
   ) {}
 
   /** The arguments of `record_leased` after the call's token. */
@@ -69,19 +81,22 @@ export class LeasedEvent {
       deliveries[0]!.traceparent,
       this.token,
       String(leaseMs),
+      this.sharedCheck?.database ?? '',
     ];
   }
 
   /**
-   * Parses the answer of `record_leased`: the transaction id, the due time and the stored payload.
+   * Parses the answer of `record_leased`: the transaction id, the due time, the database and the stored payload.
    *
    * @returns false if the function has recorded without a lease
    */
   parseAnswer(answer: string): boolean {
-    const match = /^(\d+) (\d+) /.exec(answer);
+    const match = /^(\d+) (\d+) (\S+) /.exec(answer);
     if (!match) return false;
-    const [prefix, xid, dueAtUs] = match;
+    const [prefix, xid, dueAtUs, database] = match;
     this.xid = xid;
+    this.database = database!;
+    if (this.sharedCheck?.database === this.database) this.checkedAt = this.sharedCheck.checkedAt;
     this.dueAt = Number(dueAtUs);
     this.payload = answer.slice(prefix.length);
     this.lapsesAt = performance.now() + leaseCommitWindowMs;

@@ -15,6 +15,7 @@ import type { HandlerSlots } from './handler-slots';
 import { type ConfirmationRow, type LeasingStatements, leasingStatements, returnAtExitSql } from './lease.sql';
 import { type DeliveryToLease, type EventToLease, LeasedEvent } from './leased-event';
 import { LeaseStarter } from './lease-starter';
+import { SharedChecks } from './shared-checks';
 import { leaseCommitWindowMs } from './times';
 import { TransactionEnds } from './transaction-ends';
 
@@ -55,6 +56,7 @@ export class RecordedLeases {
   private starts!: LeaseStarter;
   /** Asks PostgreSQL whether leased events have committed, when their connection doesn't prove it. */
   private readonly confirmations: Confirmations;
+  private readonly checks: SharedChecks;
   /**
    * The statements that record with a lease: for a plain event, for one with a subject, and for one with a story
    * (searchable names and cause).
@@ -76,6 +78,7 @@ export class RecordedLeases {
   ) {
     const { schema } = queue;
     this.confirmations = new Confirmations(database, schema, (leased, rows) => this.onConfirmed(leased, rows));
+    this.checks = new SharedChecks(holds);
     this.statements = {
       plain: leasingStatements(schema),
       record_subject: leasingStatements(schema, 'record_subject'),
@@ -117,7 +120,7 @@ export class RecordedLeases {
     for (const other of events) if (other.connection === connection) earlierInTransaction += 1;
     if (deliveries.some(({ draft }) => slots.roomFor(draft.lane) <= earlierInTransaction)) return undefined;
 
-    const leased = new LeasedEvent(connection, event, deliveries);
+    const leased = new LeasedEvent(connection, event, deliveries, this.checks.find(deliveries));
     // The event is tracked before the write, because a statement whose answer is lost may have written.
     this.track(leased);
     const values = leased.toParameters(slots.leaseMs);
@@ -180,7 +183,7 @@ export class RecordedLeases {
    */
   private onTransactionEnd(leased: LeasedEvent, isCommitted: boolean): void {
     if (!this.confirmations.delete(leased)) return;
-    if (isCommitted && leased.isChecked) this.starts.add(leased);
+    if (isCommitted && leased.isChecked) this.start(leased);
     else this.confirmations.add(leased, 0);
   }
 
@@ -193,10 +196,16 @@ export class RecordedLeases {
     if (!dueAt) return void this.events.delete(leased);
     // An attempt needs nearly all of its lease.
     const isRecent = leased.checkedAt - leased.askedAt < leaseCommitWindowMs;
-    if (isRecent && rows.every(({ is_leased, may_run }) => is_leased && may_run)) return this.starts.add(leased);
+    if (isRecent && rows.every(({ is_leased, may_run }) => is_leased && may_run)) return this.start(leased);
     leased.dueAt ||= dueAt;
     const withLease = leased.deliveries.filter((_, index) => rows[index]!.is_leased !== null);
     this.returnUnstarted(leased, withLease);
+  }
+
+  /** Starts the deliveries of a committed event, and shares its check of pauses with the next events. */
+  private start(leased: LeasedEvent): void {
+    this.checks.add(leased);
+    this.starts.add(leased);
   }
 
   /**
