@@ -119,13 +119,16 @@ export const mutants = [
     rule: 'A lane on hold is not claimed by any replica',
     file: 'libs/queue/src/claim/scan.sql.ts',
     test: 'test/queue/lanes/lane-shares-and-retry-after-holds.slow.spec.ts',
-    changes: [['AND h.held_until > now()', 'AND false']],
+    changes: [['ON h.held_until > now()', 'ON false']],
   },
   {
     rule: 'The row of a lane stays while deliveries are parked',
     file: 'libs/queue/src/pause/lane-holds.sql.ts',
     test: 'test/queue/races/parking.spec.ts',
-    changes: [['AND h.parkings = seen.parkings', '']],
+    changes: [
+      ['h.ctid = seen.position AND h.xmin = seen.version', 'h.lane = seen.lane'],
+      ['h.xmin AS version', 'h.lane'],
+    ],
   },
   {
     rule: 'A lane on hold parks deliveries whose lease has expired',
@@ -334,6 +337,12 @@ export const mutants = [
     changes: [['this.checkedAt < pauseCheckValidityMs', 'this.checkedAt < Infinity']],
   },
   {
+    rule: 'A shared check of pauses keeps its age',
+    file: 'libs/queue/src/lease/leased-event.ts',
+    test: 'test/handlers/leases/shared-checks.slow.spec.ts',
+    changes: [['this.checkedAt = this.sharedCheck.checkedAt', 'this.checkedAt = this.askedAt']],
+  },
+  {
     rule: 'A recorded lease is returned if it is old',
     file: 'libs/queue/src/lease/recorded-leases.ts',
     test: 'test/handlers/leases/commits.slow.spec.ts',
@@ -387,7 +396,7 @@ export const mutants = [
     rule: 'One delivery at a time probes a lane on hold',
     file: 'libs/queue/src/pause/lane-holds.sql.ts',
     test: 'test/queue/lanes/lane-shares-and-retry-after-holds.slow.spec.ts',
-    changes: [['h.lane = chosen_probes.lane', 'h.lane = chosen_probes.lane AND h.probes < 0']],
+    changes: [['h.ctid = chosen_probes.position', 'h.ctid = chosen_probes.position AND h.probes < 0']],
   },
   {
     rule: 'A new event passes no delivery that waits for room',

@@ -28,7 +28,8 @@ WITH clock AS MATERIALIZED (
 ), outage AS (
   INSERT INTO ${schema}.delivery_outages (channel, lane, since, until, error)
   SELECT r.channel, r.lane, r.failing_since, report.first_success_at, r.last_error
-    FROM report JOIN ${schema}.delivery_receivers r ON r.channel = report.channel AND r.lane = report.lane
+    FROM report CROSS JOIN LATERAL (
+      SELECT * FROM ${schema}.delivery_receivers r WHERE r.channel = report.channel AND r.lane = report.lane OFFSET 0) r
    WHERE r.failing_since <= report.first_success_at - interval '1 minute' AND r.failures + report.failures_before >= 3
    ORDER BY r.channel, r.lane
   ON CONFLICT DO NOTHING

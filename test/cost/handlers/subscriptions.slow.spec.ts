@@ -3,7 +3,7 @@ import { migrationScript, migrationSteps } from 'nest-deliveries/migrations';
 import { Client } from 'pg';
 import { OperationRunner } from '../../../libs/operations/src/background/operation-runner';
 import { checkBacklogSql } from '../../../libs/queue/src/incoming/backlog.sql';
-import { singleStatementSettingsSql } from '../../../libs/queue/src/database/worker-settings';
+import { transactionSettingsSql } from '../../../libs/queue/src/database/worker-settings';
 import {
   applyPurgesSql,
   backlogFrontSql,
@@ -143,7 +143,7 @@ it('preparing a latestOnly event reads only its own key', async () => {
   await worker.workers.sendDue();
   const ids = (await fixture.rows()).slice(0, 10).map(({ id }) => id);
   const read = await worker.module.get(OwnDatabase).transaction(async (run) => {
-    await run(`SELECT ${singleStatementSettingsSql}, deliveries.note_purge('handlers', '"ada"')`);
+    await run(`SELECT ${transactionSettingsSql}, deliveries.note_purge('handlers', '"ada"')`);
     await run(keepNewestSql('deliveries'), ['handlers', ids, ids.map(() => '9000000000000000'), true]);
     await run(applyPurgesSql('deliveries'), ['handlers', ids, []]);
     return run<{ keys: number }>(

@@ -8,6 +8,7 @@ import {
   unleased,
 } from '../delivery/row';
 import { channelPaused, everyChannel, isPauseInForce } from '../pause/channel-pauses';
+import { anyLaneDue } from '../pause/lane-holds.sql';
 import { toTimestamp } from './floor-ranges.sql';
 import { anyBecameDue, readyInKey, readyInLane } from './ready.sql';
 
@@ -129,11 +130,7 @@ export function waitingSql(schema: string): string {
      WHERE p.channel = ANY ($1::text[] || '${everyChannel}'::text)
        AND p.lane = ''
        AND ${isPauseInForce})`;
-  const anyHoldToCheck = `EXISTS (
-    SELECT 1 FROM ${schema}.delivery_lanes h
-     WHERE h.channel = c.channel
-       AND h.look_at <= now()
-    OFFSET 0)`;
+  const anyHoldToCheck = anyLaneDue(schema, 'c.channel');
   return `
 SELECT ${isUncheckedCopy(schema)} AS copied,
        ${anyChannelPaused} AS paused,

@@ -164,7 +164,7 @@ WITH RECURSIVE
 ${lockDueLanesSql(schema, `h.held_until > now() AND ${knowsLane(known, 'h.lane')}`, 200)},
 -- Each of these lanes with its oldest parked delivery, if it has one.
 first_parked AS MATERIALIZED (
-  SELECT lane.lane, lane.turn_at, lane.held_until, d.id, d.group_key, d.due_at
+  SELECT lane.lane, lane.position, lane.turn_at, lane.held_until, d.id, d.group_key, d.due_at
     FROM lane
     LEFT JOIN LATERAL (${firstParked}) d ON true
 ),
@@ -218,8 +218,7 @@ next_checks AS (
   UPDATE ${schema}.delivery_lanes h
      SET look_at = least(h.held_until, greatest(first_parked.turn_at, ${firstDueAt}, now() + interval '1 s'))
     FROM first_parked
-   WHERE h.channel = $channel
-     AND h.lane = first_parked.lane
+   WHERE h.ctid = first_parked.position
      AND first_parked.lane NOT IN (SELECT lane FROM chosen_probes)
 )
 SELECT * FROM claimed`;

@@ -1,5 +1,5 @@
 import { claimable, claimedColumns, laneConditions, unleased } from '../delivery/row';
-import { firstParkedSql, isFarFromOver } from '../pause/lane-holds.sql';
+import { anyLaneDue, firstParkedSql, holdOfLaneSql, isFarFromOver } from '../pause/lane-holds.sql';
 import { recordCrashesSql, dueColumns, leaseDueRowsSql, asyncCommit } from './claim.sql';
 import { visitedLaneFloor, toMicroseconds } from './floor-ranges.sql';
 import { canRun, knowsLane, mayTake } from './known-work.sql';
@@ -41,11 +41,9 @@ const oldestDueQuery =
  */
 const passesNoParked = (schema: string, layout: ScanLayout): string => `d.due_at <= coalesce((
   SELECT parked.due_at
-    FROM ${schema}.delivery_lanes h
+    FROM (${holdOfLaneSql(schema, '$channel', layout.visitedLane, 'h.lane')}) h
    CROSS JOIN LATERAL (${firstParkedSql(schema, 'h.lane', 'd.due_at')}) parked
-   WHERE (SELECT are_over FROM holds)
-     AND h.channel = $channel
-     AND h.lane = ${layout.visitedLane}), 'infinity')`;
+   WHERE (SELECT are_over FROM holds)), 'infinity')`;
 
 /**
  * Returns the query for a scan's candidates: the oldest deliveries of the member `visited` that this process may take.
@@ -119,12 +117,7 @@ export function claimLanesSql(
   });
   // The lock begins at the first candidate, so that it doesn't step over the lane's dead rows once more.
   const isLockable = `d.due_at >= visited.found[1] AND ${isEligible}`;
-  const anyProbeDue = `EXISTS (
-    SELECT FROM ${schema}.delivery_lanes h
-     WHERE h.channel = $channel
-       AND h.look_at <= now()
-       AND h.held_until > now()
-       AND ${knowsLane(known, 'h.lane')})`;
+  const anyProbeDue = anyLaneDue(schema, '$channel', `h.held_until > now() AND ${knowsLane(known, 'h.lane')}`);
   const anyHeldHandler = `EXISTS (
     SELECT FROM scan
      WHERE is_long_hold
@@ -144,11 +137,7 @@ export function claimLanesSql(
 WITH RECURSIVE
 -- Whether a hold has ended whose deliveries may still be parked.
 holds AS MATERIALIZED (
-  SELECT EXISTS (
-    SELECT FROM ${schema}.delivery_lanes h
-     WHERE h.channel = $channel
-       AND h.look_at <= now()
-       AND h.held_until <= now()) AS are_over
+  SELECT ${anyLaneDue(schema, '$channel', 'h.held_until <= now()')} AS are_over
 ),
 ${scan},
 -- Locks as many of each member's oldest free deliveries as the scan has taken.

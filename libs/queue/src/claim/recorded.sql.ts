@@ -1,6 +1,7 @@
 import { type ClaimPath, claimedColumns, stillPending, unfinished } from '../delivery/row';
 import { startAge } from '../order/subject-keys';
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
+import { holdOfLaneSql } from '../pause/lane-holds.sql';
 import { dueColumns, leaseDueRowsSql, asyncCommit } from './claim.sql';
 import { isNotOvertaken } from './heads.sql';
 import { canRun } from './known-work.sql';
@@ -73,11 +74,8 @@ export function claimRecordedSql(
            ${replaces} OR h.is_held IS FALSE AND d.attempts = 0 AS needs_scan
       FROM ${schema}.deliveries d
       LEFT JOIN LATERAL (
-        SELECT h.held_until > now() AS is_held
-          FROM ${schema}.delivery_lanes h
+        SELECT (${holdOfLaneSql(schema, '$channel', 'd.lane', 'h.held_until > now()')}) AS is_held
          WHERE d.lane <> ''
-           AND h.channel = $channel
-           AND h.lane = d.lane
         OFFSET 0) h ON true
      WHERE d.id = listed.id
        AND d.channel || '' = $channel

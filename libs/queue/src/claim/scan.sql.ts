@@ -1,5 +1,5 @@
 import { channelPaused, lanePaused } from '../pause/channel-pauses';
-import { isLongHold } from '../pause/lane-holds.sql';
+import { holdOfLaneSql, isLongHold } from '../pause/lane-holds.sql';
 import { type FloorColumn, lookupsInRanges, toMicroseconds, rangesSql, toTimestamp } from './floor-ranges.sql';
 import { knowsLane } from './known-work.sql';
 import { anyBecameDue } from './ready.sql';
@@ -153,8 +153,8 @@ function memberStateSql(schema: string, layout: ScanLayout, takenBefore: string)
              greatest($spareSlots::integer - ${takenBefore}, ${guaranteed})
            )) AS allowed
       FROM (SELECT) one_row
-      LEFT JOIN ${schema}.delivery_lanes h
-        ON h.channel = $channel AND h.lane = ${layout.visitedLane} AND h.held_until > now()`;
+      LEFT JOIN LATERAL (${holdOfLaneSql(schema, '$channel', layout.visitedLane, 'h.held_since, h.held_until, h.turn_at')}) h
+        ON h.held_until > now()`;
 }
 
 /** The parts in which the scan of lanes and the scan of ordering keys differ. */

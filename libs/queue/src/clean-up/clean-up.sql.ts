@@ -43,7 +43,7 @@ const eachOrderingSql = (
  * Locks failed deliveries that have an ordering key and are past their retention, oldest first. An operator who retries
  * or cancels one of them waits for this transaction and then finds the delivery deleted. Rows that an operator has
  * locked are skipped. `coalesce` rules out the index of unfinished deliveries, which holds all that wait behind the
- * failures.
+ * failures. The subquery rules out the indexes of failures, which have another column before the time.
  *
  * $1 channel · $2 ms since the failure · $3 µs since 1970 and $4 id of the last failure of the previous batch · $5
  * maximum number of keys · with `byHandler`, $6 and $7 a `HandlerChoice`
@@ -51,7 +51,8 @@ const eachOrderingSql = (
 export const lockFailuresSql = (schema: string, byHandler = false): string => `
 SELECT d.id, d.ordering_key, d.ordinal, (extract(epoch FROM d.settled_at) * 1000000)::float8 AS failed_us
   FROM ${schema}.deliveries d
- WHERE d.channel = $1 AND d.status = 'failed' AND d.settled_at <= now() - $2::float8 * interval '1 ms'
+ WHERE d.channel = $1 AND d.status = (SELECT 'failed') AND d.status <> 'pending'
+   AND d.settled_at <= now() - $2::float8 * interval '1 ms'
    AND coalesce(d.ordering_key, '') <> ''${byHandler ? handlerFilterSql('$6', '$7') : ''}
    AND (d.settled_at, d.id) > (timestamptz 'epoch' + $3::float8 * interval '1 us', $4::uuid)
  ORDER BY d.settled_at, d.id

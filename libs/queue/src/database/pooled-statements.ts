@@ -5,7 +5,7 @@ import { BatchedTransactions, isAboutPreparedStatements, isTooLate, type NamedSt
 import { codeOf, isOutage } from './connection-errors';
 import type { ConnectionPool } from './connection-pool';
 import { supportsBatches } from './statement-batch';
-import { singleStatementSettingsSql } from './worker-settings';
+import { transactionSettingsSql } from './worker-settings';
 
 /** How long a probe may take, in addition to twice the time that a plain transaction has just taken. */
 const probeTimeoutMs = 2_000;
@@ -187,7 +187,7 @@ export class PooledStatements {
 
   /** Runs one statement in a plain transaction that applies the workers' settings. */
   private async inTransaction<Row extends QueryResultRow>(statement: QueryConfig): Promise<QueryResult<Row>> {
-    const client = await this.pool.begin({ select: () => singleStatementSettingsSql });
+    const client = await this.pool.begin({ select: () => transactionSettingsSql });
     let isBroken = true;
     try {
       const result = await client.query<Row>(statement);

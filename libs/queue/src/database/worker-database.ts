@@ -14,7 +14,7 @@ import { connectStatementName, Shortages } from './shortages';
 import { tlsProblemOf } from './tls-errors';
 import { propertyOf } from '../process/thrown';
 import { textResults } from './type-parsers';
-import { longTransactionSettingsSql, workerSettings } from './worker-settings';
+import { transactionSettingsSql, workerSettings } from './worker-settings';
 
 /**
  * How long a worker waits for a statement by default. This is longer than any statement of a healthy worker takes, and
@@ -173,7 +173,7 @@ export class WorkerDatabase implements OnApplicationShutdown {
       'transaction',
       async () => {
         const client = await this.withPoolerFallback(() =>
-          this.pool.begin({ select: () => longTransactionSettingsSql, signal }),
+          this.pool.begin({ select: () => transactionSettingsSql, signal }),
         );
         let released = false;
         const release = (broken: boolean): void => {

@@ -31,15 +31,15 @@ export const workerSettings: Settings = {
   lock_timeout: '0',
 };
 
-/** The workers' settings for one transaction. Its statements are unprepared, and so planned with their values. */
-const transactionSettings = { ...workerSettings, plan_cache_mode: 'auto', statement_timeout: '0' };
-/** SQL columns that apply the workers' settings to a transaction that runs one statement behind a pooler. */
-export const singleStatementSettingsSql = localSettings(transactionSettings);
 /**
- * SQL columns that apply the workers' settings to a longer transaction, such as a batch of clean-up. It reads many
- * rows, and so may use bitmap scans.
+ * SQL columns that apply the workers' settings to a transaction, such as a batch of clean-up or one statement behind a
+ * pooler. Its statements are unprepared, and so planned with their values.
  */
-export const longTransactionSettingsSql = localSettings({ ...transactionSettings, enable_bitmapscan: 'on' });
+export const transactionSettingsSql = localSettings({
+  ...workerSettings,
+  plan_cache_mode: 'auto',
+  statement_timeout: '0',
+});
 
 /** Returns SQL columns that apply the workers' settings to a batch behind a pooler, whose statements are prepared. */
 export const batchSettingsSql = (timeoutMs: number): string =>

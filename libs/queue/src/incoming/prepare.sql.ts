@@ -40,7 +40,7 @@ SELECT (SELECT true FROM ${schema}.deliveries d WHERE ${inBacklog('h.channel', '
  * $1 channel · $2 name
  */
 export const lockHandlerSql = (schema: string): string => `
-SELECT ${schema}.try_preparing($1, $2) AS locked, set_config('lock_timeout', '100ms', true), set_config('enable_bitmapscan', 'off', true),
+SELECT ${schema}.try_preparing($1, $2) AS locked, set_config('lock_timeout', '100ms', true),
        set_config('idle_in_transaction_session_timeout', '10s', true)`;
 
 /**

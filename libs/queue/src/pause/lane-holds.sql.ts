@@ -14,7 +14,7 @@ import { lanePaused } from './channel-pauses';
  *
  * A parked delivery always has a row in `delivery_lanes`, since workers find it only through that row. The row is
  * deleted when nothing is parked any more. The statement that finds this out may have started before another one that
- * parks deliveries has committed, so it also checks that `parkings` has not changed since; see {@link lockDueLanesSql}.
+ * parks deliveries has committed, so it also checks that the row has not changed since; see {@link lockDueLanesSql}.
  * Clean-up inserts rows again that were deleted by hand or with their channel; see {@link restoreLanesSql}.
  *
  * The columns of `delivery_lanes` that schedule this work:
@@ -26,13 +26,46 @@ import { lanePaused } from './channel-pauses';
  */
 
 /**
+ * A query for a lane's row `h`, to be used as a subquery. If the statistics call the table empty, an equality of the
+ * lane lets the planner read the whole channel in the index of `look_at`. Only the primary key has the order that this
+ * range asks for.
+ *
+ * @param lane an SQL expression
+ */
+export const holdOfLaneSql = (schema: string, channel: string, lane: string, columns = 'h.*'): string => `
+  SELECT ${columns} FROM ${schema}.delivery_lanes h
+   WHERE h.channel = ${channel} AND h.lane BETWEEN ${lane} AND ${lane} ORDER BY h.lane LIMIT 1`;
+
+/**
+ * SQL condition: the channel has a lane whose next check (`look_at`) is due. The order leads the planner to the index
+ * of `look_at`, and `OFFSET` keeps `EXISTS` from dropping it.
+ *
+ * @param holdCondition a further condition on the lane's row `h`
+ */
+export const anyLaneDue = (schema: string, channel: string, holdCondition = 'true'): string => `EXISTS (
+  SELECT FROM ${schema}.delivery_lanes h
+   WHERE h.channel = ${channel} AND h.look_at <= now() AND ${holdCondition} ORDER BY h.look_at LIMIT 1 OFFSET 0)`;
+
+/** The columns that identify one version of the lane's row `h`. */
+const versionColumns = 'h.ctid AS position, h.xmin AS version';
+
+/**
+ * A query that locks the row of a lane, which the statement has read as `seen` with {@link versionColumns}. It skips a
+ * row that is locked, or has changed since the snapshot. So later parts of the statement find the row at its
+ * `position`, which needs no index.
+ */
+const lockSeenLaneSql = (schema: string, condition = 'true'): string => `
+  SELECT h.ctid AS position, h.* FROM ${schema}.delivery_lanes h
+   WHERE h.ctid = seen.position AND h.xmin = seen.version AND ${condition} FOR UPDATE SKIP LOCKED`;
+
+/**
  * SQL condition: the lane is on hold. A hold ends at `held_until`, which is moved to the present to end it early.
  *
  * @param lane an SQL expression
  * @param holdCondition a further condition on the hold `h`
  */
 export const laneHeld = (schema: string, channel: string, lane: string, holdCondition = 'true'): string =>
-  `(${lane} <> '' AND EXISTS (SELECT 1 FROM ${schema}.delivery_lanes h WHERE h.channel = ${channel} AND h.lane = ${lane} AND h.held_until > now() AND ${holdCondition}))`;
+  `(${lane} <> '' AND (${holdOfLaneSql(schema, channel, lane, `h.held_until > now() AND ${holdCondition}`)}) IS TRUE)`;
 
 /** An SQL interval: holds up to this length count as short. A rate limit holds its lane often, but never this long. */
 const shortHoldInterval = `interval '5 s'`;
@@ -87,6 +120,9 @@ ON CONFLICT (channel, lane) DO UPDATE
  WHERE l.held_until < greatest(excluded.held_since, excluded.held_until - interval '0.5 s')
     OR (l.reason = 'timeouts' AND excluded.reason = 'retry_after')`;
 
+/** The assignments that end the hold `l`. */
+const holdEndsNow = 'held_until = least(l.held_until, clock_timestamp()), look_at = clock_timestamp()';
+
 /**
  * An UPDATE that ends the holds of lanes now, for all processes. Workers then unpark the lanes' deliveries.
  *
@@ -94,11 +130,19 @@ ON CONFLICT (channel, lane) DO UPDATE
  * @param from for example `FROM retried`
  */
 export const endHolds = (schema: string, laneCondition: string, from = ''): string =>
-  `UPDATE ${schema}.delivery_lanes l SET held_until = least(l.held_until, clock_timestamp()), look_at = clock_timestamp() ${from} WHERE ${laneCondition}`;
+  `UPDATE ${schema}.delivery_lanes l SET ${holdEndsNow} ${from} WHERE ${laneCondition}`;
 
-/** Ends the hold of a lane. $1 channel · $2 lane · $3 reason, or null for any */
-export const endHoldSql = (schema: string): string =>
-  endHolds(schema, 'l.channel = $1 AND l.lane = $2 AND ($3::text IS NULL OR l.reason = $3)');
+/**
+ * Ends the hold of a lane. Unlike an UPDATE, the conflict always finds the row by its primary key. If the row was
+ * deleted meanwhile, this inserts a hold that has ended, which workers delete again.
+ *
+ * $1 channel · $2 lane · $3 reason, or null for any
+ */
+export const endHoldSql = (schema: string): string => `
+INSERT INTO ${schema}.delivery_lanes AS l (channel, lane, held_since, held_until, turn_at)
+SELECT h.channel, h.lane, now(), now(), now() FROM (${holdOfLaneSql(schema, '$1', '$2')}) h
+ WHERE $3::text IS NULL OR h.reason = $3
+ON CONFLICT (channel, lane) DO UPDATE SET ${holdEndsNow} WHERE $3::text IS NULL OR l.reason = $3`;
 
 /**
  * Returns the time in ms until the first of these lanes may send again, or null if all are paused or held for another
@@ -112,8 +156,8 @@ export const endHoldSql = (schema: string): string =>
 export const rateHoldsSql = (schema: string): string => `
 SELECT min(coalesce(date_part('epoch', h.held_until - now()) * 1000, 0)) AS wait_ms
   FROM unnest($2::text[], $3::text[]) AS given (lane, rate_key)
-  LEFT JOIN ${schema}.delivery_lanes h ON h.channel = $1 AND h.lane = given.lane AND h.held_until > now()
-  LEFT JOIN ${schema}.webhook_paces pace ON pace.id = given.rate_key
+  LEFT JOIN LATERAL (${holdOfLaneSql(schema, '$1', 'given.lane')}) h ON h.held_until > now()
+  LEFT JOIN LATERAL (SELECT * FROM ${schema}.webhook_paces WHERE id = given.rate_key OFFSET 0) pace ON true
  WHERE NOT ${lanePaused(schema, '$1', 'given.lane')}
    AND (h.lane IS NULL
         OR h.reason = 'postponed'
@@ -129,13 +173,12 @@ SELECT min(coalesce(date_part('epoch', h.held_until - now()) * 1000, 0)) AS wait
  */
 export const parkSql = (schema: string): string => `
 WITH lane AS MATERIALIZED (
-  SELECT found.tenant, h.lane
+  SELECT found.tenant, h.lane, h.position
     FROM unnest($tenants::text[], $lanes::text[]) AS found (tenant, lane)
-    JOIN ${schema}.delivery_lanes h ON h.channel = $channel AND h.lane = found.lane
-   WHERE h.held_until > now()
-     FOR UPDATE OF h SKIP LOCKED
+   CROSS JOIN LATERAL (${holdOfLaneSql(schema, '$channel', 'found.lane', `${versionColumns}, h.held_until`)}) seen
+   CROSS JOIN LATERAL (${lockSeenLaneSql(schema, 'seen.held_until > now()')}) h
 ), waiting AS MATERIALIZED (
-  SELECT r.id, lane.lane
+  SELECT r.id, lane.position
     FROM lane CROSS JOIN LATERAL (
       SELECT d.id FROM ${schema}.deliveries d
        WHERE d.channel = $channel AND ${laneConditions('d').unparked} AND d.tenant = lane.tenant AND d.lane = lane.lane
@@ -146,14 +189,14 @@ WITH lane AS MATERIALIZED (
   UPDATE ${schema}.deliveries d SET parked = true FROM waiting WHERE ${byId('d', 'waiting.id')}
 ), noted AS (
   UPDATE ${schema}.delivery_lanes h SET parkings = (h.parkings + 1) % 1000000, look_at = least(h.look_at, h.turn_at)
-   WHERE h.channel = $channel AND h.lane = ANY (ARRAY (SELECT lane FROM waiting))
+   WHERE h.ctid = ANY (ARRAY (SELECT position FROM waiting))
 )
 SELECT count(*)::integer AS parked FROM waiting`;
 
 /**
  * Common table expressions that lock the lanes whose next check (`look_at`) is due, and list them as `lane`. Lanes in
- * which deliveries were parked since the snapshot are left out: FOR UPDATE reads the newest version of the row, and
- * `parkings` differs then. So the snapshot contains every parked delivery of the locked lanes.
+ * which deliveries were parked since the snapshot are left out, because parking changes their row. So the snapshot
+ * contains every parked delivery of the locked lanes.
  *
  * @param holdCondition a condition on the lane's row `h`
  */
@@ -162,16 +205,13 @@ export const lockDueLanesSql = (
   holdCondition: string,
   maxLanes: number,
 ): string => `seen AS MATERIALIZED (
-  SELECT h.lane, h.parkings
+  SELECT ${versionColumns}
     FROM ${schema}.delivery_lanes h
    WHERE h.channel = $channel AND h.look_at <= now() AND ${holdCondition}
    ORDER BY h.look_at
    LIMIT ${maxLanes}
 ), lane AS MATERIALIZED (
-  SELECT h.*
-    FROM seen JOIN ${schema}.delivery_lanes h ON h.channel = $channel AND h.lane = seen.lane AND h.parkings = seen.parkings
-   WHERE ${holdCondition}
-     FOR UPDATE OF h SKIP LOCKED
+  SELECT h.* FROM seen CROSS JOIN LATERAL (${lockSeenLaneSql(schema)}) h
 )`;
 
 /**
@@ -210,7 +250,7 @@ const unparkCountSql = (schema: string): string => `
  */
 export const unparkSql = (schema: string, startsSlowly: boolean): string => `
 WITH ${lockDueLanesSql(schema, 'h.held_until <= now()', 100)}, first AS MATERIALIZED (
-  SELECT lane.lane, d.tenant, d.due_at, least($perLane::integer, 5 + 2 * lane.probes) AS most
+  SELECT lane.lane, lane.position, d.tenant, d.due_at, least($perLane::integer, 5 + 2 * lane.probes) AS most
     FROM lane LEFT JOIN LATERAL (${firstParkedSql(schema, 'lane.lane', 'd.tenant, d.due_at')}) d ON true
 ), waiting AS MATERIALIZED (
   SELECT r.id, first.lane
@@ -227,10 +267,10 @@ WITH ${lockDueLanesSql(schema, 'h.held_until <= now()', 100)}, first AS MATERIAL
   UPDATE ${schema}.delivery_lanes l
      SET look_at = clock_timestamp(), probes = CASE WHEN l.lane IN (SELECT lane FROM waiting) THEN first.most ELSE l.probes END
     FROM first
-   WHERE l.channel = $channel AND l.lane = first.lane AND first.tenant IS NOT NULL
+   WHERE l.ctid = first.position AND first.tenant IS NOT NULL
 ), over AS (
   DELETE FROM ${schema}.delivery_lanes l
-   WHERE l.channel = $channel AND l.lane = ANY (ARRAY (SELECT lane FROM first WHERE tenant IS NULL))
+   WHERE l.ctid = ANY (ARRAY (SELECT position FROM first WHERE tenant IS NULL))
 )
 SELECT count(*)::integer AS woken FROM waiting`;
 
@@ -268,10 +308,10 @@ ON CONFLICT DO NOTHING`;
 export const chooseProbesSql = (schema: string, locked: string, probeDelays: string): string => `
 -- The oldest delivery of each held lane whose next probe is due. The lane's row is locked.
 chosen_probes AS MATERIALIZED (
-  SELECT oldest.id, h.lane
+  SELECT oldest.id, h.lane, h.position
     FROM (SELECT DISTINCT ON (lane) id, lane FROM ${locked} WHERE held AND NOT late ORDER BY lane, due_at) oldest
-    JOIN ${schema}.delivery_lanes h ON h.channel = $channel AND h.lane = oldest.lane AND h.turn_at <= now()
-     FOR UPDATE OF h SKIP LOCKED
+   CROSS JOIN LATERAL (${holdOfLaneSql(schema, '$channel', 'oldest.lane', `${versionColumns}, h.turn_at`)}) seen
+   CROSS JOIN LATERAL (${lockSeenLaneSql(schema, 'seen.turn_at <= now()')}) h
 ),
 -- Plans the following probe of those lanes.
 next_probes AS (
@@ -279,8 +319,7 @@ next_probes AS (
      SET turn_at = clock_timestamp() + (${probeDelays}::float8[])[least(least(h.probes, 1000) + 2, cardinality(${probeDelays}::float8[]))] * interval '1 ms',
          probes = least(h.probes, 1000) + 1
     FROM chosen_probes
-   WHERE h.channel = $channel
-     AND h.lane = chosen_probes.lane
+   WHERE h.ctid = chosen_probes.position
 ),
 -- The deliveries to lease.
 due AS MATERIALIZED (

@@ -1,3 +1,4 @@
+import { byId } from '../delivery/row';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { secondMs } from '../../../utils/src';
 import { BatchLoader } from '../database/batch-loader';
@@ -46,7 +47,8 @@ WITH locked AS MATERIALIZED (
     FROM free JOIN unnest($1::text[], $2::float8[], $3::integer[]) AS w (id, gap, count) ON w.id = free.id
    CROSS JOIN greatest(0, date_part('epoch', free.next_at - free.now) * 1000) AS ahead
 ), moved AS (
-  UPDATE ${table} p SET next_at = r.first + r.permits * r.gap * interval '1 ms' FROM reserved r WHERE p.id = r.id AND r.permits > 0
+  UPDATE ${table} p SET next_at = r.first + r.permits * r.gap * interval '1 ms' FROM reserved r
+   WHERE ${byId('p', 'r.id')} AND r.permits > 0
 ), added AS (
   INSERT INTO ${table} (id, next_at)
   SELECT id, clock_timestamp() FROM unnest($1::text[]) AS id WHERE id NOT IN (SELECT id FROM locked) ORDER BY id

@@ -7,10 +7,10 @@ import { wholeEvent } from '../story/story.sql';
 
 /**
  * Sets up a transaction that stores outcomes with their reactions. The timeout keeps a frozen process from holding the
- * rows of its outcomes locked. Without bitmap scans, the statement that settles them is planned as usual.
+ * rows of its outcomes locked.
  */
 export const configureTransactionSql = `
-SELECT set_config('idle_in_transaction_session_timeout', '10s', true), set_config('enable_bitmapscan', 'off', true)`;
+SELECT set_config('idle_in_transaction_session_timeout', '10s', true)`;
 
 /** An upper bound of what a reaction's event adds to the payload of the delivery besides a receipt, in bytes. */
 const eventOverheadBytes = 200;
@@ -68,9 +68,11 @@ SELECT has_table_privilege('${schema}.delivery_subjects', 'SELECT') AS reads_sub
  * because `record_story` must see the events.
  */
 export function linkCausesSql(schema: string, readsSubjects: boolean): string {
+  // Only the primary key has this order. With wrong statistics, an equality may walk through the index of names.
   const subject = `(
     SELECT json_build_array(json_build_object('event_id', n.event_id, 'delivery_id', s.delivery_id, 'kind', s.kind, 'name', s.name))::text
-      FROM ${schema}.delivery_subjects s WHERE s.event_id = d.event_id AND s.delivery_id = '${wholeEvent}' AND s.kind = 'subject')`;
+      FROM ${schema}.delivery_subjects s
+     WHERE s.event_id = d.event_id AND s.delivery_id <= '${wholeEvent}' AND s.kind = 'subject' ORDER BY s.delivery_id LIMIT 1)`;
   return `
 SELECT ${schema}.record_story('', ${readsSubjects ? subject : 'NULL'}, ARRAY[n.event_id]::text, d.event_id::text, d.id::text)
   FROM ${endedDeliveriesSql(schema)}`;

@@ -254,6 +254,8 @@ export const dedupedValues = (token: SqlText, rows: readonly DeliveryRow[]): Sql
 /**
  * Finds the deliveries that use the dedupe keys, and whether they are the same: same destination, same recipient, and
  * same payload, or same digest if either delivery has one. A key without a row in the result is free again.
+ *
+ * `OFFSET 0` looks up each key by itself. If the statistics know no dedupe keys, a join reads all of them.
  */
 export const dedupeHolders = (schema: string): GuardedStatement =>
   new GuardedStatement(
@@ -264,7 +266,9 @@ export const dedupeHolders = (schema: string): GuardedStatement =>
               THEN n.dedupe_digest IS NOT DISTINCT FROM d.dedupe_digest
               ELSE d.payload = n.payload::jsonb END AS same
     FROM ${recordsetSql(dedupedColumns, '$2')}
-    JOIN ${schema}.deliveries d ON d.channel = n.channel AND d.dedupe_key = n.dedupe_key
+   CROSS JOIN LATERAL (
+      SELECT d.id, d.destination, d.recipient, d.payload, d.dedupe_digest FROM ${schema}.deliveries d
+       WHERE d.channel = n.channel AND d.dedupe_key = n.dedupe_key OFFSET 0) d
    WHERE ${isOpen()}
 )`,
     { rows: 'SELECT draft_id, id, same FROM holder' },

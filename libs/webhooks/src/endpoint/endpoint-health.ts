@@ -11,6 +11,7 @@ import {
 import { DeliveriesLogger } from '../../../options/src';
 import { BatchLoader, classNameOf, type LaneControl, type QueueSeam } from '../../../queue/src';
 import { KeyedMutex, withTimeout } from '../../../utils/src';
+import { endpointByIdSql } from './endpoint-by-id.sql';
 import { endpointChannel, type EndpointIdentity } from './endpoint-store';
 import { type Health, isRepair, nextHealth, type RequestResult } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
@@ -18,7 +19,7 @@ import { changeHealthSql, healthSql } from './health.sql';
 /** Reads the stored health of endpoints, with the database's time. $1 ids */
 export const readHealthSql = (schema: string): string => `
 SELECT e.id, ${healthSql} AS health, date_part('epoch', clock_timestamp()) * 1000 AS now
-  FROM unnest($1::uuid[]) AS wanted (id) JOIN ${schema}.webhook_endpoints e ON e.id = wanted.id`;
+  FROM unnest($1::uuid[]) AS wanted (id) CROSS JOIN LATERAL (${endpointByIdSql(schema, 'wanted.id')}) e`;
 
 /** An endpoint's health as it is stored now. */
 interface StoredHealth {

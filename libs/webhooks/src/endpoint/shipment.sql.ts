@@ -1,4 +1,5 @@
 import { maxBatchedBodyBytes } from '../message/large-bodies';
+import { endpointByIdSql } from './endpoint-by-id.sql';
 import type { CurrentRow } from './endpoint-store';
 import { healthSql } from './health.sql';
 import type { SealedEndpointColumns } from './opened-endpoints';
@@ -25,10 +26,9 @@ SELECT e.id, e.tenant, to_json(e.schemes)::text AS schemes, e.per_second::float8
        e.sealed::text AS sealed, ${healthSql} AS health, ${subscribesSql('m.type')} AS is_subscribed,
        e.ordered AND m.subject IS NOT NULL AS expects_order,
        date_part('epoch', clock_timestamp()) * 1000 AS now, m.type, CASE WHEN octet_length(m.body) <= ${maxBatchedBodyBytes} THEN m.body END AS body
-  FROM ${schema}.webhook_endpoints e
+  FROM (${endpointByIdSql(schema, endpoint)}) e
   LEFT JOIN LATERAL (SELECT m.type, m.subject, m.body FROM ${schema}.webhook_messages m
-                      WHERE m.tenant = e.tenant AND m.id = ${message} LIMIT 1) m ON true
- WHERE e.id = ${endpoint}`;
+                      WHERE m.tenant = e.tenant AND m.id = ${message} LIMIT 1) m ON true`;
 
 /** Reads the shipments of a batch, numbered by their position in it. $1 endpoints · $2 messages */
 export const shipmentsSql = (schema: string): string => `

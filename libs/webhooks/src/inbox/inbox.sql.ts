@@ -64,7 +64,6 @@ SELECT count(*)::integer AS count FROM due`;
 /** Returns the clean-up steps for inbox messages and receipts. Each resolves to whether more rows may be due. */
 export const inboxCleanUp = (schema: string): CleanUpBatch[] =>
   [cleanUpMessagesSql(schema), cleanUpReceiptsSql(schema)].map((sql) => async (run) => {
-    await run('SET LOCAL enable_seqscan = off; SET LOCAL jit = off');
     const [batch] = await run<{ count: number }>(sql);
     return batch?.count === cleanUpBatchSize;
   });

@@ -2,6 +2,7 @@ import { type BeforeApplicationShutdown } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../options/src';
 import { Loop, type QueueSeam } from '../../../queue/src';
 import type { OutboundResult } from 'nest-deliveries/outbound-http';
+import { endpointByIdSql } from '../endpoint/endpoint-by-id.sql';
 import type { AttemptDetails, SentRequest } from './attempt-details';
 import { errorKindOfResult, isAccepted, toAttemptReason } from './attempt-reason';
 import type { AttemptReason } from './message-views';
@@ -22,14 +23,16 @@ const retryDelayMs = 1_000;
 
 /**
  * Inserts a batch of attempts. Details are dropped if the message was erased during its attempt, because the response
- * must not outlast it. $1 attempts as JSON
+ * must not outlast it. Reading `created_at` keeps the index of tenants from winning as the one that has all columns.
+ *
+ * $1 attempts as JSON
  */
 export const insertSql = (schema: string): string => `
 INSERT INTO ${schema}.webhook_attempts (endpoint_id, message_id, started_at, duration, status, error, manual, cause, detail)
 SELECT endpoint_id, message_id, timestamptz 'epoch' + started_ms * interval '1 ms', duration, status, error, manual, cause,
        CASE WHEN detail IS NOT NULL THEN (
          SELECT decode(a.detail, 'base64') FROM ${schema}.webhook_messages m
-          WHERE m.tenant = (SELECT e.tenant FROM ${schema}.webhook_endpoints e WHERE e.id = a.endpoint_id) AND m.id = a.message_id) END
+          WHERE m.tenant = (SELECT e.tenant FROM (${endpointByIdSql(schema, 'a.endpoint_id')}) e WHERE isfinite(e.created_at)) AND m.id = a.message_id) END
   FROM json_to_recordset($1::json)
     AS a (endpoint_id uuid, message_id uuid, started_ms bigint, duration integer, status smallint, error text, manual boolean,
           cause text, detail text)
