@@ -1,8 +1,12 @@
+// With a short retention, autovacuum often finds a table empty. Unlike `../statistics`, this deletes full batches.
 import { cleanedTables, testWithEmptyStatistics } from './support/empty-statistics';
 
-describe('one table', () => {
+describe('one table, or all', () => {
   testWithEmptyStatistics(
-    cleanedTables.map((name, index) => ({ name, empty: [name], hadRows: index % 2 === 1 })),
+    [
+      ...cleanedTables.map((name, index) => ({ name, empty: [name], hadRows: index % 2 === 1 })),
+      { name: 'every table', empty: cleanedTables, hadRows: true },
+    ],
     0,
   );
 });

@@ -28,6 +28,31 @@ const scansIn = (step: Step): Step[] => [
   ...(step.Plans ?? []).flatMap(scansIn),
 ];
 
+/** Who has sent a statement. */
+interface Sender {
+  /** The `application_name` of the connection. */
+  readonly connection: string;
+  /** The files in `libs` whose calls have led to the statement, innermost first, such as `queue/claim/claimer`. */
+  readonly callers: readonly string[];
+}
+
+type PlanRun = [statement: string, top: Step, sender: Sender];
+
+/** Reads the files of the current stack, without the cost of applying source maps. */
+function callersInLibraries(): string[] {
+  const { prepareStackTrace, stackTraceLimit } = Error as { prepareStackTrace?: unknown; stackTraceLimit: number };
+  Object.assign(Error, { stackTraceLimit: 40, prepareStackTrace: (_: Error, sites: NodeJS.CallSite[]) => sites });
+  const sites = new Error().stack as unknown as NodeJS.CallSite[];
+  Object.assign(Error, { prepareStackTrace, stackTraceLimit });
+  const files = sites.map((site) =>
+    /libs\/([^/]+)\/src(\/.+)\.ts$/
+      .exec(site.getFileName() ?? '')
+      ?.slice(1)
+      .join(''),
+  );
+  return [...new Set(files.filter((file) => file !== undefined))];
+}
+
 type Watch<Result> = (work: () => Promise<unknown>) => Promise<Result>;
 
 /**
@@ -36,7 +61,7 @@ type Watch<Result> = (work: () => Promise<unknown>) => Promise<Result>;
  *
  * @param nested also those in functions and triggers
  */
-async function watchPlans(database: TestDatabase, nested: boolean): Promise<Watch<[statement: string, Step][]>> {
+async function watchPlans(database: TestDatabase, nested: boolean): Promise<Watch<PlanRun[]>> {
   const explain = {
     min_duration: 0,
     analyze: 'on',
@@ -52,24 +77,34 @@ async function watchPlans(database: TestDatabase, nested: boolean): Promise<Watc
   }
 
   return async (work) => {
-    const plans: [string, Step][] = [];
-    const note = (message: string): void => {
+    const plans: PlanRun[] = [];
+    const callers = new Map<Client, string[]>();
+    const note = (message: string, client: Client): void => {
       const { 'Query Text': text, Plan } = JSON.parse(message.slice(message.indexOf('{'))) as {
         'Query Text': string;
         Plan: Step;
       };
-      plans.push([text.replaceAll(/\s+/g, ' ').trim(), Plan]);
+      const { application_name: connection } = Reflect.get(client, 'connectionParameters') as {
+        application_name: string;
+      };
+      plans.push([text.replaceAll(/\s+/g, ' ').trim(), Plan, { connection, callers: callers.get(client) ?? [] }]);
     };
     const emit = Reflect.get(Client.prototype, 'emit');
     const spy = jest.spyOn(Client.prototype, 'emit').mockImplementation(function (this: Client, event, ...values) {
       const { message } = Object(values[0]) as { message?: string };
-      if (event === 'notice' && message?.startsWith('duration: ')) note(message);
+      if (event === 'notice' && message?.startsWith('duration: ')) note(message, this);
       return emit.call(this, event, ...values);
+    });
+    const query = Reflect.get(Client.prototype, 'query') as (...values: unknown[]) => unknown;
+    Reflect.set(Client.prototype, 'query', function (this: Client, ...values: unknown[]) {
+      callers.set(this, callersInLibraries());
+      return query.apply(this, values);
     });
     try {
       await work();
     } finally {
       spy.mockRestore();
+      Reflect.set(Client.prototype, 'query', query);
     }
     return plans;
   };
@@ -96,8 +131,17 @@ export async function watchReads(database: TestDatabase): Promise<Watch<Map<stri
 }
 
 /** What one step of a plan has read in one run of its statement. */
-export interface StepRead extends Read {
+export interface StepRead extends Read, Sender {
   readonly statement: string;
+  /** How often the step has run. `rows` and `pages` are the sums of those runs. */
+  readonly loops: number;
+  /** Whether the step is an index scan with a condition on a column, but with none on an earlier one. */
+  readonly skipsColumn: boolean;
+}
+
+function skipsColumn({ 'Index Cond': condition = '' }: Step, columns: readonly string[]): boolean {
+  const areUsed = columns.map((column) => new RegExp(`[( ]${column}\\b`).test(condition));
+  return areUsed.some((isUsed, index) => isUsed && areUsed[index - 1] === false);
 }
 
 const stepsIn = (step: Step): Step[] => [step, ...(step.Plans ?? []).flatMap(stepsIn)];
@@ -109,13 +153,20 @@ const stepsIn = (step: Step): Step[] => [step, ...(step.Plans ?? []).flatMap(ste
  */
 export async function watchSteps(database: TestDatabase): Promise<Watch<StepRead[]>> {
   const plansOf = await watchPlans(database, true);
+  const indexes = await database.query<{ name: string; columns: string[] }>(`
+    SELECT relname AS name, ARRAY (SELECT attname::text FROM pg_attribute WHERE attrelid = c.oid ORDER BY attnum) AS columns
+      FROM pg_class c WHERE relkind = 'i' AND relnamespace = 'deliveries'::regnamespace`);
+  const columnsByIndex = new Map(indexes.map(({ name, columns }) => [name, columns]));
   return async (work) =>
-    (await plansOf(work)).flatMap(([statement, plan]) =>
+    (await plansOf(work)).flatMap(([statement, plan, sender]) =>
       stepsIn(plan).map((step) => {
         const removed = (step['Rows Removed by Filter'] ?? 0) + (step['Rows Removed by Join Filter'] ?? 0);
         const source = step['Index Name'] ?? step['Relation Name'];
         return {
           statement,
+          ...sender,
+          loops: step['Actual Loops'],
+          skipsColumn: skipsColumn(step, columnsByIndex.get(step['Index Name'] ?? '') ?? []),
           step: `${step['Node Type']} ${source ?? ''} ${step['Index Cond'] ?? ''}`.trim(),
           rows: (step['Actual Rows'] + removed) * step['Actual Loops'],
           // The pages of a step include those of the steps below it.

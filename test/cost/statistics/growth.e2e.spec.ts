@@ -1,0 +1,126 @@
+// Finds statements that read rows which are none of their business. README.md explains how.
+import { DeliveryOperations } from 'nest-deliveries';
+import { Webhooks } from 'nest-deliveries/webhooks';
+import { useApp } from '../../support/fixture';
+import { startTestReceiver } from '../../support/receiver';
+import { stopAutovacuum } from '../../support/test-database';
+import { type StepRead, watchSteps } from '../growth/support/reads';
+import { applicationCalls } from './application-calls';
+import { describeExcess, isOfApplication, unrelatedDeliveries as count } from './limits';
+import { operatorCalls } from './operator-calls';
+import { type Calls, Round, type Stage } from './round';
+import { startShop } from './shop';
+import { addUnrelatedRows, deleteAllRows } from './unrelated-rows';
+
+const fixture = useApp({ database: 'shared' });
+const { database } = fixture;
+const allCalls = { ...applicationCalls, ...operatorCalls };
+const timeoutMs = 300_000;
+let stage: Stage;
+let stepsOf: Awaited<ReturnType<typeof watchSteps>>;
+
+beforeAll(async () => {
+  await database.query(stopAutovacuum);
+  stepsOf = await watchSteps(database);
+  const receiver = fixture.keep(await startTestReceiver());
+  receiver.answer((_, { req }) => {
+    const status = Number(req.url!.slice(1));
+    return status === 429 ? { status, headers: { 'retry-after': '600' } } : status;
+  });
+  const urlFor = (status: number): string => new URL(`/${status}`, receiver.url).href;
+  const app = fixture.keep(await startShop(database.url, urlFor(200)));
+  await app.get(DeliveryOperations).pause({ channel: 'handlers', lane: 'paused' }, { actor: 'ada' });
+  const { endpoint } = await app
+    .get(Webhooks)
+    .of('large')
+    .create({ url: urlFor(200) });
+  stage = {
+    app,
+    database,
+    urlFor,
+    largeEndpoint: endpoint.id,
+    addRows: (rows) => addUnrelatedRows(database, rows, endpoint.id),
+  };
+}, timeoutMs);
+
+async function play(calls: Calls, repetitions: number): Promise<void> {
+  const round = new Round(stage, repetitions);
+  for (const call of Object.values(calls)) await call(round);
+}
+
+/** Lets the connections cache their plans. */
+const warmUp = (): Promise<void> => play(applicationCalls, 6);
+
+async function stepsIn(calls: Calls): Promise<StepRead[]> {
+  const steps = await stepsOf(() => play(calls, 1));
+  // Without this, a run in which PostgreSQL reported no plans would pass.
+  expect(new Set(steps.map(({ statement }) => statement)).size).toBeGreaterThan(100);
+  return steps;
+}
+
+/** Analyzes the tables that autovacuum would analyze at its next turn, given their settings. */
+async function analyzeLikeAutovacuum(): Promise<void> {
+  const setting = (name: string): string =>
+    `coalesce((SELECT option_value FROM pg_options_to_table(c.reloptions) WHERE option_name = '${name}'), current_setting('${name}'))::float8`;
+  await database.query('SELECT pg_stat_force_next_flush()');
+  const due = await database.query<{ name: string }>(`
+    SELECT c.oid::regclass::text AS name FROM pg_stat_user_tables s JOIN pg_class c ON c.oid = s.relid
+     WHERE s.n_mod_since_analyze > ${setting('autovacuum_analyze_threshold')} + ${setting('autovacuum_analyze_scale_factor')} * greatest(c.reltuples, 0)`);
+  await database.query(`ANALYZE ${due.map(({ name }) => name).join()}`);
+}
+
+describe('trouble after a calm time', () => {
+  beforeAll(async () => {
+    await stage.addRows({ from: count, count: count / 2, mix: 'calm' });
+    await database.query('VACUUM ANALYZE');
+    await warmUp();
+    await stage.addRows({ from: 0, count, mix: 'troubled' });
+  }, timeoutMs);
+
+  it(
+    'recording, sending and clean-up read only their own rows before the next analysis',
+    async () => {
+      expect(describeExcess((await stepsIn(applicationCalls)).filter(isOfApplication))).toBe('');
+    },
+    timeoutMs,
+  );
+
+  it(
+    'all statements read only their own rows once autovacuum has had its turn',
+    async () => {
+      await analyzeLikeAutovacuum();
+      expect(describeExcess(await stepsIn(allCalls))).toBe('');
+    },
+    timeoutMs,
+  );
+});
+
+describe('tables that were analyzed while they were emptied', () => {
+  beforeAll(async () => {
+    await deleteAllRows(database);
+    await database.query('VACUUM FULL');
+    await stage.addRows({ from: 0, count: 100, mix: 'troubled' });
+    await deleteAllRows(database);
+    // The statistics now have pages without rows, so the planner expects no rows however many pages there are.
+    await database.query('VACUUM (ANALYZE, TRUNCATE false)');
+    await warmUp();
+    await stage.addRows({ from: 0, count, mix: 'dominant' });
+  }, timeoutMs);
+
+  it(
+    'recording, sending and clean-up read only their own rows before the next analysis',
+    async () => {
+      expect(describeExcess((await stepsIn(applicationCalls)).filter(isOfApplication))).toBe('');
+    },
+    timeoutMs,
+  );
+
+  it(
+    'all statements read only their own rows with fresh statistics and a dominant tenant',
+    async () => {
+      await database.query('ANALYZE');
+      expect(describeExcess(await stepsIn(allCalls))).toBe('');
+    },
+    timeoutMs,
+  );
+});
