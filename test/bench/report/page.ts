@@ -6,6 +6,7 @@ import { atRest } from '../parts/idle';
 import { backlogs } from '../parts/production';
 import { bull, careful, graphile, notified, polling, total } from '../parts/shops';
 import { withSlots } from '../parts/slots';
+import { backupPeriods } from '../parts/snapshot';
 import { flatOut } from '../parts/whole-way';
 import { othersOf, type Result } from './result';
 import { code, comparison, type Row, table } from './tables';
@@ -115,7 +116,7 @@ ${comparison(
 
 Our batches have 500 empty jobs, and those of pg-boss have 1,000. A transactional job updates a row in the transaction that completes it. In batches, both queues update the rows of 100 such jobs in one statement.
 The untuned graphile-worker neither locks jobs ahead nor gathers their completions, which is its default.
-
+${backupSection(result)}
 ## Idle
 
 A process with five channels or queues, and nothing to send. Each replica costs this much. Our clean-up, which runs every ten minutes, is left out.
@@ -136,6 +137,24 @@ Figures vary between runs and machines, so compare within a row. To measure your
 - This package has its default options. [The other queues are tuned](../../test/bench/results.md#settings-of-the-queues), and only sign and post their webhooks.
 
 ${environment(result)}
+`;
+}
+
+/** The section on a held snapshot, if the result has its figures. */
+function backupSection({ measured }: Result): string {
+  if (!measured.some(({ what }) => what === backupPeriods.end)) return '';
+  const figures = { p50: 'Median delay, ms', p99: '99th percentile, ms', [total]: 'CPU time, µs' };
+  const rows = Object.entries(figures).flatMap(([figure, label]) => [
+    { label: `${label}: before`, what: backupPeriods.before, figure },
+    { label: `${label}: after three minutes`, what: backupPeriods.end, figure },
+  ]);
+  return `
+## During a backup
+
+A backup or a long report holds a snapshot. Until it ends, PostgreSQL can't remove the old row versions that a queue leaves behind, and workers have to step over them.
+Here, one process stores orders, and a separate worker runs an empty handler for each. The table compares the 20 seconds before a snapshot with the last 20 of its three minutes.
+
+${comparison('300 per second', queues, rows, measured)}
 `;
 }
 

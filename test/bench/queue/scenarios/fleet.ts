@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Client } from 'pg';
 import type { Figures } from '../../part';
 import { randomTimes } from '../arrivals';
 import { atOnce, type HandlerOptions, monotonic, percentile } from '../contender';
@@ -8,6 +9,7 @@ import { type Activity, type Member, startMember } from '../member';
 import { waitForTurn } from '../turn';
 import { analyze, tail, type Turn } from './orders';
 import type { Setting } from './scenario';
+import { holdSnapshot } from './snapshot';
 
 /**
  * An application whose processes store orders and run a handler for each. This process only directs them. The
@@ -36,6 +38,8 @@ export interface FleetTurn extends Turn {
   readonly takes?: number;
   /** Nothing arrives. Instead, the jobs are stored while all processes are suspended. */
   readonly isBacklog?: boolean;
+  /** Another session takes a snapshot before this turn, and holds it until the last turn has ended. */
+  readonly beginsBackup?: boolean;
 }
 
 /** The time in ms that the processes get to receive their orders, and between two questions whether all have arrived. */
@@ -130,14 +134,17 @@ export async function fleet(setting: Setting, { processes, options, warmUp, turn
   }
 
   const figures: Record<string, number> = {};
+  let backup: Client | undefined;
   for (const [index, turn] of turns.entries()) {
     await whileSuspended(waitForTurn);
+    if (turn.beginsBackup) backup ??= await holdSnapshot(url);
     // Reopens the connections that were closed during the turns of the others.
     await run({ count: 40 * members.length, rate: 300 });
     for (const [figure, value] of Object.entries(await run(turn, index + 2))) figures[`${index} ${figure}`] = value;
   }
   // Stopping takes CPU time, so it waits until the others have had their last turn.
   await whileSuspended(waitForTurn);
+  await backup?.end();
   await Promise.all([...members, filler].map(async (each) => each?.stop()));
   return figures;
 }

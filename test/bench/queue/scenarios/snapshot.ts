@@ -68,7 +68,8 @@ async function spell(seconds: number, query: Query): Promise<Spell> {
   return [from, monotonic(), cpu.stop().postgres];
 }
 
-async function holdSnapshot(url: string): Promise<Client> {
+/** Opens a transaction with a snapshot, as a backup does. It lasts until the client ends. */
+export async function holdSnapshot(url: string): Promise<Client> {
   const client = new Client({ connectionString: url });
   await client.connect();
   await client.query('BEGIN ISOLATION LEVEL REPEATABLE READ');

@@ -1,19 +1,14 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { chmodSync, copyFileSync, mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { ScheduleModule } from '@nestjs/schedule';
 import { DeliveriesModule, DeliveryChannel, DeliveryRecorder, succeeded } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
-import { Client } from 'pg';
-import { findPrograms } from '../../scripts/postgres/programs';
-import { startPostgres } from '../../scripts/postgres/start-postgres';
-import { payload } from './queue/contender';
-import { type eventTypes, messageOf, webhooksModule } from './queue/webhooks/application';
+import { startPostgres } from '../../../scripts/postgres/start-postgres';
+import { payload } from '../queue/contender';
+import { type eventTypes, messageOf, webhooksModule } from '../queue/webhooks/application';
+import { connect, instructionsIn, profileOf, runInFolder, underCallgrind } from './callgrind';
 
 // Counts the instructions that a call adds to the PostgreSQL backend of a transaction. They are the same on a busy machine. Needs valgrind.
 // Usage: npm run bench:instructions [-- <folder for callgrind's profiles>]
@@ -68,19 +63,6 @@ async function prepare(directory: string): Promise<string> {
   return server.url;
 }
 
-async function connect(url: string): Promise<Client> {
-  for (let tries = 1; ; tries++) {
-    const client = new Client(url);
-    try {
-      await client.connect();
-      return client;
-    } catch (error) {
-      if (tries === 60) throw error;
-      await sleep(2_000);
-    }
-  }
-}
-
 async function count(url: string, folder: string, keepIn: string | undefined): Promise<void> {
   const client = await connect(url);
   const app = await startApplication(url);
@@ -99,9 +81,9 @@ async function count(url: string, folder: string, keepIn: string | undefined): P
       await client.query('COMMIT');
       if (n % transactions === 0) await client.query('SELECT pg_sleep(0)');
     }
-    const file = join(folder, `${(client as { processID?: number }).processID}.${(dumps += 2)}`);
+    const file = profileOf(client, folder, (dumps += 2));
     if (keepIn) copyFileSync(file, join(keepIn, `${name.replaceAll(/\W+/g, '-')}.callgrind`));
-    return Number(/^(?:totals|summary): (\d+)/m.exec(readFileSync(file, 'latin1'))![1]) / transactions / 1_000;
+    return instructionsIn(file) / transactions / 1_000;
   };
 
   const calls: Record<string, (tenant: string) => unknown> = {
@@ -127,32 +109,7 @@ async function count(url: string, folder: string, keepIn: string | undefined): P
   await Promise.all([app.close(), client.end()]);
 }
 
-async function main(): Promise<void> {
-  const folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-instructions-'));
-  chmodSync(folder, 0o777);
-  try {
-    const url = await prepare(join(folder, 'server'));
-    const data = join(folder, 'server/data');
-    const settings = ['listen_addresses=127.0.0.1', 'unix_socket_directories=', 'autovacuum=off', 'fsync=off'];
-    const callgrind = ['--tool=callgrind', '--dump-before=pg_sleep', `--callgrind-out-file=${folder}/%p`];
-    const postgres = [join(findPrograms(), 'postgres'), '-D', data, '-p', new URL(url).port];
-    const { uid, gid } = statSync(data);
-    const args = [...callgrind, ...postgres, ...settings.flatMap((setting) => ['-c', setting])];
-    const server = spawn('valgrind', args, { uid, gid, cwd: folder, stdio: 'ignore' });
-    await once(server, 'spawn');
-    const ended = once(server, 'exit');
-    try {
-      await count(url, folder, process.argv[2]);
-    } finally {
-      server.kill('SIGQUIT');
-      await ended;
-    }
-  } finally {
-    rmSync(folder, { recursive: true, force: true });
-  }
-}
-
-main().catch((error: unknown) => {
-  process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);
-  process.exit(1);
+runInFolder(async (folder) => {
+  const url = await prepare(join(folder, 'server'));
+  await underCallgrind(join(folder, 'server/data'), url, folder, () => count(url, folder, process.argv[2]));
 });
