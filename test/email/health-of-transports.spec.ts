@@ -86,6 +86,7 @@ it('is degraded only by replies about the relay, and until its next other answer
     ['451 4.3.0 Temporary lookup failure', 'degraded'],
     ['452 4.2.2 Mailbox full', 'up'],
     ['450 4.1.2 Domain not found', 'up'],
+    ['451 4.3.2 Greylisted, try again later', 'up'],
     ['450 4.3.2 Service currently unavailable', 'degraded'],
     [undefined, 'up'],
     ['421 4.7.0 Too many concurrent connections, slow down', 'up'],
@@ -94,6 +95,34 @@ it('is degraded only by replies about the relay, and until its next other answer
   const seen = [];
   for ([reply] of expected) seen.push([reply, (await send()).status]);
   expect(seen).toEqual(expected);
+});
+
+it('stays up while the relay defers one domain and accepts another, and is degraded if it defers both', async () => {
+  let deferred = /@slow\./;
+  const onRecipient = (to: string) => (deferred.test(to) ? '451 4.3.2 Try again later' : undefined);
+  const { send } = await start(mailerAt(fixture.keep(await startRelay({ onRecipient }))));
+  await send('ada@example.com');
+
+  expect(await send('bob@slow.example')).toMatchObject({ error: '451', status: 'up' });
+  expect(await send('eve@slow.example')).toMatchObject({ error: '451', status: 'up' });
+
+  deferred = /@/;
+  expect(await send('ada@example.com')).toMatchObject({ error: '451', status: 'degraded' });
+  expect(await send('bob@slow.example')).toMatchObject({ error: '451', status: 'degraded' });
+});
+
+it('is degraded by a deferred message once the relay has accepted no other for a while', async () => {
+  let reply: string | undefined;
+  const { health, send } = await start(mailerAt(fixture.keep(await startRelay({ onMessage: () => reply }))));
+  for (reply of [undefined, '451 4.3.0 Try again later']) await send();
+  letTimePass(5_000);
+  expect(await health()).toMatchObject({ status: 'degraded' });
+
+  for (reply of [undefined, '451 4.3.0 Try again later']) await send();
+  expect(await health()).toMatchObject({ status: 'up' });
+  jest.restoreAllMocks();
+  letTimePass(65_000);
+  expect(await health()).toMatchObject({ status: 'degraded' });
 });
 
 it("is degraded by a provider's 503 for five minutes, and not by its 429", async () => {

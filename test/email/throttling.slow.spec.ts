@@ -1,4 +1,4 @@
-import { retry, succeeded } from 'nest-deliveries';
+import { DeliveryDrainer, retry, succeeded } from 'nest-deliveries';
 import { EmailHealthIndicator } from 'nest-deliveries/email';
 import { overdueSql } from '../../libs/monitoring/src/overdue.sql';
 import { firstLine, plainLine } from '../../libs/operations/src/situation/text/first-line';
@@ -42,6 +42,29 @@ it('slows down for a relay that throttles, stays up, and warns once', async () =
   ]);
 });
 
+it.each([
+  ['Gmail', '421 4.3.0 Temporary System Problem. Try again later.'],
+  ['Exchange', '421 4.4.2 Message submission rate for this client has exceeded the configured limit'],
+  ['Microsoft 365', '432 4.3.2 STOREDRV.ClientSubmit; sender thread limit exceeded'],
+])('slows down and stays up for a relay that accepts some emails, and defers others as %s does', async (_, answer) => {
+  let isOpen = true;
+  const { app, send } = await startAt({ onMessage: () => (isOpen ? undefined : answer) }, noRetrySoon);
+  const sendAndWait = async (accepts: boolean, to: string) => {
+    isOpen = accepts;
+    await send(to);
+    await until('it was tried', async () => (await mail.rows()).every((row) => row.error || row.status !== 'pending'));
+  };
+  await sendAndWait(false, 'first@example.com');
+  await sendAndWait(true, 'second@example.com');
+
+  isOpen = false;
+  await send(...readers(6));
+
+  await untilLearned();
+  expect(await mail.pauses()).toEqual([]);
+  expect(await app.module.get(EmailHealthIndicator).check()).toMatchObject({ email: { status: 'up' } });
+});
+
 it.each<[string, RelayRules]>([
   ['defers logins', { onLogin: () => 454 }],
   ['has too many connections', { onMessage: () => '432 4.3.2 Concurrent connections limit exceeded' }],
@@ -82,7 +105,7 @@ it('slows down for a provider that answers 429, and pauses for its Retry-After',
 
 it.each<[string, RelayRules, number, object]>([
   ['a recipient is throttled', { onRecipient: () => '450 4.7.1 Too many messages, slow down' }, 8, {}],
-  ['the relay has another problem', { onMessage: () => '451 4.3.0 Try again later' }, 8, {}],
+  ['the relay accepts nothing, and names no rate', { onMessage: () => '451 4.3.0 Try again later' }, 8, {}],
   ['only three emails are throttled', { onMessage: () => throttled }, 3, {}],
   ['the module has a perSecond', { onMessage: () => throttled }, 8, { perSecond: 100 }],
 ])('learns no rate if %s', async (_, rules, count, email) => {
@@ -103,6 +126,37 @@ it('sends without a rate if that cannot be stored', async () => {
   await send(...readers(20));
 
   expect(statuses(await mail.ended())).toEqual({ succeeded: 20 });
+});
+
+it('sends a link while the relay refuses the alerts for another mailbox, which wait in front of it', async () => {
+  const alerts = 'alerts@example.com';
+  let refusals = 0;
+  const onMessage = ([to]: string[]) => {
+    if (to !== alerts) return undefined;
+    refusals += 1;
+    return '451 4.7.1 Ratelimit "to" exceeded';
+  };
+  const relay = mail.keep(await startRelay({ onLogin: () => undefined, onMessage }));
+  const { send } = await mail.start(relay.port, noRetrySoon);
+  await send(...Array.from({ length: 60 }, () => alerts));
+  await untilLearned();
+
+  await send('ada@example.com');
+
+  await until('the link has arrived', () => relay.received('ada@example.com').length === 1, 40_000);
+  expect(refusals).toBeLessThan(60);
+});
+
+it('a drain returns when only a long pause is left', async () => {
+  let calls = 0;
+  const send = async () => ({ outcome: (calls += 1) <= 10 ? succeeded() : retry(429, { retryAfter: '60' }) });
+  const started = await mail.start(undefined, { email: { transport: { send } }, workers: 0, ...noRetrySoon });
+  await started.send(...Array.from({ length: 60 }, (_, n) => `reader@${n}.example.com`));
+
+  const drained = await started.app.module.get(DeliveryDrainer).drain({ for: '30s', cleanUp: false });
+
+  expect(drained).toMatchObject({ succeeded: 10, complete: true });
+  expect(calls).toBeLessThan(60);
 });
 
 describe('an old backlog', () => {

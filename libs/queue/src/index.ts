@@ -270,10 +270,11 @@ export {
   pausedAsCopy,
   pausedByOption,
 } from './pause/channel-pauses';
-export { maxRequestedPauseMs, minPauseMs, type Pace } from './pause/learned-rate';
+export { maxRequestedPauseMs, minPauseMs } from './pause/learned-rate';
 export { Pacer, usedRate } from './pause/pacer';
 export { RateLearner } from './pause/rate-learner';
-export type { RefusedRequest } from './pause/receiver-rate';
+export type { LimitedGroups, RefusedRequest, RequestPace } from './pause/receiver-rate';
+export type { Groups } from './pause/refused-groups';
 export { ProbedPause, type Trouble } from './pause/probed-pause';
 export { endHolds, inHeldHandler, laneHeld } from './pause/lane-holds.sql';
 export { DeliveriesLogger } from './process/deliveries-logger';

@@ -65,6 +65,13 @@ describe('a relay', () => {
     expect(linkWaits(run.first, run.plan).filter((waitMs) => waitMs < 4_000).length).toBeGreaterThanOrEqual(6);
   });
 
+  it('that takes five emails a second, and defers the others without naming a rate, is rarely refused', async () => {
+    const run = await play({ kind: 'unworded', backlog: 47, variety: 10, limit: bucket(5) }, { endsAtShare: 0.9 });
+
+    expect(timeOfAccepted(run.first, 43)).toBeLessThan(1.5 * 9_000 + 10_000);
+    expect(run.first.length).toBeLessThan(47 + 100);
+  });
+
   it('that defers every login gets at most 60 in five seconds', async () => {
     const run = await play({ kind: 'login', backlog: 150, limit: always }, { maxMs: 5_000 });
 

@@ -4,7 +4,15 @@ import { emailHandlersChannel } from '../../../queue/src';
 import { comparableAddress } from '../compose/address';
 import type { TransportResult } from '../transport';
 import { type Answer, type Failure, type Refusal, type Reply, type Stage, tlsRequiredCode } from './answer';
-import { deniesRelaying, detectRefusal, isThrottle, isTooLarge, isUnknownMailbox, providerCodes } from './wordings';
+import {
+  deniesRelaying,
+  detectRefusal,
+  isGreylisting,
+  isThrottle,
+  isTooLarge,
+  isUnknownMailbox,
+  providerCodes,
+} from './wordings';
 
 /**
  * Whom or what an answer concerns:
@@ -83,6 +91,16 @@ export const isConnectionError = (code: string): boolean =>
 /** Returns the reply code or status at the start of a stored error such as `421` or `422:406`. */
 export const statusInCode = (code: string): number | undefined =>
   /^\d{3}(:|$)/.test(code) ? Number(code.slice(0, 3)) : undefined;
+
+/**
+ * Whether a verdict is on a temporary SMTP reply that names no rate, and isn't about one recipient. Such a reply is a
+ * request to slow down if the relay accepts other emails meanwhile.
+ */
+export function mayBeThrottle({ outcome, concerns, stage }: Verdict): boolean {
+  const status = outcome.type === 'retry' ? statusInCode(outcome.kind) : undefined;
+  const isDeferral = status !== undefined && status < 500 && (concerns === 'connection' || concerns === 'message');
+  return isDeferral && (stage === 'session' || stage === 'sender' || stage === 'message');
+}
 
 /** Decides what a transport's answer means. No other code does. It is pure. */
 export function judge(answer: Answer, recipients: Recipients, circumstances: Circumstances): Verdict {
@@ -187,6 +205,7 @@ function concernOfDeferral({ stage, status, text }: Reply): Concern {
   if (stage === 'login') return 'rate';
   // A reply to RCPT TO may be about the rate of that recipient alone.
   if (isThrottle(text)) return stage === 'recipient' ? stage : 'rate';
+  if (stage === 'recipient' && isGreylisting(text)) return stage;
   // The enhanced status 4.3.x is about the mail system (RFC 3463, section 3.4).
   const isOutOfService = stage === 'session' || stage === 'sender' || status === 421 || /^\d+[ -]4\.3\./.test(text);
   if (isOutOfService) return 'connection';

@@ -51,7 +51,7 @@ const accountRefusalPatterns: readonly RegExp[] = [
   /client host (?:\S+ )?(?:rejected|blocked)|helo command rejected/,
   /sasl login name rejected|authentication (?:is )?required/,
   // These and others
-  /\b(?:daily|hourly|monthly|sending|sender|outbound|outgoing|relay) (?:\w+ ){0,3}(?:quota|limit)/,
+  /\b(?:daily|hourly|monthly|sending|sender|outbound|outgoing|relay) (?!thread )(?:\w+ ){0,3}(?:quota|limit)/,
   /\b(?:quota|limit) (?:\w+ ){0,2}(?:per|for the|for this) (?:hour|day|month)|\bmax(?:imum)? \w+ per (?:hour|day|month)/,
   /^5\d\d 5\.7\.\d+ (?!.*(?:mailbox|inbox|storage|over quota)).*(?:quota|rate limit)/,
   /\bcredits? (?:\w+ )?(?:exceeded|exhausted)|(?:out of|insufficient|not enough) credits?/,
@@ -74,6 +74,9 @@ const tooLargePattern = /^\d+ \d\.(?:2\.3|3\.4) |\bsize\b|too (?:large|big)\b/;
 /** Replies that ask to slow down. Some relays send them with a 5xx code. */
 const throttlePattern =
   /too many (?:\w+ )?(?:requests|messages|e?mails|connections)|\brate[ -]?limit|sending rate|throttl|slow down|too fast|^4\d\d .*(?:too much mail|too many login|concurrent connections)/;
+
+/** Replies that defer a first email from an unknown sender, to see whether it is retried. */
+const greylistingPattern = /gr[ae]y-?list/;
 
 /** Replies that say that a mailbox or its domain doesn't exist. */
 const unknownMailboxPattern =
@@ -105,6 +108,9 @@ export const isThrottle = (reply: string): boolean =>
 
 /** Whether a reply says that the message is too large. */
 export const isTooLarge = (reply: string): boolean => tooLargePattern.test(normalizeReply(reply));
+
+/** Whether a reply says that the email is greylisted. */
+export const isGreylisting = (reply: string): boolean => greylistingPattern.test(normalizeReply(reply));
 
 /** Whether a reply says that the recipient's mailbox or domain doesn't exist. */
 export const isUnknownMailbox = (reply: string): boolean =>

@@ -1,13 +1,20 @@
 import { noteRelayFault } from '../../../monitoring/src';
 import { kindOfThrown } from '../../../queue/src';
-import { minuteMs } from '../../../utils/src';
-import { isConnectionError, statusInCode, type Verdict } from '../answers/judge';
+import { minuteMs, secondMs } from '../../../utils/src';
+import { isConnectionError, mayBeThrottle, statusInCode, type Verdict } from '../answers/judge';
 import { verdictOf } from '../answers/results';
+import { domainOf } from '../compose/address';
 import type { EmailAttempt } from './refusal-classifier';
 import type { TransportResult } from '../transport';
 
 /** How long a failure of a transport is reported if no further email shows whether it lasts. */
 const outageTtlMs = 5 * minuteMs;
+
+/**
+ * How long after an accepted email a reply that may be a throttle counts as no outage. The time is longer if the
+ * transport has lately accepted an email after such a reply, because many limits last a minute.
+ */
+const throttleGraceMs = { first: 5 * secondMs, repeated: minuteMs };
 
 /** Where a transport has failed: before it got a recipient, which a probe can test too, or only with a message. */
 type OutageStage = 'session' | 'message';
@@ -23,11 +30,18 @@ export interface Outage {
 
 /** Remembers whether the last email that a transport got has met an outage. It pauses nothing. */
 export class OutageWatch {
-  private latest: Outage | undefined;
+  /** `reportedFrom` is the time from which the outage counts. `domain` is that of the refused recipient. */
+  private latest: (Outage & { readonly reportedFrom: number; readonly domain?: string }) | undefined;
+  /** When the transport last accepted an email, by `performance.now()`, and for which domain. */
+  private accepted = { at: -Infinity, domain: '' };
+  /** When an accepted email last ended an outage, by `performance.now()`. */
+  private recoveredAt = -Infinity;
 
   /** The transport's outage. It ends with another answer, or after five minutes. */
   get current(): Outage | undefined {
-    return this.latest && performance.now() - this.latest.at < outageTtlMs ? this.latest : undefined;
+    const { latest } = this;
+    const now = performance.now();
+    return latest && now >= latest.reportedFrom && now - latest.at < outageTtlMs ? latest : undefined;
   }
 
   /** Calls `send`, and takes note of what its result or error says about the transport. */
@@ -38,27 +52,49 @@ export class OutageWatch {
       return result;
     } catch (error) {
       const reason = kindOfThrown(error);
-      if (isConnectionError(reason)) this.begin(reason, 'session');
+      if (isConnectionError(reason)) this.latest = { reason, stage: 'session', at: performance.now(), reportedFrom: 0 };
       throw error;
     }
   }
 
   /** Outcomes that the transport had no part in, such as the error of a template, change nothing. */
-  private observeVerdict(email: EmailAttempt, { outcome, concerns, stage }: Verdict): void {
-    if (outcome.type === 'succeeded') this.latest = undefined;
+  private observeVerdict(email: EmailAttempt, verdict: Verdict): void {
+    const { outcome, concerns, stage } = verdict;
+    const domain = domainOf(email.to).toLowerCase();
+    if (outcome.type === 'succeeded') this.noteAccepted(domain);
     if (outcome.type !== 'retry' && outcome.type !== 'failed') return;
     const { kind } = outcome;
     // The attempt may have spent its time waiting. `LateAnswers` reports a transport that stalls.
     if (kind === 'timeout' && email.remaining() <= 0) return;
     if (concerns === 'connection') {
-      this.begin(kind, stage === 'recipient' || stage === 'message' ? 'message' : 'session');
-      noteRelayFault(email.id);
+      const at = performance.now();
+      const reportedFrom = this.countsFrom(verdict, kind, domain);
+      const outageStage = stage === 'recipient' || stage === 'message' ? 'message' : 'session';
+      this.latest = { reason: kind, stage: outageStage, at, reportedFrom, domain };
+      if (at >= reportedFrom) noteRelayFault(email.id);
     } else if (statusInCode(kind) !== undefined) {
       this.latest = undefined;
     }
   }
 
-  private begin(reason: string, stage: OutageStage): void {
-    this.latest = { reason, stage, at: performance.now() };
+  private noteAccepted(domain: string): void {
+    const at = performance.now();
+    if (this.latest) this.recoveredAt = at;
+    this.accepted = { at, domain };
+    this.latest = undefined;
+  }
+
+  /** Returns the time from which a refusal counts as an outage. Emails that were accepted lately speak against one. */
+  private countsFrom(verdict: Verdict, kind: string, domain: string): number {
+    const now = performance.now();
+    if (mayBeThrottle(verdict)) {
+      const isRepeated = now - this.recoveredAt < outageTtlMs;
+      return this.accepted.at + (isRepeated ? throttleGraceMs.repeated : throttleGraceMs.first);
+    }
+    // With 421, the relay closes the connection, whoever the recipient is.
+    if (verdict.stage !== 'recipient' || kind === '421') return 0;
+    const isOnlyDomain = !this.latest || (this.latest.domain === domain && !this.current);
+    const acceptsOthers = this.accepted.at > -Infinity && this.accepted.domain !== domain;
+    return isOnlyDomain && acceptsOthers ? Infinity : 0;
   }
 }

@@ -1,19 +1,24 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Attempt, type Obstacles, type Outcome, postponed } from 'nest-deliveries';
 import {
+  type Groups,
   isByWorker,
   keepPlaceOf,
-  type Pace,
+  type LimitedGroups,
   Pacer,
   type PlaceInQueue,
   placeInQueue,
   type QueueSeam,
   RateLearner,
   type RefusedRequest,
+  type RequestPace,
   retryAfterMs,
+  slotOf,
 } from '../../../queue/src';
 import { minuteMs, secondMs } from '../../../utils/src';
+import { mayBeThrottle } from '../answers/judge';
 import { verdictOf } from '../answers/results';
+import { domainOf } from '../compose/address';
 import type { PreparedEmail, TransportContext, TransportName, TransportResult } from '../transport';
 import { RoundRobinWaiters } from './round-robin-waiters';
 
@@ -30,6 +35,12 @@ const minWaitBeforeRequeueMs = 200;
 const sharedSlotsWindowSeconds = 0.1;
 /** How far into the future the returns of the other emails of that transport are spread. */
 const maxPostponeMs = 2 * minuteMs;
+/** The shortest time for which an email keeps its place under a rate that concerns only a few mailboxes or domains. */
+const minKeepsPlaceMs = 2 * secondMs;
+/** The longest pause for whose end a drain waits, as it does for the short holds of lanes. */
+const maxPauseInDrainMs = 5 * secondMs;
+/** A relay that has accepted nothing for this long is throttling only if its reply says so. */
+const maxThrottledSilenceMs = minuteMs;
 /** The note about a throttled transport ends after this long without a refusal. */
 const throttleNoteMs = 2 * minuteMs;
 
@@ -93,18 +104,30 @@ export class EmailRates {
     reservedForSendMs: number,
   ): Promise<Outcome | undefined> {
     const queue = this.queueOf(email.transport);
-    if (!(await this.paceOf(queue, attempt))) return undefined;
+    const groups = groupsOf(email);
     const position = placeInQueue(attempt);
     queue.waiters.add(position);
     try {
       for (;;) {
-        const pace = await this.paceOf(queue, attempt);
-        if (!pace) return undefined;
+        const pace = await this.paceOf(queue, groups, attempt);
+        const pausedAlone = this.postponeIfPausedAlone(queue, groups, attempt);
+        if (pausedAlone || !pace) return pausedAlone;
+        if (pace.pausedForMs > maxPauseInDrainMs && slotOf(attempt)?.isInDrain)
+          return postponed(Math.ceil(pace.pausedForMs));
         const isInTheWay = this.sharesSlots && !queue.waiters.isInFront(position, this.maxWaiters(pace.perSecond));
         if (isInTheWay) return this.postponeBehindOthers(queue, pace);
-        const outcome = await this.waitForPermit(queue, position, pace, attempt.remaining() - reservedForSendMs);
+        const outcome = await this.waitForPermit(
+          queue,
+          position,
+          groups,
+          pace,
+          attempt.remaining() - reservedForSendMs,
+        );
         if (outcome?.type !== 'postponed') return outcome;
         this.markPaced(channel);
+        // After a pause, the emails that haven't been refused go first.
+        if (pace.only && mustGiveWay(position, pace.only))
+          return postponed(attempt.number > 1 ? Math.ceil(pace.pausedForMs) : 0);
         const isTooLate = attempt.signal.aborted || attempt.remaining() - outcome.delay < reservedForSendMs;
         // The email will be loaded again. Until its permit is near, it only keeps its place, and needs no open files.
         if (isTooLate) email.discard?.();
@@ -118,10 +141,10 @@ export class EmailRates {
   }
 
   /** Postpones an email that would only wait for a connection, behind others that wait for a learned rate. */
-  async postponeIfInTheWay({ transport }: PreparedEmail, attempt: Attempt): Promise<Outcome | undefined> {
+  async postponeIfInTheWay(email: PreparedEmail, attempt: Attempt): Promise<Outcome | undefined> {
     if (!this.sharesSlots) return undefined;
-    const queue = this.queueOf(transport);
-    const pace = await this.paceOf(queue, attempt);
+    const queue = this.queueOf(email.transport);
+    const pace = await this.paceOf(queue, groupsOf(email), attempt);
     const isInTheWay = pace && queue.waiters.countIn(placeInQueue(attempt).queue) >= this.maxWaiters(pace.perSecond);
     return isInTheWay ? this.postponeBehindOthers(queue, pace) : undefined;
   }
@@ -133,13 +156,25 @@ export class EmailRates {
   async send(email: PreparedEmail, attempt: Attempt, context: TransportContext): Promise<TransportResult> {
     if (!this.learnsFrom(attempt)) return email.send(context);
     const queue = this.queueOf(email.transport);
+    const groups = groupsOf(email);
     const startedAt = performance.now();
     const result = await this.learner.send(queue.key, () => email.send(context));
     const { outcome } = result;
-    if (outcome?.type === 'succeeded') this.learner.accepted(queue.key, startedAt);
-    if (outcome?.type === 'retry' && verdictOf(result).concerns === 'rate') {
-      const refused = this.learner.refused(queue.key, startedAt, retryAfterMs(outcome.retryAfter, Date.now()) ?? 0);
-      void this.slowDown(email.transport, refused);
+    if (outcome?.type === 'succeeded') this.learner.accepted(queue.key, groups, startedAt);
+    if (outcome?.type !== 'retry') return result;
+
+    const verdict = verdictOf(result);
+    const isThrottle =
+      verdict.concerns === 'rate' ||
+      (mayBeThrottle(verdict) && (await this.learner.hasAcceptedWithin(queue.key, maxThrottledSilenceMs)));
+    if (isThrottle) {
+      const refused = this.learner.refused(
+        queue.key,
+        groups,
+        startedAt,
+        retryAfterMs(outcome.retryAfter, Date.now()) ?? 0,
+      );
+      void this.slowDown(email.transport, groups, refused);
     }
     return result;
   }
@@ -154,10 +189,16 @@ export class EmailRates {
     return this.limits.perSecond === undefined && !this.hasSingleTransport();
   }
 
-  private async paceOf({ key }: RateQueue, attempt: Attempt): Promise<Pace | undefined> {
+  private async paceOf({ key }: RateQueue, groups: Groups, attempt: Attempt): Promise<RequestPace | undefined> {
     const { perSecond } = this.limits;
     if (perSecond !== undefined) return { perSecond, pausedForMs: 0 };
-    return this.learnsFrom(attempt) ? this.learner.pace(key) : undefined;
+    return this.learnsFrom(attempt) ? this.learner.pace(key, groups) : undefined;
+  }
+
+  /** Postpones an email whose mailbox or domain is refused while others are accepted. */
+  private postponeIfPausedAlone({ key }: RateQueue, groups: Groups, attempt: Attempt): Outcome | undefined {
+    const pausedForMs = this.learnsFrom(attempt) ? this.learner.pausedAloneForMs(key, groups) : 0;
+    return pausedForMs > 0 ? postponed(Math.ceil(pausedForMs)) : undefined;
   }
 
   /**
@@ -169,7 +210,8 @@ export class EmailRates {
   private async waitForPermit(
     { key, waiters }: RateQueue,
     position: PlaceInQueue,
-    { perSecond, pausedForMs }: Pace,
+    groups: Groups,
+    { perSecond, pausedForMs }: RequestPace,
     spareMs: number,
   ): Promise<Outcome | undefined> {
     if (pausedForMs > 0) return postponed(Math.ceil(Math.min(pausedForMs, secondMs)));
@@ -182,8 +224,10 @@ export class EmailRates {
 
     // Without a usable row, the email is sent unpaced.
     const outcome = await permit.catch(() => undefined);
-    const hasPauseBegun = !outcome && ((await this.learner.pace(key))?.pausedForMs ?? 0) > 0;
-    return hasPauseBegun ? postponed(0) : outcome;
+    if (outcome) return outcome;
+    const pace = await this.learner.pace(key, groups);
+    const hasPauseBegun = (pace?.pausedForMs ?? 0) > 0 || this.learner.pausedAloneForMs(key, groups) > 0;
+    return hasPauseBegun ? postponed(0) : undefined;
   }
 
   /** How many emails of one queue may wait for a learned rate, if other transports need the slots too. */
@@ -192,7 +236,7 @@ export class EmailRates {
   }
 
   /** Postpones an email. The postponed ones return at twice the rate, so that they keep up if it grows. */
-  private postponeBehindOthers(queue: RateQueue, { perSecond, pausedForMs }: Pace): Outcome {
+  private postponeBehindOthers(queue: RateQueue, { perSecond, pausedForMs }: RequestPace): Outcome {
     const now = performance.now();
     const spacingMs = secondMs / (2 * perSecond);
     const nextFreeAt = Math.max(queue.lastPostponedDueAt + spacingMs, now + Math.max(pausedForMs, secondMs));
@@ -210,10 +254,10 @@ export class EmailRates {
   }
 
   /** Adjusts a transport's rate after a refusal. Logs once that it throttles, and when it has stopped. */
-  private async slowDown(transport: TransportName, refused: RefusedRequest): Promise<void> {
+  private async slowDown(transport: TransportName, groups: Groups, refused: RefusedRequest): Promise<void> {
     const queue = this.queueOf(transport);
     await this.learner.slowDown(queue.key, refused);
-    if (!(await this.learner.pace(queue.key))) return;
+    if (!refused.concernsRate || !(await this.learner.pace(queue.key, groups))) return;
 
     const key = `email:throttled:${transport}`;
     const who = `The relay or provider${this.hasSingleTransport() ? '' : ` of the transport "${transport}"`}`;
@@ -234,4 +278,17 @@ export class EmailRates {
     this.queuesByKey.set(key, queue);
     return queue;
   }
+}
+
+/** Returns an email's mailbox and its domain, for each of which a relay may have a limit. */
+const groupsOf = ({ to }: PreparedEmail): Groups => [to.toLowerCase(), domainOf(to).toLowerCase()];
+
+/**
+ * Whether an email goes to the back of its queue, in case emails for other recipients wait behind it. Only loading them
+ * shows that. A backlog for one domain can be large, so this gets rarer while no such email is found.
+ */
+function mustGiveWay({ dueAt }: PlaceInQueue, { level, msSinceBystander, msSincePaced, now }: LimitedGroups): boolean {
+  const isAboutMailboxes = level === 0;
+  const keepsPlaceMs = isAboutMailboxes ? 0 : (msSinceBystander ?? msSincePaced) / 4;
+  return now - dueAt / 1_000 > Math.max(minKeepsPlaceMs, keepsPlaceMs);
 }

@@ -54,6 +54,8 @@ export const databaseNow = (claim: Claim): number => claim.claimedAt + (performa
 
 /** How an attempt tells its worker what it waits for, so that the worker claims only what can start soon. */
 export interface SlotWaits {
+  /** Whether the worker belongs to a drain, which must not wait for the end of a long pause. */
+  readonly isInDrain: boolean;
   /** Reports that the channel waits for a permit under the rate limit of the delivery's lane. */
   paces(perSecond: number): void;
   /**

@@ -3,6 +3,9 @@ import { minPauseMs } from './learned-rate';
 /** SQL for the database's clock, in ms since 1970. */
 const nowMs = `date_part('epoch', clock_timestamp()) * 1000`;
 
+/** SQL for the time of the receiver's last known acceptance, in ms since 1970. */
+const acceptedAtMs = `date_part('epoch', p.accepted_at) * 1000`;
+
 /** SQL condition that always holds. It makes the commit skip the wait for the disk, during which the row is locked. */
 const commitsAtOnce = `set_config('synchronous_commit', 'off', true) = 'off'`;
 
@@ -19,7 +22,7 @@ SELECT $1::text, clock_timestamp(), clock_timestamp() - $3::float8 * interval '1
 ON CONFLICT (id) DO UPDATE
    SET accepted_at = greatest(p.accepted_at, excluded.accepted_at),
        accepted = p.accepted + (SELECT count(*) FROM unnest($2::float8[]) AS age WHERE ${nowMs} - age > (p.learned->>'cutAt')::float8)
-RETURNING learned::text AS learned, accepted, ${nowMs} AS now`;
+RETURNING learned::text AS learned, accepted, ${acceptedAtMs} AS accepted_at, ${nowMs} AS now`;
 
 /**
  * Stores a learned rate by compare-and-set, and returns no row if another process was first. It hands out no permits
@@ -34,4 +37,4 @@ UPDATE ${schema}.webhook_paces p
        accepted = CASE WHEN p.learned->'cutAt' = $2::jsonb->'cutAt' THEN p.accepted ELSE 0 END,
        next_at = greatest(p.next_at, clock_timestamp() + interval '${minPauseMs} ms')
  WHERE p.id = $1::text AND p.learned IS NOT DISTINCT FROM $3::jsonb AND ${commitsAtOnce}
-RETURNING learned::text AS learned, accepted, ${nowMs} AS now`;
+RETURNING learned::text AS learned, accepted, ${acceptedAtMs} AS accepted_at, ${nowMs} AS now`;

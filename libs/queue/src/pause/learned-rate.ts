@@ -58,7 +58,13 @@ export interface Refusal {
   readonly startedAt: number;
   /** The delay in its `Retry-After`, or 0. */
   readonly requestedPauseMs: number;
+  /** How many requests the receiver accepted per second between its refusals before it had a rate, or 0. */
+  readonly unpacedPerSecond: number;
 }
+
+/** Returns the pause that follows one which was too short. */
+export const doubledPauseMs = (pauseMs: number): number =>
+  Math.min(Math.max(2 * pauseMs, minPauseMs), maxDoubledPauseMs);
 
 /** Whether learning is suspended at this time. */
 export const isSuspended = (learned: Learned, now: number): boolean =>
@@ -101,10 +107,9 @@ export function afterRefusal(learned: Learned, accepted: number, refusal: Refusa
   // Requests that were in flight together count once.
   if (sincePauseMs < -earlyStartToleranceMs) return learned;
 
-  if (accepted === 0) {
+  if (accepted === 0 && refusal.unpacedPerSecond === 0) {
     // The receiver's window is still closed, which says nothing about its rate.
-    const doubledPauseMs = Math.min(2 * learned.pauseMs, maxDoubledPauseMs);
-    const pauseMs = sincePauseMs < repeatedRefusalWithinMs ? doubledPauseMs : minPauseMs;
+    const pauseMs = sincePauseMs < repeatedRefusalWithinMs ? doubledPauseMs(learned.pauseMs) : minPauseMs;
     return { ...learned, ...pauseAfter(refusal, now, pauseMs) };
   }
 
@@ -114,7 +119,8 @@ export function afterRefusal(learned: Learned, accepted: number, refusal: Refusa
   const cutPerSecond = Math.max(estimate, current.perSecond / 2);
   const bestPerSecond = Math.max(learned.bestPerSecond, Math.min(lastRoundPerSecond, learned.lastRoundPerSecond));
   // A receiver that has accepted four times this rate refuses for another reason. If not, the suspension soon ends.
-  const isFutile = cutPerSecond < bestPerSecond / 4 || (cutPerSecond < doubtfulPerSecond && !learned.isProven);
+  const acceptedPerSecond = Math.max(bestPerSecond, 2 * refusal.unpacedPerSecond);
+  const isFutile = cutPerSecond < acceptedPerSecond / 4 || (cutPerSecond < doubtfulPerSecond && !learned.isProven);
   if (isFutile) return { suspendedUntil: now + suspensionMs };
   const rate = { perSecond: Math.max(minPerSecond, cutPerSecond), cutAt: now, lastRoundPerSecond, bestPerSecond };
   return { ...learned, ...rate, ...pauseAfter(refusal, now, minPauseMs) };

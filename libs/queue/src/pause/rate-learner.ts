@@ -1,7 +1,7 @@
 import { BoundedMap } from '../../../utils/src';
-import type { Pace } from './learned-rate';
 import type { PaceTable } from './pacer';
-import { ReceiverRate, type RefusedRequest } from './receiver-rate';
+import { ReceiverRate, type RefusedRequest, type RequestPace } from './receiver-rate';
+import type { Groups } from './refused-groups';
 
 /** How many receivers a process remembers. */
 const maxReceivers = 10_000;
@@ -20,9 +20,14 @@ export class RateLearner {
 
   constructor(private readonly table: PaceTable) {}
 
-  /** Returns the pace for the next request to a receiver, or undefined if it has none. */
-  pace(key: string): Promise<Pace | undefined> | undefined {
-    return this.rates.get(key)?.pace();
+  /** Returns the pace for the next request to a receiver, or undefined if no rate applies to it. */
+  pace(key: string, groups: Groups): Promise<RequestPace | undefined> | undefined {
+    return this.rates.get(key)?.pace(groups);
+  }
+
+  /** Returns how long a request must wait because the receiver refuses its group and accepts others, or 0. */
+  pausedAloneForMs(key: string, groups: Groups): number {
+    return this.rates.get(key)?.pausedAloneForMs(groups) ?? 0;
   }
 
   /** Returns how long ago a receiver last accepted a request of this process, if it has. */
@@ -31,10 +36,16 @@ export class RateLearner {
     return acceptedAt === undefined ? undefined : performance.now() - acceptedAt;
   }
 
+  /** Whether a receiver has lately accepted a request, of this process or of another one that it has also refused. */
+  async hasAcceptedWithin(key: string, durationMs: number): Promise<boolean> {
+    if ((this.msSinceAccepted(key) ?? Infinity) <= durationMs) return true;
+    return (await this.rateOf(key).readMsSinceAccepted()) <= durationMs;
+  }
+
   /** @param startedAt when the request began, by `performance.now()` */
-  accepted(key: string, startedAt: number): void {
+  accepted(key: string, groups: Groups, startedAt: number): void {
     this.acceptedAtByKey.set(key, performance.now());
-    this.rates.get(key)?.accepted(startedAt);
+    this.rates.get(key)?.accepted(groups, startedAt);
   }
 
   /** Sends a request, which counts as in flight until it ends. */
@@ -55,9 +66,8 @@ export class RateLearner {
    * @param startedAt when the request began, by `performance.now()`
    * @param requestedPauseMs the delay in the receiver's `Retry-After`, or 0
    */
-  refused(key: string, startedAt: number, requestedPauseMs: number): RefusedRequest {
-    const isFrequent = this.rateOf(key).countRefusal(this.inFlightByKey.get(key) ?? 0);
-    return { startedAt, requestedPauseMs, isFrequent };
+  refused(key: string, groups: Groups, startedAt: number, requestedPauseMs: number): RefusedRequest {
+    return this.rateOf(key).refused(groups, startedAt, requestedPauseMs, this.inFlightByKey.get(key) ?? 0);
   }
 
   /**

@@ -30,6 +30,8 @@ const nextEventLoopTurn = (): Promise<void> => new Promise((resolve) => setImmed
  * each slot when it frees up, so that a slow receiver only blocks its own slot.
  */
 export class ChannelWorker {
+  /** Set by the drain that this worker belongs to. */
+  isInDrain = false;
   /** Counts the deliveries that occupy a slot of this worker. */
   private readonly slots = new InFlightCount();
   /** Slots reserved for claimed deliveries that are about to start. */
@@ -358,7 +360,7 @@ export class ChannelWorker {
     };
     try {
       await this.runner.deliver(this.channel, claim, {
-        waits: { paces: (perSecond) => this.lanes.learnRate(claim, perSecond), gotPermit },
+        waits: { isInDrain: this.isInDrain, paces: (perSecond) => this.lanes.learnRate(claim, perSecond), gotPermit },
         started: () => this.lanes.recordCallStart(claim),
         sent: (took, others) => this.lanes.recordSendDuration(claim, took, others),
         restLane: (durationMs) => this.lanes.rest(claim, durationMs),

@@ -68,8 +68,9 @@ export class Drain {
       unfinishedTurns.delete(channel.name);
       this.turns.set(channel.name, turns);
       this.workers.add({ ...channel, workers: Math.max(1, channel.workers) }, turns);
-      for (const { lanes } of this.workers.forChannel(channel.name)) {
-        lanes.onSkipped = (lane) => this.rateHolds.addSkipped(channel, lane);
+      for (const worker of this.workers.forChannel(channel.name)) {
+        worker.isInDrain = true;
+        worker.lanes.onSkipped = (lane) => this.rateHolds.addSkipped(channel, lane);
       }
     }
   }

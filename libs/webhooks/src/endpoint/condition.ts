@@ -59,8 +59,17 @@ export interface EndpointCondition {
   readonly capped: boolean;
 }
 
-/** A past request to an endpoint. `status` is null without a response, and `at` is in ms since 1970. */
-export type PastRequest = readonly [type: string, message: string, status: number | null, at: number];
+/**
+ * A past request to an endpoint. `status` is null without a response, and `at` is in ms since 1970. `isThrottled` marks
+ * a 429 that counted as no failure.
+ */
+export type PastRequest = readonly [
+  type: string,
+  message: string,
+  status: number | null,
+  at: number,
+  isThrottled?: boolean,
+];
 
 /** The facts about an endpoint's attempts and deliveries from which its condition is derived. */
 export interface ConditionFacts extends Pick<EndpointCondition, 'lastFailure' | 'waiting' | 'failed' | 'capped'> {
@@ -87,8 +96,13 @@ export interface ConditionFacts extends Pick<EndpointCondition, 'lastFailure' | 
 /** Derives an endpoint's label, and the details that explain it, from its recent attempts and its deliveries. */
 export function deriveCondition(facts: ConditionFacts): EndpointCondition {
   const { waiting, blocked, failed, capped } = facts;
-  const rejected = findRejectedTypes(facts.requests);
-  const { label, since } = chooseLabel(facts, rejected);
+  const requests = facts.requests.filter(([, , , , isThrottled]) => !isThrottled);
+  const withErrors = findRejectedTypes(requests);
+  const limited = findLimitedTypes(facts.requests).filter(
+    ({ type }) => !withErrors.some((other) => other.type === type),
+  );
+  const rejected = [...withErrors, ...limited].toSorted((a, b) => b.messages - a.messages);
+  const { label, since } = chooseLabel({ ...facts, requests }, rejected);
   const lastFailure = label === 'working' || label === 'behind' ? undefined : facts.lastFailure;
   const delay = label === 'behind' && { delayedBy: explainDelay(facts) };
   const throttling = facts.isThrottling && { throttling: true };
@@ -133,6 +147,15 @@ const failuresSinceLastAccepted = (requests: readonly PastRequest[]): readonly P
 
 /** Finds the event types that an endpoint keeps rejecting while it accepts at least one other type. */
 function findRejectedTypes(requests: readonly PastRequest[]): RejectedType[] {
+  const byType = groupByType(requests);
+  const acceptsAnyType = byType.some((list) => failuresSinceLastAccepted(list).length === 0);
+  if (!acceptsAnyType) return [];
+  const acceptedTimes = requests.filter(([, , status]) => isAccepted(status)).map(([, , , at]) => at);
+  return byType.flatMap((typeRequests) => findRejection(typeRequests, acceptedTimes) ?? []);
+}
+
+/** Returns a list of requests for each event type. */
+function groupByType(requests: readonly PastRequest[]): PastRequest[][] {
   const requestsByType = new Map<string, PastRequest[]>();
   for (const request of requests) {
     const [type] = request;
@@ -140,12 +163,37 @@ function findRejectedTypes(requests: readonly PastRequest[]): RejectedType[] {
     typeRequests.push(request);
     requestsByType.set(type, typeRequests);
   }
-  const acceptsAnyType = [...requestsByType.values()].some((list) => failuresSinceLastAccepted(list).length === 0);
-  if (!acceptsAnyType) return [];
-  const acceptedTimes = requests.filter(([, , status]) => isAccepted(status)).map(([, , , at]) => at);
-  return [...requestsByType.values()]
-    .flatMap((typeRequests) => findRejection(typeRequests, acceptedTimes) ?? [])
-    .toSorted((a, b) => b.messages - a.messages);
+  return [...requestsByType.values()];
+}
+
+/** How many 429 responses in a row can show that they concern one event type. */
+const minRefusalsOfType = 3;
+
+/**
+ * Finds the event types that an endpoint keeps answering with 429 while it accepts others. A limit of the whole
+ * endpoint hits all types, so only the refusals count that follow the last one of a type which was accepted
+ * afterwards.
+ */
+function findLimitedTypes(requests: readonly PastRequest[]): RejectedType[] {
+  const unaccepted = groupByType(requests).map(failuresSinceLastAccepted);
+  const lasting = new Set(unaccepted.flat());
+  const isRefusal = ([, , status]: PastRequest): boolean => status === 429;
+  const recent = requests.slice(requests.findLastIndex((request) => isRefusal(request) && !lasting.has(request)) + 1);
+  return unaccepted.flatMap((failures) => {
+    const refusals = failures.filter(isRefusal);
+    const [first] = refusals;
+    if (!first || refusals.at(-1) !== failures.at(-1)) return [];
+    const [type, , , firstAt] = first;
+    const positions = recent.flatMap((request, index) =>
+      request[0] === type && lasting.has(request) && isRefusal(request) ? index : [],
+    );
+    const acceptsOthers = recent.slice(positions[0], positions.at(-1)).some(([, , status]) => isAccepted(status));
+    const messages = new Set(refusals.map(([, message]) => message)).size;
+    const isOneBadMessage =
+      messages === 1 && requests.some(([other, , status]) => other === type && isAccepted(status));
+    if (positions.length < minRefusalsOfType || !acceptsOthers || isOneBadMessage) return [];
+    return { type, status: 429, messages, since: new Date(firstAt) };
+  });
 }
 
 /**
@@ -161,7 +209,7 @@ function findRejection(
   const lastFailure = failures.at(-1);
   if (!lastFailure) return undefined;
   const [type, , status, lastAt] = lastFailure;
-  // A 429 is about the rate, whichever type meets it.
+  // A 429 is usually about the rate, whichever type meets it.
   if (status === null || status === 429) return undefined;
   const withSameStatus = failures.filter(([, , otherStatus]) => otherStatus === status);
   const firstAt = Math.min(...withSameStatus.map(([, , , at]) => at));

@@ -3,16 +3,19 @@ import { type Attempt, type Delivery, type Outcome, postponed } from 'nest-deliv
 import {
   BatchLoader,
   isByWorker,
+  type LimitedGroups,
   maxRequestedPauseMs,
   minPauseMs,
   Pacer,
   type QueueSeam,
   RateLearner,
+  type RequestPace,
   slotOf,
 } from '../../../queue/src';
-import { minuteMs, secondMs } from '../../../utils/src';
+import { BoundedMap, minuteMs, secondMs } from '../../../utils/src';
 import { endpointChannel } from './endpoint-store';
 import type { Shipment } from './shipment.sql';
+import { WaitingTypes } from './waiting-types';
 import { isThrottledSql } from '../message/attempt-reason';
 import type { MessageReference } from '../message/publisher';
 
@@ -30,6 +33,17 @@ const maxSharedRefusals = 5;
  * attempts.
  */
 const waitsAloneMs = [8 * secondMs, 16 * secondMs, 32 * secondMs];
+/**
+ * How long a learned pause holds a lane at a time. After that, the worker checks whether other types have begun to
+ * wait.
+ */
+const maxHoldMs = 8 * secondMs;
+/** For how long after a message of another type, more of them are expected. */
+const bystandersExpectedForMs = 30 * secondMs;
+/** The longest time for which a message leaves its place to other types. */
+const maxGiveWayMs = 2 * minuteMs;
+/** For how many endpoints a process remembers the last refusal. */
+const maxRefusingEndpoints = 10_000;
 
 /**
  * Reads for each refused request when its endpoint last accepted one, and how often this message was throttled before.
@@ -58,6 +72,8 @@ export interface EndpointAttempt {
   readonly delivery: Delivery<MessageReference>;
   readonly attempt: Attempt;
   readonly endpoint: Pick<Shipment, 'id' | 'per_second' | 'health'>;
+  /** The message's event type. */
+  readonly type: string;
   /** False for tests and for attempts that a person has asked for. */
   readonly isAutomatic: boolean;
 }
@@ -66,6 +82,9 @@ export interface EndpointAttempt {
 export class EndpointRates {
   private readonly pacer: Pacer;
   private readonly learner: RateLearner;
+  private readonly waitingTypes: WaitingTypes;
+  /** The version of each endpoint's health at its last refusal. A repair raises it, and ends the pause. */
+  private readonly refusedVersions = new BoundedMap<string, number>(maxRefusingEndpoints);
   private readonly historyLoader = new BatchLoader((refused: readonly EndpointAttempt[]) =>
     this.readHistories(refused),
   );
@@ -73,20 +92,34 @@ export class EndpointRates {
   constructor(private readonly seam: QueueSeam) {
     this.pacer = new Pacer(seam);
     this.learner = new RateLearner(seam);
+    this.waitingTypes = new WaitingTypes(seam);
   }
 
   /**
-   * Reserves a permit for the request, as `Pacer.approach` does. The hold of the endpoint's lane enforces pauses, so
-   * that a repair ends them.
+   * Reserves a permit for the request, as `Pacer.approach` does.
    *
-   * @returns undefined if the endpoint has no rate
+   * @returns undefined if no rate applies to the request
    */
   async approach(request: EndpointAttempt): Promise<Outcome | (() => Promise<void>) | undefined> {
     const { id, per_second: perSecond } = request.endpoint;
     const slot = slotOf(request.attempt);
     if (perSecond !== null) return this.pacer.approach(id, perSecond, slot);
-    const pace = learnsRate(request) ? await this.learner.pace(id) : undefined;
-    return pace && this.pacer.approach(id, pace.perSecond, slot).catch(() => undefined);
+    if (!learnsRate(request)) return undefined;
+
+    const pace = await this.learner.pace(id, [request.type]);
+    const isRepaired = this.refusedVersions.get(id) !== request.endpoint.health.version;
+    const pausedAloneForMs = isRepaired ? 0 : this.learner.pausedAloneForMs(id, [request.type]);
+    if (pausedAloneForMs > 0) return giveWay(request, pausedAloneForMs);
+    if (!pace) return undefined;
+    const pausedForMs = isRepaired ? 0 : pace.pausedForMs;
+    const hasBystanders = await this.hasBystanders(request, pace.only);
+    if (hasBystanders && pausedForMs > 0) return giveWay(request, pausedForMs);
+    // The pacer enforces the shortest pause, and keeps the message's place.
+    if (pausedForMs > minPauseMs) return holdLane(pace, 0);
+    const permit = await this.pacer
+      .approach(id, pace.perSecond, hasBystanders ? undefined : slot)
+      .catch(() => undefined);
+    return hasBystanders && typeof permit === 'object' ? giveWay(request, 0) : permit;
   }
 
   /** Sends a request, which counts as in flight until it ends. */
@@ -102,7 +135,7 @@ export class EndpointRates {
    */
   async learn(request: EndpointAttempt, outcome: Outcome, startedAt: number): Promise<Outcome> {
     if (!learnsRate(request)) return outcome;
-    if (outcome.type === 'succeeded') this.learner.accepted(request.endpoint.id, startedAt);
+    if (outcome.type === 'succeeded') this.learner.accepted(request.endpoint.id, [request.type], startedAt);
     if (outcome.type !== 'retry' || outcome.kind !== '429') return outcome;
     const requestedPauseMs = Number(outcome.retryAfter ?? 0);
     if (requestedPauseMs > maxRequestedPauseMs) return outcome;
@@ -115,8 +148,9 @@ export class EndpointRates {
     startedAt: number,
     requestedPauseMs: number,
   ): Promise<Outcome | undefined> {
-    const { id } = request.endpoint;
-    const refused = this.learner.refused(id, startedAt, requestedPauseMs);
+    const { id, health } = request.endpoint;
+    const refused = this.learner.refused(id, [request.type], startedAt, requestedPauseMs);
+    this.refusedVersions.set(id, health.version);
     const refusals = await this.countEarlierRefusals(request).catch(() => undefined);
     if (refusals === undefined || refusals >= maxSharedRefusals + waitsAloneMs.length) return undefined;
     if (!(await this.learner.slowDown(id, refused))) return undefined;
@@ -127,10 +161,20 @@ export class EndpointRates {
       const jitteredMs = Math.ceil(waitAloneMs * (0.5 + Math.random()));
       return postponed(Math.max(jitteredMs, requestedPauseMs), { onlyThis: true });
     }
-    const pace = await this.learner.pace(id);
-    const delayMs = Math.ceil(Math.max(minPauseMs, requestedPauseMs, pace?.pausedForMs ?? 0));
-    // A rare refusal that asks for no pause needn't stop the other messages.
-    return postponed(delayMs, { onlyThis: !pace && requestedPauseMs === 0 });
+    const pausedAloneForMs = this.learner.pausedAloneForMs(id, [request.type]);
+    if (pausedAloneForMs > 0) return giveWay(request, Math.max(pausedAloneForMs, requestedPauseMs));
+    const pace = refused.concernsRate ? await this.learner.pace(id, [request.type]) : undefined;
+    if (pace && !(await this.hasBystanders(request, pace.only))) return holdLane(pace, requestedPauseMs);
+    // A refusal that asks for no pause needn't stop the other messages.
+    return postponed(Math.max(minPauseMs, requestedPauseMs), { onlyThis: requestedPauseMs === 0 });
+  }
+
+  /** Whether the endpoint's rate concerns only some event types, and messages of others wait or are expected. */
+  private async hasBystanders({ delivery }: EndpointAttempt, limited: LimitedGroups | undefined): Promise<boolean> {
+    if (!limited) return false;
+    if ((limited.msSinceBystander ?? Infinity) < bystandersExpectedForMs) return true;
+    const types = await this.waitingTypes.of(delivery);
+    return types.some((type) => !limited.names.includes(type));
   }
 
   /** Returns how often the endpoint has throttled this message, or undefined if it has accepted nothing lately. */
@@ -158,3 +202,17 @@ export class EndpointRates {
 /** Whether an attempt follows and teaches a learned rate. Those of the testing kit don't. */
 const learnsRate = ({ endpoint, isAutomatic, attempt }: EndpointAttempt): boolean =>
   endpoint.per_second === null && isAutomatic && isByWorker(attempt);
+
+/** Postpones a message with its whole lane, for a learned pause or for the one that the endpoint has asked for. */
+const holdLane = ({ pausedForMs }: RequestPace, requestedPauseMs: number): Outcome =>
+  postponed(Math.ceil(Math.max(minPauseMs, requestedPauseMs, Math.min(pausedForMs, maxHoldMs))));
+
+/**
+ * Postpones a message so that those of other types can pass. The delay is random and grows with the message's age, so
+ * that some are always due, and a large backlog isn't claimed again and again.
+ */
+function giveWay({ delivery }: EndpointAttempt, pausedForMs: number): Outcome {
+  const ageMs = Date.now() - (delivery.retriedAt ?? delivery.createdAt).getTime();
+  const spreadMs = Math.random() * Math.min(Math.max(0, ageMs / 2), maxGiveWayMs);
+  return postponed(Math.ceil(Math.max(minPauseMs, pausedForMs) + spreadMs), { onlyThis: true });
+}

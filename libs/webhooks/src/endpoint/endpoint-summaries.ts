@@ -31,7 +31,7 @@ const isNotFormatFailureSql = `a.cause IS DISTINCT FROM 'format_failed'`;
 const recentAttemptsSql = (schema: string): string => `
    WITH newest AS MATERIALIZED (
      SELECT * FROM ${schema}.webhook_attempts a WHERE a.endpoint_id = wanted.id ORDER BY a.message_id DESC, a.started_at DESC LIMIT ${maxSummarizedAttempts}
-   ), requests AS MATERIALIZED (SELECT * FROM newest a WHERE ${isAcceptedSql} OR (NOT a.manual AND ${isRequestSql}))
+   ), requests AS MATERIALIZED (SELECT * FROM newest a WHERE ${isAcceptedSql} OR (NOT a.manual AND ${isRequestSql}) OR ${isThrottledSql})
    SELECT count(*)::integer AS attempts,
           count(*) FILTER (WHERE ${isInLastDaySql} AND ${isAcceptedSql})::integer AS accepted_today,
           count(*) FILTER (WHERE ${isInLastDaySql} AND NOT ${isAcceptedSql} AND ${isNotFormatFailureSql} AND NOT ${isThrottledSql})::integer AS failed_today,
@@ -40,9 +40,9 @@ const recentAttemptsSql = (schema: string): string => `
           (SELECT ${attemptJsonSql} FROM (SELECT * FROM newest a ORDER BY a.started_at DESC LIMIT 1) a) AS last,
           (SELECT ${attemptJsonSql} FROM (SELECT * FROM newest a WHERE NOT ${isAcceptedSql} AND ${isRequestSql} ORDER BY a.started_at DESC LIMIT 1) a) AS last_failure,
           (SELECT max(a.started_at + coalesce(a.duration, 0) * interval '1 ms') FILTER (WHERE ${isAcceptedSql})
-                  >= coalesce(max(a.started_at) FILTER (WHERE NOT ${isAcceptedSql}), '-infinity') FROM requests a) AS has_accepted_last,
+                  >= coalesce(max(a.started_at) FILTER (WHERE NOT ${isAcceptedSql} AND NOT ${isThrottledSql}), '-infinity') FROM requests a) AS has_accepted_last,
           CASE WHEN (SELECT bool_or(${isAcceptedSql}) AND bool_or(a.status > 299) FROM requests a) THEN (
-            SELECT jsonb_agg(jsonb_build_array(m.type, a.message_id, a.status, round(extract(epoch FROM a.started_at) * 1000)) ORDER BY a.started_at, a.message_id)
+            SELECT jsonb_agg(jsonb_build_array(m.type, a.message_id, a.status, round(extract(epoch FROM a.started_at) * 1000), ${isThrottledSql}) ORDER BY a.started_at, a.message_id)
               FROM requests a CROSS JOIN LATERAL (
                 SELECT m.type FROM ${schema}.webhook_messages m WHERE m.tenant = $1 AND m.id = a.message_id LIMIT 1) m
              WHERE ${isAcceptedSql} OR ${subscribesSql('m.type')}) END AS requests

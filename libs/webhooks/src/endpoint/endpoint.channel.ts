@@ -178,7 +178,7 @@ export class EndpointSender {
       await log({ duration: null, status: null, error: 'disabled' });
       return trigger === 'test' ? cancelled('endpoint_disabled') : failed('endpoint_disabled');
     }
-    const paced = { delivery, attempt, endpoint: shipment, isAutomatic };
+    const paced = { delivery, attempt, endpoint: shipment, type: stored.type, isAutomatic };
     const waitForPermit = await this.rates.approach(paced);
     if (typeof waitForPermit === 'object') return waitForPermit;
     const message = filterResult ?? (await this.openMessage(stored));

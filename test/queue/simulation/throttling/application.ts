@@ -13,13 +13,17 @@ interface Letter {
   readonly id: number;
   /** The name of the receiver. */
   readonly via: string;
+  readonly to: string;
 }
 
 export const announced = deliveryEvent<Letter>('announced');
 export const linkAsked = deliveryEvent<Letter>('link_asked');
 
-const mailOf = ({ id, via }: Letter) => ({
-  to: 'ada@example.com',
+/** The first is the type of a crowd. */
+export const eventTypes = ['crowd', ...Array.from({ length: 10 }, (_, index) => `job${index}`)];
+
+const mailOf = ({ id, via, to }: Letter) => ({
+  to,
   subject: String(id),
   text: '.',
   transporterName: via,
@@ -44,6 +48,7 @@ const errors = {
   relay: smtpError('DATA', '454 Throttling failure: Maximum sending rate exceeded.'),
   login: smtpError('AUTH PLAIN', '454 4.7.0 Too many login attempts, please try again later.'),
   recipient: smtpError('RCPT TO', '450 4.7.1 Too many messages for this recipient, slow down.'),
+  unworded: smtpError('DATA', '421 4.3.0 Temporary System Problem. Try again later.'),
   provider: { statusCode: 429 },
   endpoint: {},
 };
@@ -74,11 +79,12 @@ function emailModules(plan: ThrottlingPlan, receivers: readonly LimitedReceiver[
 
 function webhooksModules(endpoints: readonly LimitedReceiver[]): DynamicModule[] {
   if (endpoints.length === 0) return [];
+  const job = eventType<object>({ description: 'A job of the simulation.', example: {} });
   return [
     WebhooksModule.forRoot({
       keyring: WebhookKeyring.from(`simulation:${Buffer.alloc(32, 7).toString('base64')}`),
       http: { testMode: true },
-      eventTypes: { job: eventType<object>({ description: 'A job of the simulation.', example: {} }) },
+      eventTypes: Object.fromEntries(eventTypes.map((type) => [type, job])),
     }),
   ];
 }

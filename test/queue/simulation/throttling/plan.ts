@@ -1,24 +1,39 @@
-// A plan for receivers that ask to slow down. Three processes with default settings send to them.
+// A plan for receivers that ask to slow down. Processes with default settings send to them.
 
 export interface ThrottlingPlan {
   /** Several email receivers are the named transports of one mailer, and share one email handler. */
   readonly receivers: readonly ReceiverPlan[];
-  /** The run ends at this time, or when the receivers have accepted everything. */
+  /** The run ends at this time, or when the receivers have accepted everything that they ever will. */
   readonly maxMs: number;
+  /**
+   * Ends the run when this share of the crowd is accepted, or of a backlog that has no crowd or input beside it.
+   * Default: 1.
+   */
+  readonly endsAtShare?: number;
+  /** Default: 3. */
+  readonly processes?: number;
+  /** False takes away the table of rates, so that each refusal is an ordinary retry. */
+  readonly learns?: boolean;
   /** The option `perSecond` of `EmailModule`. */
   readonly emailsPerSecond?: number;
   /** The retry delays of webhooks. */
   readonly retry?: readonly number[];
-  /** A statement that runs before the backlog is recorded. */
-  readonly sql?: string;
 }
 
 export interface ReceiverPlan {
   readonly name: string;
-  /** `relay` refuses the message with 454, `login` the login, and `recipient` the `RCPT TO`. The others answer 429. */
-  readonly kind: 'endpoint' | 'provider' | 'relay' | 'login' | 'recipient';
+  /**
+   * `relay` refuses the message with 454, `login` the login, and `recipient` the `RCPT TO`. `unworded` refuses the
+   * message with a 421 that names no rate. The others answer 429.
+   */
+  readonly kind: 'endpoint' | 'provider' | 'relay' | 'login' | 'recipient' | 'unworded';
   /** The number of messages that are recorded at the start. */
   readonly backlog: number;
+  /** Further messages, which are recorded one by one at these times. */
+  readonly inputAtMs?: readonly number[];
+  /** Over how many domains or event types the messages are spread. Default: 1. Each email has its own recipient. */
+  readonly variety?: number;
+  readonly crowd?: Crowd;
   /** Without one, it accepts everything. */
   readonly limit?: Limit;
   /** Replaces `limit` from this time on. */
@@ -34,18 +49,30 @@ export interface ReceiverPlan {
   readonly linksAtMs?: readonly number[];
 }
 
+/** Messages for one mailbox, domain or event type, which has its own limit. They have negative numbers. */
+export interface Crowd {
+  /** What its emails have in common. The mailbox is at the same domain as others. Webhooks share their type. */
+  readonly shares: 'mailbox' | 'domain';
+  readonly count: number;
+  readonly limit: Limit;
+  /** When they are recorded. By default, that is just before the backlog. */
+  readonly atMs?: number;
+}
+
 export type Limit =
   | { readonly type: 'bucket'; readonly perSecond: number }
   | { readonly type: 'window'; readonly calls: number; readonly ms: number }
   | { readonly type: 'concurrency'; readonly calls: number }
   | { readonly type: 'every'; readonly nth: number }
   | { readonly type: 'random'; readonly share: number }
+  /** Refuses everything. */
+  | { readonly type: 'closed' }
   /** Refuses only the message with this number. */
   | { readonly type: 'message'; readonly id: number };
 
 export interface Call {
   readonly atMs: number;
-  /** The messages of a backlog count from 0, and links follow them. */
+  /** The messages of a backlog count from 0, and links and further input follow them. */
   readonly id: number;
   readonly isAccepted: boolean;
 }
@@ -53,6 +80,8 @@ export interface Call {
 export interface ThrottlingReport {
   /** By receiver, in the order of arrival. */
   readonly calls: Record<string, Call[]>;
+  /** By receiver and number, when each message was recorded. */
+  readonly recordedAtMs: Record<string, Record<number, number>>;
   /** The number of statements by name, since the backlog was recorded. */
   readonly statements: Record<string, number>;
   /** The number of deliveries by status and counted attempts, such as `succeeded 1`. */

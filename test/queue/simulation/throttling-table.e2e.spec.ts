@@ -1,0 +1,27 @@
+import { useSimulator } from './simulator';
+import { missedMusts } from './throttling/musts';
+import { type Case, playCase } from './throttling/table';
+
+// One case for each kind of receiver. `throttling-table.long.spec.ts` plays the whole table.
+
+const simulator = useSimulator();
+
+it.each<Case>([
+  { row: 'a window of two seconds', kind: 'endpoint', processes: 1, seed: 2 },
+  { row: '20 % at random', kind: 'relay', processes: 1, seed: 1 },
+  { row: 'a quota', kind: 'relay', processes: 1, seed: 1 },
+  { row: 'a full mailbox', kind: 'relay', processes: 3, seed: 1 },
+  { row: 'a full mailbox under steady input', kind: 'endpoint', processes: 1, seed: 2 },
+  { row: 'a limit for one domain', kind: 'relay', processes: 1, seed: 1 },
+  { row: 'a bucket beside a full mailbox', kind: 'relay', processes: 1, seed: 1 },
+])('$row meets its musts ($kind, processes: $processes)', async (played) => {
+  expect(await missedMusts(simulator, played)).toEqual([]);
+});
+
+it('an endpoint that refuses a fifth of its requests at random gets nine tenths within ten seconds', async () => {
+  const played = { row: '20 % at random', kind: 'endpoint', processes: 3, seed: 1 } as const;
+
+  const { mostWaitedMs } = await playCase(simulator, played, { endsAtShare: 0.9, maxMs: 10_000 });
+
+  expect(mostWaitedMs).toBeLessThan(10_000);
+});
