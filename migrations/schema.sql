@@ -1095,7 +1095,7 @@ BEGIN
   RETURN to_jsonb(encode(sha256(convert_to(part::text, 'UTF8')), 'base64'));
 END $function$;
 
--- Whether an endpoint has a learned rate, or the emails of a channel have just waited for a rate limit
+-- Whether an endpoint has a learned rate or uses up its own, or the emails of a channel have just waited for a rate limit
 CREATE OR REPLACE FUNCTION deliveries.is_paced(of_channel text, of_lane text)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -1103,12 +1103,19 @@ CREATE OR REPLACE FUNCTION deliveries.is_paced(of_channel text, of_lane text)
  SET search_path TO 'pg_catalog', 'pg_temp'
  SET jit TO 'off'
 AS $function$
+DECLARE
+  pace record;
 BEGIN
-  IF of_channel = 'webhooks' THEN
-    RETURN EXISTS (SELECT FROM "deliveries".webhook_paces p
-                    WHERE p.id = of_lane AND to_timestamp((p.learned->>'resumesAt')::float8 / 1000) > now() - interval '1 minute');
+  IF of_channel <> 'webhooks' THEN
+    RETURN EXISTS (SELECT FROM "deliveries".webhook_paces p WHERE p.id = 'paced ' || of_channel AND p.next_at > now() - interval '30 s');
   END IF;
-  RETURN EXISTS (SELECT FROM "deliveries".webhook_paces p WHERE p.id = 'paced ' || of_channel AND p.next_at > now() - interval '30 s');
+  SELECT p.next_at, p.learned INTO pace FROM "deliveries".webhook_paces p WHERE p.id = of_lane;
+  IF NOT FOUND OR of_lane !~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' THEN
+    RETURN false;
+  END IF;
+  RETURN (to_timestamp((pace.learned->>'resumesAt')::float8 / 1000) > now() - interval '1 minute') IS TRUE
+      OR EXISTS (SELECT FROM "deliveries".webhook_endpoints e
+                  WHERE e.id = of_lane::uuid AND date_part('epoch', now() - pace.next_at) < 3 / e.per_second - 0.02);
 END $function$;
 
 -- For clean-up: the application that keeps events longest

@@ -47,6 +47,7 @@ import type { MigrationStep } from './step';
 import { emailSendersStep } from './0052-email-senders';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
+import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
 import {
   workerFunctionsStep24,
   workerFunctionsStep29,
@@ -112,6 +113,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   emailSendersStep,
   sharedChecksStep,
   freshStatisticsStep,
+  pacedEndpointsStep,
 ];
 
 /** The schema version that this release requires. */

@@ -1,3 +1,4 @@
+import { overdueSql } from '../../libs/monitoring/src/overdue.sql';
 import { firstLine, plainLine } from '../../libs/operations/src/situation/text/first-line';
 import { useApp } from '../support/fixture';
 import type { Answer } from '../support/receiver';
@@ -9,6 +10,8 @@ import { type Customer, idsAt, SenderApp } from './support/sender-app';
 const fixture = useApp();
 
 const slowDown = (seconds: number): Answer => ({ status: 429, headers: { 'retry-after': String(seconds) } });
+
+const learnedRatesSql = 'SELECT FROM deliveries.webhook_paces WHERE learned IS NOT NULL';
 
 async function start(workers = true): Promise<SenderApp> {
   const deliveries = { channels: { webhooks: { retry: [3_600_000] } } };
@@ -60,6 +63,25 @@ it.each([
   await customer.publish();
 
   expect(await attemptsAfterRefusal()).toBe(attempts);
+});
+
+it('sends the other types to an endpoint that answers 429 to one, and names that type', async () => {
+  const sender = await start();
+  const customer = await sender.customer();
+  const { tenant, receiver, own, id } = customer;
+  await acceptOneThen(customer, 204);
+  receiver.answer(({ body }) => (JSON.parse(body.toString()).type === 'order.refunded' ? slowDown(1) : 204));
+  await sender.publish(tenant, 'order.refunded', 30);
+  await until('a rate is learned', async () => (await fixture.database.query(learnedRatesSql)).length > 0);
+
+  await sender.publish(tenant, 'order.paid', 20);
+
+  await until('all are accepted', async () => (await fixture.rows(`status = 'succeeded'`)).length === 21, 45_000);
+  const { condition } = await until('a type is named', async () => {
+    const endpoint = await own.endpoint(id);
+    return endpoint.condition.rejected.length > 0 && endpoint;
+  });
+  expect(condition).toMatchObject({ label: 'rejecting', rejected: [{ type: 'order.refunded', status: 429 }] });
 });
 
 describe('a 429 counts as an attempt', () => {
@@ -128,7 +150,7 @@ describe('a backlog at an endpoint that has asked to slow down', () => {
     await acceptOneThen(customer, answer);
     await sender.publish(customer.tenant, 'order.refunded', 30);
     await until('a rate is learned, and the refusals are logged', async () => {
-      const [row] = await fixture.database.query(`SELECT FROM deliveries.webhook_paces WHERE learned IS NOT NULL`);
+      const [row] = await fixture.database.query(learnedRatesSql);
       return row && (await customer.own.endpoint(customer.id)).lastAttempt?.status === 429;
     });
     return { sender, customer };
@@ -161,5 +183,42 @@ describe('a backlog at an endpoint that has asked to slow down', () => {
 
     await until('the new receiver gets all messages', () => repaired.arrivals.length >= 30, 45_000);
     expect(new Set(idsAt(repaired)).size).toBe(30);
+  });
+});
+
+describe('an old backlog at an endpoint with its own perSecond', () => {
+  /** Leaves the rows as a worker does between two requests. Its first free permit is this many seconds ahead. */
+  async function backlogAt(perSecond: number, permitInSeconds: number) {
+    const sender = await start(false);
+    const { tenant, id } = await sender.customer({ perSecond });
+    await sender.publish(tenant, 'order.paid', 30);
+    await fixture.database.query(
+      `UPDATE deliveries.deliveries
+          SET created_at = now() - interval '1 h', waiting_since = now() - interval '1 h', due_at = now() - interval '1 h'`,
+    );
+    await fixture.database.query(
+      `INSERT INTO deliveries.webhook_paces (id, next_at) VALUES ($1, now() + $2::float8 * interval '1 s')`,
+      [id, permitInSeconds],
+    );
+    const [row] = await fixture.database.query(overdueSql('deliveries'), ['webhooks']);
+    return { sender, overdueSeconds: row!.overdue };
+  }
+
+  it('is not overdue while the rate is used up, and is a note for operators', async () => {
+    const { sender, overdueSeconds } = await backlogAt(0.1, 10);
+
+    expect(overdueSeconds).toBeNull();
+    const situation = await sender.operations.situation();
+    expect(situation).toMatchObject({ kind: 'behind', severity: 'note', further: [] });
+    expect(plainLine(firstLine(situation))).toContain('It is sent as fast as its rate limit allows.');
+  });
+
+  it.each([
+    [1, -4],
+    [1_000, 0],
+  ])('is overdue if the workers leave a rate of %i unused', async (perSecond, permitInSeconds) => {
+    const { overdueSeconds } = await backlogAt(perSecond, permitInSeconds);
+
+    expect(overdueSeconds).toBeGreaterThan(3_000);
   });
 });
