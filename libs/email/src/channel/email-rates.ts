@@ -112,8 +112,8 @@ export class EmailRates {
         const pace = await this.paceOf(queue, groups, attempt);
         const pausedAlone = this.postponeIfPausedAlone(queue, groups, attempt);
         if (pausedAlone || !pace) return pausedAlone;
-        if (pace.pausedForMs > maxPauseInDrainMs && slotOf(attempt)?.isInDrain)
-          return postponed(Math.ceil(pace.pausedForMs));
+        const pausedForMs = Math.ceil(pace.pausedForMs);
+        if (pausedForMs > maxPauseInDrainMs && slotOf(attempt)?.isInDrain) return postponed(pausedForMs);
         const isInTheWay = this.sharesSlots && !queue.waiters.isInFront(position, this.maxWaiters(pace.perSecond));
         if (isInTheWay) return this.postponeBehindOthers(queue, pace);
         const outcome = await this.waitForPermit(
@@ -126,8 +126,7 @@ export class EmailRates {
         if (outcome?.type !== 'postponed') return outcome;
         this.markPaced(channel);
         // After a pause, the emails that haven't been refused go first.
-        if (pace.only && mustGiveWay(position, pace.only))
-          return postponed(attempt.number > 1 ? Math.ceil(pace.pausedForMs) : 0);
+        if (pace.only && mustGiveWay(position, pace.only)) return postponed(attempt.number > 1 ? pausedForMs : 0);
         const isTooLate = attempt.signal.aborted || attempt.remaining() - outcome.delay < reservedForSendMs;
         // The email will be loaded again. Until its permit is near, it only keeps its place, and needs no open files.
         if (isTooLate) email.discard?.();
