@@ -60,7 +60,7 @@ WITH cause AS MATERIALIZED (
          now(), now(), now(), now()
     FROM cause f, json_to_recordset(f.reactions) AS r (id uuid, channel text, name text, destination text)
 )
-SELECT has_table_privilege('${schema}.delivery_subjects', 'SELECT') AS reads_subjects`;
+SELECT has_table_privilege('${schema}.delivery_subjects', 'SELECT') AS reads_subjects, set_config('enable_sort', 'off', true)`;
 
 /**
  * Stores the delivery as the cause of each new event, and copies its subject. It runs after {@link
@@ -68,13 +68,15 @@ SELECT has_table_privilege('${schema}.delivery_subjects', 'SELECT') AS reads_sub
  * because `record_story` must see the events.
  */
 export function linkCausesSql(schema: string, readsSubjects: boolean): string {
-  // Only the primary key has this order. With wrong statistics, an equality may walk through the index of names.
+  // With wrong statistics, the planner may walk through the index of names. Only the primary key has this order, and
+  // the previous statement has turned sorting off for this one.
   const subject = `(
     SELECT json_build_array(json_build_object('event_id', n.event_id, 'delivery_id', s.delivery_id, 'kind', s.kind, 'name', s.name))::text
       FROM ${schema}.delivery_subjects s
      WHERE s.event_id = d.event_id AND s.delivery_id <= '${wholeEvent}' AND s.kind = 'subject' ORDER BY s.delivery_id LIMIT 1)`;
   return `
-SELECT ${schema}.record_story('', ${readsSubjects ? subject : 'NULL'}, ARRAY[n.event_id]::text, d.event_id::text, d.id::text)
+SELECT ${schema}.record_story('', ${readsSubjects ? subject : 'NULL'}, ARRAY[n.event_id]::text, d.event_id::text, d.id::text),
+       set_config('enable_sort', 'on', true)
   FROM ${endedDeliveriesSql(schema)}`;
 }
 
