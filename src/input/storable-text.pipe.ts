@@ -15,8 +15,9 @@ export class StorableTextPipe implements PipeTransform {
         throw new BadRequestException(`${name} must not contain a NUL character or half of a surrogate pair.`);
       }
       if (typeof value !== 'object' || value === null || Buffer.isBuffer(value)) continue;
-      for (const [key, part] of Object.entries(value))
+      for (const [key, part] of Object.entries(value)) {
         fields.push({ name: Array.isArray(value) ? name : key, value: part });
+      }
     }
     return input;
   }

@@ -14,7 +14,7 @@ export const accepted: MetricsOptions[] = [
 
 // What programs read is still a registry of prom-client.
 export function read(options: Required<MetricsOptions>, metrics: DeliveriesMetrics) {
-  const registries: Registry[] = [options.registry!, metrics.registry!];
-  const names = options.registry!.getMetricsAsArray().map(({ name }) => name);
+  const registries: Registry[] = [options.registry, metrics.registry!];
+  const names = options.registry.getMetricsAsArray().map(({ name }) => name);
   return [names, new Counter({ name: 'orders', help: 'Orders', registers: registries })];
 }

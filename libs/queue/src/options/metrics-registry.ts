@@ -1,3 +1,4 @@
+/* oxlint-disable typescript/no-unnecessary-type-parameters -- programs may pass these type arguments */
 import type { Registry } from 'prom-client';
 
 /** The members whose types differ between the registries of prom-client and of `@prometheus-io/client`. */
