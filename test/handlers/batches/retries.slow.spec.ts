@@ -2,8 +2,10 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Logger } from '@nestjs/common';
 import { type AroundHandler, failed, retry, skipped } from 'nest-deliveries';
+import { Lease } from '../../../libs/queue/src/send/call-lease';
 import { record } from '../../support/fixture';
-import { until } from '../../support/until';
+import { gate, until } from '../../support/until';
+import { controlSendTimeout } from '../../support/waits';
 import { noWorkers, sendAll } from '../jobs/support';
 import { useHandlers } from '../support';
 import { batchHandler, type View, views } from './support';
@@ -167,6 +169,28 @@ describe('a shared retry', () => {
     await fixture.start([provider]);
     expect(await countStates()).toEqual({ 'succeeded 2': 7 });
     expect(sizesOf(calls)).toEqual(sizes);
+  });
+
+  it('that ignores its timeout uses no attempt, and is not due while it may still run', async () => {
+    const end = gate();
+    fixture.onCleanup(end.open);
+    const timeOut = controlSendTimeout();
+    const { provider, calls } = batchHandler({ batchSize: 10 }, (payloads) => payloads.length > 1 && end.passed);
+    await recordRetries(provider, 3);
+    await fixture.start([provider], { shutdownGrace: 10 });
+    await until('the shared call runs', () => calls.length === 2);
+    // The worker waits for a late result until the last second of the lease.
+    const left = jest
+      .spyOn(Lease.prototype, 'left')
+      .mockReturnValue(3_600_000)
+      .mockReturnValueOnce(0)
+      .mockReturnValueOnce(0);
+    fixture.onCleanup(() => left.mockRestore());
+    await timeOut();
+
+    const waiting = `claim_token IS NULL AND attempts = 1 AND due_at > now() + interval '50 minutes'`;
+    await until('both are back in the queue', async () => (await fixture.rows(waiting)).length === 2);
+    expect(calls).toEqual([[0], [1, 2]]);
   });
 
   it('has one number of attempt, and no delivery whose worker has crashed', async () => {

@@ -130,11 +130,14 @@ export class Finisher {
     const postponements: Postponement[] = [];
     const decisions: Decision[] = [];
     // The deliveries of a call get the same jitter, so that their retries fall due together and can share calls.
-    const jitter = Math.random();
+    let jitter: number | undefined;
     for (const [index, claim] of claims.entries()) {
       const outcome = result.outcomes[index]!;
       if (outcome.type === 'postponed') postponements.push({ claim, outcome });
-      else decisions.push(decide(call, claim, index, result, jitter));
+      else {
+        jitter ??= Math.random();
+        decisions.push(decide(call, claim, index, result, jitter));
+      }
     }
     this.updateHold(call, decisions, result);
 

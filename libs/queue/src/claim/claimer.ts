@@ -434,7 +434,7 @@ export class Claimer {
    *
    * @returns false if the claim is no longer valid
    */
-  async renew({ delivery, token }: Claim, leaseMs: number, others: readonly Claim[] = []): Promise<boolean> {
+  async renew({ delivery, token }: Claim, leaseMs: number, others: readonly Claim[]): Promise<boolean> {
     if (others.length > 0) {
       const ids = toArrayLiteral(others.map((other) => other.delivery.id));
       const values = [ids, others[0]!.token, leaseMs];
