@@ -16,10 +16,10 @@ export const mutants = [
     changes: [['due.id IN (SELECT id FROM claimed)', 'true']],
   },
   {
-    rule: 'A batch takes only first attempts',
+    rule: 'A batch has one number of attempt',
     file: 'libs/queue/src/claim/batch.sql.ts',
-    test: 'test/cost/growth/batches.e2e.spec.ts',
-    changes: [['AND d.attempts = 0', '']],
+    test: 'test/handlers/batches/retries.slow.spec.ts',
+    changes: [['AND d.attempts = $attempt::integer - 1', 'AND $attempt::integer > 0']],
   },
   {
     rule: 'A batch commits only while all of its claims hold',
