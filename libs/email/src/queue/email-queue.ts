@@ -88,7 +88,7 @@ export class EmailQueue {
    *   rendered at each attempt
    * @throws InvalidEmailError if something in it can't be stored; the transaction stays usable
    * @throws EmailOptionsError without the option `encryptionKeys`
-   * @throws TransactionRequiredError if `tx` is no transaction, or has committed before the call
+   * @throws TransactionRequiredError if `tx` has no open transaction
    */
   sendMail(mail: MailerOptions, options: SendMailOptions = {}): Promise<RecordedEvent> {
     // This method is not async. It must join the transaction before the caller can commit it, and its promise must be

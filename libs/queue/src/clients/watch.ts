@@ -85,7 +85,9 @@ export function interceptMethod(
   let isActive = true;
   const replacement = new Proxy(method, {
     apply(_, receiver, args) {
-      const original: Call = (...given) => Reflect.apply(method, receiver, given);
+      // A test may replace the method of the class later.
+      const current: Call = isOwn ? method : Object.getPrototypeOf(object)[name];
+      const original: Call = (...given) => Reflect.apply(current, receiver, given);
       return isActive ? handler(original, args) : original(...args);
     },
   });

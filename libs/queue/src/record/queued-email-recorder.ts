@@ -1,6 +1,7 @@
 import { v7 as uuidv7 } from 'uuid';
 import { DeliveriesLogger } from '../../../options/src';
 import type { TransactionHandle } from '../clients/adapter';
+import { fateInError } from '../clients/errors';
 import { codeOf } from '../database/connection-errors';
 import type { OwnDatabase } from '../database/own-database';
 import type { DeliveryEvent } from '../delivery/delivery';
@@ -34,6 +35,8 @@ interface Progress {
   joined?: CallerTransaction;
   /** Whether the call has begun to write. Any error of the database from then on aborts the transaction. */
   isWriting: boolean;
+  /** Whether the email's row was inserted. */
+  hasRow?: boolean;
 }
 
 /**
@@ -84,8 +87,8 @@ export class QueuedEmailRecorder {
           ? await this.queue.runningCalls.track(awaitFate(() => readFate(error, progress.joined?.xid)))
           : 'open';
       if (fate === 'rolled back') return this.drop(call, eventId);
-      // A `tx` that had ended before the call is the caller's mistake. A package's transaction has just overtaken it.
-      const isOvertaken = email.tx === undefined ? fate !== 'open' : fate === 'committed' && !!progress.joined;
+      // A surrounding transaction was open at the call, but a given `tx` may never have had one.
+      const isOvertaken = email.tx === undefined ? fate !== 'open' : fate === 'committed' && wasOpen(progress, error);
       if (isOvertaken) return await this.surrounding.runAlone(call, alone);
       if (progress.isWriting) this.logAbort(call, error);
       throw error;
@@ -96,9 +99,10 @@ export class QueuedEmailRecorder {
   private writeIn(tx: Transaction, event: DeliveryEvent, row: EventRow, progress: Progress): Promise<RecordedEvent> {
     return this.transactions.join(tx, (joined) => {
       progress.joined = joined;
-      const insert = (): Promise<void> => {
+      const insert = async (): Promise<void> => {
         progress.isWriting = true;
-        return row.insert(joined);
+        await row.insert(joined);
+        progress.hasRow = true;
       };
       return this.recorder['recordWithRow'](joined, event, { ...row, insert });
     });
@@ -129,6 +133,15 @@ export class QueuedEmailRecorder {
         "can't commit any more. Don't swallow this error: PostgreSQL would roll back your other changes without a further one.",
     );
   }
+}
+
+/**
+ * Whether the caller's `tx` is known to have had a transaction. An id doesn't prove that, because a statement that
+ * commits by itself has one too.
+ */
+function wasOpen({ joined, hasRow = false }: Progress, error: unknown): boolean {
+  const isFollowed = joined !== undefined && joined.xid === undefined;
+  return hasRow || isFollowed || fateInError(error) !== undefined;
 }
 
 /** Whether an error may mean that the transaction has ended, or is about to end, without waiting for the call. */

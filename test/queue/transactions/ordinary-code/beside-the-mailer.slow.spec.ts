@@ -1,4 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { TransactionRequiredError } from 'nest-deliveries';
+import { Client } from 'pg';
 import { gate, until } from '../../../support/until';
 import { outcomeOf, undo, Undone } from '../support';
 import { letterTo, type Mailer, Note, type Shop, transactions, useShops, write } from './shop';
@@ -199,6 +201,34 @@ describe('an unawaited email with tx', () => {
     });
 
     await expect(request).rejects.toThrow(Undone);
+    expect(await email).toBe('resolved');
+    expect(await fixture.count('deliveries.events')).toBe(0);
+  });
+
+  it.each([0, 1, 2, 3])('is stored once if Prisma commits %i statements later', async (count) => {
+    const shop = await fixture.start('Prisma', { run: [] });
+    let email!: Promise<unknown>;
+
+    await transactions.$transaction.open(shop, (tx) => {
+      email = outcomeOf(shop.queue.sendMail(letterTo('ada'), { tx }));
+      return writeSeveral(count)(tx, 'order');
+    });
+
+    expect(await email).toBe('resolved');
+    expect(await Promise.all(['deliveries.deliveries', 'deliveries.queued_emails'].map(fixture.count))).toEqual([1, 1]);
+  });
+
+  it('is refused on a pg client without a transaction, and dropped if its transaction rolls back', async () => {
+    const { queue } = await fixture.start('pg');
+    const tx = new Client(fixture.database.url);
+    await tx.connect();
+    fixture.onCleanup(() => tx.end());
+
+    await expect(queue.sendMail(letterTo('ada'), { tx })).rejects.toThrow(TransactionRequiredError);
+    await tx.query('BEGIN');
+    const email = outcomeOf(queue.sendMail(letterTo('ada'), { tx }));
+    await tx.query('ROLLBACK');
+
     expect(await email).toBe('resolved');
     expect(await fixture.count('deliveries.events')).toBe(0);
   });

@@ -280,6 +280,14 @@ describe('the watch', () => {
     expect(await withPrisma.prisma.$transaction(async () => 'works')).toBe('works');
   });
 
+  it("lets a test spy on the client's class after the start", async () => {
+    const { dataSource } = await start('TypeORM');
+    const spy = jest.spyOn(Object.getPrototypeOf(dataSource.manager), 'transaction').mockResolvedValueOnce('mocked');
+    fixture.onCleanup(() => spy.mockRestore());
+
+    expect(await dataSource.transaction(async () => 'real')).toBe('mocked');
+  });
+
   it("passes on a client's results and errors, and its other forms of call", async () => {
     const { prisma } = await start('Prisma');
     const { dataSource } = await start('TypeORM');
