@@ -11,7 +11,7 @@ import {
 import { DeliveriesLogger } from '../../../options/src';
 import { BatchLoader, classNameOf, type LaneControl, type QueueSeam } from '../../../queue/src';
 import { KeyedMutex, withTimeout } from '../../../utils/src';
-import { endpointByIdSql } from './endpoint-by-id.sql';
+import { endpointByIdSql } from '../message/endpoint-by-id.sql';
 import { endpointChannel, type EndpointIdentity } from './endpoint-store';
 import { type Health, isRepair, nextHealth, type RequestResult } from './health';
 import { changeHealthSql, healthSql } from './health.sql';

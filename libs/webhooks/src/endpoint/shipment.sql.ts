@@ -1,5 +1,5 @@
 import { maxBatchedBodyBytes } from '../message/large-bodies';
-import { endpointByIdSql } from './endpoint-by-id.sql';
+import { endpointByIdSql } from '../message/endpoint-by-id.sql';
 import type { CurrentRow } from './endpoint-store';
 import { healthSql } from './health.sql';
 import type { SealedEndpointColumns } from './opened-endpoints';

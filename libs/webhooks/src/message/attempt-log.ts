@@ -2,7 +2,7 @@ import { type BeforeApplicationShutdown } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../options/src';
 import { Loop, type QueueSeam } from '../../../queue/src';
 import type { OutboundResult } from 'nest-deliveries/outbound-http';
-import { endpointByIdSql } from '../endpoint/endpoint-by-id.sql';
+import { endpointByIdSql } from './endpoint-by-id.sql';
 import type { AttemptDetails, SentRequest } from './attempt-details';
 import { errorKindOfResult, isAccepted, toAttemptReason } from './attempt-reason';
 import type { AttemptReason } from './message-views';
