@@ -954,7 +954,7 @@ BEGIN
 END $function$;
 REVOKE ALL ON FUNCTION drop_stories() FROM PUBLIC;
 
--- Deletes a name with its last delivery. The subject of an event stays while it leads to what its handlers have recorded
+-- Deletes a name with its last delivery. The subject of an event stays while it leads to what its handlers have recorded, and that of a queued email as long as its event
 CREATE OR REPLACE FUNCTION deliveries.drop_unused_subjects()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -969,7 +969,7 @@ AS $function$
 BEGIN
   DELETE FROM "deliveries".delivery_subjects WHERE ctid = ANY (ARRAY (
     SELECT s.ctid FROM "deliveries".delivery_subjects s
-     WHERE s.event_id = ANY (ARRAY (SELECT event_id FROM noted))
+     WHERE s.event_id = ANY (ARRAY (SELECT event_id FROM noted)) AND s.name || '' !~ '^email-to:[0-9a-f]{24}$'
        AND CASE WHEN s.delivery_id <> '00000000-0000-0000-0000-000000000000' THEN (SELECT d.id FROM "deliveries".deliveries d WHERE d.id = s.delivery_id)
                 ELSE coalesce((SELECT c.event_id FROM "deliveries".delivery_causes c WHERE c.cause_event_id = s.event_id LIMIT 1),
                               (SELECT (SELECT d.id FROM "deliveries".deliveries d WHERE d.id = ANY (e.delivery_ids) LIMIT 1)

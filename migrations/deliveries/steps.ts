@@ -45,6 +45,7 @@ import { emailProgressStep } from './0050-email-progress';
 import { batchMembersStep } from './0051-batch-members';
 import type { MigrationStep } from './step';
 import { emailSendersStep } from './0052-email-senders';
+import { emailSubjectsStep } from './0056-email-subjects';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -114,6 +115,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   sharedChecksStep,
   freshStatisticsStep,
   pacedEndpointsStep,
+  emailSubjectsStep,
 ];
 
 /** The schema version that this release requires. */

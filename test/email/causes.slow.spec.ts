@@ -13,7 +13,7 @@ const host = '127.0.0.1';
 const startWith = (transporter: any, more: object = {}) =>
   mail.start(undefined, {
     message: (to) => ({ to, subject: 'Hello', text: 'Hello.', ...more }) as never,
-    email: { kinds: undefined, templates: undefined, transport: nodemailerTransport(transporter) } as never,
+    email: { kinds: undefined, templates: undefined, transport: nodemailerTransport(transporter) },
   });
 const firstError = () => until('an attempt has failed', async () => (await mail.rows())[0]?.error);
 

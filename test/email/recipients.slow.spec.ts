@@ -42,16 +42,18 @@ describe.each(Object.entries(smtpWays))('%s', (_, way) => {
     expect(copies()).toEqual(expectedCopies(isRefused));
 
     state.refusesTo = false;
-    for (const { id, status } of rows)
+    for (const { id, status } of rows) {
       if (status === 'failed') await second.app.operations.retry(id, { actor: 'test' });
+    }
     expect(statuses(await mail.ended())).toEqual({ succeeded: 27 });
     expect(copies()).toEqual(expectedCopies(isRefused));
 
     // All recipients of an email get the same headers, whichever attempt has reached them.
     const headersOf = (address: string) => relay.received(address)[0]?.match(/^(To|Cc|Bcc|From|Message-ID): .*/gim);
     for (const mix of mixes) {
-      for (const address of mix.filter((each) => !isRefused(each)))
+      for (const address of mix.filter((each) => !isRefused(each))) {
         expect(headersOf(address)).toEqual(headersOf(mix[0]));
+      }
     }
     expect(mail.log().join()).not.toContain('@example.com');
   });
@@ -108,7 +110,7 @@ describe('an email handler', () => {
     return { app: await fixture.start([Letters], { ...options, imports }), log: captureLog() };
   }
 
-  const emails = () => fixture.rows(`channel = 'email.handlers'`) as Promise<any[]>;
+  const emails = () => fixture.rows(`channel = 'email.handlers'`);
   const retried = (times: number) => until('the email was retried', async () => (await emails())[0].attempts > times);
   const copies = () => [ada, bob].map((address) => relay.received(address).length);
 

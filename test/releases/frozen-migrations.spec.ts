@@ -66,6 +66,7 @@ const frozen: string[] = [
   '53 DeliveriesShareChecksOfPauses1769212800000 af931ba36220acd277501b655efa4920',
   '54 DeliveriesAnalyzeSooner1769299200000 f665c5ecda1dc9b86853f4aa92a81ad2',
   '55 DeliveriesAddPacedEndpoints1769385600000 734f22ded4d86a86966c1314d20d2805',
+  '56 DeliveriesKeepEmailSubjects1769472000000 88bdac05dc161700ec63a10e79edd7d3',
 ];
 
 it('no migration has changed, and each is frozen', () => {

@@ -21,14 +21,12 @@ export function hostedApplication(env: Settings) {
   async function waitForDatabase(connectionString: string) {
     for (let attempt = 1; attempt <= 60; attempt++) {
       const client = new Client({ connectionString, connectionTimeoutMillis: 5_000 });
-      if (
-        await client.connect().then(
-          () => true,
-          () => false,
-        )
-      )
-        return client.end();
-      await sleep(1_000);
+      try {
+        await client.connect();
+        return await client.end();
+      } catch {
+        await sleep(1_000);
+      }
     }
   }
 

@@ -24,8 +24,9 @@ it('tells the emails to one address apart by their group, or else their template
     'Queued email (invoices)',
     'Queued email',
   ]);
-  for (const name of ['search', 'story'])
+  for (const name of ['search', 'story']) {
     expect(await command(name, ada)).toContain('Search the dashboard for the first recipient');
+  }
 });
 
 it('gives advice that can be followed for a refused address, and says what a replay does', async () => {
@@ -53,13 +54,18 @@ it('forgets the data and the hash of emails whose deliveries clean-up has delete
     handlerOf(gaveUp(queuedEmail, 'email-queue'), { name: 'lost' }),
   ];
   const answer = ({ code }: any) => code && Promise.reject(refusal(code));
-  const { emails, recorder } = await fixture.start({ providers, answer });
+  const { emails, recorder, operations } = await fixture.start({ providers, answer });
   for (const code of [undefined, 550]) await emails.sendMail({ ...reset, code }, { data: { note: 'CANARY' } });
   await emails.sendMail({ ...reset, to: 'bob@example.com' }, { data: { note: 'KEPT' } });
   await fixture.reach(5);
   const [{ recipient }] = await fixture.rows(`status = 'failed'`);
-  await database.query('DELETE FROM deliveries.deliveries');
+  await database.query(`DELETE FROM deliveries.deliveries WHERE status = 'succeeded'`);
+  // This one has no reaction, as in an application without such handlers.
+  await operations.pause({ channel: 'email.handlers' }, { actor: 'test' });
+  const lone = await emails.sendMail(reset, { data: { note: 'CANARY' } });
+  await database.query('DELETE FROM deliveries.deliveries WHERE event_id = $1', [lone.eventId]);
   expect(fixture.dump()).toContain('CANARY');
+  expect(await operations.search(ada, { recipients: true })).toHaveLength(1);
 
   await recorder.transaction((tx) => emails.forget(tx, ada));
   await database.query('DELETE FROM deliveries.delivery_purges');
@@ -70,8 +76,9 @@ it('forgets the data and the hash of emails whose deliveries clean-up has delete
 it('dates an email by its call, unless it has a date', async () => {
   const recording = await fixture.start({ workers: 0 });
   const own = new Date('2024-05-06T07:08:09Z');
-  for (const mail of [{}, { date: own }, { headers: { DATE: 'own' } }])
+  for (const mail of [{}, { date: own }, { headers: { DATE: 'own' } }]) {
     await recording.emails.sendMail({ ...reset, ...mail });
+  }
   await database.query(`UPDATE deliveries.deliveries SET created_at = '2025-01-02T03:04:05Z', ready_at = now()`);
   const { sent } = await fixture.start();
   await fixture.ended();

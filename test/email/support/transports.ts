@@ -21,7 +21,7 @@ export type Server = 'smtp' | 'ses' | 'postmark' | 'sendgrid' | 'mailgun' | 'res
 /** A way to send email: the server that it talks to on this port of loopback, and the options for `useMail`. */
 export interface Way {
   readonly server: Server;
-  options(port: number, timeoutMs: number): MailOptions | Promise<MailOptions>;
+  readonly options: (port: number, timeoutMs: number) => MailOptions | Promise<MailOptions>;
 }
 
 /** The parts of an email that tests vary. */
@@ -72,9 +72,13 @@ function sesClient(port: number, requestTimeout: number): SESv2Client {
     requestHandler: { requestTimeout, throwOnRequestTimeout: true },
   });
   // Under Jest, the errors of Node fail the SDK's `instanceof Error`, and it would replace them with their text.
-  const intoThisRealm = (error: any) =>
-    Promise.reject(error instanceof Object ? error : Object.assign(new Error(error.message), error));
-  client.middlewareStack.add((next) => (request) => next(request).catch(intoThisRealm), { step: 'deserialize' });
+  client.middlewareStack.add(
+    (next) => (request) =>
+      next(request).catch((error: any) => {
+        throw error instanceof Object ? error : Object.assign(new Error(error.message), error);
+      }),
+    { step: 'deserialize' },
+  );
   return client;
 }
 
@@ -154,8 +158,7 @@ for (const [version, create] of Object.entries(nodemailers)) {
 }
 
 const nestMailTransports = {
-  smtp: (port: number, command: number) =>
-    new SmtpTransport({ ...smtpOptions(port, 0), timeouts: { command } } as never),
+  smtp: (port: number, command: number) => new SmtpTransport({ ...smtpOptions(port, 0), timeouts: { command } }),
   ses: (port: number, timeout: number) =>
     new SesTransport({ region: 'eu-west-1', credentials, endpoint: urlOf(port), timeout }),
   postmark: (port: number, timeout: number) =>

@@ -159,8 +159,8 @@ export class TransportBreaker {
   async sendGuarded(email: EmailAttempt, send: () => Promise<TransportResult>): Promise<Outcome> {
     if (this.classifier.mustWait(email.id)) return postponed(this.classifier.holdDelayMs);
     if (!this.explicitTrouble) return this.handleResult(await this.sendAndClassify(email, send));
-    if (this.refusedTrial?.id === email.id && performance.now() < this.refusedTrial.until)
-      return this.postponeForPause();
+    const wasLastTrial = this.refusedTrial?.id === email.id && performance.now() < this.refusedTrial.until;
+    if (wasLastTrial) return this.postponeForPause();
     if (this.trialInFlight) {
       await this.trialInFlight;
       return this.explicitTrouble ? this.postponeForPause() : postponed(0);

@@ -7,7 +7,7 @@ import type { TransportWatches } from '../breaker/transport-breakers';
 import type { RecipientTracker } from '../recipients/recipient-tracker';
 import type { DispatchLimits, EmailRates } from './email-rates';
 import type { LateAnswers } from './late-answers';
-import { acceptedWith } from './receipts';
+import { acceptedWith } from '../answers/receipts';
 import { SendSlots } from './send-slots';
 
 /** The callbacks that hand one email to its transport and complete its attempt. */

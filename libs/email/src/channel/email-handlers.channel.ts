@@ -30,7 +30,7 @@ import {
 } from '../../../queue/src';
 import { emailChannel } from './email-channel';
 import { type EmailResult, type EmailSender, loadAndSend } from './email-sender';
-import { receiptOf } from './receipts';
+import { receiptOf } from '../answers/receipts';
 
 /** The options of the channel that runs `@EmailHandler` methods. */
 export const emailHandlersOptions = { ...emailChannel, name: emailHandlersChannel } as const;

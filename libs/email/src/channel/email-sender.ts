@@ -183,9 +183,7 @@ export type EmailResult = Email | MailerOptions | Outcome;
 
 /** An email that is loaded by a function, which also decides when, and learns when the email has left the memory. */
 export class LazyEmail {
-  constructor(
-    readonly loadAndSend: (attempt: Attempt, send: (mail: MailerOptions) => Promise<Outcome>) => Promise<Outcome>,
-  ) {}
+  constructor(readonly run: (attempt: Attempt, send: (mail: MailerOptions) => Promise<Outcome>) => Promise<Outcome>) {}
 }
 
 /** Calls `load` and sends the message that it returns. If `load` returns an outcome instead, returns that outcome. */
@@ -210,7 +208,7 @@ export async function loadAndSend(
   } catch (error) {
     return failInvalidEmail(delivery, attempt, error);
   }
-  if (message instanceof LazyEmail) return message.loadAndSend(attempt, (mail) => sender.send(delivery, mail, attempt));
+  if (message instanceof LazyEmail) return message.run(attempt, (mail) => sender.send(delivery, mail, attempt));
   return 'type' in message && !('to' in message) && !knownMailerOptions.has(message)
     ? (message as Outcome)
     : sender.send(delivery, message, attempt, onProviderId);

@@ -13,7 +13,7 @@ import { markUnansweredSql, prolong, type QueueSeam } from '../../../queue/src';
 import { BoundedMap, withTimeout } from '../../../utils/src';
 import { finalReplyTimeoutFactor } from '../smtp/relay';
 import { noAnswerCode, type TransportBreaker } from '../breaker/transport-breaker';
-import { receiptOf } from './receipts';
+import { receiptOf } from '../answers/receipts';
 
 /** How many outcomes of overdue emails a process remembers. */
 const maxRememberedOutcomes = 10_000;

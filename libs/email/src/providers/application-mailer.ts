@@ -216,7 +216,7 @@ export class ApplicationMailer {
   /** Logs which file, URL or stream of an email could not be read. The email is retried. */
   private resultOfUnreadablePart(error: unknown, part: string, id: string): TransportResult {
     const { code = 'mailer_error' } = readSmtpError(error).refusal;
-    const status = /^Invalid status code (\d{3})\b/.exec(String((Object(error) as Error).message))?.[1];
+    const status = /^Invalid status code (\d{3})\b/.exec((Object(error) as Partial<Error>).message ?? '')?.[1];
     const what = `could not read ${part}${status ? `, whose URL answers ${status}` : ''}`;
     return this.logFailure(id, what, resultOf(judgeRefusal({ stage: 'content', code }, {})));
   }

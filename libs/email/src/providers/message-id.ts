@@ -7,7 +7,7 @@ const maxRawHeaderBytes = 64 * 1_024;
 /** Finds a header by its lowercase name. nodemailer takes headers as an object or a list of `{ key, value }`. */
 export function findHeader(headers: unknown, wanted: string): { readonly value: unknown } | undefined {
   const entries = Object.entries(Object(headers) as Record<string, { key?: string; value?: unknown } | undefined>);
-  const found = entries.find(([name, header]) => String(header?.key ?? name).toLowerCase() === wanted);
+  const found = entries.find(([name, header]) => new RegExp(`^${wanted}$`, 'i').test(header?.key ?? name));
   return found && { value: found[1]?.value ?? found[1] };
 }
 

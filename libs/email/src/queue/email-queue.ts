@@ -2,6 +2,7 @@ import type { DeliveryOperations, DeliveryRecorder, RecordedEvent, Transaction }
 import { maxTenantLength } from '../../../handlers/src';
 import { DeliveriesLogger, integerAsText, isObject } from '../../../options/src';
 import {
+  addressSubject,
   type CallerTransaction,
   callSite,
   describeCallers,
@@ -108,8 +109,8 @@ export class EmailQueue {
   }
 
   /**
-   * Erases the queued emails whose first recipient is this address, sent or not, and their reactions. It reads the
-   * whole table of events, to find those whose deliveries clean-up has deleted.
+   * Erases the queued emails whose first recipient is this address, sent or not, and their reactions. That includes
+   * their events, which outlive the deliveries.
    *
    * @returns the number of deleted deliveries
    * @throws InvalidEmailError, EmailOptionsError, and the errors of `operations.purge`
@@ -123,13 +124,16 @@ export class EmailQueue {
       }
       let deleted = 0;
       const hashes = keys.digestsOf(cleaned);
+      await joined.query(forgetEmailEvents(this.seam.schema), [
+        joined.token,
+        JSON.stringify(hashes.map(addressSubject)),
+      ]);
       for (const toHash of hashes) {
         // The emails come first. One that succeeds meanwhile records its reactions, which the second purge then sees.
         for (const channel of [emailHandlersChannel, handlersChannel]) {
           deleted += await this.operations.purge(joined, channel, { recipient: recipientOf(toHash) });
         }
       }
-      await joined.query(forgetEmailEvents(this.seam.schema), [joined.token, JSON.stringify(hashes)]);
       return deleted;
     });
   }

@@ -4,10 +4,19 @@ import type { MailerOptions } from '../transport';
 import type { EmailKeys } from './email-keys';
 import { deserialize } from './serialize';
 
-/** An email is large if it is stored with more bytes than this. */
-const maxSmallStoredBytes = 1_024 * 1_024;
-/** An email that compresses well is large too, if it unpacks to more bytes than this. */
+/**
+ * How many bytes of an email one statement reads. A larger email is read in parts, because the driver would buffer it
+ * several times over, and keep its buffer.
+ */
+const partBytes = 1_024 * 1_024;
+/** An email that compresses well counts as large too, if it unpacks to more bytes than this. */
 const maxSmallUnpackedBytes = 3 * 1_024 * 1_024;
+
+/** A part of an encrypted email, with the size of the whole. */
+interface StoredPart {
+  readonly totalBytes: number;
+  readonly base64: string;
+}
 
 /** Writes and reads the table `queued_emails`. Triggers on `deliveries` delete its rows. */
 export class EmailStore {
@@ -35,9 +44,16 @@ export class EmailStore {
    * @throws SealBrokenError
    */
   async read(eventId: string): Promise<MailerOptions | undefined> {
-    const sql = `SELECT encode(sealed, 'base64') AS sealed FROM ${this.seam.schema}.queued_emails WHERE event_id = $1::uuid`;
-    const [row] = await this.seam.queryForSend<{ sealed: string }>('deliveries_queued_email', sql, [eventId]);
-    return row && deserialize(this.keys.open(eventId, Buffer.from(row.sealed, 'base64')));
+    let sealed: Buffer | undefined;
+    let offset = 0;
+    do {
+      const part = await this.readPart(eventId, offset);
+      if (!part) return undefined;
+      sealed ??= Buffer.alloc(part.totalBytes);
+      sealed.write(part.base64, offset, 'base64');
+      offset += partBytes;
+    } while (offset < sealed.length);
+    return deserialize(this.keys.open(eventId, sealed));
   }
 
   /**
@@ -46,15 +62,11 @@ export class EmailStore {
    * @throws SealBrokenError
    */
   async readIfSmall(eventId: string): Promise<{ readonly mail?: MailerOptions; readonly largeBytes?: number }> {
-    const sql = `
-SELECT octet_length(sealed) AS bytes, CASE WHEN octet_length(sealed) <= $2::integer THEN encode(sealed, 'base64') END AS sealed
-  FROM ${this.seam.schema}.queued_emails WHERE event_id = $1::uuid`;
-    type Row = { bytes: number; sealed: string | null };
-    const [row] = await this.seam.queryForSend<Row>('deliveries_small_email', sql, [eventId, maxSmallStoredBytes]);
-    if (!row) return {};
-    if (row.sealed === null) return { largeBytes: Number(row.bytes) };
+    const part = await this.readPart(eventId, 0);
+    if (!part) return {};
+    if (part.totalBytes > partBytes) return { largeBytes: part.totalBytes };
     try {
-      const compressed = this.keys.open(eventId, Buffer.from(row.sealed, 'base64'));
+      const compressed = this.keys.open(eventId, Buffer.from(part.base64, 'base64'));
       return { mail: await deserialize(compressed, maxSmallUnpackedBytes) };
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ERR_BUFFER_TOO_LARGE') throw error;
@@ -80,5 +92,14 @@ SELECT true AS found FROM ${schema}.delivery_removals r WHERE r.event_id = $2::u
     const rows = await this.seam.database.rows<{ id: string }>(sql);
     const emails = await Promise.all(rows.map(({ id }) => this.read(id)));
     return emails.filter((mail) => mail !== undefined);
+  }
+
+  /** Reads the part of an encrypted email that begins at a byte. Returns undefined if the email was deleted. */
+  private async readPart(eventId: string, offset: number): Promise<StoredPart | undefined> {
+    const sql = `
+SELECT octet_length(sealed) AS "totalBytes", encode(substring(sealed FROM $2::integer + 1 FOR ${partBytes}), 'base64') AS base64
+  FROM ${this.seam.schema}.queued_emails WHERE event_id = $1::uuid`;
+    const [part] = await this.seam.queryForSend<StoredPart>('deliveries_queued_email', sql, [eventId, offset]);
+    return part;
   }
 }

@@ -4,10 +4,9 @@ import { DeliveriesLogger } from '../../../options/src';
 import { copyDeferredKind, type EmailProgress, type EmailReceipt, type QueueSeam } from '../../../queue/src';
 import { minuteMs } from '../../../utils/src';
 import { verdictOf } from '../answers/results';
-import { receiptWith } from '../channel/receipts';
-import type { EmailKeys } from '../queue/email-keys';
+import { receiptWith } from '../answers/receipts';
 import type { PreparedEmail, TransportContext, TransportResult } from '../transport';
-import { recipientDigests } from './recipient-digests';
+import { type AddressKeys, recipientDigests } from './recipient-digests';
 
 /**
  * How long deferred copies are retried after the last recipient was reached. That outlasts greylisting. A mistyped
@@ -23,7 +22,7 @@ const logger = new DeliveriesLogger('Email');
 export class RecipientTracker {
   constructor(
     private readonly seam: QueueSeam,
-    private readonly keys: EmailKeys | undefined,
+    private readonly keys: AddressKeys | undefined,
   ) {}
 
   /**
