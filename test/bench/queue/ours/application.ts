@@ -11,6 +11,7 @@ import {
   type DeliveryDraft,
 } from 'nest-deliveries';
 import type { Handle, payload } from '../contender';
+import { productionOptions } from './production-options';
 
 type Payload = ReturnType<typeof payload>;
 
@@ -60,7 +61,7 @@ export function startApplication(
     imports: [
       TypeOrmModule.forRoot({ type: 'postgres', url, poolSize }),
       ScheduleModule.forRoot(),
-      DeliveriesModule.forRoot(options),
+      DeliveriesModule.forRoot({ ...productionOptions, ...options }),
       ...imports,
     ],
     providers: [channel],

@@ -37,6 +37,7 @@ import {
 import { type eventTypes, messageOf, webhooksModule } from '../webhooks/application';
 import { urlOf } from '../webhooks/receiver';
 import { cleanUpAfter } from './expiry';
+import { productionOptions } from './production-options';
 
 const eventType = (name: string) => deliveryEvent<ReturnType<typeof payload>>(name);
 const updated = eventType('order_updated');
@@ -63,8 +64,8 @@ function start(
 ): Promise<INestApplicationContext> {
   const queue =
     typeof database === 'string'
-      ? [DeliveriesModule.forRoot({ connection: database, ...options })]
-      : [providing(database), DeliveriesModule.forRoot(options)];
+      ? [DeliveriesModule.forRoot({ connection: database, ...productionOptions, ...options })]
+      : [providing(database), DeliveriesModule.forRoot({ ...productionOptions, ...options })];
   return NestFactory.createApplicationContext(
     { module: ShopModule, imports: [ScheduleModule.forRoot(), ...queue, ...imports], providers },
     { logger: ['fatal', 'error', 'warn', 'log'] },
