@@ -72,6 +72,37 @@ it('commits a skip with one attempt for each delivery', async () => {
   expect(attempts).toEqual(Array(3).fill({ outcome: 'skipped' }));
 });
 
+describe('a call that several retries share', () => {
+  /** Fails the first call of three deliveries. One retry then succeeds alone, and `end` ends the call of the other two. */
+  async function shareRetry(end: (tx: any) => unknown) {
+    const { provider, calls } = batchHandler({ batchSize: 10, transactional: true }, async (payloads, { tx }) => {
+      await tx.query(insertViews(payloads));
+      if (calls.length === 1) throw new Error('once');
+      return payloads.length > 1 ? await end(tx) : undefined;
+    });
+    await record(await fixture.start([provider]), ...views(3));
+    const errors = (await fixture.ended()).map(({ error }) => String(error)).toSorted();
+    return { errors, sizes: calls.map(({ length }) => length) };
+  }
+
+  it('is not repeated if the handler has committed by itself', async () => {
+    const { errors, sizes } = await shareRetry((tx) =>
+      tx.query('COMMIT').then(() => Promise.reject(new Error('late'))),
+    );
+
+    expect(sizes).toEqual([3, 1, 2]);
+    expect(errors).toEqual(['committed_early', 'committed_early', 'null']);
+    expect(await stored()).toEqual([0, 1, 2]);
+  });
+
+  it('is rolled back if it skips, so that each delivery still writes once', async () => {
+    const { sizes } = await shareRetry(() => skipped('bot'));
+
+    expect(sizes).toEqual([3, 1, 2, 1, 1]);
+    expect(await stored()).toEqual([0, 1, 2]);
+  });
+});
+
 it('with REPEATABLE READ, reserves all leases for a long call in advance', async () => {
   const options = { batchSize: 10, transactional: true, isolation: 'REPEATABLE READ', sendTimeout: '10m' } as const;
   let reserved: unknown[] = [];

@@ -3,6 +3,7 @@ import { tuning } from '../channel/tuning';
 import { BatchClaims } from '../claim/batch-claims';
 import type { Claimer } from '../claim/claimer';
 import { handlerTenantOf } from '../delivery/handler-rows';
+import { committedEarlyKind } from '../delivery/outcome';
 import { type Claim, isOrdered, type SendOutcome, storedTenantOf } from '../delivery/row';
 import type { Call } from '../send/call';
 import type { Sent } from '../send/send';
@@ -24,7 +25,8 @@ const maxTenants = 10_000;
  *   handler rests in this process.
  * - **Retries** use no attempt, and return to the queue; see {@link isInconclusive}. Their calls begin with one delivery,
  *   double after each success, and return to one after each failure. So a bad payload ends up alone, and has cost the
- *   others only their first attempt. One throttled call keeps the size, because it asks for fewer calls.
+ *   others only their first attempt. A single 429 keeps the size, because smaller batches would mean more calls to a
+ *   receiver that has just asked for fewer.
  */
 export class Batches {
   /** The stored tenants in which a first attempt has failed since the last success. Each begins with its handler. */
@@ -115,10 +117,13 @@ export class Batches {
 /**
  * Whether a call's outcome may be the fault of one payload, so that it counts for none of them: several retries have
  * shared the call, and it has not succeeded as a whole. That includes `failed` and `skipped`, because an application
- * may return those for an error that has happened twice.
+ * may return those for an error that has happened twice. A call whose writes have committed is conclusive, because a
+ * further one would repeat them.
  */
-export const isInconclusive = (call: Call, { outcome: { type } }: Sent): boolean =>
-  call.isSharedRetry && type !== 'succeeded' && type !== 'postponed' && type !== 'interrupted';
+export function isInconclusive(call: Call, { outcome }: Sent): boolean {
+  const hasCommitted = outcome.type === 'failed' && outcome.kind === committedEarlyKind;
+  return call.isSharedRetry && !hasCommitted && !['succeeded', 'postponed', 'interrupted'].includes(outcome.type);
+}
 
 /** Whether an outcome asks the handler to call less often. */
 const isThrottle = (outcome: SendOutcome): boolean =>

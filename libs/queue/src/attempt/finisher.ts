@@ -169,6 +169,8 @@ export class Finisher {
   /** Returns the postponed deliveries of a call to the queue. */
   private async postpone(call: Call, postponements: readonly Postponement[], result: CallOutcomes): Promise<void> {
     const { channel, first, slot } = call;
+    // A call that was postponed before it began has waited for a rate or a seat. A new admission step must set `onlyThis`
+    // if its delay doesn't concern the whole lane.
     const isPaced = result.times === undefined;
     await this.returns.postpone(postponements, { channel, startedAt: result.startedAt, isPaced, slot });
     // A newer delivery may have waited for this attempt.

@@ -23,6 +23,8 @@ export const shutdownKind = 'shutdown';
 export const timeoutKind = 'timeout';
 /** The error kind of an attempt during which the delivery was cancelled or claimed by another worker. */
 export const claimLostKind = 'claim_lost';
+/** The error kind for a handler that committed its transaction itself. Another attempt would repeat what it wrote. */
+export const committedEarlyKind = 'committed_early';
 
 /** Returns the error kind if it can be stored, otherwise {@link unnamedKind}. */
 export function writableKind(kind: unknown): string {

@@ -8,7 +8,7 @@ import type { PreparedStatement } from '../database/host-connection';
 import { WorkerDatabase } from '../database/worker-database';
 import type { Attempt } from '../delivery/delivery';
 import { storeRun, thisProcess } from '../delivery/last-run';
-import { claimLostKind, failed, type Outcome, retry, writableKind } from '../delivery/outcome';
+import { committedEarlyKind, claimLostKind, failed, type Outcome, retry, writableKind } from '../delivery/outcome';
 import { byId, stillPending, toArrayLiteral } from '../delivery/row';
 import { Queue } from '../queue';
 import type { Call } from '../send/call';
@@ -93,9 +93,6 @@ const snapshotIsolationPattern = /REPEATABLE\s+READ|SERIALIZABLE/i;
  */
 const earlySetPattern =
   /^(?:\s|--.*\n|\/\*[^*]*\*\/)*SET\s(?![^]*\b(?:ROLE|AUTHORIZATION)\b)(?:\s*TRANSACTION|[^;]*;?\s*$)/i;
-
-/** The error kind for a handler that committed its transaction itself. Another attempt would repeat what it wrote. */
-export const committedEarlyKind = 'committed_early';
 
 /** How far one run of a handler's transaction has got. */
 interface SendProgress {
