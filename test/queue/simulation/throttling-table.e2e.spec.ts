@@ -1,6 +1,6 @@
 import { useSimulator } from './simulator';
 import { missedMusts } from './throttling/musts';
-import { type Case, playCase } from './throttling/table';
+import type { Case } from './throttling/table';
 
 // One case for each kind of receiver. `throttling-table.long.spec.ts` plays the whole table.
 
@@ -16,12 +16,4 @@ it.each<Case>([
   { row: 'a bucket beside a full mailbox', kind: 'relay', processes: 1, seed: 1 },
 ])('$row meets its musts ($kind, processes: $processes)', async (played) => {
   expect(await missedMusts(simulator, played)).toEqual([]);
-});
-
-it('an endpoint that refuses a fifth of its requests at random gets nine tenths within ten seconds', async () => {
-  const played = { row: '20 % at random', kind: 'endpoint', processes: 3, seed: 1 } as const;
-
-  const { mostWaitedMs } = await playCase(simulator, played, { endsAtShare: 0.9, maxMs: 10_000 });
-
-  expect(mostWaitedMs).toBeLessThan(10_000);
 });

@@ -156,7 +156,7 @@ export class EmailRates {
     if (!this.learnsFrom(attempt)) return email.send(context);
     const queue = this.queueOf(email.transport);
     const groups = groupsOf(email);
-    const startedAt = performance.now();
+    const startedAt = this.learner.startTime();
     const result = await this.learner.send(queue.key, () => email.send(context));
     const { outcome } = result;
     if (outcome?.type === 'succeeded') this.learner.accepted(queue.key, groups, startedAt);

@@ -17,6 +17,8 @@ const forgottenPerSecond = 1_000;
 export const minPauseMs = secondMs;
 /** The longest pause that repeated refusals cause. */
 const maxDoubledPauseMs = 30 * secondMs;
+/** How pauses grow instead of doubling if the refusals may be random. Chance often refuses a few requests in a row. */
+const cautiousGrowth = 1.25;
 /** The longest `Retry-After` that counts as a request to slow down. A longer one announces a used-up quota. */
 export const maxRequestedPauseMs = minuteMs;
 /** A refusal that comes this soon after a pause shows that the pause was too short. */
@@ -58,8 +60,14 @@ export interface Refusal {
   readonly startedAt: number;
   /** The delay in its `Retry-After`, or 0. */
   readonly requestedPauseMs: number;
-  /** How many requests the receiver accepted per second between its refusals before it had a rate, or 0. */
-  readonly unpacedPerSecond: number;
+  readonly unpaced: UnpacedSummary;
+}
+
+/** What a receiver accepted between its first and its last refusal, before it had a rate. */
+export interface UnpacedSummary {
+  readonly accepted: number;
+  /** A lower bound of its limit, or 0 if it accepted too few requests to tell. */
+  readonly perSecond: number;
 }
 
 /** Returns the pause that follows one which was too short. */
@@ -107,9 +115,14 @@ export function afterRefusal(learned: Learned, accepted: number, refusal: Refusa
   // Requests that were in flight together count once.
   if (sincePauseMs < -earlyStartToleranceMs) return learned;
 
-  if (accepted === 0 && refusal.unpacedPerSecond === 0) {
+  if (accepted === 0 && refusal.unpaced.perSecond === 0) {
     // The receiver's window is still closed, which says nothing about its rate.
-    const pauseMs = sincePauseMs < repeatedRefusalWithinMs ? doubledPauseMs(learned.pauseMs) : minPauseMs;
+    const mayBeChance = refusal.unpaced.accepted > 0 && !learned.isProven;
+    const longerPauseMs = Math.min(
+      doubledPauseMs(learned.pauseMs),
+      mayBeChance ? cautiousGrowth * learned.pauseMs : Infinity,
+    );
+    const pauseMs = sincePauseMs < repeatedRefusalWithinMs ? longerPauseMs : minPauseMs;
     return { ...learned, ...pauseAfter(refusal, now, pauseMs) };
   }
 
@@ -118,8 +131,8 @@ export function afterRefusal(learned: Learned, accepted: number, refusal: Refusa
   const estimate = Math.min(1.1 * lastRoundPerSecond, 0.87 * current.perSecond);
   const cutPerSecond = Math.max(estimate, current.perSecond / 2);
   const bestPerSecond = Math.max(learned.bestPerSecond, Math.min(lastRoundPerSecond, learned.lastRoundPerSecond));
-  // A receiver that has accepted four times this rate refuses for another reason. If not, the suspension soon ends.
-  const acceptedPerSecond = Math.max(bestPerSecond, 2 * refusal.unpacedPerSecond);
+  // A receiver that has accepted four times this rate, or twice without a pace, refuses for another reason. If not, the suspension soon ends.
+  const acceptedPerSecond = Math.max(bestPerSecond, 2 * refusal.unpaced.perSecond);
   const isFutile = cutPerSecond < acceptedPerSecond / 4 || (cutPerSecond < doubtfulPerSecond && !learned.isProven);
   if (isFutile) return { suspendedUntil: now + suspensionMs };
   const rate = { perSecond: Math.max(minPerSecond, cutPerSecond), cutAt: now, lastRoundPerSecond, bestPerSecond };

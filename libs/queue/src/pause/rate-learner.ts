@@ -5,6 +5,8 @@ import type { Groups } from './refused-groups';
 
 /** How many receivers a process remembers. */
 const maxReceivers = 10_000;
+/** The least time between the starts of two requests, for a clock that is too coarse to tell them apart. */
+const startTimeStepMs = 0.001;
 
 /**
  * Learns the rates of receivers from their refusals, for a `Pacer` with the same keys. All processes share one row for
@@ -17,8 +19,19 @@ export class RateLearner {
   private readonly acceptedAtByKey = new BoundedMap<string, number>(maxReceivers);
   /** The number of unanswered requests of each receiver that has any. */
   private readonly inFlightByKey = new Map<string, number>();
+  /** The last result of {@link startTime}. */
+  private lastStartedAt = -Infinity;
 
   constructor(private readonly table: PaceTable) {}
+
+  /**
+   * Returns `performance.now()` for the start of a request. It rises with each call, because the order of requests
+   * counts.
+   */
+  startTime(): number {
+    this.lastStartedAt = Math.max(performance.now(), this.lastStartedAt + startTimeStepMs);
+    return this.lastStartedAt;
+  }
 
   /** Returns the pace for the next request to a receiver, or undefined if no rate applies to it. */
   pace(key: string, groups: Groups): Promise<RequestPace | undefined> | undefined {

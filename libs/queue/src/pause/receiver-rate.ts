@@ -237,10 +237,10 @@ export class ReceiverRate {
     const { now, accepted } = reading.row;
     // If this process only now reads of a suspension, it has counted these refusals against the lower threshold.
     const isNewlySuspended = isSuspended(reading.learned, now) && this.threshold === usualThreshold;
-    const unpacedPerSecond = this.unpacedAnswers.acceptedPerSecond;
+    const unpaced = this.unpacedAnswers.summarize();
     let { learned } = reading;
     for (const { startedAt, requestedPauseMs, isFrequent } of requests) {
-      const refusal = { startedAt: databaseTime(reading, startedAt), requestedPauseMs, unpacedPerSecond };
+      const refusal = { startedAt: databaseTime(reading, startedAt), requestedPauseMs, unpaced };
       const startsRate = isFrequent && !isNewlySuspended && learned === reading.learned;
       if (paceAt(learned, now)) learned = afterRefusal(learned, accepted, refusal, now);
       else if (startsRate) learned = firstRate(learned, refusal, now);

@@ -1,4 +1,5 @@
 import { secondMs } from '../../../utils/src';
+import type { UnpacedSummary } from './learned-rate';
 
 /** How many answers are kept, and for how long. */
 const maxAnswers = 100;
@@ -31,15 +32,16 @@ export class UnpacedAnswers {
     this.answers = [];
   }
 
-  /** How many requests the receiver accepted per second between its first and its last refusal, or 0 if that is unknown. */
-  get acceptedPerSecond(): number {
+  /** Returns what the receiver accepted between its first and its last refusal. */
+  summarize(): UnpacedSummary {
     const refusalTimes = this.answers.filter(({ isAccepted }) => !isAccepted).map(({ startedAt }) => startedAt);
     const from = Math.min(...refusalTimes);
     const until = Math.max(...refusalTimes);
     const between = this.answers.filter(({ startedAt }) => startedAt > from && startedAt < until);
     const accepted = between.filter(({ isAccepted }) => isAccepted).length;
     // The requests of a burst arrive in any order, so a few acceptances among many refusals prove nothing.
-    if (accepted <= luckyAcceptances || accepted < refusalTimes.length / 2) return 0;
-    return ((accepted - luckyAcceptances) * secondMs) / Math.max(minSpanMs, until - from);
+    const isConclusive = accepted > luckyAcceptances && accepted >= refusalTimes.length / 2;
+    const perSecond = ((accepted - luckyAcceptances) * secondMs) / Math.max(minSpanMs, until - from);
+    return { accepted, perSecond: isConclusive ? perSecond : 0 };
   }
 }
