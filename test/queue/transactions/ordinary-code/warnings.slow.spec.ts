@@ -154,6 +154,24 @@ describe('correct code gets no warning', () => {
     expect(await fixture.count('deliveries.queued_emails')).toBe(joins ? 6 : 5);
   });
 
+  it("in an entity subscriber that passes the event's transaction if there is one", async () => {
+    const shop = await start('TypeORM');
+    const notes = shop.dataSource.getRepository(Note);
+    shop.dataSource.subscribers.push({
+      async afterInsert(event) {
+        const tx = event.queryRunner.isTransactionActive ? event.manager : undefined;
+        await shop.queue.sendMail(letterTo('ada'), { tx });
+        if (event.entity.text === 'undone') await undo();
+      },
+    });
+
+    await notes.save({ text: 'saved' });
+    await notes.insert({ text: 'inserted' });
+    await expect(notes.save({ text: 'undone' })).rejects.toThrow(Undone);
+
+    expect([warningsOf(shop), await fixture.count('deliveries.queued_emails')]).toEqual([[], 2]);
+  });
+
   it('beside a QueryRunner that has started in the same tick', async () => {
     const shop = await start('TypeORM');
     const [begun, sent] = [gate(), gate()];
