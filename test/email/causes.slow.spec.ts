@@ -1,3 +1,5 @@
+import { randomBytes } from 'node:crypto';
+import { simpleParser } from 'mailparser';
 import { nodemailerTransport } from 'nest-deliveries/email';
 import { createTestCa } from '../support/certificates';
 import { startTestReceiver } from '../support/receiver';
@@ -36,6 +38,29 @@ describe.each(Object.entries(nodemailers))('with nodemailer %s', (_, createTrans
     const tls = what === 'for another name' ? { ca: ca.certificate } : {};
     await (await startWith(createTransport({ host, port, tls }))).send('ada@example.com');
     expect(await firstError()).toBe(code);
+  });
+
+  it('sends a large attachment byte for byte, also if the pool reads it twice', async () => {
+    const relay = mail.keep(await startRelay());
+    const content = randomBytes(1_000_003);
+    const transporter = createTransport({ host, port: relay.port });
+    const smtp = (transporter as any).transporter;
+    const send = smtp.send.bind(smtp);
+    const parts: unknown[] = [];
+    smtp.send = (message: any, done: unknown) => {
+      parts.push(message.message.childNodes[1].content);
+      message.message
+        .createReadStream()
+        .resume()
+        .on('end', () => send(message, done));
+    };
+    await (await startWith(transporter, { attachments: [{ filename: 'a.pdf', content }] })).send('ada@example.com');
+    await mail.ended();
+    const { attachments } = (await simpleParser(relay.received('ada@example.com')[0]!, {})) as any;
+    expect([attachments[0].content.equals(content), parts.map((part) => Buffer.isBuffer(part))]).toEqual([
+      true,
+      [false],
+    ]);
   });
 
   it('names the attachment whose signed URL answers 403, but not the URL', async () => {

@@ -11,6 +11,7 @@ import { openRecipients } from '../recipients/open-recipients';
 import type { MailerOptions, PreparedEmail, TransportResult } from '../transport';
 import { describeMailerError, quoteTemplate } from './describe-mailer-error';
 import { type AddressPolicy, extractAddresses, checkAddresses } from './mailer-addresses';
+import { streamLargeAttachments } from './large-attachments';
 import { MailerContents } from './mailer-contents';
 import { MailerRendering, type RenderingMailer, TemplateError } from './mailer-rendering';
 import { loadMailerPackage, outcomeOfSuppression, sendOnce } from './mailer-versions';
@@ -85,15 +86,19 @@ export class ApplicationMailer {
     return name && address ? `${name} <${address}>` : address;
   }
 
+  /** Returns the transporter of nodemailer that sends these options. A mock has none. */
+  private transporterFor(mail: MailerOptions): Record<string, any> | undefined {
+    const { transporter, transporters } = this.mailer as {
+      transporter?: object;
+      transporters?: Map<unknown, object>;
+    };
+    return transporters?.get(mail['transporterName']) ?? transporter;
+  }
+
   /** Whether nodemailer would read the files that these options name. Its option `disableFileAccess` forbids that. */
   mayReadFiles(mail: MailerOptions): boolean {
-    type Transporter = { readonly options?: MailerOptions };
-    const { transporter, transporters } = this.mailer as {
-      transporter?: Transporter;
-      transporters?: Map<unknown, Transporter>;
-    };
-    const used = transporters?.get(mail['transporterName']) ?? transporter;
-    return ![mail, used?.options, this.settings.defaults].some((options) => options?.['disableFileAccess']);
+    const used = this.transporterFor(mail);
+    return ![mail, used?.['options'], this.settings.defaults].some((options) => options?.['disableFileAccess']);
   }
 
   /**
@@ -190,6 +195,7 @@ export class ApplicationMailer {
     const { id, recipients, circumstances } = sending;
     try {
       if (contents.streamError) throw contents.streamError as Error;
+      streamLargeAttachments(this.transporterFor(mail), mail);
       const receipt = await this.rendering.sendWatched(mail, () => sendOnce(this.mailer, mail));
       const suppression = outcomeOfSuppression(this.mailer, receipt, recipients.first);
       if (suppression) return { outcome: suppression };

@@ -58,7 +58,7 @@ export class TemplateError extends Error {
  * The names of nodemailer's transports that deliver a message as it is. A provider's transport may render templates
  * itself.
  */
-const plainTransports = ['SMTP', 'SMTP (pool)', 'Sendmail', 'SESTransport'];
+export const plainTransports = ['SMTP', 'SMTP (pool)', 'Sendmail', 'SESTransport'];
 
 /** The options of `sendMail` that give an email a body. */
 const bodyOptions = ['html', 'text', 'raw', 'amp', 'watchHtml', 'icalEvent', 'alternatives'];

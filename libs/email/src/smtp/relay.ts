@@ -1,4 +1,4 @@
-import { Readable } from 'node:stream';
+import type { Readable } from 'node:stream';
 import { failed, retry, succeeded } from 'nest-deliveries';
 import type SMTPConnection from 'nodemailer/lib/smtp-connection';
 import { encodedAddress, needsSmtpUtf8 } from '../compose/address';
@@ -9,6 +9,7 @@ import { readReceipt, readSmtpError } from '../answers/read-smtp';
 import { resultOf } from '../answers/results';
 import { isThrottle } from '../answers/wordings';
 import { openRecipients } from '../recipients/open-recipients';
+import { isWorthStreaming, streamInChunks } from './chunks';
 import { signedHeaders } from './dkim';
 import { toSendMailOptions, envelopeRecipients } from './mail-options';
 import { loadMailer } from './packages';
@@ -318,18 +319,8 @@ const isAfterMailFrom = ({ stage }: Verdict): boolean => stage === 'recipient' |
 export const hasOwnSender = (message: Message, sender: string, returnPath: string | undefined): boolean =>
   message.from.address !== sender || message.returnPath !== returnPath;
 
-/** The chunk size for streaming a large attachment: a multiple of 57 bytes, which fill a line of base64. */
-const attachmentChunkBytes = 57 * 1_024;
-
 /**
- * Turns a large attachment into a stream, because nodemailer encodes a Buffer at once, which takes several times its
- * size. A small one stays a Buffer, because nodemailer must see an attached email to choose its encoding.
+ * Streams a large attachment. A small one stays a Buffer, because nodemailer must see an attached email to choose its
+ * encoding.
  */
-function streamIfLarge(bytes: Buffer): Buffer | Readable {
-  if (bytes.length <= 16 * attachmentChunkBytes) return bytes;
-  const chunkCount = Math.ceil(bytes.length / attachmentChunkBytes);
-  const chunks = Array.from({ length: chunkCount }, (_, index) =>
-    bytes.subarray(index * attachmentChunkBytes, (index + 1) * attachmentChunkBytes),
-  );
-  return Readable.from(chunks, { objectMode: false });
-}
+const streamIfLarge = (bytes: Buffer): Buffer | Readable => (isWorthStreaming(bytes) ? streamInChunks(bytes) : bytes);
