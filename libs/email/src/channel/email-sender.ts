@@ -63,13 +63,22 @@ export class EmailSender {
   }
 
   /**
+   * Whether the application has a `MailerService`.
+   *
+   * @internal
+   */
+  get hasMailer(): boolean {
+    return this.routes.mailer !== undefined;
+  }
+
+  /**
    * The outcome of every email if the application has nothing to send with. Operators can retry them once it has.
    *
    * @internal
    */
   get cancellation(): Outcome | undefined {
-    const { transport, mailer, isMailerOnly } = this.routes;
-    return transport || mailer ? undefined : cancelled(isMailerOnly ? 'no_mailer' : 'no_relay');
+    if (this.hasRelay || this.hasMailer) return undefined;
+    return cancelled(this.routes.isMailerOnly ? 'no_mailer' : 'no_relay');
   }
 
   /**
