@@ -1,11 +1,11 @@
 import { isObservable, lastValueFrom, type Observable, takeUntil } from 'rxjs';
+import { DeliveriesLogger } from '../../options/src';
 import {
   abortOfOpenAttempt,
   asCause,
   type Attempt,
   cancelled,
   claimLostKind,
-  DeliveriesLogger,
   deliveriesOfCall,
   type Delivery,
   endOfAttempt,

@@ -1,11 +1,11 @@
 import { Injectable, type OnModuleInit } from '@nestjs/common';
 import { DiscoveryService } from '@nestjs/core';
+import { DeliveriesLogger } from '../../options/src';
 import { DeliveriesMetrics } from '../../monitoring/src';
 import {
   AttemptObserver,
   ChannelRegistry,
   type ChannelSettings,
-  DeliveriesLogger,
   type DeliveryChannelOptions,
   type DeliveryDraft,
   DeliveryRecorder,

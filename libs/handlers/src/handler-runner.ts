@@ -1,10 +1,10 @@
 import { isDeepStrictEqual } from 'node:util';
+import { type DeliveriesLogger } from '../../options/src';
 import {
   adviceForThrownOutcome,
   type AroundHandler,
   type Attempt,
   type AttemptAbortedError,
-  type DeliveriesLogger,
   DeliveriesOptionsError,
   deliveriesOfCall,
   type Delivery,

@@ -1,9 +1,9 @@
+import { DeliveriesLogger } from '../../options/src';
 import {
   type Attempt,
   type ChannelDescriber,
   type ChannelHandler,
   committedEarlyKind,
-  DeliveriesLogger,
   type Delivery,
   type DeliveryDraft,
   type DeliveryEvent,

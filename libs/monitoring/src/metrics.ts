@@ -1,11 +1,11 @@
 import type * as PromClient from 'prom-client';
 import type { Metric, Registry } from 'prom-client';
 import { Injectable, type OnApplicationBootstrap, type OnApplicationShutdown, type OnModuleInit } from '@nestjs/common';
+import { DeliveriesLogger } from '../../options/src';
 import {
   AttemptObserver,
   AttemptTally,
   ChannelRegistry,
-  DeliveriesLogger,
   DeliveriesOptionsError,
   DeliveryCleaner,
   DeliveryWorkers,

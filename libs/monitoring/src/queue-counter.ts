@@ -1,8 +1,8 @@
 import { type BeforeApplicationShutdown, Injectable } from '@nestjs/common';
+import { DeliveriesLogger } from '../../options/src';
 import {
   ChannelRegistry,
   codeOf,
-  DeliveriesLogger,
   everyChannel,
   handlersChannel,
   inEachIndex,

@@ -1,10 +1,10 @@
 import { Injectable } from '@nestjs/common';
+import { DeliveriesLogger } from '../../options/src';
 import {
   AttemptObserver,
   type EndedSend,
   type SendSubscriber,
   codeOf,
-  DeliveriesLogger,
   hasHandlers,
   isOutage,
   Loop,

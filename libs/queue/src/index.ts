@@ -277,7 +277,6 @@ export type { LimitedGroups, RefusedRequest, RequestPace } from './pause/receive
 export type { Groups } from './pause/refused-groups';
 export { ProbedPause, type Trouble } from './pause/probed-pause';
 export { endHolds, inHeldHandler, laneHeld } from './pause/lane-holds.sql';
-export { DeliveriesLogger } from './process/deliveries-logger';
 export { Loop } from './process/loop';
 export { inOwnContext } from './process/own-context';
 export { createFallbackScheduler, type Scheduler, schedulerClass } from './process/scheduler';

@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import {
   ChannelRegistry,
   codeOf,
-  DeliveriesLogger,
   isOutage,
   Loop,
   OwnDatabase,

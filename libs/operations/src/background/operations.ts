@@ -1,6 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
-import { DeliveriesLogger, InvalidRequestError, OwnDatabase, Queue } from '../../../queue/src';
+import { DeliveriesLogger } from '../../../options/src';
+import { InvalidRequestError, OwnDatabase, Queue } from '../../../queue/src';
 import {
   readActor,
   checkLimit,

@@ -1,5 +1,6 @@
 import { Injectable, type OnApplicationBootstrap } from '@nestjs/common';
-import { ChannelRegistry, codeOf, DeliveriesLogger, OwnDatabase, Queue } from '../../../queue/src';
+import { DeliveriesLogger } from '../../../options/src';
+import { ChannelRegistry, codeOf, OwnDatabase, Queue } from '../../../queue/src';
 
 /** The timeout for storing the channels' `revivesCancelled` at startup. */
 const storeTimeoutMs = 2_000;

@@ -1,8 +1,8 @@
 import { Injectable } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import {
   ChannelRegistry,
   codeOf,
-  DeliveriesLogger,
   type Delivery,
   type FoundMessage,
   handlerTenantOf,

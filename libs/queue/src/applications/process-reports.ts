@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import { withTimeout } from '../../../utils/src';
 import { type Channel, ChannelRegistry } from '../channel/channel-registry';
 import { KnownHandlers, type StoredHandler } from '../channel/known-handlers';
@@ -11,7 +12,6 @@ import type { WorkerStatement } from '../database/worker-database';
 import type { DueWork } from '../delivery/due-work';
 import { emailHandlersChannel } from '../delivery/handler-rows';
 import { libraryVersion, thisApplication } from '../process/application';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Loop } from '../process/loop';
 import { hasShutdownHooks } from '../process/shutdown-hooks';
 import { Queue } from '../queue';

@@ -1,3 +1,4 @@
+import { DeliveriesLogger } from '../../../options/src';
 import type { Channel } from '../channel/channel-registry';
 import type { KnownHandlers } from '../channel/known-handlers';
 import { type StartLimit, tuning } from '../channel/tuning';
@@ -7,7 +8,6 @@ import { type Claim, databaseNow } from '../delivery/row';
 import type { BacklogCheck } from '../incoming/backlog-check';
 import { type HandlerRates, handlerRate } from '../limits/handler-rates';
 import { type HandlerSeats, handlerSeatLimit } from '../limits/handler-seats';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { Call } from '../send/call';
 import { waitTimedOut } from '../send/outcome-details';
 import type { Batches } from './batches';

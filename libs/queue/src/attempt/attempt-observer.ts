@@ -1,9 +1,9 @@
 import { inspect } from 'node:util';
 import { channel as diagnosticsChannel } from 'node:diagnostics_channel';
 import { Injectable, type LogLevel } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import { withTimeout } from '../../../utils/src';
 import { KnownHandlers } from '../channel/known-handlers';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { Delivery } from '../delivery/delivery';
 import { handlerChannels, hasLaneInEveryRelease, handlerNameOf } from '../delivery/handler-rows';
 import { shutdownKind } from '../delivery/outcome';

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { DeliveriesLogger } from '../../../options/src';
 import type { Channel } from '../channel/channel-registry';
 import type { Delivery } from '../delivery/delivery';
 import { handlerNameOf, hasHandlers, hasLatestOnlyKey } from '../delivery/handler-rows';
@@ -6,7 +7,6 @@ import { type Claim, databaseNow, isOrdered } from '../delivery/row';
 import { hasPriority } from '../fairness/priorities';
 import { handlerRate } from '../limits/handler-rates';
 import { handlerSeatLimit } from '../limits/handler-seats';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { hasShutdownHooks, shutdownHooksAdvice } from '../process/shutdown-hooks';
 import { Call, type Slot } from '../send/call';
 import { send, type Sent, type Shutdown } from '../send/send';

@@ -1,7 +1,6 @@
 import type { DiscoveryService } from '@nestjs/core';
-import { formatForError } from '../../../options/src';
+import { DeliveriesLogger, formatForError } from '../../../options/src';
 import { ChannelDefinitionError, SchemaBehindError } from '../errors';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 
 /** Nest's wrapper around a provider or controller, as `DiscoveryService` returns it. */
 export type ProviderWrapper = ReturnType<DiscoveryService['getProviders']>[number];

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { DeliveriesLogger } from '../process/deliveries-logger';
+import { DeliveriesLogger } from '../../../options/src';
 import { Queue } from '../queue';
 import { ChannelRegistry } from './channel-registry';
 import { KnownHandlers } from './known-handlers';

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import { ProcessReports } from '../applications/process-reports';
 import { ChannelRegistry } from '../channel/channel-registry';
 import { KnownHandlers } from '../channel/known-handlers';
@@ -7,7 +8,6 @@ import { codeOf, isOutage } from '../database/connection-errors';
 import { onlyRow } from '../database/only-row';
 import { WorkerDatabase, type WorkerStatement } from '../database/worker-database';
 import { handlerChannels, incomingOf } from '../delivery/handler-rows';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Loop } from '../process/loop';
 import { restoreLanesSql } from '../pause/lane-holds.sql';
 import { Queue } from '../queue';

@@ -1,5 +1,5 @@
+import { DeliveriesLogger } from '../../../options/src';
 import type { WorkerStatement } from '../database/worker-database';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { Queue } from '../queue';
 
 /**

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { ClientBase, QueryResult } from 'pg';
+import { DeliveriesLogger } from '../../../options/src';
 import { minuteMs } from '../../../utils/src';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { propertyOf } from '../process/thrown';
 import { codeOf } from './connection-errors';
 import { onlyRow } from './only-row';

@@ -1,4 +1,4 @@
-import { DeliveriesLogger } from '../process/deliveries-logger';
+import { DeliveriesLogger } from '../../../options/src';
 import { type Obstacle, obstacleInWords } from './obstacles';
 import type { OwnDatabase } from './own-database';
 

@@ -7,8 +7,8 @@ import {
   type QueryResult,
   type QueryResultRow,
 } from 'pg';
+import { DeliveriesLogger } from '../../../options/src';
 import { withTimeout } from '../../../utils/src';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { inOwnContext } from '../process/own-context';
 import { propertyOf } from '../process/thrown';
 import { withoutNewTraces } from '../process/tracing';

@@ -1,4 +1,4 @@
-import { DeliveriesLogger } from '../process/deliveries-logger';
+import { DeliveriesLogger } from '../../../options/src';
 
 /**
  * A problem that prevents deliveries from being sent. Operators can read it, so it must not contain secrets or text

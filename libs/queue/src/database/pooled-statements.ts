@@ -1,6 +1,6 @@
 import type { PoolClient, QueryConfig, QueryResult, QueryResultRow } from 'pg';
+import { DeliveriesLogger } from '../../../options/src';
 import { minuteMs } from '../../../utils/src';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { BatchedTransactions, isAboutPreparedStatements, isTooLate, type NamedStatement } from './batched-transactions';
 import { codeOf, isOutage } from './connection-errors';
 import type { ConnectionPool } from './connection-pool';

@@ -1,10 +1,10 @@
 import { Injectable } from '@nestjs/common';
 import { appliedVersion, currentVersion, type MigrationStep, needsFirstUpgrade } from 'nest-deliveries/migrations';
+import { DeliveriesLogger } from '../../../options/src';
 import { applySteps, holds } from '../../../../migrations/deliveries/apply';
 import { hasFirstTables, lostVersionsText } from '../../../../migrations/deliveries/lost-versions';
 import { describeStalls } from '../../../../migrations/deliveries/stalls';
 import { SchemaBehindError } from '../errors';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Queue } from '../queue';
 import { OwnDatabase } from './own-database';
 import { onlyRow } from './only-row';

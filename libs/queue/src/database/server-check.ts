@@ -1,5 +1,5 @@
+import { DeliveriesLogger } from '../../../options/src';
 import { DeliveriesOptionsError } from '../errors';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { refusalOf } from './connection-refusals';
 import { isOfPasswordFunction, passwordProblemOf } from './missing-password';
 import { type Obstacle, obstacleInWords, type Obstacles } from './obstacles';

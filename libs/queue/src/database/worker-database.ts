@@ -1,6 +1,6 @@
 import type { OnApplicationShutdown } from '@nestjs/common';
 import type { ClientBase, PoolConfig, QueryConfig } from 'pg';
-import { DeliveriesLogger } from '../process/deliveries-logger';
+import { DeliveriesLogger } from '../../../options/src';
 import { Obstacles } from './obstacles';
 import { inOwnContext } from '../process/own-context';
 import { codeOf, isOutage } from './connection-errors';

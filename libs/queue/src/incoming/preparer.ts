@@ -1,4 +1,5 @@
 import { Injectable } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import { withTimeout } from '../../../utils/src';
 import { ChannelRegistry } from '../channel/channel-registry';
 import { KnownHandlers, type LocalHandler } from '../channel/known-handlers';
@@ -6,7 +7,6 @@ import { codeOf, isOutage } from '../database/connection-errors';
 import { WorkerDatabase } from '../database/worker-database';
 import { DueWorkSum } from '../delivery/due-work';
 import { claimPathOf } from '../delivery/row';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Loop } from '../process/loop';
 import { Queue } from '../queue';
 import { Reactions } from '../reactions/reactions';

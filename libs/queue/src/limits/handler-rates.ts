@@ -1,10 +1,10 @@
+import { DeliveriesLogger } from '../../../options/src';
 import type { Channel } from '../channel/channel-registry';
 import { tuning } from '../channel/tuning';
 import type { WorkerDatabase } from '../database/worker-database';
 import { type Outcome, postponed } from '../delivery/outcome';
 import type { Claim } from '../delivery/row';
 import { Pacer } from '../pause/pacer';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { codeOf } from '../database/connection-errors';
 
 /** Returns the `perSecond` of a delivery's handler, if it has one. */

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { DeliveriesLogger } from '../../../options/src';
 import type { Channel } from '../channel/channel-registry';
 import { tuning } from '../channel/tuning';
 import { codeOf, isOutage } from '../database/connection-errors';
 import type { WorkerDatabase } from '../database/worker-database';
 import type { Claim } from '../delivery/row';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { takeSeatSql } from './seats.sql';
 
 /** The longest time for which PostgreSQL's count of free seats is trusted. */

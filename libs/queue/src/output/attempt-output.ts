@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { DeliveriesLogger } from '../../../options/src';
 import { codeOf, isOutage } from '../database/connection-errors';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import type { OutputWriteResult } from './output.sql';
 
 /** The backoff between retries of a failed write of an output, in ms. The last delay repeats. */

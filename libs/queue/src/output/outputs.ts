@@ -1,10 +1,10 @@
 import { Injectable } from '@nestjs/common';
+import { DeliveriesLogger } from '../../../options/src';
 import { BatchLoader } from '../database/batch-loader';
 import { WorkerDatabase } from '../database/worker-database';
 import type { Attempt, Delivery } from '../delivery/delivery';
 import { toArrayLiteral, type Claim } from '../delivery/row';
 import { InvalidRequestError } from '../errors';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Queue } from '../queue';
 import { maxPayloadBytes } from '../record/check-draft';
 import { strictJson } from '../record/strict-json';

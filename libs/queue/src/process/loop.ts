@@ -1,5 +1,5 @@
+import { DeliveriesLogger } from '../../../options/src';
 import { singleFlight } from '../../../utils/src';
-import { DeliveriesLogger } from './deliveries-logger';
 import { inOwnContext } from './own-context';
 import type { Scheduler } from './scheduler';
 import { classNameOf } from './thrown';

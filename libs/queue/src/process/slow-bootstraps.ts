@@ -1,8 +1,8 @@
 import { types } from 'node:util';
 import type { OnApplicationBootstrap } from '@nestjs/common';
 import type { ModulesContainer } from '@nestjs/core';
+import { DeliveriesLogger } from '../../../options/src';
 import { secondMs } from '../../../utils/src';
-import { DeliveriesLogger } from './deliveries-logger';
 
 /**
  * How long an `onApplicationBootstrap` may run before a warning says that it keeps the workers from starting, in

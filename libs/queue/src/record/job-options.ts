@@ -1,4 +1,4 @@
-import { DeliveriesLogger } from '../process/deliveries-logger';
+import { DeliveriesLogger } from '../../../options/src';
 
 // These texts tell users what to write instead of an option of another job queue.
 const retryAdvice =

@@ -1,5 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
+import { DeliveriesLogger } from '../../../options/src';
 import { dayMs, withTimeout } from '../../../utils/src';
 import { ProcessReports } from '../applications/process-reports';
 import { ChannelRegistry } from '../channel/channel-registry';
@@ -7,7 +8,6 @@ import { KnownHandlers } from '../channel/known-handlers';
 import { codeOf, isOutage } from '../database/connection-errors';
 import { WorkerDatabase } from '../database/worker-database';
 import { incomingOf } from '../delivery/handler-rows';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { Loop } from '../process/loop';
 import { Queue } from '../queue';
 import { WakeUps } from '../wake-up/wake-ups';

@@ -1,8 +1,8 @@
+import { DeliveriesLogger } from '../../../options/src';
 import type { Channel } from '../channel/channel-registry';
 import { describeSettingSource } from '../channel/declared-lanes';
 import type { Claim } from '../delivery/row';
 import { outlastsLease } from '../options/channel-settings';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 
 const logger = new DeliveriesLogger();
 

@@ -1,5 +1,5 @@
+import { DeliveriesLogger } from '../../../options/src';
 import { isOutcome } from '../delivery/outcome';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { classNameOf, isError } from '../process/thrown';
 
 /**

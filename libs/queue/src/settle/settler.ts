@@ -1,4 +1,5 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { DeliveriesLogger } from '../../../options/src';
 import { withTimeout } from '../../../utils/src';
 import type { TransactionHandle } from '../clients/adapter';
 import { newClaimToken } from '../delivery/claim-token';
@@ -9,7 +10,6 @@ import { statementTextCache } from '../database/texts-for';
 import { codeOf, isOutage } from '../database/connection-errors';
 import { shortageOf } from '../database/shortages';
 import type { WorkerDatabase } from '../database/worker-database';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { settleRunsSql, settleSql, settleSuccessesSql, settleInterruptedSql, wroteBeforeSql } from './settle.sql';
 import { openTransaction } from '../clients/registry';
 import { textColumns } from '../clients/reshaped-results';

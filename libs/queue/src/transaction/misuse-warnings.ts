@@ -1,5 +1,5 @@
+import { DeliveriesLogger } from '../../../options/src';
 import { opensTransactions } from '../clients/packages/frames';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { framesOf, frameText } from '../send/stack-frames';
 
 /** How long work may wait on a transaction before a warning says what it is waiting for. */

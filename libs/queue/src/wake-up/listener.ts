@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, type ClientConfig, escapeIdentifier } from 'pg';
+import { DeliveriesLogger } from '../../../options/src';
 import { destroySocket, OwnClient } from '../database/own-client';
 import { ownTypes } from '../database/type-parsers';
 import { codeOf } from '../database/connection-errors';
@@ -9,7 +10,6 @@ import { passwordProblemOf } from '../database/missing-password';
 import { obstacleInWords } from '../database/obstacles';
 import { disableIdleTimeoutSql } from '../database/own-database';
 import { tlsProblemOf, tlsProblems } from '../database/tls-errors';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { decodeNotification, encodeNotification, type Notification } from './notification';
 
 /**

@@ -1,7 +1,7 @@
+import { DeliveriesLogger } from '../../../options/src';
 import { withTimeout } from '../../../utils/src';
 import type { Channel } from '../channel/channel-registry';
 import type { ClaimPath } from '../delivery/row';
-import { DeliveriesLogger } from '../process/deliveries-logger';
 import { abortGraceMs } from '../send/attempt-in-flight';
 import { Shutdown } from '../send/send';
 import type { WakeUps } from '../wake-up/wake-ups';

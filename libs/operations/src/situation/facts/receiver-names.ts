@@ -1,5 +1,6 @@
 import { Injectable } from '@nestjs/common';
-import { ChannelRegistry, codeOf, DeliveriesLogger, inOwnContext } from '../../../../queue/src';
+import { DeliveriesLogger } from '../../../../options/src';
+import { ChannelRegistry, codeOf, inOwnContext } from '../../../../queue/src';
 import { withTimeout } from '../../../../utils/src';
 import type { Receiver, ReceiverKey } from '../situation';
 

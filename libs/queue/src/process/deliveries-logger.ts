@@ -1,1 +1,0 @@
-export { DeliveriesLogger } from '../../../options/src';
