@@ -33,10 +33,7 @@ const maxSharedRefusals = 5;
  * attempts.
  */
 const waitsAloneMs = [8 * secondMs, 16 * secondMs, 32 * secondMs];
-/**
- * How long a learned pause holds a lane at a time. After that, the worker checks whether other types have begun to
- * wait.
- */
+/** How long a pause for a few event types holds their lane, before the worker checks whether other types wait. */
 const maxHoldMs = 8 * secondMs;
 /** For how long after a message of another type, more of them are expected. */
 const bystandersExpectedForMs = 30 * secondMs;
@@ -204,8 +201,10 @@ const learnsRate = ({ endpoint, isAutomatic, attempt }: EndpointAttempt): boolea
   endpoint.per_second === null && isAutomatic && isByWorker(attempt);
 
 /** Postpones a message with its whole lane, for a learned pause or for the one that the endpoint has asked for. */
-const holdLane = ({ pausedForMs }: RequestPace, requestedPauseMs: number): Outcome =>
-  postponed(Math.ceil(Math.max(minPauseMs, requestedPauseMs, Math.min(pausedForMs, maxHoldMs))));
+function holdLane({ pausedForMs, only }: RequestPace, requestedPauseMs: number): Outcome {
+  const learnedPauseMs = only ? Math.min(pausedForMs, maxHoldMs) : pausedForMs;
+  return postponed(Math.ceil(Math.max(minPauseMs, requestedPauseMs, learnedPauseMs)));
+}
 
 /**
  * Postpones a message so that those of other types can pass. The delay is random and grows with the message's age, so
