@@ -83,6 +83,7 @@ export const emailTables: OptionTable[] = [
         ],
       },
       requireTls: { takes: [true], sense: ['true', 'false'] },
+      allowAddressLists: { takes: [true, false], sense: ['true', 'false'] },
       ca: { takes: [rootCertificates[0]], secret: true, refuses: [['-----BEGIN CERTIFICATE-----', 'in PEM']] },
       ehloName: {
         takes: ['mail.shop.example', '[192.0.2.1]'],

@@ -49,7 +49,7 @@ export function readMailbox(text: unknown, path: string): Sender & { readonly ad
   // Encoding a domain turns full-width commas and brackets into ASCII ones.
   const [local = '', domain = '', ...more] = address.normalize('NFKC').split('@');
   if (isList || more.length > 0 || /[,;]/.test(local + domain)) {
-    return refuse('must be one address, because each delivery has one recipient');
+    return refuse('must be one address, without a comma or a second @');
   }
   if (!localPartPattern.test(local) || !/^\S+$/.test(domain) || !address.includes('@')) {
     return refuse('must be an address such as ada@example.com');

@@ -186,6 +186,9 @@ function defaultAdvice(finding: Finding, facts: Facts): string | null {
 
 /** Returns the sentence that tells an operator what to do about lost or late work. */
 function nextStep({ kind, harm, error, blocked, channel, handler }: Finding, { waiting }: Facts): string | undefined {
+  if (harm === 'lost' && !blocked && handler === queuedEmailHandler && error === 'invalid_email') {
+    return 'The log names the invalid part. For several addresses in one string, set allowAddressLists and retry. Otherwise send a new email from the application, and cancel this one.';
+  }
   if (harm === 'lost' && !blocked && isRefusedAddress(channel ?? '', error)) {
     return handler === queuedEmailHandler
       ? "The address may be mistyped. A queued email can't be changed, so correct the address in the application, send a new email from there, and cancel this one."
