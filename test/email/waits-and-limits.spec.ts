@@ -55,7 +55,7 @@ it.each([
   const dispatch = (id: string) =>
     dispatcher.send(
       { id } as never,
-      { send, attachmentBytes: 0, recipients: ['ada@example.com'] } as never,
+      { send, attachmentBytes: 0, to: 'ada@example.com', recipients: ['ada@example.com'] } as never,
       attempt as never,
       unused,
     );
