@@ -45,7 +45,7 @@ export interface DeliveredByHand {
   /** Undefined if the delivery was not sent, because the reply to its claim arrived after the lease had expired. */
   readonly settlement?: Settlement;
   /**
-   * What became of the outcome. `lost`: the claim no longer held; `unrecorded`: the outcome could not be written;
+   * Whether the outcome was stored. `lost`: the claim no longer held; `unrecorded`: the outcome could not be written;
    * `postponed`: the channel did not send the delivery.
    */
   readonly result: SettleResult | 'postponed';

@@ -27,7 +27,7 @@ const successGatherMs = 20;
  */
 export type AfterCall = 'refill' | 'chain' | 'report';
 
-/** What became of one delivery of a call. `next`: the next delivery of its ordering key, if that was claimed. */
+/** The result for one delivery of a call. `next`: the next delivery of its ordering key, if that was claimed. */
 export type FinishedDelivery = DeliveredByHand & { readonly next?: Claim | undefined };
 
 /** The services and options that a {@link Finisher} needs. */
@@ -87,7 +87,7 @@ export class Finisher {
   /**
    * Finishes a call. Never rejects.
    *
-   * @returns what became of each delivery, in the order of the call. The list is empty if the slot is refilled without
+   * @returns the result for each delivery, in the order of the call. The list is empty if the slot is refilled without
    *   waiting for the outcomes to be written
    */
   async finish(call: Call, result: CallResult, afterwards: AfterCall): Promise<FinishedDelivery[]> {
@@ -269,7 +269,7 @@ export class Finisher {
   }
 }
 
-/** Returns what became of the deliveries of a call whose claims were all returned to the queue. */
+/** Returns the results for the deliveries of a call whose claims were all returned to the queue. */
 const allReturned = ({ claims }: Call, result: 'lost' | 'postponed'): FinishedDelivery[] =>
   claims.map(({ delivery }) => ({ delivery, result }));
 

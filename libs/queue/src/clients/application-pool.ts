@@ -61,7 +61,7 @@ export interface Session {
   isInTransaction(): boolean;
 }
 
-/** Is told of the application's transactions, in the async context of the code that opens them. */
+/** Receives the starts of the application's transactions, in the async context of the code that opens them. */
 export interface TransactionObserver {
   /** Stands in for a method that runs a callback in a transaction, and calls the original through `open`. */
   readonly interceptCallback: (open: Call, args: unknown[]) => unknown;
@@ -70,7 +70,7 @@ export interface TransactionObserver {
   onBegin(session: Session, method: Function): void;
 }
 
-/** What has become of a transaction or a savepoint. A released savepoint shares the fate of its transaction. */
+/** Whether a transaction or a savepoint has ended, and how. A released savepoint shares the fate of its transaction. */
 export type Fate = 'open' | 'committed' | 'rolled back';
 
 /**

@@ -38,8 +38,8 @@ const noClaims: readonly Claim[] = [];
 
 /**
  * One call of a channel's `send`, from the claim to the stored outcome. It has one delivery, or many if the handler has
- * a `batchSize`. Claims are read-only, so all that changes meanwhile is here. How the call has ended is not: that is
- * the `CallResult` which `AttemptRunner` passes from step to step.
+ * a `batchSize`. Claims are read-only, so its changing state is here. How the call has ended is not: that is the
+ * `CallResult` which `AttemptRunner` passes from step to step.
  */
 export class Call {
   readonly lease: Lease;

@@ -1,8 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Session } from '../clients/application-pool';
 
-// A transaction without a callback, such as a QueryRunner's, has no async context of its own. `enterWith` marks the code
-// that follows its start, but also whatever the callers start in the same tick, and the next request on their socket.
+// A transaction without a callback, such as a QueryRunner's, has no separate async context. `enterWith` marks the code
+// that follows its start, but also the work that the callers start in the same tick, and the next request on their socket.
 // The call stacks tell those apart.
 
 /** A session that the current code may be using. */

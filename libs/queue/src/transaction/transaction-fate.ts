@@ -60,7 +60,7 @@ async function isStillAborted(tx: TransactionHandle): Promise<boolean> {
   }
 }
 
-/** Asks PostgreSQL what has become of a transaction. */
+/** Asks PostgreSQL whether a transaction has ended, and how. */
 async function readFate(database: OwnDatabase, xid: string): Promise<Fate | undefined> {
   const fates: Record<string, Fate> = { committed: 'committed', aborted: 'rolled back', 'in progress': 'open' };
   const [row] = await database
