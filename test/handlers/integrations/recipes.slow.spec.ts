@@ -2,7 +2,7 @@ import { randomBytes, randomUUID } from 'node:crypto';
 import { EntitySchema, MikroORM } from '@mikro-orm/postgresql';
 import { Global, Logger, Module, type ModuleMetadata } from '@nestjs/common';
 import { deliveryEvent, DeliveryRecorder, failed, gaveUp } from 'nest-deliveries';
-import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
+import { EmailModule, EmailQueue, emailSent, nodemailerTransport, queuedEmail } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { ClsModule, ClsService } from 'nestjs-cls';
 import { LoggerModule, Logger as PinoLogger } from 'nestjs-pino';
@@ -79,6 +79,46 @@ it('gives reactions and batches their tenant, and sends queued emails, under row
     seen: ['batch of a as a', 'batch of b as b', 'reaction of a as a', 'reaction of b as b'],
     emails: 1,
   });
+});
+
+it('gives reactions to queued emails the tenant in data, under row-level security', async () => {
+  const seen: string[] = [];
+  const note =
+    (handler: string) =>
+    async (_: unknown, { tx }: any) => {
+      const [{ tenant }] = await tx.query(`SELECT current_setting('app.tenant') AS tenant`);
+      seen.push(`${handler} as ${tenant}`);
+    };
+  const refusal = Object.assign(new Error('Refused'), { command: 'RCPT TO', responseCode: 550 });
+  const email = EmailModule.forRoot({
+    encryptionKeys: `1:${randomBytes(32).toString('base64')}`,
+    transport: nodemailerTransport({
+      sendMail: async ({ to }) => (to.startsWith('gone') ? Promise.reject(refusal) : {}),
+    }),
+    from: 'shop@example.com',
+  });
+  const modules = [hostDatabase(fixture.database.url), ClsModule.forRoot({ global: true }), ...withRowLevelSecurity()];
+  const options = { transactional: true, maxAttempts: 1 } as const;
+  const app = await startApp({
+    imports: [...modules, email],
+    providers: [
+      handlerOf(emailSent(queuedEmail, 'email-queue'), { ...options, name: 'sent' }, note('sent')),
+      handlerOf(gaveUp(queuedEmail, 'email-queue'), { ...options, name: 'lost' }, note('lost')),
+    ],
+  });
+  fixture.keep(app);
+
+  const emails = app.get(EmailQueue);
+  await emails.sendMail({ to: 'ada@example.com' }, { data: { tenantId: 'a' } });
+  await emails.sendMail({ to: 'gone@example.com' }, { data: { tenantId: 'b' } });
+  await emails.sendMail({ to: 'without-tenant@example.com' });
+  await fixture.ended();
+
+  expect(seen.toSorted()).toEqual(['lost as b', 'sent as a']);
+  const failures = await fixture.database.query(
+    `SELECT lane FROM deliveries.deliveries WHERE status = 'failed' ORDER BY 1`,
+  );
+  expect(failures).toEqual([{ lane: 'email-queue' }, { lane: 'sent' }]);
 });
 
 it('gives each attempt its own EntityManager of MikroORM, which joins a handler’s transaction', async () => {
