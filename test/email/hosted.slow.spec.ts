@@ -1,4 +1,5 @@
 import { Logger } from '@nestjs/common';
+import { MailerModule, MailerService } from '@nestjs-modules/mailer';
 import { DeliveryOperations } from 'nest-deliveries';
 import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
@@ -9,7 +10,8 @@ import { useApp } from '../support/fixture';
 import { startTcpProxy } from '../support/tcp-proxy';
 import { until } from '../support/until';
 import { ada, keys, queueImports, reset } from './queue/support';
-import { startRelay } from './support/relay';
+import { smtp } from './support/mailer-app';
+import { reply, startRelay } from './support/relay';
 
 let warnings: () => string;
 beforeEach(() => {
@@ -71,6 +73,22 @@ describe('other set-ups', () => {
     expect(warnings()).toContain('the application has no mailer');
   });
 
+  it('does not say that everything is delivered for a day after emails were cancelled with no_mailer', async () => {
+    const situation = () => runCommand(['situation'], fixture.database.url);
+    await (await start({})).sendMail(reset);
+    await fixture.ended();
+    const age = (hours: number) =>
+      fixture.database.query(`UPDATE deliveries.deliveries SET settled_at = now() - $1 * interval '1 hour'`, [hours]);
+
+    await age(23);
+    const recent = await situation();
+    expect(recent.stdout).toMatch(
+      /^Everything except some emails is delivered\. 1 email was cancelled.*--error no_mailer/s,
+    );
+    await age(25);
+    expect(await situation()).toEqual({ ...recent, stdout: expect.stringMatching(/^Everything is delivered/) });
+  });
+
   it('takes attachmentLimit as the only option', async () => {
     await expect(fixture.start([], { imports: [EmailModule.forRoot({ attachmentLimit: 1 })] })).resolves.toBeDefined();
   });
@@ -92,6 +110,52 @@ describe('other set-ups', () => {
     const transport = nodemailerTransport({ sendMail: () => Promise.resolve({}) });
     await (await start({ transport, from: undefined })).sendMail({ ...reset, from: 'own@shop.example' });
     expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
+  });
+
+  describe('with a mailer that has no default sender', () => {
+    async function startWithRelay(accepts: (sender: string) => boolean, defaults: object = {}) {
+      const onMailFrom = ({ address }: { address: string }, _: unknown, done: (error?: Error) => void) =>
+        done(accepts(address) ? undefined : reply('501 5.1.7 Invalid sender'));
+      const relay = fixture.keep(await startRelay({}, { onMailFrom }));
+      const mailer = MailerModule.forRoot({ transport: smtp(relay), defaults });
+      const app = await fixture.start([], { imports: [mailer, EmailModule.forRoot({ encryptionKeys })] });
+      return { ...app, relay, emails: app.module.get(EmailQueue) };
+    }
+    const pauses = () => fixture.database.query('SELECT FROM deliveries.delivery_pauses');
+
+    it('lets only the emails without from wait if the relay refuses them, until there is a default', async () => {
+      const first = await startWithRelay(Boolean);
+      const { emails } = first;
+      for (const domain of ['a', 'b', 'c', 'd']) await emails.sendMail({ ...reset, to: `ada@${domain}.example` });
+      const error = await until('one was tried', async () => (await fixture.rows()).find((row) => row.last_error));
+      expect(error.last_error).toBe('no_sender');
+      await emails.sendMail({ ...reset, from: 'own@shop.example' });
+      await fixture.reach(1);
+      await until('all wait', async () => (await fixture.rows(`status = 'pending' AND last_error = 'no_sender'`))[3]);
+      expect(await pauses()).toEqual([]);
+      expect(warnings()).toMatch(/has no from.*defaults\.from/);
+      await first.close();
+
+      await startWithRelay(Boolean, { from: 'hello@shop.example' });
+      await fixture.reach(5);
+    });
+
+    it('sends an email without from if the relay accepts that', async () => {
+      await (await startWithRelay(() => true)).emails.sendMail(reset);
+      expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
+    });
+
+    it('still pauses if the relay refuses a sender that a plugin has set', async () => {
+      const { emails, module } = await startWithRelay(() => false);
+      const mailer: any = module.get(MailerService);
+      mailer.transporter.use('compile', ({ data }: any, done: () => void) => {
+        data.from = 'plugin@shop.example';
+        done();
+      });
+      await emails.sendMail(reset);
+      await until('the channel is paused', async () => (await pauses()).length > 0);
+      expect(warnings()).not.toContain('has no from');
+    });
   });
 
   it('names two applications with different senders in the log, doctor and the situation', async () => {

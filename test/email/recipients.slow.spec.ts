@@ -1,11 +1,11 @@
-import { DeliveryHandler, deliveryEvent, gaveUp } from 'nest-deliveries';
+import { DeliveryHandler, deliveryEvent, failed, gaveUp, succeeded } from 'nest-deliveries';
 import { EmailHandler, EmailHealthIndicator, EmailModule, emailSent, nodemailerTransport } from 'nest-deliveries/email';
 import { captureLog } from '../queue/faults/support/captured-log';
 import type { TestOptions } from '../support/deliveries-app';
 import { record, useApp } from '../support/fixture';
 import { until } from '../support/until';
 import { dumpOf, keys } from './queue/support';
-import { statuses, useMail } from './support/harness';
+import { receiptTo, statuses, useMail } from './support/harness';
 import { from } from './support/kinds';
 import { expectedCopies, mixes, mixLetters } from './support/mixes';
 import { startRelay, type TestRelay } from './support/relay';
@@ -56,6 +56,24 @@ describe.each(Object.entries(smtpWays))('%s', (_, way) => {
       }
     }
     expect(mail.log().join()).not.toContain('@example.com');
+  });
+});
+
+describe('an application’s own transport', () => {
+  const mail = useMail();
+
+  it('gets only the documented fields on a first attempt, with and without copies', async () => {
+    const send = jest.fn(async (_message: object, _context: object) => ({ outcome: succeeded() }));
+    const message = (to: string) => receiptTo(to, to.startsWith('ada') ? { cc: 'cleo@example.com' } : {});
+    await (
+      await mail.start(undefined, { email: { transport: { send } }, message })
+    ).send('ada@example.com', 'bob@example.com');
+    await mail.ended();
+    const fields = ['id', 'channel', 'signal'];
+    expect(send.mock.calls.map(([, context]) => Object.keys(context))).toEqual([fields, fields]);
+    expect(send.mock.calls.flatMap(([given]) => Object.keys(given).filter((key) => key.endsWith('cc')))).toEqual([
+      'cc',
+    ]);
   });
 });
 
@@ -141,6 +159,34 @@ describe('an email handler', () => {
     await record(app, wanted({ n: 1 }));
     expect(statuses(await fixture.ended())).toEqual({ succeeded: 2 });
     expect([copies(), reactions]).toEqual([[1, 0], ['sent 1']]);
+  });
+
+  const throwError = (): never => {
+    throw new Error('The order is gone');
+  };
+
+  it.each([
+    ['throws', throwError],
+    ['fails', () => failed('gone')],
+    ['returns an invalid email', () => ({ to: 'nobody' })],
+  ])('succeeds if only a copy remains and the handler then %s', async (_, later) => {
+    let calls = 0;
+    const { app } = await start(() => (++calls === 1 ? { to: ada, cc: bob } : later()), {
+      channels: { 'email.handlers': { maxAttempts: 3 } },
+    });
+    await record(app, wanted({ n: 1 }));
+    expect(statuses(await fixture.ended())).toEqual({ succeeded: 2 });
+    expect([copies(), reactions]).toEqual([[1, 0], ['sent 1']]);
+  });
+
+  it('fails if the handler keeps throwing and only a copy has arrived', async () => {
+    let calls = 0;
+    const { app } = await start(() => (++calls === 1 ? { to: bob, cc: ada } : throwError()), {
+      channels: { 'email.handlers': { maxAttempts: 3 } },
+    });
+    await record(app, wanted({ n: 1 }));
+    expect(statuses(await fixture.ended())).toEqual({ succeeded: 1, failed: 1 });
+    expect(reactions).toEqual(['lost']);
   });
 
   it('gives a copy up after ten minutes, and not before', async () => {

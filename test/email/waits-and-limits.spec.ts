@@ -80,7 +80,7 @@ it.each([
 });
 
 it('postpones the email of a missing handler by a twentieth of its age, from half a second to 30 seconds', async () => {
-  const channel = new EmailHandlersChannel([], unused, unused);
+  const channel = new EmailHandlersChannel([], unused, unused, unused);
   const send = (ageMs: number) => channel.send({ createdAt: new Date(Date.now() - ageMs) } as never, unused);
   expect(await Promise.all([0, 60_000, 3_600_000].map(send))).toEqual([500, 3_000, 30_000].map((ms) => postponed(ms)));
 });

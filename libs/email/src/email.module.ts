@@ -343,7 +343,12 @@ function defineModule(
             if (!paused.includes(emailHandlersOptions.name)) paused.push(emailHandlersOptions.name);
             return {
               options: emailHandlersOptions,
-              instance: new EmailHandlersChannel(handlers, sender, deliveryHandlers!.runner('Email')),
+              instance: new EmailHandlersChannel(
+                handlers,
+                sender,
+                deliveryHandlers!.runner('Email'),
+                new RecipientTracker(seam, settings.encryptionKeys),
+              ),
             };
           };
           deliveryHandlers?.serve(emailHandlerKind, channelFor, queued?.handler);

@@ -63,3 +63,20 @@ it('warns of a list in one string at the call, and sends it once an operator has
   expect(relay.received(ada).join()).not.toMatch(/^X-Added/m);
   expect(log.join()).not.toContain('sendMail at');
 });
+
+it('recognizes a list whose domains have no dot', async () => {
+  const strict = await start();
+  for (const mail of [{ to: 'ada@intranet, bob@intranet' }, { cc: 'cleo@intranet (Cleo); dan@intranet' }]) {
+    await strict.emails.sendMail({ ...reset, ...mail });
+  }
+  await strict.emails.sendMail({ ...reset, to: 'eve@intranet (or Eve, eve@home)' });
+  await fixture.ended();
+  expect(await fixture.rows(`status = 'failed'`)).toHaveLength(2);
+  expect(strict.log.filter((line) => line.startsWith('sendMail at'))).toHaveLength(1);
+  await strict.close();
+
+  const { operations, relay } = await start(true);
+  for (const { id } of await fixture.rows(`status = 'failed'`)) await operations.retry(id, { actor: 'test' });
+  await fixture.reach(3);
+  expect(['ada', 'bob', 'cleo', 'dan'].map((name) => relay.received(`${name}@intranet`).length)).toEqual([1, 1, 1, 1]);
+});

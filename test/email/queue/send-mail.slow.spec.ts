@@ -66,9 +66,7 @@ it('passes all values and unknown options to the mailer as they were at the call
   const { deliveries } = await queued;
   expect(deliveries).toMatchObject([{ channel: 'email.handlers', state: 'inserted' }]);
   expect(await fixture.ended()).toMatchObject([{ lane: 'email-queue', status: 'succeeded', error: null }]);
-  expect(sent).toStrictEqual([
-    { ...mailOf(), from, date: expect.any(String), messageId: `<${deliveries[0]!.id}@shop.example>` },
-  ]);
+  expect(sent).toStrictEqual([{ ...mailOf(), from, messageId: `<${deliveries[0]!.id}@shop.example>` }]);
   expect(await fixture.rows()).toMatchObject([{ payload: { data: { invoiceId: 7 }, group: 'invoices' } }]);
 });
 

@@ -1,9 +1,11 @@
 import { gaveUp } from 'nest-deliveries';
-import { emailSent, queuedEmail } from 'nest-deliveries/email';
+import { emailSent, nodemailerTransport, queuedEmail } from 'nest-deliveries/email';
+import { createTransport } from 'nodemailer';
 import { runCommand } from '../../commands/support';
 import { handlerOf } from '../../handlers/support';
 import { until } from '../../support/until';
-import { ada, refusal, reset, useQueue } from './support';
+import { startRelay } from '../support/relay';
+import { ada, from, refusal, reset, useQueue } from './support';
 
 const fixture = useQueue();
 const { database } = fixture;
@@ -73,16 +75,47 @@ it('forgets the data and the hash of emails whose deliveries clean-up has delete
   expect(fixture.dump().match(/KEPT/g)).toHaveLength(2);
 });
 
-it('dates an email by its call, unless it has a date', async () => {
+it('dates an email by its call, unless it has a date, and adds no option for that', async () => {
   const recording = await fixture.start({ workers: 0 });
-  const own = new Date('2024-05-06T07:08:09Z');
-  for (const mail of [{}, { date: own }, { headers: { DATE: 'own' } }]) {
-    await recording.emails.sendMail({ ...reset, ...mail });
+  const own = 'Mon, 06 May 2024 07:08:09 +0000';
+  const mails = {
+    plain: {},
+    id: { messageId: 'own@shop.example' },
+    date: { date: own },
+    header: { headers: { DATE: own } },
+  };
+  for (const [name, mail] of Object.entries(mails)) {
+    await recording.emails.sendMail({ ...reset, to: `${name}@example.com`, ...mail });
   }
   await database.query(`UPDATE deliveries.deliveries SET created_at = '2025-01-02T03:04:05Z', ready_at = now()`);
-  const { sent } = await fixture.start();
+  const relay = fixture.keep(await startRelay());
+  const transporter = createTransport(`smtp://127.0.0.1:${relay.port}`);
+  const sendMail = jest.spyOn(transporter, 'sendMail');
+  await fixture.start({ email: { transport: nodemailerTransport(transporter) } });
   await fixture.ended();
-  expect(new Set(sent.map(({ date }) => date))).toEqual(new Set(['Thu, 02 Jan 2025 03:04:05 +0000', own, undefined]));
+
+  const datesOf = (name: string) => relay.received(`${name}@example.com`)[0]!.match(/(?<=^Date: ).*/gim);
+  const called = 'Thu, 02 Jan 2025 03:04:05 +0000';
+  expect(Object.keys(mails).map(datesOf)).toEqual([[called], [called], [own], [own]]);
+  expect(sendMail.mock.calls.filter(([mail]) => 'date' in mail)).toHaveLength(1);
+  await transporter.sendMail({ ...reset, ...mails.id, from, to: 'direct@example.com' });
+  expect(datesOf('direct')).not.toEqual([called]);
+});
+
+it('keeps the name of the template out of the payloads of reactions', async () => {
+  const payloads: unknown[] = [];
+  const note = ({ payload }: any) => void payloads.push(payload);
+  const providers = [
+    handlerOf(emailSent(queuedEmail, 'email-queue'), { name: 'sent' }, note),
+    handlerOf(gaveUp(queuedEmail, 'email-queue'), { name: 'lost' }, note),
+  ];
+  const { emails } = await fixture.start({
+    providers,
+    answer: ({ code }: any) => code && Promise.reject(refusal(code)),
+  });
+  for (const code of [undefined, 550]) await emails.sendMail({ ...reset, template: 'reset', code }, { data: 7 });
+  await fixture.reach(3);
+  expect(payloads).toEqual(Array(2).fill({ data: 7, group: null, toHash: expect.any(String) }));
 });
 
 it('cuts and escapes a key of context in an error', async () => {

@@ -57,6 +57,8 @@ export interface Answer {
 
 /** The error code of an email whose sender nodemailer doesn't accept as an address. */
 export const invalidSenderCode = 'invalid_sender';
+/** The error code of an email that the relay refuses because it has no sender at all. */
+export const noSenderCode = 'no_sender';
 /** The error code of a refusal because the connection isn't encrypted. */
 export const tlsRequiredCode = 'tls_required';
 

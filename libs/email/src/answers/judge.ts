@@ -3,7 +3,15 @@ import { isRelayError } from '../../../monitoring/src';
 import { emailHandlersChannel } from '../../../queue/src';
 import { comparableAddress } from '../compose/address';
 import type { TransportResult } from '../transport';
-import { type Answer, type Failure, type Refusal, type Reply, type Stage, tlsRequiredCode } from './answer';
+import {
+  type Answer,
+  type Failure,
+  noSenderCode,
+  type Refusal,
+  type Reply,
+  type Stage,
+  tlsRequiredCode,
+} from './answer';
 import {
   deniesRelaying,
   detectRefusal,
@@ -71,6 +79,8 @@ export interface Circumstances {
   readonly sender?: string | undefined;
   /** Whether there is no default sender, so that only repetition shows whether all emails have this one. */
   readonly hasNoDefaultSender?: boolean;
+  /** Whether the message is known to have no sender at all. */
+  readonly lacksSender?: boolean;
   /** The option `accountReplies`. */
   readonly accountReplies?: RegExp | undefined;
   /** Set if the option `requireTls` is off and the session isn't encrypted. */
@@ -140,6 +150,10 @@ export function judge(answer: Answer, recipients: Recipients, circumstances: Cir
 export function judgeRefusal(refusal: Refusal, circumstances: Circumstances): Verdict {
   const judgeReply = refusal.stage === 'request' ? judgeApiResponse : judgeSmtpReply;
   const verdict = refusal.status === undefined ? judgeFailure(refusal) : judgeReply(refusal, circumstances);
+  // Emails that have a sender are not concerned. This one waits, because a deployment can add a default sender.
+  if (verdict.concerns === 'sender' && circumstances.lacksSender) {
+    return { outcome: retry(noSenderCode), concerns: 'message', stage: refusal.stage };
+  }
   const mayBeOnlySender = verdict.concerns === 'sender' && circumstances.hasNoDefaultSender;
   return { ...verdict, stage: refusal.stage, ...(mayBeOnlySender && { suspicion: { signature: 'sender' } }) };
 }

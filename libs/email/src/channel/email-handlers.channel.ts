@@ -31,6 +31,7 @@ import {
 import { emailChannel } from './email-channel';
 import { type EmailResult, type EmailSender, loadAndSend } from './email-sender';
 import { receiptOf } from '../answers/receipts';
+import type { RecipientTracker } from '../recipients/recipient-tracker';
 
 /** The options of the channel that runs `@EmailHandler` methods. */
 export const emailHandlersOptions = { ...emailChannel, name: emailHandlersChannel } as const;
@@ -50,6 +51,7 @@ export class EmailHandlersChannel implements ChannelHandler {
     handlers: readonly Handler[],
     private readonly sender: EmailSender,
     private readonly runner: HandlerRunner,
+    private readonly recipients: RecipientTracker,
   ) {
     for (const handler of handlers) rejectUnsupportedOptions(handler);
     this.subscriptions = handlers.flatMap((handler) => handler.sources.map((source) => [handler, source] as const));
@@ -78,14 +80,16 @@ export class EmailHandlersChannel implements ChannelHandler {
         throw error;
       }
     };
-    const outcome = await this.runner.run({
-      handler,
-      delivery,
-      attempt,
-      isFinal: true,
-      open: () => ({ payload, event: { type: source.type!, payload, isStored: true } }),
-      work: (opened) => loadAndSend(this.sender, () => load(opened), delivery, attempt),
-    });
+    const outcome = await this.recipients.guard(delivery.id, attempt, () =>
+      this.runner.run({
+        handler,
+        delivery,
+        attempt,
+        isFinal: true,
+        open: () => ({ payload, event: { type: source.type!, payload, isStored: true } }),
+        work: (opened) => loadAndSend(this.sender, () => load(opened), delivery, attempt),
+      }),
+    );
     noteReceipt(attempt, receiptOf(outcome));
     return outcome;
   }

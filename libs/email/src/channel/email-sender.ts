@@ -41,7 +41,14 @@ interface Routes {
   readonly hasOwnSender?: (message: Message) => boolean;
   /** Sends the emails that are given as options of `sendMail`. */
   readonly mailer?:
-    | { prepareEmail(options: MailerOptions, id: string, onDropped: (error: InvalidEmailError) => void): PreparedEmail }
+    | {
+        prepareEmail(
+          options: MailerOptions,
+          id: string,
+          onDropped: (error: InvalidEmailError) => void,
+          date?: Date,
+        ): PreparedEmail;
+      }
     | undefined;
   /** Whether the application has no kinds, so that it lacks a mailer and not a relay if it can't send. */
   readonly isMailerOnly?: boolean;
@@ -152,7 +159,9 @@ export class EmailSender {
     const { transport, hasOwnSender, mailer, lacksSender } = this.routes;
     if (!isEmail(message)) {
       if (lacksSender && !message.from) return cancelled('no_mailer');
-      if (mailer) return mailer.prepareEmail(message, delivery.id, onDropped);
+      // A queued email is dated by its call, so that a mail program sorts several reset links correctly after an outage.
+      const date = queuedEmails.has(message) ? delivery.createdAt : undefined;
+      if (mailer) return mailer.prepareEmail(message, delivery.id, onDropped, date);
       logger.error(
         `Delivery ${delivery.id} of channel ${delivery.channel} is cancelled (no_mailer): it has options for sendMail, but there is no MailerService. ` +
           `Import MailerModule, or return email(kind, …). ${plainNodemailerAdvice}. ` +
@@ -174,18 +183,18 @@ export class EmailSender {
   }
 }
 
-/** The objects that are known to be options for `sendMail`, regardless of their fields. */
-const knownMailerOptions = new WeakSet<object>();
+/** The emails of `EmailQueue`. They are options for `sendMail`, regardless of their fields. */
+const queuedEmails = new WeakSet<object>();
 
-/** Keeps options for `sendMail` from being mistaken for an outcome or the result of `email(…)`, and returns them. */
-export function asMailerOptions(mail: MailerOptions): MailerOptions {
-  knownMailerOptions.add(mail);
+/** Marks options for `sendMail` as a queued email, which is never an outcome or the result of `email(…)`. */
+export function asQueuedEmail(mail: MailerOptions): MailerOptions {
+  queuedEmails.add(mail);
   return mail;
 }
 
 /** Tells the result of `email(…)` from options for `sendMail`. */
 const isEmail = (message: Email | MailerOptions): message is Email =>
-  !knownMailerOptions.has(message) && 'kind' in message && 'content' in message;
+  !queuedEmails.has(message) && 'kind' in message && 'content' in message;
 
 /** What a channel's `message` or an email handler returns: an email to send, or an outcome that ends the attempt. */
 export type EmailResult = Email | MailerOptions | Outcome;
@@ -218,7 +227,7 @@ export async function loadAndSend(
     return failInvalidEmail(delivery, attempt, error);
   }
   if (message instanceof LazyEmail) return message.run(attempt, (mail) => sender.send(delivery, mail, attempt));
-  return 'type' in message && !('to' in message) && !knownMailerOptions.has(message)
+  return 'type' in message && !('to' in message) && !queuedEmails.has(message)
     ? (message as Outcome)
     : sender.send(delivery, message, attempt, onProviderId);
 }

@@ -83,13 +83,20 @@ function isDomain(domain: string): boolean {
   return !/[/\\?#%]/.test(domain) && /^[\w-]{1,63}(?:\.[\w-]{1,63})*$/.test(domainToASCII(domain));
 }
 
-/** Counts what looks like an address at the start of a text, except in a quoted name. */
-export const countAddresses = (text: string): number =>
+/** Returns the start of a text without its quoted name, which may contain anything. */
+const withoutQuotedName = (text: string): string =>
   text
     .slice(0, 4 * maxAddressBytes)
     .replace(/^\s*"(?:[^"\\]|\\.)*"(?!@)/, '')
-    .normalize('NFKC')
-    .match(/\S@[^\s@.]*\./g)?.length ?? 0;
+    .normalize('NFKC');
+
+/** Counts what looks like an address at the start of a text. Without a dot, as in `me@home`, it may be a name. */
+export const countAddresses = (text: string): number => withoutQuotedName(text).match(/\S@[^\s@.]*\./g)?.length ?? 0;
+
+/** Whether a text has several addresses. Those without a dot count if a comma or a semicolon separates them. */
+export const hasSeveralAddresses = (text: string): boolean =>
+  countAddresses(text) > 1 ||
+  /\S@[^@,;]+[,;][^@]*[^\s@]@\S/.test(withoutQuotedName(text).replaceAll(/\([^()]*\)/g, ''));
 
 /** An address with a display name. */
 export interface Sender {

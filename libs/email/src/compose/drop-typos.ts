@@ -1,5 +1,5 @@
 import { InvalidEmailError } from '../errors';
-import { countAddresses } from './address';
+import { hasSeveralAddresses } from './address';
 import type { Email } from './email';
 import { readMailboxes } from './read-extras';
 
@@ -17,7 +17,7 @@ export function dropTypos(message: Email, onDropped: (error: InvalidEmailError) 
     } catch (error) {
       if (!(error instanceof InvalidEmailError)) throw error;
       const text: unknown = (Object(entry) as { address?: unknown }).address ?? entry;
-      if (path !== 'replyTo' && typeof text === 'string' && countAddresses(text) > 1) return true;
+      if (path !== 'replyTo' && typeof text === 'string' && hasSeveralAddresses(text)) return true;
       onDropped(error);
       return false;
     }

@@ -1,6 +1,6 @@
 import { retry, succeeded } from 'nest-deliveries';
 import { DeliveriesLogger } from '../../../options/src';
-import { type Answer, invalidEmail, invalidSenderCode } from '../answers/answer';
+import { type Answer, invalidEmail, invalidSenderCode, noSenderCode } from '../answers/answer';
 import { type Circumstances, judge, judgeRefusal, type Recipients } from '../answers/judge';
 import { readError } from '../answers/read-error';
 import { readReceipt, readSmtpError } from '../answers/read-smtp';
@@ -9,6 +9,7 @@ import { domainOf, type Sender } from '../compose/address';
 import { InvalidEmailError } from '../errors';
 import { openRecipients } from '../recipients/open-recipients';
 import type { MailerOptions, PreparedEmail, TransportResult } from '../transport';
+import { BuiltMessage } from './built-message';
 import { describeMailerError, quoteTemplate } from './describe-mailer-error';
 import { type AddressPolicy, extractAddresses, checkAddresses } from './mailer-addresses';
 import { streamLargeAttachments } from './large-attachments';
@@ -29,6 +30,8 @@ interface Sending {
   readonly id: string;
   readonly recipients: Recipients;
   readonly circumstances: Circumstances;
+  /** The `Date` of the message, unless it has one. Default: the time of the attempt. */
+  readonly date: Date | undefined;
 }
 
 /** Returns the class `MailerService`, if its package is installed. */
@@ -106,16 +109,22 @@ export class ApplicationMailer {
    * text from adding headers.
    *
    * @param onDropped gets the error of each malformed address that the email can do without
+   * @param date the `Date` of the message, unless it has one
    * @throws InvalidEmailError
    */
-  prepareEmail(options: MailerOptions, id: string, onDropped: AddressPolicy['onDropped']): PreparedEmail {
+  prepareEmail(options: MailerOptions, id: string, onDropped: AddressPolicy['onDropped'], date?: Date): PreparedEmail {
     const contents = new MailerContents(options);
     try {
       contents.check();
-      return this.prepareChecked({ ...options, ...contents.options }, contents, id, {
-        allowsLists: this.policy.allowAddressLists,
-        onDropped,
-      });
+      return this.prepareChecked(
+        { ...options, ...contents.options },
+        contents,
+        { id, date },
+        {
+          allowsLists: this.policy.allowAddressLists,
+          onDropped,
+        },
+      );
     } catch (error) {
       contents.discard();
       throw error;
@@ -126,7 +135,7 @@ export class ApplicationMailer {
   private prepareChecked(
     mail: Record<string, any>,
     contents: MailerContents,
-    id: string,
+    { id, date }: Pick<Sending, 'id' | 'date'>,
     policy: AddressPolicy,
   ): PreparedEmail {
     const { defaults } = this.settings;
@@ -169,7 +178,7 @@ export class ApplicationMailer {
           hasNoDefaultSender: !defaultSender,
           accountReplies: this.policy.accountReplies,
         };
-        return this.send(narrowed, contents, { id, recipients, circumstances });
+        return this.send(narrowed, contents, { id, recipients, circumstances, date });
       },
     };
   }
@@ -193,10 +202,13 @@ export class ApplicationMailer {
   /** Calls the mailer's `sendMail`, and has its receipt or error judged. */
   private async send(mail: MailerOptions, contents: MailerContents, sending: Sending): Promise<TransportResult> {
     const { id, recipients, circumstances } = sending;
+    const transporter = this.transporterFor(mail);
+    const built = new BuiltMessage(sending.date);
     try {
       if (contents.streamError) throw contents.streamError as Error;
-      streamLargeAttachments(this.transporterFor(mail), mail);
-      const receipt = await this.rendering.sendWatched(mail, () => sendOnce(this.mailer, mail));
+      streamLargeAttachments(transporter, mail);
+      const sendMail = (): Promise<unknown> => built.watch(transporter, mail, () => sendOnce(this.mailer, mail));
+      const receipt = await this.rendering.sendWatched(mail, sendMail);
       const suppression = outcomeOfSuppression(this.mailer, receipt, recipients.first);
       if (suppression) return { outcome: suppression };
       const answer = readReceipt(receipt);
@@ -210,13 +222,23 @@ export class ApplicationMailer {
       if (!answer?.refusal) return this.resultOfLocalError(error, mail, id);
       const { stage, code } = answer.refusal;
       if (code === invalidSenderCode) return this.resultOfInvalidSender(answer, mail, sending);
-      const result = resultOf(judge(answer, recipients, circumstances));
+      const result = resultOf(judge(answer, recipients, { ...circumstances, lacksSender: built.lacksSender }));
+      if ('kind' in result.outcome && result.outcome.kind === noSenderCode) return this.logMissingSender(id, result);
       if (stage === 'request') return this.logFailure(id, 'got an error from its provider', result);
       if (stage === 'validation') return this.logFailure(id, 'finds it invalid', result);
       // The queue logs the code of each attempt, which says enough about a reply of the relay.
       const { command = 'API' } = Object(error) as { readonly command?: unknown };
       return command === 'API' ? this.logFailure(id, 'failed', result) : result;
     }
+  }
+
+  /** Warns of an email that was refused because it has no sender, and returns its result. */
+  private logMissingSender(id: string, result: TransportResult): TransportResult {
+    this.logger.warn(
+      `Delivery ${id}: the relay refuses the email, because it has no from (${noSenderCode}). It is retried. ` +
+        'Set defaults.from in MailerModule, or with plain nodemailer, from in EmailModule.',
+    );
+    return result;
   }
 
   /** Logs which file, URL or stream of an email could not be read. The email is retried. */

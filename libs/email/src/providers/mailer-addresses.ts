@@ -1,5 +1,5 @@
 import { installAdvice } from '../../../options/src';
-import { countAddresses, readAddress, readMailbox, type Sender } from '../compose/address';
+import { countAddresses, hasSeveralAddresses, readAddress, readMailbox, type Sender } from '../compose/address';
 import { toSingleLine } from '../compose/clean';
 import { readText } from '../compose/email-kind';
 import { readSender } from '../compose/read-extras';
@@ -69,7 +69,7 @@ export const hasAddressList = (value: unknown): boolean =>
 
 /** Whether a text has several addresses, and isn't one mailbox whose name repeats its address. */
 function isList(text: string): boolean {
-  if (countAddresses(text) < 2) return false;
+  if (!hasSeveralAddresses(text)) return false;
   try {
     readMailbox(text, 'to');
     return false;
@@ -95,7 +95,7 @@ export function checkAddresses(
   } catch (error) {
     if (!(error instanceof InvalidEmailError) || path === 'from') throw error;
     const text: unknown = (Object(value) as Partial<Sender>).address ?? value;
-    const hasSeveral = typeof text === 'string' && countAddresses(text) > 1;
+    const hasSeveral = typeof text === 'string' && hasSeveralAddresses(text);
     const entries = hasSeveral && policy.allowsLists && text === value ? flattenGroups(parseAddresses(text)) : [];
     if (entries.length > 1) return checkSplitText(text as string, entries, path, policy);
     const problem = hasSeveral ? addressListError(path) : error;

@@ -12,9 +12,8 @@ import type { BuiltInHandler } from '../../../handlers/src';
 import { DeliveriesLogger } from '../../../options/src';
 import { keepPlaceOf, placeInQueue, queuedEmailHandler } from '../../../queue/src';
 import { SealBrokenError } from '../../../utils/src';
-import { asMailerOptions, LazyEmail } from '../channel/email-sender';
+import { asQueuedEmail, LazyEmail } from '../channel/email-sender';
 import { SendSlots } from '../channel/send-slots';
-import { findHeader } from '../providers/message-id';
 import type { MailerOptions } from '../transport';
 import type { EmailStore } from './email-store';
 import { queuedEmailEvent, type QueuedEmailPayload, recipientOf } from './queued-email';
@@ -53,7 +52,7 @@ class QueuedEmails {
   /** Reads and sends an email. A missing key causes a retry, because a deployment can add it. */
   private async readAndSend(delivery: Delivery, attempt: Attempt, send: Send): Promise<Outcome> {
     const sendIfStored = async (mail: MailerOptions | undefined): Promise<Outcome> => {
-      if (mail) return send(asMailerOptions(withDate(mail, delivery.createdAt)));
+      if (mail) return send(asQueuedEmail(mail));
       // A skip counts as a success, so it must not hide an email that was lost.
       return (await this.store.hasOtherDelivery(delivery)) ? skipped('email_deleted') : failed('email_missing');
     };
@@ -88,15 +87,6 @@ class QueuedEmails {
       slots.release(bytes);
     }
   }
-}
-
-/**
- * Dates an email by its call, so that a mail program sorts several reset links correctly after an outage. The date is
- * text, because a wrapper may pass the options on to an SDK that accepts no `Date`.
- */
-function withDate(mail: MailerOptions, calledAt: Date): MailerOptions {
-  if (mail['date'] || findHeader(mail['headers'], 'date')) return mail;
-  return { ...mail, date: calledAt.toUTCString().replace('GMT', '+0000') };
 }
 
 /**

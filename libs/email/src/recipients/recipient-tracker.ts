@@ -18,6 +18,9 @@ const storeRetryDelayMs = 250;
 
 const logger = new DeliveriesLogger('Email');
 
+/** The attempts whose outcome {@link RecipientTracker.send} has decided. */
+const attemptsWithEmail = new WeakSet<Attempt>();
+
 /** Gives each recipient of an email one copy, however many attempts and processes that takes. */
 export class RecipientTracker {
   constructor(
@@ -35,6 +38,7 @@ export class RecipientTracker {
     attempt: Attempt,
     send: (email: PreparedEmail) => Promise<Outcome>,
   ): Promise<Outcome> {
+    attemptsWithEmail.add(attempt);
     if (email.recipients.length === 1) return send(email);
     const progress = await this.seam.readEmailProgress(attempt).catch((error: unknown) => {
       email.discard?.();
@@ -45,6 +49,31 @@ export class RecipientTracker {
       store: (next, receipt) => this.store(attempt, next, receipt),
     });
     return tracked.outcomeAfter(await send({ ...email, send: (context) => tracked.send(context) }));
+  }
+
+  /**
+   * Calls `run`, which is a whole attempt of an email handler. If that throws or fails before it has an email to send,
+   * but the first recipient has the email already, only the copies are concerned.
+   */
+  async guard(id: string, attempt: Attempt, run: () => Promise<Outcome>): Promise<Outcome> {
+    const outcomeForCopies = async (outcome: Outcome): Promise<Outcome | undefined> => {
+      if (attempt.number === 1 || attemptsWithEmail.has(attempt)) return undefined;
+      const copiesSince = (await this.seam.readEmailProgress(attempt).catch(() => undefined))?.copiesSince;
+      if (copiesSince === undefined) return undefined;
+      const next = outcomeOfCopies(copiesSince, outcome);
+      if (next.type === 'succeeded') {
+        logger.warn(`Delivery ${id}: its deferred copies are given up, because this attempt had no email to send.`);
+      }
+      return next;
+    };
+    try {
+      const outcome = await run();
+      return (['retry', 'failed', 'cancelled'].includes(outcome.type) && (await outcomeForCopies(outcome))) || outcome;
+    } catch (error) {
+      const outcome = await outcomeForCopies(retry('error'));
+      if (!outcome) throw error;
+      return outcome;
+    }
   }
 
   /** Stores an email's progress, and returns whether it could. It keeps trying until the attempt times out. */
@@ -85,12 +114,13 @@ class TrackedAttempt {
     const { progressStore } = this;
     const known = new Set(this.progress.finished);
     const isFinished = (address: string): boolean =>
-      known.size > 0 && progressStore.digestsOf(address).some((digest) => known.has(digest));
-    const result = await this.email.send({ ...context, isFinished });
+      progressStore.digestsOf(address).some((digest) => known.has(digest));
+    // An application's own transport never finishes single recipients, so it gets only the public fields.
+    const result = await this.email.send(known.size > 0 ? { ...context, isFinished } : context);
 
     const { finished = [], refusedCopies = [], deferredCopies = [] } = verdictOf(result).split ?? {};
     this.deferredCopies = deferredCopies;
-    this.logLostCopies(refusedCopies);
+    logLostCopies(this.id, refusedCopies);
     const isAccepted = result.outcome?.type === 'succeeded';
     if (finished.length === 0 || (isAccepted && deferredCopies.length === 0)) return result;
 
@@ -106,35 +136,41 @@ class TrackedAttempt {
     return result;
   }
 
-  /** Returns the outcome of the attempt. Once the first recipient has the email, nothing can fail it. */
+  /** Returns the outcome of the attempt. */
   outcomeAfter(outcome: Outcome): Outcome {
     const { copiesSince } = this.progress;
     const isAccepted = outcome.type === 'succeeded';
     if (copiesSince === undefined) {
-      if (isAccepted) this.logLostCopies(this.deferredCopies);
+      if (isAccepted) logLostCopies(this.id, this.deferredCopies);
       return outcome;
     }
-    const needsRetry = outcome.type === 'retry' || (isAccepted && this.deferredCopies.length > 0);
-    if (Date.now() - copiesSince < copyWindowMs) {
-      if (outcome.type === 'postponed') return outcome;
-      if (needsRetry) return retry(copyDeferredKind);
-    }
+    const hasDeferredCopies = isAccepted && this.deferredCopies.length > 0;
+    const next = outcomeOfCopies(copiesSince, hasDeferredCopies ? retry(copyDeferredKind) : outcome);
     const cause = 'kind' in outcome ? outcome.kind : outcome.type;
-    this.logLostCopies(isAccepted ? this.deferredCopies : [cause]);
-    // This success has no receipt, because `emailSent` was recorded with the progress.
-    return succeeded();
+    if (next.type === 'succeeded') logLostCopies(this.id, isAccepted ? this.deferredCopies : [cause]);
+    return next;
   }
 
   private get hasOnlyCopies(): boolean {
     return this.progress.copiesSince !== undefined;
   }
+}
 
-  /** Warns of copies that won't be sent, without their addresses. */
-  private logLostCopies(codes: readonly string[]): void {
-    for (const code of new Set(codes)) {
-      const count = codes.filter((other) => other === code).length;
-      const who = count === 1 ? 'the recipient of a copy' : `the recipients of ${count} copies`;
-      logger.warn(`Delivery ${this.id}: the relay rejected ${who} (${code}).`);
-    }
+/** Returns the outcome of an attempt after which the first recipient has the email. Nothing can fail it then. */
+function outcomeOfCopies(copiesSince: number, outcome: Outcome): Outcome {
+  if (Date.now() - copiesSince < copyWindowMs) {
+    if (outcome.type === 'postponed') return outcome;
+    if (outcome.type === 'retry') return retry(copyDeferredKind);
+  }
+  // This success has no receipt, because `emailSent` was recorded with the progress.
+  return succeeded();
+}
+
+/** Warns of copies that won't be sent, without their addresses. */
+function logLostCopies(id: string, codes: readonly string[]): void {
+  for (const code of new Set(codes)) {
+    const count = codes.filter((other) => other === code).length;
+    const who = count === 1 ? 'the recipient of a copy' : `the recipients of ${count} copies`;
+    logger.warn(`Delivery ${id}: the relay rejected ${who} (${code}).`);
   }
 }

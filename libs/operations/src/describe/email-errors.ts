@@ -35,6 +35,7 @@ const emailOnlySentences = new Map([
   ],
   ['copy_deferred', 'The first recipient has the email. The relay put off a copy, which is retried for ten minutes.'],
   ['invalid_sender', 'The email wasn’t sent, because the sender’s address is invalid.'],
+  ['no_sender', 'The relay refused the email, because its from is missing. Give the mailer a default sender.'],
   ['smtputf8_unsupported', 'The relay doesn’t support addresses with letters such as ö before the @.'],
   ['no_relay', 'The email wasn’t sent, because the application had no relay.'],
   ['no_mailer', 'The email wasn’t sent, because the application had no mailer.'],

@@ -1,5 +1,5 @@
-import { incomingOfSql } from '../delivery/handler-rows';
-import type { EmailReceipt } from '../delivery/queued-emails';
+import { eventDestination, incomingOfSql } from '../delivery/handler-rows';
+import { type EmailReceipt, queuedEmailHandler, queuedEmailType } from '../delivery/queued-emails';
 import { byId } from '../delivery/row';
 import { maxPayloadBytes } from '../record/check-draft';
 import { maxDepth } from '../record/strict-json';
@@ -21,6 +21,9 @@ const eventOverheadBytes = 200;
  * stored.
  */
 const payloadFitsSql = `octet_length(d.payload::text) + coalesce(octet_length(n.receipt::text), 0) <= ${2 * maxPayloadBytes - eventOverheadBytes} AND NOT jsonb_path_exists(d.payload, '$.**{${maxDepth}}')`;
+
+/** SQL for the payload of the delivery `d` as its reactions get it. A queued email's template is only for operators. */
+const causePayloadSql = `CASE WHEN d.destination = '${eventDestination(queuedEmailHandler, queuedEmailType)}' AND d.payload ? 'template' THEN d.payload - 'template' ELSE d.payload END`;
 
 /**
  * A failed delivery or a sent email, with the event and the reactions to record for it. The statements take a JSON list
@@ -47,7 +50,7 @@ const endedDeliveriesSql = (schema: string): string =>
 export const recordReactionsSql = (schema: string): string => `
 WITH cause AS MATERIALIZED (
   SELECT n.event_id, n.type, n.reactions, d.traceparent,
-         jsonb_build_object('payload', CASE WHEN ${payloadFitsSql} THEN d.payload END, 'deliveryId', d.id)
+         jsonb_build_object('payload', CASE WHEN ${payloadFitsSql} THEN ${causePayloadSql} END, 'deliveryId', d.id)
            || coalesce(n.receipt, jsonb_build_object('error', d.last_error)) AS payload
     FROM ${endedDeliveriesSql(schema)}
 ), event AS (

@@ -146,6 +146,7 @@ export const completeFacts = builder<Stored.Facts>({
   loops: [],
   areProcessesDying: false,
   withoutHooks: [],
+  emailsWithoutMailer: 0,
   newlyFailing: [],
   recovered: [],
   stuck: [],

@@ -12,6 +12,7 @@ import {
 import {
   type ChannelRegistry,
   codeOf,
+  emailHandlersChannel,
   findMismatches,
   handlerChannels,
   handlersChannel,
@@ -31,6 +32,7 @@ import type { ChannelFacts, Facts, FailingFacts, LaggingFacts, MinuteFacts } fro
 import {
   blockedInChannelsSql,
   dyingProcessesSql,
+  emailsWithoutMailerSql,
   failingSql,
   isSendingSql,
   lastHourSql,
@@ -100,6 +102,7 @@ export class FactsReading {
     loops: [],
     areProcessesDying: false,
     withoutHooks: [],
+    emailsWithoutMailer: 0,
     newlyFailing: [],
     recovered: [],
     stuck: [],
@@ -193,6 +196,12 @@ export class FactsReading {
       this.check('blocked keys', (run) => this.subtractBlocked(run)),
       this.optionalCheck(stuckCheckName, (run) => this.readStuck(run)),
       this.optionalCheck('places of errors', (run) => this.readErrorPlaces(run)),
+      this.check('cancelled emails', async (run) => {
+        const hasEmails = facts.channels.some(({ channel, isEmpty }) => channel === emailHandlersChannel && !isEmpty);
+        if (!hasEmails || this.counterResults) return;
+        const [row] = await run<{ count: number }>(emailsWithoutMailerSql(schema));
+        facts.emailsWithoutMailer = row!.count;
+      }),
     ];
   }
 

@@ -10,6 +10,7 @@ import {
   withWaiting,
 } from '../../../../monitoring/src';
 import {
+  emailHandlersChannel,
   handlerChannels,
   incomingOf,
   inEachIndex,
@@ -117,6 +118,15 @@ SELECT c.*,
   FROM backlog
   LEFT JOIN (${channelsSql(schema)} WHERE NOT (SELECT is_large FROM backlog)) c ON true
  ORDER BY c.channel`;
+
+/** Counts the emails that were cancelled in the last day, because the application had no mailer or sender. */
+export const emailsWithoutMailerSql = (schema: string): string => `
+SELECT count(*)::integer
+  FROM ${schema}.deliveries d
+ WHERE d.status = 'cancelled'
+   AND d.channel = '${emailHandlersChannel}'
+   AND d.last_error = 'no_mailer'
+   AND coalesce(d.settled_at, d.created_at) >= now() - interval '1 day'`;
 
 /** Counts the deliveries that wait in blocked ordering keys, with one row for each channel in order. $1 channels */
 export const blockedInChannelsSql = (schema: string): string => `

@@ -296,6 +296,8 @@ export interface Facts {
   readonly areProcessesDying: boolean;
   /** The work that processes without shutdown hooks have run lately. This is only read after crashes. */
   readonly withoutHooks: readonly Pick<Work, 'channel' | 'handler'>[];
+  /** How many emails were cancelled in the last day, because the application had no mailer or sender. */
+  readonly emailsWithoutMailer: number;
   /** Two of the receivers that have begun to fail, but don't count as down yet. */
   readonly newlyFailing: readonly { readonly channel: string; readonly lane: string | null }[];
   readonly recovered: readonly RecoveredFacts[];

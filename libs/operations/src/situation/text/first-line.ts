@@ -196,12 +196,13 @@ const phrasingByKind: Record<Situation['kind'], Phrasing> = {
       [`${deliveriesText(failed)} to ${count === 1 ? 'it' : 'them'} failed in the last 24 hours. This is no outage.`],
     ];
   },
-  fine: ({ lastHour, waiting, failed }) => {
+  fine: ({ lastHour, waiting, failed, advice }) => {
     const { delivered, halfWithinMs } = lastHour!;
     const speed =
       halfWithinMs === null ? '' : `, ${delivered > 1 ? 'half of them ' : ''}within ${formatDuration(halfWithinMs)}`;
-    const start =
-      waiting === 0 ? 'Everything is delivered' : `${countText(waiting, 'delivery is', 'deliveries are')} on the way`;
+    // The only advice without a problem is about cancelled emails.
+    const done = advice ? 'Everything except some emails is delivered' : 'Everything is delivered';
+    const start = waiting === 0 ? done : `${countText(waiting, 'delivery is', 'deliveries are')} on the way`;
     const older = failed === 0 ? '' : `${deliveriesText(failed)} failed more than a day ago.`;
     // Workers report their counts a few seconds late, so a zero may be out of date.
     if (delivered === 0) return [[start], [older]];
