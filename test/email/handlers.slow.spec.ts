@@ -4,7 +4,7 @@ import { HandlebarsAdapter } from '@nestjs-modules/mailer/adapters/handlebars.ad
 import { Injectable, type Type } from '@nestjs/common';
 import * as fc from 'fast-check';
 import { simpleParser } from 'mailparser';
-import { deliveryEvent, DeliveryHandler, type Handling, skipped } from 'nest-deliveries';
+import { deliveryEvent, DeliveryHandler, type Handling, skipped, Obstacles } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
 import { Accounts } from '../docs/existing-application/accounts.service';
@@ -199,6 +199,17 @@ it('leaves the email of an unknown handler to other processes, without holding b
   expect((await rows())[1]).toMatchObject({ status: 'pending', error: null });
 });
 
+it("starts without a mailer, names that as an obstacle, and cancels a handler's emails", async () => {
+  resultFor = (key) => ({ to: `${key}@example.com`, text: 'Hello' });
+  const { app, send } = await start([EmailModule.forRoot()]);
+
+  await send('ada');
+
+  await until('it has ended', async () => (await rows())[0]?.status !== 'pending');
+  expect(await rows()).toMatchObject([{ status: 'cancelled', error: 'no_mailer' }]);
+  expect(app.module.get(Obstacles).current).toMatchObject([{ action: expect.stringContaining('import MailerModule') }]);
+});
+
 it('names what is missing or wrong at startup', async () => {
   const withOptions = (options: object) => {
     class Wrong {
@@ -210,7 +221,6 @@ it('names what is missing or wrong at startup', async () => {
     return start([mailerAt(9), EmailModule.forRoot()], [Wrong]);
   };
   await expect(start([])).rejects.toThrow('Letters.letter has an @EmailHandler, but EmailModule is not imported');
-  await expect(start([EmailModule.forRoot()])).rejects.toThrow('Import MailerModule');
   await expect(withOptions({ transactional: true })).rejects.toThrow('cannot be transactional');
   await expect(withOptions({ globalConcurrency: 2 })).rejects.toThrow(
     'only for a @DeliveryHandler. To spare the relay',
