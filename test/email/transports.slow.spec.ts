@@ -31,17 +31,20 @@ it('pauses only the transport whose login is rejected, in every application, unt
   });
   await first.close();
 
-  const { app, send, all, ended } = await start(mailer, options);
+  // A start ends the pause for a trial, because it may bring a corrected password.
+  const { app, send, all, ended, log } = await start(mailer, options);
+  await until('the trial is refused', () => log.join().includes('transport "news" rejects the login (535)'));
+  await mail.paused();
   await send('news-2@example.com', ...readers(3));
   await all(({ key, status }) => key.startsWith('news') || status === 'succeeded');
-  expect([good.mailboxes.size, broken.logins]).toEqual([3, 1]);
+  expect([good.mailboxes.size, broken.logins]).toEqual([3, 2]);
   expect(JSON.stringify(await app.operations.situation())).toContain('transport \\"news\\" rejects the login');
   expect((await app.module.get(Doctor).examine()).filter(({ topic }) => topic === 'pauses')).toMatchObject([
     { status: 'problem', text: expect.stringContaining('transport "news" rejects the login') },
   ]);
   repair();
   await app.operations.resume({ channel: 'email.handlers' }, { actor: 'test' });
-  expect((await ended()).map(({ attempts }) => attempts)).toEqual([2, 1, 1, 1, 1]);
+  expect((await ended()).map(({ attempts }) => attempts)).toEqual([3, 1, 1, 1, 1]);
   expect(broken.mailboxes.size).toBe(2);
 });
 
