@@ -14,6 +14,7 @@ beforeAll(async () => {
   relay = await startRelay({ onRecipient: () => answer });
 });
 afterAll(() => relay.close());
+afterEach(() => jest.restoreAllMocks());
 
 const health = async () => (await site.app.module.get(EmailHealthIndicator).check()).email;
 
@@ -31,11 +32,22 @@ function expectAlerts(...alerts: string[]): void {
   );
 }
 
+/**
+ * Lets two minutes pass since the last accepted email. Until then a 421 counts as a throttle, by clocks that the site's
+ * steps don't move.
+ */
+async function ageAcceptedEmails(): Promise<void> {
+  const now = performance.now.bind(performance);
+  jest.spyOn(performance, 'now').mockImplementation(() => now() + 120_000);
+  await site.database.query(`UPDATE deliveries.webhook_paces SET accepted_at = accepted_at - interval '2 minutes'`);
+}
+
 it('reports one problem for six handlers while the relay answers 421, until it is back', async () => {
   answer = undefined;
   await site.deploy(handlers(6), withEmail(relay.port));
   await site.sell(1);
   await site.catchUp();
+  await ageAcceptedEmails();
   answer = '421 4.3.2 Service shutting down';
   await site.sell(2);
 
