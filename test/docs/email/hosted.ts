@@ -46,7 +46,7 @@ export function hostedApplication(env: Settings) {
 
   @Injectable()
   class MailService {
-    constructor(private readonly mailer: EmailQueue) {}
+    constructor(readonly mailer: EmailQueue) {}
 
     async sendInvitation(to: string) {
       await this.mailer.sendMail({ to, subject: 'Join us', text: 'You are invited.' });
