@@ -11,6 +11,8 @@ const firstPerSecond = 32;
 const minPerSecond = 0.5;
 /** Few limits are lower than this. A receiver that drives the rate below it probably refuses at any rate. */
 const doubtfulPerSecond = 0.6;
+/** How many requests in a row a receiver often accepts by chance, although it refuses half of them at any rate. */
+const acceptedByChance = 2;
 /** A rate that has grown to this limits nothing any more, and is forgotten. */
 const forgottenPerSecond = 1_000;
 /** The pause after a refusal, unless the receiver asks for a longer one. */
@@ -131,9 +133,21 @@ export function afterRefusal(learned: Learned, accepted: number, refusal: Refusa
     const pauseMs = sincePauseMs < repeatedRefusalWithinMs ? longerPauseMs : minPauseMs;
     return { ...learned, ...pauseAfter(refusal, now, pauseMs) };
   }
+  if (hasOpenedByChance(learned, accepted, now)) return { suspendedUntil: now + suspensionMs };
   const next = cut(learned, accepted, refusal.unpaced, now);
   return 'perSecond' in next ? { ...next, ...pauseAfter(refusal, now, minPauseMs) } : next;
 }
+
+/** Whether a receiver that seemed closed has then accepted so little that few limits would explain it. */
+function hasOpenedByChance(learned: LearnedRate, accepted: number, now: number): boolean {
+  const hasSeemedClosed = learned.pauseMs > minPauseMs;
+  const isLittle = accepted <= acceptedByChance && roundPerSecond(learned, accepted, now) < doubtfulPerSecond;
+  return hasSeemedClosed && isLittle && !learned.isProven;
+}
+
+/** Returns how many requests the receiver has accepted per second since the last cut. */
+const roundPerSecond = ({ cutAt }: LearnedRate, accepted: number, now: number): number =>
+  (accepted * secondMs) / (now - cutAt);
 
 /**
  * Replaces a prolonged pause with a cut if the receiver wasn't closed after all. That happens if it takes longer to
@@ -153,7 +167,7 @@ export function afterLateAcceptance(learned: Learned, accepted: number, unpaced:
 /** Ends a round with a lower rate, or suspends learning if slowing down doesn't help. It leaves the pause as it is. */
 function cut(learned: LearnedRate, accepted: number, unpaced: UnpacedSummary, now: number): LearnedRate | Suspension {
   const currentPerSecond = grownPerSecond(learned, now);
-  const lastRoundPerSecond = (accepted * secondMs) / (now - learned.cutAt);
+  const lastRoundPerSecond = roundPerSecond(learned, accepted, now);
   // The round includes a pause, so the limit is somewhat above what was accepted. One cut takes off 13 to 50 %.
   const estimate = Math.min(1.1 * lastRoundPerSecond, 0.87 * currentPerSecond);
   const cutPerSecond = Math.max(estimate, currentPerSecond / 2);
