@@ -1,4 +1,4 @@
-import { DeliveriesHealthIndicator, QueueCounter } from 'nest-deliveries';
+import { DeliveriesHealthIndicator, DeliveryDrainer, QueueCounter } from 'nest-deliveries';
 import { overdueSql } from '../../libs/monitoring/src/overdue.sql';
 import { Doctor } from '../../libs/operations/src';
 import { firstLine, plainLine } from '../../libs/operations/src/situation/text/first-line';
@@ -6,6 +6,7 @@ import { useApp } from '../support/fixture';
 import type { Answer } from '../support/receiver';
 import { until } from '../support/until';
 import { type Customer, idsAt, SenderApp } from './support/sender-app';
+import { newKeyring } from './support/webhooks-app';
 
 // The simulation tests how fast a throttled backlog goes: test/queue/simulation/throttling.e2e.spec.ts.
 
@@ -14,10 +15,14 @@ const fixture = useApp();
 const slowDown = (seconds: number): Answer => ({ status: 429, headers: { 'retry-after': String(seconds) } });
 
 const learnedRatesSql = 'SELECT FROM deliveries.webhook_paces WHERE learned IS NOT NULL';
+const untilLearned = () =>
+  until('a rate is learned', async () => (await fixture.database.query(learnedRatesSql)).length > 0);
+
+const webhooks = { keyring: newKeyring() };
 
 async function start(workers = true): Promise<SenderApp> {
   const deliveries = { channels: { webhooks: { retry: [3_600_000] } } };
-  return fixture.keep(await SenderApp.start(fixture.database.url, { workers, deliveries }));
+  return fixture.keep(await SenderApp.start(fixture.database.url, { workers, webhooks, deliveries }));
 }
 
 /** Lets the endpoint accept one message, and then gives it this answer. */
@@ -74,7 +79,7 @@ it('sends the other types to an endpoint that answers 429 to one, and names that
   await acceptOneThen(customer, 204);
   receiver.answer(({ body }) => (JSON.parse(body.toString()).type === 'order.refunded' ? slowDown(1) : 204));
   await sender.publish(tenant, 'order.refunded', 30);
-  await until('a rate is learned', async () => (await fixture.database.query(learnedRatesSql)).length > 0);
+  await untilLearned();
 
   await sender.publish(tenant, 'order.paid', 20);
 
@@ -84,6 +89,41 @@ it('sends the other types to an endpoint that answers 429 to one, and names that
     return endpoint.condition.rejected.length > 0 && endpoint;
   });
   expect(condition).toMatchObject({ label: 'rejecting', rejected: [{ type: 'order.refunded', status: 429 }] });
+});
+
+describe('an old backlog of one type, with another type behind it, at an endpoint that throttles briefly', () => {
+  /** The endpoint refuses all but its first request, until `open` has seen a learned rate. */
+  async function oldBacklog() {
+    const sender = await start(false);
+    const { tenant, receiver, publish } = await sender.customer();
+    await sender.publish(tenant, 'order.refunded', 120);
+    await publish('order.paid');
+    await sender.tester.clock.advance('10m');
+    let calls = 0;
+    receiver.answer(() => ((calls += 1) === 1 ? 204 : 429));
+    const open = async () => {
+      await untilLearned();
+      receiver.answer(() => 204);
+    };
+    return { app: sender.app, open };
+  }
+
+  it('goes out in one drain', async () => {
+    const { app, open } = await oldBacklog();
+
+    const [drained] = await Promise.all([app.get(DeliveryDrainer).drain({ for: '2m', cleanUp: false }), open()]);
+
+    expect(drained).toMatchObject({ succeeded: 121, complete: true });
+  });
+
+  it('gives way for seconds, not for minutes', async () => {
+    const { open } = await oldBacklog();
+
+    await Promise.all([start(), open()]);
+
+    await until('some are sent', async () => (await fixture.rows(`status = 'succeeded'`)).length > 10);
+    expect(await fixture.rows(`claim_token IS NULL AND due_at > now() + interval '1 min'`)).toEqual([]);
+  });
 });
 
 describe('a 429 counts as an attempt', () => {

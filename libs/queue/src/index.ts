@@ -339,6 +339,7 @@ export {
   type SendSubscriber,
 } from './workers/attempt/attempt-observer';
 export type { DeliveredByHand } from './workers/attempt/call-result';
+export { maxBriefHoldMs } from './workers/attempt/claim-returns';
 export { DeliveryWorkers, type WorkerPulse } from './workers/worker/delivery-workers';
 export { queueProviders } from './providers';
 export { purgeHook } from './channels/registry/channel.decorator';

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { DeliveryDrainer } from 'nest-deliveries';
 import { applyMigrations } from 'nest-deliveries/migrations';
 import { Client } from 'pg';
 import { startRelay } from '../../email/support/relay';
@@ -87,6 +88,19 @@ async function pacedBacklog(age: `${number}m`, fill: (shop: Shop) => Promise<unk
   return { ...readings, 'first line': firstLine.replaceAll(/\d[\d.]*( m?s)?/g, 'N') };
 }
 
+/** Returns a token bucket, which says whether a receiver accepts the next request. */
+function limitOf(perSecond: number): () => boolean {
+  const bucket = { tokens: perSecond, at: performance.now() };
+  return () => {
+    const now = performance.now();
+    bucket.tokens = Math.min(perSecond, bucket.tokens + ((now - bucket.at) * perSecond) / 1_000);
+    bucket.at = now;
+    if (bucket.tokens < 1) return false;
+    bucket.tokens -= 1;
+    return true;
+  };
+}
+
 const fillEmails = (shop: Shop) => shop.record('news', ...addresses(300));
 
 const cases = {
@@ -165,6 +179,17 @@ const cases = {
     await shop.record('news', ...addresses(8));
     await shop.tester.settled({ within: '5m' });
     return { stored: await storedDeliveries() };
+  },
+
+  'a drain of two event types to an endpoint with a limit': async () => {
+    const shop = await open();
+    const accepts = limitOf(15);
+    await addEndpoint(shop, () => (accepts() ? 204 : 429));
+    await shop.publish(400, 'order.paid');
+    await shop.publish(10, 'order.shipped');
+    await shop.tester.clock.advance('1m');
+    const { succeeded, complete } = await shop.app.get(DeliveryDrainer).drain({ for: '5m', cleanUp: false });
+    return { succeeded, complete };
   },
 
   'emails that have waited for perSecond': () => pacedBacklog('20m', fillEmails),

@@ -103,7 +103,10 @@ const formats = {
     },
   },
 };
-const eventTypes = { 'order.paid': eventType<unknown>({ description: 'Paid', example: {} }) };
+const eventTypes = {
+  'order.paid': eventType<unknown>({ description: 'Paid', example: {} }),
+  'order.shipped': eventType<unknown>({ description: 'Shipped', example: {} }),
+};
 
 export interface ShopOptions {
   readonly connection: string | PoolConfig;
@@ -155,12 +158,8 @@ export async function openShop({ connection, transport, emailsPerSecond, hasWork
           payloads.map((each) => events[handler](each)),
         ),
       ),
-    publish: (count = 1) => {
-      const messages = Array.from({ length: count }, (_, n) => ({
-        tenant: 'acme',
-        type: 'order.paid' as const,
-        data: { n },
-      }));
+    publish: (count = 1, type: keyof typeof eventTypes = 'order.paid') => {
+      const messages = Array.from({ length: count }, (_, n) => ({ tenant: 'acme', type, data: { n } }));
       return tester.recorder.transaction((tx) => webhooks.publish(tx, messages));
     },
   };

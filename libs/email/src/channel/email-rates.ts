@@ -5,6 +5,7 @@ import {
   isByWorker,
   keepPlaceOf,
   type LimitedGroups,
+  maxBriefHoldMs,
   paceKeys,
   paceKeySql,
   Pacer,
@@ -45,8 +46,6 @@ const minKeepsPlaceMs = 2 * secondMs;
  * it would be refused again, and their backoff would grow.
  */
 const rateSearchMs = 5 * secondMs;
-/** The longest pause for whose end a drain waits, as it does for the short holds of lanes. */
-const maxPauseInDrainMs = 5 * secondMs;
 /** After this long without an accepted email, only a reply that names a rate limit counts as a throttle. */
 const maxThrottledSilenceMs = minuteMs;
 /** The note about a throttled transport ends after this long without a refusal. */
@@ -120,7 +119,7 @@ export class EmailRates {
         const pausedAlone = this.postponeIfPausedAlone(queue, groups, attempt);
         if (pausedAlone || !pace) return pausedAlone;
         const pausedForMs = Math.ceil(pace.pausedForMs);
-        if (pausedForMs > maxPauseInDrainMs && slotOf(attempt)?.isInDrain) return postponed(pausedForMs);
+        if (pausedForMs > maxBriefHoldMs && slotOf(attempt)?.isInDrain) return postponed(pausedForMs);
         const isInTheWay = this.sharesSlots && !queue.waiters.isInFront(position, this.maxWaiters(pace.perSecond));
         if (isInTheWay) return this.postponeBehindOthers(queue, pace);
         const outcome = await this.waitForPermit(

@@ -3,7 +3,7 @@ import { type Attempt, type Delivery, type Outcome, postponed } from 'nest-deliv
 import {
   BatchLoader,
   isByWorker,
-  type LimitedGroups,
+  maxBriefHoldMs,
   maxRequestedPauseMs,
   minPauseMs,
   paceKeys,
@@ -15,6 +15,7 @@ import {
 } from '../../../queue/src';
 import { BoundedMap, minuteMs, secondMs } from '../../../utils/src';
 import { endpointChannel } from './endpoint-store';
+import { GivingWay } from './giving-way';
 import type { Shipment } from './shipment.sql';
 import { WaitingTypes } from './waiting-types';
 import { isThrottledSql } from '../message/attempt-reason';
@@ -38,8 +39,6 @@ const waitsAloneMs = [8 * secondMs, 16 * secondMs, 32 * secondMs];
 const maxHoldMs = 8 * secondMs;
 /** The time after a message of another type during which a process expects more of them. */
 const bystandersExpectedForMs = 30 * secondMs;
-/** The longest time for which a message leaves its place to other types. */
-const maxGiveWayMs = 2 * minuteMs;
 /** The number of endpoints whose last refusal a process remembers. */
 const maxRefusingEndpoints = 10_000;
 
@@ -83,6 +82,7 @@ export class EndpointRates {
   private readonly pacer: Pacer;
   private readonly learner: RateLearner;
   private readonly waitingTypes: WaitingTypes;
+  private readonly givingWay = new GivingWay();
   /** The version of each endpoint's health at its last refusal. A repair raises it, and ends the pause. */
   private readonly refusedVersions = new BoundedMap<string, number>(maxRefusingEndpoints);
   private readonly historyLoader = new BatchLoader((refused: readonly EndpointAttempt[]) =>
@@ -110,17 +110,15 @@ export class EndpointRates {
     const pace = await this.learner.pace(key, [request.type]);
     const isRepaired = this.refusedVersions.get(id) !== request.endpoint.health.version;
     const pausedAloneForMs = isRepaired ? 0 : this.learner.pausedAloneForMs(key, [request.type]);
-    if (pausedAloneForMs > 0) return giveWay(request, pausedAloneForMs);
+    if (pausedAloneForMs > 0) return this.giveWay(request, pausedAloneForMs);
     if (!pace) return undefined;
     const pausedForMs = isRepaired ? 0 : pace.pausedForMs;
-    const hasBystanders = await this.hasBystanders(request, pace.only);
-    if (hasBystanders && pausedForMs > 0) return giveWay(request, pausedForMs);
+    const givesWay = await this.mustGiveWay(request, { ...pace, pausedForMs });
+    if (givesWay && pausedForMs > 0) return this.giveWay(request, pausedForMs);
     // The pacer enforces the shortest pause, and keeps the message's place.
     if (pausedForMs > minPauseMs) return holdLane(pace, 0);
-    const permit = await this.pacer
-      .approach(key, pace.perSecond, hasBystanders ? undefined : slot)
-      .catch(() => undefined);
-    return hasBystanders && typeof permit === 'object' ? giveWay(request, 0) : permit;
+    const permit = await this.pacer.approach(key, pace.perSecond, givesWay ? undefined : slot).catch(() => undefined);
+    return givesWay && typeof permit === 'object' ? this.giveWay(request, 0) : permit;
   }
 
   /** Sends a request, which counts as in flight until it ends. */
@@ -165,18 +163,25 @@ export class EndpointRates {
       return postponed(Math.max(jitteredMs, requestedPauseMs), { onlyThis: true });
     }
     const pausedAloneForMs = this.learner.pausedAloneForMs(key, [request.type]);
-    if (pausedAloneForMs > 0) return giveWay(request, Math.max(pausedAloneForMs, requestedPauseMs));
+    if (pausedAloneForMs > 0) return this.giveWay(request, Math.max(pausedAloneForMs, requestedPauseMs));
     const pace = refused.concernsRate ? await this.learner.pace(key, [request.type]) : undefined;
-    if (pace && !(await this.hasBystanders(request, pace.only))) return holdLane(pace, requestedPauseMs);
-    // A refusal that asks for no pause needn't stop the other messages.
-    return postponed(Math.max(minPauseMs, requestedPauseMs), { onlyThis: requestedPauseMs === 0 });
+    if (pace && !(await this.mustGiveWay(request, pace))) return holdLane(pace, requestedPauseMs);
+    // A refusal that asks for no pause needn't stop the other messages, unless it has hit a bystander in a drain.
+    const onlyThis = requestedPauseMs === 0 && (refused.concernsRate || !mustHoldLane(request, minPauseMs));
+    return postponed(Math.max(minPauseMs, requestedPauseMs), { onlyThis });
+  }
+
+  /** Postpones a message for the pause of its type. */
+  private giveWay(request: EndpointAttempt, pausedForMs: number): Outcome {
+    if (mustHoldLane(request, pausedForMs)) return postponed(Math.ceil(pausedForMs));
+    return this.givingWay.postpone(request.delivery, pausedForMs);
   }
 
   /** Whether the endpoint's rate concerns only some event types, and messages of others wait or are expected. */
-  private async hasBystanders({ delivery }: EndpointAttempt, limited: LimitedGroups | undefined): Promise<boolean> {
-    if (!limited) return false;
+  private async mustGiveWay(request: EndpointAttempt, { only: limited, pausedForMs }: RequestPace): Promise<boolean> {
+    if (!limited || mustHoldLane(request, pausedForMs)) return false;
     if ((limited.msSinceBystander ?? Infinity) < bystandersExpectedForMs) return true;
-    const types = await this.waitingTypes.of(delivery);
+    const types = await this.waitingTypes.of(request.delivery);
     return types.some((type) => !limited.names.includes(type));
   }
 
@@ -213,12 +218,6 @@ function holdLane({ pausedForMs, only }: RequestPace, requestedPauseMs: number):
   return postponed(Math.ceil(Math.max(minPauseMs, requestedPauseMs, learnedPauseMs)));
 }
 
-/**
- * Postpones a message so that those of other types can pass. The delay is random and grows with the message's age, so
- * that some are always due, and a large backlog isn't claimed again and again.
- */
-function giveWay({ delivery }: EndpointAttempt, pausedForMs: number): Outcome {
-  const ageMs = Date.now() - (delivery.retriedAt ?? delivery.createdAt).getTime();
-  const spreadMs = Math.random() * Math.min(Math.max(0, ageMs / 2), maxGiveWayMs);
-  return postponed(Math.ceil(Math.max(minPauseMs, pausedForMs) + spreadMs), { onlyThis: true });
-}
+/** Whether a pause holds all types. A drain waits for a brief hold, but would end before a single message is due. */
+const mustHoldLane = ({ attempt }: EndpointAttempt, pausedForMs: number): boolean =>
+  slotOf(attempt)?.isInDrain === true && pausedForMs <= maxBriefHoldMs;

@@ -31,9 +31,9 @@ interface PostponingAttempt {
 
 /**
  * A hold of a lane counts as brief up to this duration. Its deliveries are not parked, so none of them is claimed
- * before its end.
+ * before its end. A drain waits for that end.
  */
-const maxBriefHoldMs = 5_000;
+export const maxBriefHoldMs = 5_000;
 
 /** Returns claims to the queue without counting an attempt, and decides when their deliveries are due again. */
 export class ClaimReturns {
