@@ -27,3 +27,16 @@ it('pauses a domain at which different mailboxes refuse', () => {
 
   expect(groups.pausedForMs(['other@a.example', 'a.example'])).toBeGreaterThan(0);
 });
+
+it('lets another type pass after three rounds of one type, although no acceptance has followed its own refusal', () => {
+  const groups = new RefusedGroups();
+  let now = 0;
+  jest.spyOn(performance, 'now').mockImplementation(() => now);
+  const refuseNext = (type: string) => groups.refused([type], (now += 1_000), 0, false);
+
+  for (const type of ['order.paid', 'order.refunded', 'order.refunded']) refuseNext(type);
+  expect(groups.isBystander(['order.paid'])).toBe(false);
+
+  refuseNext('order.refunded');
+  expect(groups.isBystander(['order.paid'])).toBe(true);
+});

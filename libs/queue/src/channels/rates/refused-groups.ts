@@ -14,7 +14,7 @@ const bystanderThreshold = { score: 2, credit: 1 / 3 };
 const groupThreshold = { score: 3, credit: 1 / 3 };
 /** How many of the latest acceptances show which groups the receiver mainly serves. */
 const maxRecentAcceptances = 32;
-/** After this many rounds of refusals without an acceptance, only those rounds show which groups a rate concerns. */
+/** After this many rounds of refusals without an acceptance, earlier refusals no longer show whom a rate concerns. */
 const closedAfterRounds = 3;
 /** How many groups of one receiver a process remembers. */
 const maxGroups = 100;
@@ -49,8 +49,8 @@ export class RefusedGroups {
   /** The groups of the latest acceptances, oldest first. */
   private recentlyAccepted: Groups[] = [];
   private readonly byName = new BoundedMap<string, RefusedGroup>(maxGroups);
-  /** The rounds of refusals since the last acceptance, and how many refusals they had. */
-  private closed = { rounds: 0, refusals: 0, refusedAt: -Infinity };
+  /** The latest rounds of refusals since the last acceptance, oldest first. Times are by `performance.now()`. */
+  private closedRounds: { refusals: number; readonly refusedAt: number }[] = [];
   /** The sum that is compared with {@link bystanderThreshold}. */
   private bystanderScore = bystanderThreshold.score;
   /** When the latest accepted request began, by `performance.now()`. */
@@ -86,7 +86,7 @@ export class RefusedGroups {
   accepted(groups: Groups, startedAt: number, isBystander: boolean): void {
     this.lastAcceptedStart = Math.max(this.lastAcceptedStart, startedAt);
     this.recentlyAccepted = [...this.recentlyAccepted, groups].slice(-maxRecentAcceptances);
-    this.closed = { rounds: 0, refusals: 0, refusedAt: -Infinity };
+    this.closedRounds = [];
     if (isBystander) this.bystanderScore = Math.max(0, this.bystanderScore - bystanderThreshold.credit);
     for (const group of groups.flatMap((name) => this.byName.get(name) ?? [])) {
       group.score = Math.max(0, group.score - groupThreshold.credit);
@@ -112,15 +112,7 @@ export class RefusedGroups {
       if (this.bystanderScore <= bystanderThreshold.score) return false;
     }
     this.recent = [...this.recent, groups].slice(-maxRecentRefusals);
-
-    const { closed } = this;
-    closed.refusals += 1;
-    if (!isSameRound(startedAt, closed.refusedAt)) {
-      closed.rounds += 1;
-      closed.refusedAt = performance.now();
-    }
-    // A closed group can fill the front of a queue. Only the requests of others show whether the receiver is open.
-    if (closed.rounds >= closedAfterRounds) this.recent = this.recent.slice(-closed.refusals);
+    this.countInRound(startedAt);
     return true;
   }
 
@@ -128,6 +120,19 @@ export class RefusedGroups {
   forgetRecent(): void {
     this.recent = [];
     this.bystanderScore = bystanderThreshold.score;
+  }
+
+  /** Counts a refusal in its round. While nothing is accepted, this forgets the refusals of earlier rounds. */
+  private countInRound(startedAt: number): void {
+    const last = this.closedRounds.at(-1);
+    if (last && isSameRound(startedAt, last.refusedAt)) last.refusals += 1;
+    else this.closedRounds.push({ refusals: 1, refusedAt: performance.now() });
+    if (this.closedRounds.length < closedAfterRounds) return;
+
+    // A closed group can fill the front of a queue. Only the requests of others show whether the receiver is open.
+    this.closedRounds = this.closedRounds.slice(-closedAfterRounds);
+    const refusals = this.closedRounds.reduce((sum, round) => sum + round.refusals, 0);
+    this.recent = this.recent.slice(-refusals);
   }
 
   /** Counts a refusal of one group, and returns how long the group pauses alone, or 0. */
