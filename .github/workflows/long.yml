@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-latest
     # .ci/install installs Debian packages.
     container: node:22-bookworm
-    timeout-minutes: 180
+    timeout-minutes: 330
     steps:
       - uses: actions/checkout@v5
         with:

@@ -2,7 +2,7 @@ import { type Delivery, type Outcome, postponed } from 'nest-deliveries';
 import { minPauseMs } from '../../../queue/src';
 import { BoundedMap, minuteMs, secondMs } from '../../../utils/src';
 
-/** The longest time for which a message leaves its place to other types, after the pause of its own type. */
+/** The longest random delay that is added to the pause of a type. */
 const maxSpreadMs = 2 * minuteMs;
 /** The delays are short again if no message has given way for this long since the last one was due. */
 const maxGapMs = 10 * secondMs;
