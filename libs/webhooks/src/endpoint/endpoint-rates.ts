@@ -177,7 +177,7 @@ export class EndpointRates {
     return this.givingWay.postpone(request.delivery, pausedForMs);
   }
 
-  /** Whether the endpoint's rate concerns only some event types, and messages of others wait or are expected. */
+  /** Whether a message must let other types pass: the rate doesn't concern them, and they wait or are expected. */
   private async mustGiveWay(request: EndpointAttempt, { only: limited, pausedForMs }: RequestPace): Promise<boolean> {
     if (!limited || mustHoldLane(request, pausedForMs)) return false;
     if ((limited.msSinceBystander ?? Infinity) < bystandersExpectedForMs) return true;
@@ -218,6 +218,6 @@ function holdLane({ pausedForMs, only }: RequestPace, requestedPauseMs: number):
   return postponed(Math.ceil(Math.max(minPauseMs, requestedPauseMs, learnedPauseMs)));
 }
 
-/** Whether a pause holds all types. A drain waits for a brief hold, but would end before a single message is due. */
+/** Whether a pause must hold all types. A drain waits for a briefly held lane, but not for a postponed message. */
 const mustHoldLane = ({ attempt }: EndpointAttempt, pausedForMs: number): boolean =>
   slotOf(attempt)?.isInDrain === true && pausedForMs <= maxBriefHoldMs;
