@@ -10,8 +10,8 @@ jobs:
     runs-on: ubuntu-latest
     # .ci/run installs Debian packages. Node 24 has an npm that can log in without a token.
     container: node:24-bookworm
-    # .ci/run, and then the long tests, which long.yml gives 180 minutes.
-    timeout-minutes: 280
+    # .ci/run takes about an hour, and the long tests over three.
+    timeout-minutes: 360
     permissions:
       contents: read
       # For provenance, and to log in to npm.
