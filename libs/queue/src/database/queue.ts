@@ -8,6 +8,7 @@ import { TypeOrmPool } from './clients/typeorm/data-source';
 import { ApplicationTransactions, type TransactionOptions } from './transaction/application-transactions';
 import { HeldConnections } from './transaction/held-connections';
 import { RunningCalls } from './transaction/running-calls';
+import { StallGuard } from './transaction/stall-guard';
 import { explainMissingTables } from './connections/missing-tables';
 import { connectionOptionsOf, postgresOptionsOf } from './connections/connection-options';
 import { withUrlMerged } from './connections/connection-url';
@@ -51,6 +52,7 @@ export class Queue implements OnApplicationShutdown {
       this.applicationPool,
       options.transaction,
       this.heldConnections,
+      new StallGuard(this.runningCalls),
     );
   }
 

@@ -9,7 +9,7 @@ import { beforeCommitMethod } from './commit-method';
 import type { HeldConnections } from './held-connections';
 import { askAdapters, clientOf } from '../clients/registry';
 import { endedByCallbackError } from './refusals';
-import { StallGuard } from './stall-guard';
+import type { StallGuard } from './stall-guard';
 
 /** How the module opens a transaction for code of the application. */
 export interface TransactionOptions {
@@ -41,13 +41,13 @@ export class ApplicationTransactions {
   private reserve: ConnectionPool | undefined;
   /** How many of the application's transactions hold or wait for a connection of {@link pool}. */
   private pgTransactions = 0;
-  private readonly stalls = new StallGuard();
 
   constructor(
     private readonly connection: () => PoolConfig,
     private readonly applicationPool: ApplicationPool | undefined,
     private readonly option: RunTransaction | undefined,
     private readonly heldConnections: HeldConnections,
+    private readonly stalls: StallGuard,
   ) {}
 
   /** Runs `work` in a new transaction of the application's client, and returns its result after the commit. */

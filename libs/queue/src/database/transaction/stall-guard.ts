@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { withTimeout } from '../../../../utils/src';
 import { isPoolTimeoutError } from '../clients/errors';
+import type { RunningCalls } from './running-calls';
 
 /** How long a transaction may take to begin before its pool counts as full. Prisma's callers give up after 2 s. */
 const maxBeginMs = 250;
@@ -21,6 +22,8 @@ export class StallGuard {
   /** How many transactions were given up, and still wait for a connection. */
   private stalledCount = 0;
 
+  constructor(private readonly runningCalls: RunningCalls) {}
+
   /**
    * Runs `work` in the transaction that `open` opens, if that begins soon. One that begins later stays empty.
    *
@@ -33,6 +36,8 @@ export class StallGuard {
       state.hasBegun = true;
       return await work(tx);
     });
+    // A shutdown waits for it, even if it is given up. Prisma 6 can't disconnect while a transaction waits to begin.
+    void this.runningCalls.track(opened, { isReported: false });
     try {
       const limitMs = this.stalledCount > 0 ? maxBeginOnFullPoolMs : maxBeginMs;
       await withTimeout(limitMs, opened);
