@@ -106,6 +106,24 @@ it.each([
   expect(await simulation.run(simulation.pacer(conditions).wait('key', 10))).toMatchObject({ type: 'postponed' });
 });
 
+it.each([
+  [0, 'postponed'],
+  [510, 'postponed'],
+  [530, undefined],
+  [10_000, undefined],
+])('an urgent send with %i ms to spare, when a backlog has the next 520 ms, returns %s', async (spareMs, type) => {
+  const simulation = new Simulation();
+  const pacer = simulation.pacer();
+  await simulation.run(pacer.wait('key', 10));
+  await simulation.run(simulation.sleep(200));
+  const backlog = Array.from({ length: 5 }, () => pacer.wait('key', 10));
+  const urgent = simulation.sleep(2).then(() => pacer.wait('key', 10, spareMs));
+
+  const [outcome] = await simulation.run(Promise.all([urgent, ...backlog]));
+
+  expect(outcome?.type).toBe(type);
+});
+
 it('takes a turn for which it is late by less than 20 ms and half a gap', async () => {
   const simulation = new Simulation();
   await simulation.run(simulation.pacer().wait('key', 10));

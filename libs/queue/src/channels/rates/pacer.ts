@@ -68,6 +68,8 @@ interface PermitRequest {
   readonly key: string;
   /** The time between two permits of the key. */
   readonly intervalMs: number;
+  /** How long an urgent send can wait for its permit. */
+  readonly spareMs?: number;
 }
 
 /** The requests of one batch that have the same key. */
@@ -111,7 +113,7 @@ export class Pacer {
   );
   /** Batches the reservations of sends that are urgent, or have missed a permit. */
   private readonly farPermits = new BatchLoader((requests: readonly PermitRequest[]) =>
-    this.reservePermits(requests, maxFarPermitWaitMs),
+    this.reservePermits(requests, Math.min(maxFarPermitWaitMs, ...requests.map(({ spareMs = Infinity }) => spareMs))),
   );
   /** The text of {@link reserveSql} for this schema. */
   private readonly reserveStatement: string;
@@ -140,7 +142,8 @@ export class Pacer {
    */
   async wait(key: string, perSecond: number, urgentForMs = 0): Promise<Outcome | undefined> {
     const request = permitRequest(key, perSecond);
-    const farPermit = urgentForMs > maxFarPermitWaitMs ? await this.farPermits.load(request) : undefined;
+    const mayReserveFar = urgentForMs > maxPermitWaitMs;
+    const farPermit = mayReserveFar ? await this.farPermits.load({ ...request, spareMs: urgentForMs }) : undefined;
     const permit = farPermit ?? (await this.reserveFirstPermit(request));
     if (!permit.isReserved) return this.postponeUntilNear(permit);
     const isOnTime = await this.waitForPermit(permit, request);
