@@ -28,7 +28,7 @@ async function run(program: string, args: string[], input = ''): Promise<string>
   return (await running).stdout;
 }
 
-/** Dropping tables can deadlock with a worker's statement. The scripts that do so can be repeated. */
+/** Dropping tables and adding foreign keys can deadlock with a worker's statement. Such scripts must be repeatable. */
 const psql = (url: string, script: string): Promise<string> =>
   run('psql', ['-qX', '-v', 'ON_ERROR_STOP=1', url], script).catch((error: Error) =>
     error.message.includes('deadlock detected') ? psql(url, script) : Promise.reject(error),
@@ -119,7 +119,10 @@ test('nothing is sent while a parallel restore has loaded the deliveries, but no
   const late = await start(staging.url);
   await until('both notice', () => [app, late].every((each) => problemsOf(each).includes('during a restore')));
   await psql(staging.url, await run('pg_dump', ['--data-only', `--table=${identity}`, url]));
-  await psql(staging.url, await run('pg_dump', ['--schema=deliveries', '--section=post-data', url]));
+  await psql(
+    staging.url,
+    await run('pg_dump', ['--schema=deliveries', '--section=post-data', '--clean', '--if-exists', url]),
+  );
   expect(await resume(app)).toEqual(pausedAsCopy);
   await until('it is over', () => [app, late].every((each) => !problemsOf(each).includes('during a restore')));
 });
