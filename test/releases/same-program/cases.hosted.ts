@@ -192,6 +192,17 @@ const cases = {
     return { succeeded, complete };
   },
 
+  'a drain to an endpoint that throttles all messages of one event type': async () => {
+    const shop = await open();
+    const { receiver } = await addEndpoint(shop, () => 204);
+    receiver.answer(({ body }) => (body.includes('order.shipped') ? 429 : 204));
+    await shop.publish(5, 'order.paid');
+    await shop.publish(30, 'order.shipped');
+    await shop.publish(50, 'order.paid');
+    const { succeeded } = await shop.app.get(DeliveryDrainer).drain({ for: '1m', cleanUp: false });
+    return { succeeded };
+  },
+
   'emails that have waited for perSecond': () => pacedBacklog('20m', fillEmails),
   'emails that are late because of perSecond': () => pacedBacklog('40m', fillEmails),
   'a handler with perSecond': () => pacedBacklog('20m', (shop) => shop.record('export', ...addresses(300))),
