@@ -29,5 +29,7 @@ describe.each([
   './unit-of-work.slow',
   '../../../handlers/transaction-packages.slow',
 ])('%s', (name) => {
+  // Each spec expects a logger that no other one has mocked.
+  afterAll(() => jest.restoreAllMocks());
   require(`${name}.spec`);
 });
