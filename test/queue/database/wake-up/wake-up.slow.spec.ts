@@ -1,3 +1,4 @@
+import { createHook } from 'node:async_hooks';
 import { WakeUps } from 'nest-deliveries';
 import { Client } from 'pg';
 import { Listener, listenerPace, type ListenerPace } from '../../../../libs/queue/src/database/wake-up/listener';
@@ -247,8 +248,10 @@ describe('a lost LISTEN connection is replaced', () => {
   });
 
   it('and can be stopped while it waits for its own notification, without keeping the process alive', async () => {
-    const timers = (): number => process.getActiveResourcesInfo().filter((kind) => kind === 'Timeout').length;
-    const before = timers();
+    // Only new timers count, because those of earlier tests may end at any time.
+    const created: any[] = [];
+    const hook = createHook({ init: (_id, type, _cause, timer) => void (type === 'Timeout' && created.push(timer)) });
+    const timers = (): number => created.filter((timer) => timer.hasRef() && !timer['_destroyed']).length;
     let said = 0;
     const never = (): Promise<never> => {
       said += 1;
@@ -263,11 +266,14 @@ describe('a lost LISTEN connection is replaced', () => {
       hears,
       hears,
     );
+    hook.enable();
     listener.start();
     await until('it has sent one', () => said === 1);
-    expect(timers()).toBeGreaterThan(before);
+    const whileWaiting = timers();
     await listener.stop();
-    expect(timers()).toBeLessThanOrEqual(before);
+    hook.disable();
+    expect(whileWaiting).toBeGreaterThan(0);
+    expect(timers()).toBe(0);
     expect(hears).not.toHaveBeenCalled();
   });
 
