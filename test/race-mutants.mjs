@@ -128,6 +128,8 @@ export const mutants = [
     changes: [
       ['h.ctid = seen.position AND h.xmin = seen.version', 'h.lane = seen.lane'],
       ['h.xmin AS version', 'h.lane'],
+      // A deletion by position wouldn't find the changed row either.
+      ['l.ctid = ANY (ARRAY (SELECT position FROM first', 'l.lane = ANY (ARRAY (SELECT lane FROM first'],
     ],
   },
   {
@@ -303,7 +305,7 @@ export const mutants = [
   {
     rule: 'A recorded lease is confirmed if the client hides its connection',
     file: 'libs/queue/src/recording/lease/recorded-leases.ts',
-    test: 'test/queue/database/transactions/atomic/handlers.e2e.spec.ts',
+    test: 'test/handlers/leases/commits.slow.spec.ts',
     changes: [['this.onTransactionEnd(leased, false);', 'this.onTransactionEnd(leased, true);']],
   },
   {
