@@ -113,7 +113,7 @@ describe('a transaction of the option that was passed over', () => {
       await shop.prisma.$transaction(run);
       steps.push('transaction ended');
     };
-    const shop: Shop = await fixture.start('Prisma', { ...quiet, transaction, providers: [disconnecting] } as object);
+    const shop: Shop = await fixture.start('Prisma', { ...quiet, transaction, providers: [disconnecting] });
     await shop.queue.sendMail(letterTo('ada'));
     return { shop, hasRoom, steps };
   }
