@@ -10,7 +10,16 @@ import { type Answer, startTestReceiver } from '../../support/receiver';
 import type { Hosted } from '../support/host.child';
 import { batchCases } from './batch-cases';
 import { emailCases } from './email-cases';
-import { openShop, readEverything, readHealth, type Readings, runCommand, type Shop, type ShopOptions } from './shop';
+import {
+  openShop,
+  readEverything,
+  readHealth,
+  type Readings,
+  runCommand,
+  type Shop,
+  type ShopOptions,
+  storeReceiverReports,
+} from './shop';
 import { closeAll, keep, outcomeOf, stage, storedDeliveries } from './stage';
 import { transactionCases } from './transaction-cases';
 
@@ -47,7 +56,10 @@ async function migrate(schema: string, upTo?: number, lockTimeout = '1min'): Pro
 }
 
 /** Drains without jitter, so that both releases make the same attempts. Nest needs `Math.random` to start. */
-async function drainFor({ tester }: Shop, until: `${number}m`) {
+async function drainFor({ app, tester }: Shop, until: `${number}m`) {
+  // The clock moves only stored times, so the age of a failure would depend on when a real timer has stored it.
+  const advance = tester.clock.advance.bind(tester.clock);
+  tester.clock.advance = (by) => storeReceiverReports(app).then(() => advance(by));
   const { random } = Math;
   Math.random = () => 0.5;
   return tester.drain({ until }).finally(() => (Math.random = random));

@@ -171,6 +171,12 @@ const instancesOf = (app: INestApplication): any[] =>
     [...providers.values()].map(({ instance }) => instance),
   );
 
+/** Stores what the process has seen of its receivers, which it otherwise does on a timer. */
+export const storeReceiverReports = (app: INestApplication): Promise<void> =>
+  instancesOf(app)
+    .find((instance) => instance?.constructor?.name === 'ReceiverReports')
+    .flush();
+
 /** Runs a command of the command line in this process. */
 export async function runCommand(app: INestApplication, ...args: string[]) {
   const program = new Command().exitOverride();
@@ -218,9 +224,7 @@ function comparableValue(series: string, value: number): number | string {
 /** Reads the findings, all metrics, the health checks, and the exit code of `doctor`. */
 export async function readEverything(shop: Shop): Promise<Readings> {
   const { app, registry, tester } = shop;
-  await instancesOf(app)
-    .find((instance) => instance?.constructor?.name === 'ReceiverReports')
-    .flush();
+  await storeReceiverReports(app);
   // The first call may join a pass that began earlier.
   for (let nth = 0; nth < 2; nth += 1) await app.get(QueueCounter).runOnce();
   const readings = await readHealth(shop);
