@@ -117,15 +117,31 @@ describe('with a relay', () => {
     expect(mail.log().join()).not.toContain('Paused');
   });
 
-  it('one message that always looks like a refusal of the account does not hold back the others', async () => {
-    const relay = mail.keep(await startRelay({ onMessage: ([to]) => (to === 'odd@example.com' ? 550 : undefined) }));
-    const { send } = await mail.start(relay.port, { email: { accountReplies: /canary/i } });
-    await send('odd@example.com');
-    await mail.paused();
-    await send(...readers(5));
-    await until('the others arrived', () => relay.mailboxes.size === 5);
-    expect((await mail.rows())[0]).toMatchObject({ to: 'odd@example.com', status: 'pending' });
-  });
+  it.each([1, 3])(
+    'messages that always look like a refusal of the account do not hold back later ones (%i of them)',
+    async (oddCount) => {
+      const odd = readers(oddCount).map((to) => `odd-${to}`);
+      const relay = mail.keep(
+        await startRelay(
+          { onMessage: ([to]) => (odd.includes(to!) ? 550 : undefined) },
+          // Each probe takes longer than the time between two probes.
+          { onConnect: (_, done) => void setTimeout(done, 200) },
+        ),
+      );
+      const { send } = await mail.start(relay.port, { email: { accountReplies: /canary/i } });
+      await send(...odd);
+      await mail.paused();
+      await until('the refused messages are first in line', async () => {
+        const due = await mail.database.query(
+          'SELECT FROM deliveries.deliveries WHERE due_at < now() AND claim_token IS NULL',
+        );
+        return due.length === oddCount;
+      });
+      await send(...readers(5));
+      await until('the others arrived', () => relay.mailboxes.size === 5);
+      expect((await mail.rows()).slice(0, oddCount)).toMatchObject(odd.map((to) => ({ to, status: 'pending' })));
+    },
+  );
 
   it('a refused sender of one message fails that message, unless every sender is refused', async () => {
     let isAll = false;

@@ -138,6 +138,18 @@ describe('a transport that is probed every 20 seconds', () => {
     expect(pauseCounts).toEqual([2, 2, 3]);
   });
 
+  it('lets each refused trial give way once, however late it returns', async () => {
+    const { refuse, store } = start();
+    for (const id of [0, 1, 2]) await refuse(id, 'login');
+    await jest.advanceTimersByTimeAsync(40_000);
+    const pauseCounts: number[] = [];
+    for (const id of [1, 2, 1, 2, 2]) {
+      await refuse(id, 'login');
+      pauseCounts.push(store.pause.mock.calls.length);
+    }
+    expect(pauseCounts).toEqual([3, 3, 4, 4, 5]);
+  });
+
   it('brings paused emails back at the next probe or in 5 seconds, 20 ms apart, and within 10 minutes', async () => {
     const { store, breaker } = start();
     store.remainingPauseMs.mockResolvedValueOnce(41_000).mockResolvedValue(60_000);

@@ -5,6 +5,7 @@ import { pauseReasons } from './earlier-pauses';
 import type { EarlyFailures } from './early-failures';
 import { type Outage, OutageWatch } from './outages';
 import { RefusalClassifier, type EmailAttempt } from './refusal-classifier';
+import { RefusedTrials } from './refused-trials';
 import { invalidSenderCode, tlsRequiredCode } from '../answers/answer';
 import { verdictOf } from '../answers/results';
 import type { Relay, ProbeResult } from '../smtp/relay';
@@ -61,8 +62,7 @@ export class TransportBreaker {
   private readonly outages = new OutageWatch();
   /** The send of the one email that is testing whether the transport works again. */
   private trialInFlight: Promise<unknown> | undefined;
-  /** The email of the last refused trial, and when it may be on trial again, by `performance.now()`. */
-  private refusedTrial: { readonly id: string; readonly until: number } | undefined;
+  private readonly refusedTrials: RefusedTrials;
   /** Whether a probe has ended the last pause for a repeated refusal. Refusals before that must not extend it. */
   private hasProbeEndedPause = false;
   /** How many emails the transport has left unanswered for unusually long. */
@@ -98,6 +98,7 @@ export class TransportBreaker {
       },
     });
     this.classifier = new RefusalClassifier(settings.probeIntervalMs);
+    this.refusedTrials = new RefusedTrials(settings.probeIntervalMs);
   }
 
   /** The transport's current problem, for the health check. Undefined if this process knows of none. */
@@ -159,8 +160,7 @@ export class TransportBreaker {
   async sendGuarded(email: EmailAttempt, send: () => Promise<TransportResult>): Promise<Outcome> {
     if (this.classifier.mustWait(email.id)) return postponed(this.classifier.holdDelayMs);
     if (!this.explicitTrouble) return this.handleResult(await this.sendAndClassify(email, send));
-    const wasLastTrial = this.refusedTrial?.id === email.id && performance.now() < this.refusedTrial.until;
-    if (wasLastTrial) return this.postponeForPause();
+    if (this.refusedTrials.givesWay(email.id)) return this.postponeForPause();
     if (this.trialInFlight) {
       await this.trialInFlight;
       return this.explicitTrouble ? this.postponeForPause() : postponed(0);
@@ -270,9 +270,7 @@ export class TransportBreaker {
   private async handleTrialResult({ id }: EmailAttempt, { outcome, refused }: TransportResult): Promise<Outcome> {
     if (refused && this.explicitTrouble) {
       await this.pause.pause(this.explicitTrouble);
-      // The next trial must be another email, because this one may be the cause. A long postponement would ensure that
-      // too, but would also delay the email after a restart with a corrected password.
-      this.refusedTrial = { id, until: performance.now() + 1.5 * this.settings.probeIntervalMs };
+      this.refusedTrials.add(id);
       return this.postponeForPause();
     }
     if (outcome.type === 'succeeded') await this.pause.resume();
