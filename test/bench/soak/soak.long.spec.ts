@@ -29,7 +29,8 @@ describe('a replica under steady load', () => {
   });
 
   afterAll(async () => {
-    await database.end();
+    // The pool doesn't wait until its connections have closed, so the server may end one first.
+    await database.on('error', () => undefined).end();
     await server.stop();
   });
 
