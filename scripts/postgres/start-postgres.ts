@@ -65,7 +65,12 @@ export async function startPostgres(options: PostgresOptions = {}): Promise<Post
   const server = spawn('/bin/sh', ['-c', watchdog, 'postgres-watchdog', ...args], {
     cwd: '/',
     detached: true, // Ctrl-C reaches only this process, which may still need the database to shut down.
-    env: { PATH: `${programs}:${process.env.PATH}`, LC_ALL: 'C', GLIBC_TUNABLES: tunables },
+    env: {
+      PATH: `${programs}:${process.env.PATH}`,
+      LC_ALL: 'C',
+      GLIBC_TUNABLES: tunables,
+      TEST_CPU_LOG: process.env.TEST_CPU_LOG,
+    },
     stdio: ['pipe', 'pipe', 'ignore'],
     uid: account?.uid,
     gid: account?.gid,

@@ -34,6 +34,11 @@ done
 echo "port $port" >&3
 
 read -r how
+# pg_ctl has detached the server, so no parent learns its CPU time. test/support/cpu-times.cjs reads it from this log.
+if [ -f "$TEST_CPU_LOG" ]; then
+  pid=$(head -n 1 "$data/postmaster.pid")
+  grep -hs -e "^$pid " -e ") . $pid " /proc/[0-9]*/stat >>"$TEST_CPU_LOG"
+fi
 pg_ctl stop --silent --timeout=15 -D "$data" -m "\${how:-fast}" || pg_ctl stop --silent -D "$data" -m immediate
 rm -rf "$temporary"
 `;

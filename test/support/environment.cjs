@@ -51,7 +51,8 @@ module.exports = class extends TestEnvironment {
     } finally {
       vm.createContext = createContext;
     }
-    this.noteCpu = measureCpu(context.testPath, server.pid);
+    this.cpu = measureCpu(context.testPath, server.pid);
+    this.global.process.env.TEST_CPU_LOG = this.cpu.serverLog;
     this.log = holdLog();
   }
 
@@ -64,6 +65,6 @@ module.exports = class extends TestEnvironment {
     for (const storage of storages) storage.disable();
     storages.clear();
     this.log.restore();
-    this.noteCpu();
+    this.cpu.end();
   }
 };
