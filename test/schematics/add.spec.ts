@@ -9,7 +9,7 @@ const appModule = (imports: string, modules: string): string =>
 function run(sources: Record<string, string>, options = {}, schematic: typeof add = add) {
   const manifest = { dependencies: { '@nestjs/core': '^11.0.0', '@nestjs/typeorm': '^11.0.0' } };
   const files: Record<string, string> = { 'package.json': JSON.stringify(manifest), ...sources };
-  const write = (path: string, content: string) => void (files[path] = content);
+  const write = (path: string, content: Buffer | string) => void (files[path] = String(content));
   const tree = {
     exists: (path) => path in files,
     read: (path) => (path in files ? Buffer.from(files[path]!) : null),

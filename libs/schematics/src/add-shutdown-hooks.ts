@@ -1,8 +1,8 @@
-import { type Context, editFile, findSource, findSources, type Tree } from './project';
+import { type Context, editFile, findSource, findSources, readText, type Tree } from './project';
 
 /** Adds `enableShutdownHooks` to the entry file, or says what to add. Without it, every restart acts like a crash. */
 export function addShutdownHooks(tree: Tree, { logger }: Context, sourceRoot: string, entry: string): void {
-  const main = String(tree.read(entry) ?? '');
+  const main = readText(tree, entry);
   // Another file that creates an application is the entry of another process.
   const findInThisProcess = (does: (text: string) => boolean): string | undefined =>
     findSource(tree, sourceRoot, (text) => (text === main || !text.includes('NestFactory.create')) && does(text));
@@ -27,7 +27,7 @@ export function addShutdownHooks(tree: Tree, { logger }: Context, sourceRoot: st
  * scripts that run no handlers.
  */
 export function warnOfOtherEntries(tree: Tree, { logger }: Context, sourceRoot: string, entry: string): void {
-  const main = String(tree.read(entry) ?? '');
+  const main = readText(tree, entry);
   const lacksHooks = (text: string): boolean =>
     /\bNestFactory\s*\.create/.test(blankCommentsAndStrings(text)) && !enablesShutdownHooks(text);
   const others = findSources(
@@ -50,7 +50,7 @@ function mayRunHandlers(tree: Tree, sourceRoot: string, entryText: string): bool
   const modules = new Set([root]);
   for (const name of modules) {
     const path = findModule(name);
-    const code = path === undefined ? '' : blankCommentsAndStrings(String(tree.read(path)));
+    const code = path === undefined ? '' : blankCommentsAndStrings(readText(tree, path));
     for (const [imported] of code.matchAll(/\b\w+Module\b/g)) modules.add(imported);
   }
   return modules.has('DeliveriesModule');

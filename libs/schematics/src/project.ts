@@ -1,5 +1,6 @@
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { encodingOf } from './encodings';
 
 // The parts of `@angular-devkit/schematics` that are used here. The package itself belongs to the Nest CLI that runs
 // the schematics, and can't be imported from here with every package manager.
@@ -9,7 +10,7 @@ export interface Tree {
   exists(path: string): boolean;
   read(path: string): Buffer | null;
   create(path: string, content: string): void;
-  overwrite(path: string, content: string): void;
+  overwrite(path: string, content: Buffer | string): void;
   getDir(path: string): { visit(visitor: (path: string) => void): void };
 }
 
@@ -43,19 +44,38 @@ export interface Manifest {
   devDependencies?: Record<string, string>;
 }
 
+/** Reads the text of a file. A missing file counts as empty. */
+export function readText(tree: Tree, path: string): string {
+  const bytes = tree.exists(path) ? tree.read(path) : null;
+  return bytes ? encodingOf(bytes).decode(bytes) : '';
+}
+
 /** Reads the application's package.json. A missing file counts as empty. */
-export const readManifest = (tree: Tree): Manifest => JSON.parse(String(tree.read('package.json') ?? '{}')) as Manifest;
+export function readManifest(tree: Tree): Manifest {
+  if (!tree.exists('package.json')) return {};
+  const advice = 'Correct the file, and run the command again.';
+  let manifest: unknown;
+  try {
+    manifest = JSON.parse(readText(tree, 'package.json'));
+  } catch (error) {
+    throw new Error(`package.json is not valid JSON: ${(error as Error).message}. ${advice}`, { cause: error });
+  }
+  if (typeof manifest === 'object' && manifest !== null && !Array.isArray(manifest)) return manifest;
+  throw new Error(`package.json must contain a JSON object. ${advice}`);
+}
 
 /**
- * Replaces a file's text with what `change` returns for it, and keeps its line endings.
+ * Replaces a file's text with what `change` returns for it, and keeps its encoding and line endings.
  *
  * @returns false if `change` returned nothing
  */
 export function editFile(tree: Tree, path: string, change: (text: string) => string | undefined): boolean {
-  const text = String(tree.read(path));
+  const bytes = tree.read(path) ?? Buffer.alloc(0);
+  const encoding = encodingOf(bytes);
+  const text = encoding.decode(bytes);
   const changed = change(text.replaceAll('\r\n', '\n'));
   if (changed === undefined) return false;
-  tree.overwrite(path, text.includes('\r\n') ? changed.replaceAll(/\r?\n/g, '\r\n') : changed);
+  tree.overwrite(path, encoding.encode(text.includes('\r\n') ? changed.replaceAll(/\r?\n/g, '\r\n') : changed));
   return true;
 }
 
@@ -68,7 +88,7 @@ export function findSource(tree: Tree, sourceRoot: string, matches: (text: strin
 export function findSources(tree: Tree, sourceRoot: string, matches: (text: string) => boolean): string[] {
   const found: string[] = [];
   tree.getDir(sourceRoot).visit((path) => {
-    if (/(?<![.-]spec|\.test)\.ts$/.test(path) && matches(String(tree.read(path)))) found.push(path.replace(/^\//, ''));
+    if (/(?<![.-]spec|\.test)\.ts$/.test(path) && matches(readText(tree, path))) found.push(path.replace(/^\//, ''));
   });
   return found;
 }

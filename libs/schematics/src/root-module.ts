@@ -1,21 +1,20 @@
 import { posix } from 'node:path';
-import type { Tree } from './project';
+import { readText, type Tree } from './project';
 
 /** Returns the path of the source file that `nest start` runs. */
 export function entryPath(tree: Tree, sourceRoot: string): string {
-  const entryFile = /"entryFile"\s*:\s*"([^"]+)"/.exec(String(tree.read('nest-cli.json') ?? ''))?.[1] ?? 'main';
+  const entryFile = /"entryFile"\s*:\s*"([^"]+)"/.exec(readText(tree, 'nest-cli.json'))?.[1] ?? 'main';
   return posix.join(sourceRoot, `${entryFile}.ts`);
 }
 
 /** Returns the path of the module that the application's entry file starts, or else the usual `app.module.ts`. */
 export function rootModulePath(tree: Tree, sourceRoot: string): string {
-  const read = (path: string): string => (tree.exists(path) ? String(tree.read(path)) : '');
   const entry = entryPath(tree, sourceRoot);
-  const from = findRootModuleImport(read(entry))?.replace(/\.[jt]s$/, '');
+  const from = findRootModuleImport(readText(tree, entry))?.replace(/\.[jt]s$/, '');
   const files = from === undefined ? [] : candidatePaths(from, entry, sourceRoot);
   const found = files
     .flatMap((file) => [`${file}.ts`, `${file}/index.ts`])
-    .find((file) => read(file).includes('@Module('));
+    .find((file) => readText(tree, file).includes('@Module('));
   return found ?? `${sourceRoot}/app.module.ts`;
 }
 
