@@ -73,6 +73,24 @@ describe('a new endpoint', () => {
     }
   });
 
+  it('on this machine is referred to 127.0.0.1, but only in test mode', async () => {
+    const testing = keep(await SenderApp.start(database.url, { webhooks: { http: { testMode: true } } }));
+    for (const [local, reason] of [
+      ['http://localhost:4000/in', 'private'],
+      ['https://shop.LOCALHOST/in', 'private'],
+      ['http://receiver:4000/in', 'private'],
+      ['http://0.0.0.0:4000/in', 'not-https'],
+      ['http://host.docker.internal/in', 'not-https'],
+    ] as const) {
+      const inTestMode = testing.webhooks.of('acme').create({ url: local });
+      await expect(inTestMode).rejects.toMatchObject({ reason, message: expect.stringContaining('127.0.0.1') });
+      await expect(create({ url: local })).rejects.toMatchObject({
+        reason,
+        message: expect.not.stringContaining('127'),
+      });
+    }
+  });
+
   it('can’t have headers that we, proxies or browsers set', async () => {
     const prefixed = ['Webhook-A', 'Rullst-A', 'Content-Type', 'X-Forwarded-For', 'Sec-Fetch-Site'];
     for (const header of [...prefixed, 'Cookie', 'Forwarded', 'User-Agent', 'Accept-Encoding', 'Host']) {

@@ -16,6 +16,8 @@ const notPublicRefusal: UrlRefusal = [
   'private',
   'must be a public HTTPS address; this one is local, private or reserved',
 ];
+const testModeAdvice =
+  'In test mode, write a receiver on this machine with its IP address, as in http://127.0.0.1:4000';
 const malformedRefusal: UrlRefusal = ['malformed', 'must be an address such as https://example.com/webhooks'];
 
 /** The errors for invalid URLs, by the HTTP client's reason. Any other reason means that the address isn't public. */
@@ -46,7 +48,12 @@ export function readUrl(given: unknown, { http, ports }: UrlRules): string {
     .replace(/^https?:\/\/[^/?#]*/i, (start) => (/\P{ASCII}/u.test(start) ? start.normalize().toLowerCase() : start));
   if (url === '') refuseUrl(['empty', 'must be given, such as https://example.com/webhooks']);
   const verdict = http.checkDestination(url, { profile: 'strict' });
-  if (!verdict.allowed) refuseUrl(refusalsByReason[verdict.reason] ?? notPublicRefusal);
+  if (!verdict.allowed) {
+    const [reason, rule] = refusalsByReason[verdict.reason] ?? notPublicRefusal;
+    const isTestMode = ports === undefined;
+    const mayBeLocal = reason === 'private' || reason === 'not-https';
+    refuseUrl([reason, isTestMode && mayBeLocal ? `${rule}. ${testModeAdvice}` : rule]);
+  }
   if (ports && !ports.includes(Number(new URL(url).port || 443))) refuseUrl(['port', `on port ${ports.join(' or ')}`]);
   return url;
 }
