@@ -23,7 +23,7 @@ interface MigrateOptions {
   readonly timeout?: number | undefined;
   /** Receives messages about what the migration does next, and which sessions it waits for. Default: the log. */
   readonly report?: (sentence: string) => void;
-  /** Called after a step was committed. */
+  /** Called after a step was committed. Without it, only the creation of the tables is reported. */
   readonly onApplied?: (step: MigrationStep) => void;
 }
 
@@ -85,6 +85,8 @@ export class QueueSchema {
       applied.push(...steps);
       for (const step of steps) onApplied?.(step);
     }
+    const hasCreatedTables = applied[0]?.version === 1;
+    if (hasCreatedTables && !onApplied) log(`Created the tables of nest-deliveries in the schema "${this.name}".`);
     return applied;
   }
 
