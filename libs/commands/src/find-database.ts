@@ -6,6 +6,7 @@ import { read } from '../../operations/src';
 import { parseDatabaseUrl, wakeUpTimeMsOf } from '../../queue/src';
 import { chosenDatabaseNote, selectingVariables, unexpandedVariableNote, withOrigin } from './database-notes';
 import { printNote } from './output';
+import { withAuthorityFromEnv } from './url-authorities';
 
 /**
  * Returns the connection for `npx nest-deliveries`, from `--url`, `DATABASE_URL` or the variables of psql. Without any
@@ -21,14 +22,14 @@ export async function findDatabase(
   if (url !== undefined) {
     // A script's missing variable must not lead to another database.
     if (!url.includes('://')) read.refuse('--url', 'must be a URL, such as postgres://user@host/database');
-    return checkedUrl(url, '--url');
+    return withAuthorityFromEnv(checkedUrl(url, '--url'), env);
   }
   if (env.DATABASE_URL) {
     const found = checkedUrl(env.DATABASE_URL, withOrigin('DATABASE_URL', fromFile));
     for (const note of [chosenDatabaseNote(found, env, fromFile), unexpandedVariableNote(found, env, fromFile)]) {
       if (note) printNote(note);
     }
-    return found;
+    return withAuthorityFromEnv(found, env);
   }
   if (Object.keys(selectingVariables).some((name) => env[name])) {
     const ssl = await readTlsOptions(env);

@@ -92,7 +92,7 @@ export { awaitsItsTime, dueLatestOnlySql, readyInKey } from './workers/claim/rea
 export { copyObstacles } from './workers/claim/copy-check';
 export { wakeUpTimeMsOf } from './database/connections/connect-timeout';
 export { refusalOf } from './database/connections/connection-refusals';
-export { resolveWithPg } from './database/connections/connection-url';
+export { queryParameters, resolveWithPg } from './database/connections/connection-url';
 export { isBeingRestored, isCopy, isSubscribed, readSystemIdentifier } from './database/connections/copies.sql';
 export {
   checkServer,

@@ -235,3 +235,8 @@ test('migrate works with sslrootcert, and doctor names a wrong password', async 
   const wrong = await runCommand(['doctor'], server.fullUrl.replace(server.password, 'another'));
   expect(wrong).toMatchObject({ code: 1, stdout: expect.stringContaining('rejects the login') });
 });
+
+test('the command trusts PGSSLROOTCERT beside DATABASE_URL', async () => {
+  const env = { DATABASE_URL: `${withPassword}?sslmode=verify-full`, PGSSLROOTCERT: server.caFile };
+  expect(await runTs('libs/commands/src/bin.ts', { args: ['migrate'], env })).toMatchObject({ code: 0, stderr: '' });
+});
