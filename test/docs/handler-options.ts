@@ -37,6 +37,7 @@ const validValues: Required<BatchHandlerOptions> = {
   globalConcurrency: 1,
   module: 'billing',
   batchSize: 2,
+  batchRetries: true,
 };
 
 /** Whether the check at startup accepts the option on a handler of this event. */

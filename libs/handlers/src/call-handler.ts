@@ -21,7 +21,6 @@ import {
 } from '../../queue/src';
 import type { Handler } from './find-handlers';
 import type { BatchHandling, Handling } from './handler.decorator';
-import { stopSharingRetries, watchRetry } from './single-retries';
 
 /** The payload that a handler is called with, and the event or inbox message that it came from. */
 export interface OpenedMessage extends Pick<Handling, 'message' | 'event'> {
@@ -50,9 +49,6 @@ export async function callHandler(
   const result = await resultOfHandler(handler, opened, delivery, attempt, tx);
   const isListed = handler.batchSize !== undefined && isOutcomeList(result);
   const outcome = isListed ? outcomeOfList(handler, result, delivery, attempt) : toOutcome(result);
-  if (outcome.type === 'succeeded' && !isListed && retryWatches.get(attempt)?.()) {
-    return outcomeForOnlyFirst(handler, deliveriesOfCall(delivery, attempt), attempt);
-  }
   // An abort rolls a transactional handler back, regardless of its result.
   if (outcome.type !== 'succeeded' || handler.transactional || !attemptsThatReadSignal.has(attempt)) return outcome;
   const abortKind = abortOfOpenAttempt(attempt);
@@ -113,19 +109,6 @@ function outcomeOfList(handler: Handler, list: readonly unknown[], delivery: Del
   return withDetails(succeeded(), { listed, listedErrors });
 }
 
-/** One function per shared retry, which returns whether the method has read only the first payload. */
-const retryWatches = new WeakMap<Attempt, () => boolean>();
-
-/** Returns the outcome of a shared retry whose success covers only its first delivery. The others use no attempt. */
-function outcomeForOnlyFirst(handler: Handler, deliveries: readonly Delivery[], attempt: Attempt): Outcome {
-  // After an abort, any method may have stopped at its first payload.
-  if (!attempt.signal.aborted) stopSharingRetries(handler);
-  // A transaction commits for all payloads or none.
-  if (handler.transactional) return retry('unread_payloads');
-  const listed = deliveries.map((_, index) => (index === 0 ? succeeded() : postponed(0, { onlyThis: true })));
-  return withDetails(succeeded(), { listed });
-}
-
 /** The attempts whose handler has read its signal. No other handler can have stopped because of it. */
 const attemptsThatReadSignal = new WeakSet<Attempt>();
 
@@ -150,7 +133,7 @@ export function resultOfHandler(
     const handling = new HandlerCall(tx, delivery, message, event, attempt);
     const result = await (handler.batchSize === undefined
       ? handler.call(payload, handling)
-      : callWithBatch(handler, handling, deliveriesOfCall(delivery, attempt), attempt));
+      : callWithBatch(handler, handling, deliveriesOfCall(delivery, attempt)));
     // An observable does nothing until it is subscribed to.
     return isObservable(result) ? lastValueOf(result, attempt) : result;
   });
@@ -161,18 +144,14 @@ async function callWithBatch(
   handler: Handler,
   handling: HandlerCall,
   deliveries: readonly Delivery[],
-  attempt: Attempt,
 ): Promise<unknown> {
   const batchHandling: BatchHandling<unknown> = Object.assign(handling, { deliveries });
   const payloads = deliveries.map(({ payload }) => payload);
-  if (attempt.number > 1 && payloads.length > 1) retryWatches.set(attempt, watchRetry(payloads, batchHandling));
   const result = await handler.call(payloads, batchHandling);
   if (!Array.isArray(result)) return result;
   // The result of `payloads.map(async …)` would otherwise count as a success before its work is done, and that of
   // `Promise.allSettled` despite its rejections.
-  const list = (await Promise.all(result)).map(unwrapSettled);
-  const isForOnlyFirst = list.length === 1 && isOutcome(list[0]) && retryWatches.get(attempt)?.();
-  return isForOnlyFirst ? list[0] : list;
+  return (await Promise.all(result)).map(unwrapSettled);
 }
 
 /**

@@ -64,6 +64,8 @@ export interface Handler {
   readonly globalConcurrency: number | undefined;
   /** The most payloads per call. If it is set, `call` takes a list. */
   readonly batchSize: number | undefined;
+  /** Whether several retries may share a call. */
+  readonly batchRetries: boolean;
   /** How long after its event or scheduled time a delivery counts as late, in ms. */
   readonly lateAfter: number | undefined;
   readonly recipient: ((payload: unknown) => unknown) | undefined;
@@ -180,6 +182,11 @@ function buildHandler(
   if (read.batchSize && sources.some(({ messages }) => messages)) {
     throw new HandlerDefinitionError(
       `${subject}: batchSize is only for recorded events, not for received(…). Remove it, or record an event for each message.`,
+    );
+  }
+  if (read.batchRetries && !read.batchSize) {
+    throw new HandlerDefinitionError(
+      `${subject}: batchRetries is only for a @DeliveryHandler with batchSize. Add that, or remove it.`,
     );
   }
   if (read.isolation && !read.transactional) {

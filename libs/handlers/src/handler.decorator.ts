@@ -128,6 +128,11 @@ export interface BatchHandlerOptions<Payload = unknown> extends DeliveryHandlerO
    * `concurrency` defaults to 1. Not with `orderingKey` or `latestOnly`.
    */
   readonly batchSize: number;
+  /**
+   * Lets retries share calls too, so the method must handle all payloads in every attempt. Otherwise, each retry has
+   * its own call. Only with `batchSize`. Default: false.
+   */
+  readonly batchRetries?: boolean;
 }
 
 /** The options of a handler whose method takes one payload. */
@@ -156,6 +161,7 @@ export const handlerOptions = {
   priority: payloadFunctionRule('priority: (payload) => (payload.isUrgent ? 1 : 5)'),
   ...handlerLimits,
   batchSize: count(2, 1_000),
+  batchRetries: byDefault(false, flag),
   recipient: payloadFunctionRule('recipient: ({ accountId }) => ({ accountId })'),
   module: text(/./, 'must be the name of a DeliveriesModule', 'Leave it out for the one without a name'),
 };
@@ -266,7 +272,10 @@ export function DeliveryHandler<const Events extends Handled | readonly Handled[
 // option.
 export function DeliveryHandler<const Events extends Handled | readonly Handled[]>(
   events: EventOrList<Events>,
-  options: DeliveryHandlerOptions<NoInfer<PayloadOfAny<Events>>> & { readonly batchSize?: number },
+  options: DeliveryHandlerOptions<NoInfer<PayloadOfAny<Events>>> & {
+    readonly batchSize?: number;
+    readonly batchRetries?: boolean;
+  },
 ): HandlerDecorator<PayloadOfAny<Events>, undefined>;
 export function DeliveryHandler(
   event: unknown,

@@ -17,6 +17,7 @@ import {
   type Tuning,
 } from '../../queue/src';
 import { AroundWaits, type TransactionPool } from './around-waits';
+import { BatchTenants } from './batch-tenants';
 import { callHandler, type OpenedMessage } from './call-handler';
 import type { InboxSelection } from './delivery-event';
 import {
@@ -29,8 +30,6 @@ import {
 } from './find-handlers';
 import { draftsOf, handlerNames } from './handler-draft';
 import type { HandlerRunner } from './handler-runner';
-import { hasCurrentTenant } from './placement';
-import { sharesRetries } from './single-retries';
 import { detectPoolTimeout } from './pool-timeout';
 import { TransactionLimit } from './transaction-limit';
 
@@ -97,6 +96,7 @@ export class HandlersChannel implements ChannelHandler {
     this.transactionLimit = new TransactionLimit(transactions, new Set(limited));
     this.aroundWaits = new AroundWaits(this.transactionLimit, pool);
     const prioritized = new Set(all.filter(({ priority }) => priority).map(({ name }) => name));
+    const batchTenants = new BatchTenants();
     this[tuning] = {
       successBatchWaitMs: 20,
       handlers: {
@@ -104,8 +104,8 @@ export class HandlersChannel implements ChannelHandler {
         seats: globalConcurrencyByHandler(all),
         batchSizes: batchSizesByHandler(all),
         mayShareCall: ({ lane, payload }, storedTenant) =>
-          hasCurrentTenant(handlers.get(lane!)!, payload, storedTenant),
-        sharesRetries: (name) => sharesRetries(handlers.get(name)!),
+          batchTenants.mayShareCall(handlers.get(lane!)!, payload, storedTenant),
+        withBatchRetries: new Set(all.filter(({ batchRetries }) => batchRetries).map(({ name }) => name)),
         limit: this.transactionLimit,
         prioritized,
         holdsLanes: true,

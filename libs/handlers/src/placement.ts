@@ -92,21 +92,6 @@ export const callOption = {
 };
 
 /**
- * Whether a delivery's stored tenant agrees with the handler's option `tenant`. A deployment may have added or changed
- * that option, and deliveries of several customers may then be stored alike.
- */
-export function hasCurrentTenant(handler: Handler, payload: unknown, storedTenant: string | undefined): boolean {
-  if (!handler.tenant) return true;
-  if (storedTenant === undefined) return false;
-  // A function that reads the request's context has no answer in a worker, so the stored tenant counts.
-  try {
-    return (callOption.tenant(handler, () => payload) ?? storedTenant) === storedTenant;
-  } catch {
-    return true;
-  }
-}
-
-/**
  * Validates the key or tenant that a handler's function has returned, and converts it to text that PostgreSQL can
  * store.
  */

@@ -73,12 +73,12 @@ declare class PageView {
 export class Analytics {
   constructor(private readonly search: { bulk(rows: object[], options: object): Promise<{ error?: string }[]> }) {}
 
-  @DeliveryHandler(pageViewed, { name: 'analytics', batchSize: 500, transactional: true })
+  @DeliveryHandler(pageViewed, { name: 'analytics', batchSize: 500, batchRetries: true, transactional: true })
   async store(views: PayloadOf<typeof pageViewed>[], { tx }: BatchHandling<EntityManager>) {
     await tx.insert(PageView, views);
   }
 
-  @DeliveryHandler(pageViewed, { name: 'view-index', batchSize: 100 })
+  @DeliveryHandler(pageViewed, { name: 'view-index', batchSize: 100, batchRetries: true })
   async index(views: PayloadOf<typeof pageViewed>[], { signal }: BatchHandling) {
     const results = await this.search.bulk(views, { signal });
     return results.map(({ error }) => (error ? failed(error) : undefined));

@@ -23,6 +23,14 @@ it.each([
   await expect(fixture.start([provider])).rejects.toThrow(new RegExp(`^Handler "analytics".* batchSize.* ${other}`));
 });
 
+it.each([
+  [{ batchRetries: true }, /batchRetries is only for a @DeliveryHandler with batchSize/],
+  [{ batchSize: 2, batchRetries: 3 }, /batchRetries must be true or false/],
+])('%j is refused at the start', async (options, message) => {
+  const provider = handlerOf(pageViewed, { name: 'analytics', ...options } as never);
+  await expect(fixture.start([provider])).rejects.toThrow(message);
+});
+
 it('an email handler refuses batchSize at the start', async () => {
   class Receipts {
     @EmailHandler(pageViewed, { name: 'receipt', batchSize: 2 } as never)

@@ -1,14 +1,14 @@
-// How the deliveries of a failed call share calls again, and how a bad payload ends up alone.
+// How the deliveries of a failed call share calls again with `batchRetries`, and how a bad payload ends up alone.
 import { setTimeout as delay } from 'node:timers/promises';
 import { Logger } from '@nestjs/common';
-import { type AroundHandler, type BatchHandling, DeliveryHandler, failed, retry, skipped } from 'nest-deliveries';
+import { type AroundHandler, failed, retry, skipped } from 'nest-deliveries';
 import { Lease } from '../../../libs/queue/src/workers/send/call-lease';
 import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { controlSendTimeout } from '../../support/waits';
 import { noWorkers, sendAll } from '../jobs/support';
 import { useHandlers } from '../support';
-import { batchHandler, pageViewed, type View, views } from './support';
+import { batchHandler, type View, views } from './support';
 
 const fixture = useHandlers();
 const { database } = fixture;
@@ -22,6 +22,7 @@ async function countStates(): Promise<Record<string, number>> {
   return counts;
 }
 
+const withBatchRetries: typeof batchHandler = (options, run) => batchHandler({ ...options, batchRetries: true }, run);
 const sizesOf = (calls: readonly number[][]): number[] => calls.map(({ length }) => length);
 const untilAborted = (signal: AbortSignal) => delay(60_000, undefined, { signal });
 const has = (payloads: readonly View[], wanted: number): boolean => payloads.some(({ n }) => n === wanted);
@@ -35,7 +36,7 @@ async function recordBacklog(provider: unknown, count: number) {
 
 describe('after one failed call', () => {
   it('500 deliveries need nine calls, and a newer event waits only for those', async () => {
-    const { provider, calls } = batchHandler({ batchSize: 500, retry: ['1h'] }, () =>
+    const { provider, calls } = withBatchRetries({ batchSize: 500, retry: ['1h'] }, () =>
       calls.length === 1 ? retry(503) : undefined,
     );
     const web = await recordBacklog(provider, 500);
@@ -51,7 +52,7 @@ describe('after one failed call', () => {
   });
 
   it('its deliveries fall due together, despite the jitter of the backoff', async () => {
-    const { provider } = batchHandler({ batchSize: 50, retry: ['10d'], maxAge: '30d' }, () => retry(503));
+    const { provider } = withBatchRetries({ batchSize: 50, retry: ['10d'], maxAge: '30d' }, () => retry(503));
     await sendAll(await recordBacklog(provider, 50));
     const dueTimes = (await fixture.rows()).map(({ due_at }) => Number(due_at));
     // The jitter would spread them over two days.
@@ -62,7 +63,9 @@ describe('after one failed call', () => {
     ['a 503', 500, 50, () => retry(503)],
     ['a 429', 200, 25, () => retry(429, { retryAfter: 200 })],
   ])('with %s, %d deliveries need at most %d calls', async (_, count, maxCalls, answer) => {
-    const { provider, calls } = batchHandler({ batchSize: count }, () => (calls.length === 1 ? answer() : undefined));
+    const { provider, calls } = withBatchRetries({ batchSize: count }, () =>
+      calls.length === 1 ? answer() : undefined,
+    );
     await recordBacklog(provider, count);
     await fixture.start([provider]);
     expect(await countStates()).toEqual({ 'succeeded 2': count });
@@ -70,19 +73,19 @@ describe('after one failed call', () => {
   });
 
   it('that has timed out, its deliveries share calls', async () => {
-    const slow = batchHandler({ batchSize: 63, sendTimeout: 50, retry: ['1h'] }, (_, { signal }) =>
+    const slow = withBatchRetries({ batchSize: 63, sendTimeout: 50, retry: ['1h'] }, (_, { signal }) =>
       untilAborted(signal),
     );
     await sendAll(await recordBacklog(slow.provider, 63));
     await database.query('UPDATE deliveries.deliveries SET due_at = now()');
-    const { provider, calls } = batchHandler({ batchSize: 63 });
+    const { provider, calls } = withBatchRetries({ batchSize: 63 });
     await fixture.start([provider]);
     await fixture.ended();
     expect(sizesOf(calls)).toEqual([1, 2, 4, 8, 16, 32]);
   });
 
   it('that a shutdown has aborted, the log counts its deliveries, and they share calls', async () => {
-    const slow = batchHandler({ batchSize: 100 }, (_, { signal }) => untilAborted(signal));
+    const slow = withBatchRetries({ batchSize: 100 }, (_, { signal }) => untilAborted(signal));
     await recordBacklog(slow.provider, 100);
     const app = await fixture.start([slow.provider], { shutdownGrace: 10 });
     await until('the call runs', () => slow.calls.length);
@@ -90,57 +93,22 @@ describe('after one failed call', () => {
     const warnings = jest.mocked(Logger.prototype).warn.mock.calls.map(([entry]) => String(entry));
     expect(warnings.findLast((line) => line.includes('still being sent'))).toMatch(/^100 deliveries are still/);
 
-    const { provider, calls } = batchHandler({ batchSize: 100 });
+    const { provider, calls } = withBatchRetries({ batchSize: 100 });
     await fixture.start([provider]);
     await fixture.ended();
     expect(sizesOf(calls)).toEqual([1, 2, 4, 8, 16, 32, 37]);
   });
 
   it('and a retry by an operator, its deliveries share calls', async () => {
-    const { provider, calls } = batchHandler({ batchSize: 15 }, () => (calls.length === 1 ? failed(400) : undefined));
+    const { provider, calls } = withBatchRetries({ batchSize: 15 }, () =>
+      calls.length === 1 ? failed(400) : undefined,
+    );
     const web = await recordBacklog(provider, 15);
     await sendAll(web);
     for (const { id } of await fixture.rows()) await web.operations.retry(id, { actor: 'ada' });
     await fixture.start([provider]);
     expect(await countStates()).toEqual({ 'succeeded 2': 15 });
     expect(sizesOf(calls)).toEqual([15, 1, 2, 4, 8]);
-  });
-});
-
-describe('a handler that expects a retry to have one payload', () => {
-  type Method = (payloads: View[], handling: BatchHandling<any>) => View[];
-
-  /** Fails the first call of seven deliveries, and returns the payloads that `pick` has taken in each further one. */
-  async function runRetries(pick: Method, transactional = false): Promise<number[][]> {
-    const calls: number[][] = [];
-    class Analytics {
-      @DeliveryHandler(pageViewed, { name: 'analytics', batchSize: 10, retry: ['1h'], transactional } as never)
-      store(payloads: any, handling: any) {
-        if (handling.attempt === 1) return retry(503);
-        return void calls.push(pick(payloads, handling).map(({ n }) => n));
-      }
-    }
-    await sendAll(await recordBacklog(Analytics, 7));
-    await database.query('UPDATE deliveries.deliveries SET due_at = now()');
-    await fixture.start([Analytics]);
-    expect(await countStates()).toEqual({ 'succeeded 2': 7 });
-    return calls;
-  }
-
-  it.each<[string, Method]>([
-    ['the first payload', ([first]) => [first!]],
-    ['the first delivery', (_, { delivery }) => [delivery.payload as View]],
-  ])('gets each retry once if it reads only %s', async (_, pick) => {
-    expect((await runRetries(pick)).flat().toSorted((a, b) => a - b)).toEqual([0, 1, 2, 3, 4, 5, 6]);
-  });
-
-  it('has one transaction rolled back, and then gets each retry alone', async () => {
-    const calls = await runRetries(([first]) => [first!], true);
-    expect([calls.length, new Set(calls.flat()).size]).toEqual([8, 7]);
-  });
-
-  it('is not one that reads the attempt and all payloads', async () => {
-    expect(sizesOf(await runRetries((payloads) => structuredClone(payloads)))).toEqual([1, 2, 4]);
   });
 });
 
@@ -159,7 +127,7 @@ describe('a shared retry', () => {
     ['returns skipped', {}, () => skipped('bot'), 'succeeded'],
     ['returns skipped in a transaction', { transactional: true }, () => skipped('bot'), 'succeeded'],
   ])('that %s counts only once the bad payload is alone', async (_, options, answer, status) => {
-    const { provider, calls } = batchHandler({ batchSize: 10, maxAttempts: 2, ...options }, (payloads) =>
+    const { provider, calls } = withBatchRetries({ batchSize: 10, maxAttempts: 2, ...options }, (payloads) =>
       has(payloads, 2) ? answer() : undefined,
     );
     await recordRetries(provider, 6);
@@ -174,7 +142,7 @@ describe('a shared retry', () => {
 
   it('fails only the bad payload if around turns the errors of all retries into failures', async () => {
     const around: AroundHandler = ({ attempt }, run) => (attempt === 1 ? run() : run().catch(() => failed('final')));
-    const { provider } = batchHandler({ batchSize: 10 }, (payloads) => {
+    const { provider } = withBatchRetries({ batchSize: 10 }, (payloads) => {
       if (has(payloads, 4)) throw new RangeError('bad');
     });
     await recordRetries(provider, 8);
@@ -183,7 +151,7 @@ describe('a shared retry', () => {
   });
 
   it('that is throttled holds the handler, and uses no attempt', async () => {
-    const { provider, calls } = batchHandler({ batchSize: 10, retry: ['1h', '1h'] }, (payloads) =>
+    const { provider, calls } = withBatchRetries({ batchSize: 10, retry: ['1h', '1h'] }, (payloads) =>
       payloads.length > 1 ? retry(429, { retryAfter: '10m' }) : undefined,
     );
     await recordRetries(provider, 4);
@@ -199,7 +167,7 @@ describe('a shared retry', () => {
     ['keeps its size after one throttle', (call: number) => call % 2 === 0, [1, 2, 2, 4, 4]],
     ['returns to one after two throttles in a row', (call: number) => call === 3 || call === 4, [1, 2, 4, 4, 1, 2, 1]],
   ])('%s', async (_, isThrottled, sizes) => {
-    const { provider, calls } = batchHandler({ batchSize: 10 }, () =>
+    const { provider, calls } = withBatchRetries({ batchSize: 10 }, () =>
       isThrottled(calls.length) ? retry(429, { retryAfter: 20 }) : undefined,
     );
     await recordRetries(provider, 7);
@@ -212,7 +180,7 @@ describe('a shared retry', () => {
     const end = gate();
     fixture.onCleanup(end.open);
     const timeOut = controlSendTimeout();
-    const { provider, calls } = batchHandler({ batchSize: 10 }, (payloads) => payloads.length > 1 && end.passed);
+    const { provider, calls } = withBatchRetries({ batchSize: 10 }, (payloads) => payloads.length > 1 && end.passed);
     await recordRetries(provider, 3);
     await fixture.start([provider], { shutdownGrace: 10 });
     await until('the shared call runs', () => calls.length === 2);
@@ -231,7 +199,7 @@ describe('a shared retry', () => {
   });
 
   it('has one number of attempt, and no delivery whose worker has crashed', async () => {
-    const { provider, calls } = batchHandler({ batchSize: 10 });
+    const { provider, calls } = withBatchRetries({ batchSize: 10 });
     await recordRetries(provider, 9);
     await database.query(`
       UPDATE deliveries.deliveries SET attempts = 0 WHERE payload->>'n' = '4';
@@ -249,7 +217,7 @@ describe('an Error in the list that a handler returns', () => {
   const errors = async () => (await fixture.rows()).map(({ status, last_error }) => `${status} ${last_error}`);
 
   it('retries its delivery, and is logged and stored with that one', async () => {
-    const { provider } = batchHandler(options, () => [{ id: 1 }, new RangeError('down'), failed('schema')]);
+    const { provider } = withBatchRetries(options, () => [{ id: 1 }, new RangeError('down'), failed('schema')]);
     await sendAll(await recordBacklog(provider, 3));
 
     expect(await errors()).toEqual(['succeeded null', 'pending RangeError', 'failed schema']);
@@ -272,7 +240,7 @@ describe('an Error in the list that a handler returns', () => {
       Array(2).fill('pending RangeError'),
     ],
   ])('is no success if the list %s', async (_, count, more, list, expected) => {
-    const { provider } = batchHandler({ ...options, ...more }, () => list);
+    const { provider } = withBatchRetries({ ...options, ...more }, () => list);
     await sendAll(await recordBacklog(provider, count));
     expect(await errors()).toEqual(expected);
   });

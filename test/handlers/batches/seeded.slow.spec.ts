@@ -76,7 +76,7 @@ async function play({ transactional, views, mishaps, deployments }: Workload, ha
       concurrency: 2,
       retry: Array<number>(6).fill(10),
       tenant: ({ shop }: View) => `${tenantPrefix}${shop}`,
-      ...(hasBatches && { batchSize }),
+      ...(hasBatches && { batchSize, batchRetries: index !== 1 }),
     };
     return fixture.start([handlerOf(pageViewed, options, handle)], { handlers: { around }, shutdownGrace: 10 });
   };

@@ -1,5 +1,6 @@
 // `handlers.around` sees only the first payload, so a batch must have one tenant, whichever options stored it.
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { randomUUID } from 'node:crypto';
 import type { AroundHandler, HandlerOptions } from 'nest-deliveries';
 import { record } from '../../support/fixture';
 import { noWorkers, sendAll } from '../jobs/support';
@@ -42,6 +43,20 @@ it.each([
   await currentShop.run('b', () => record(app, ...viewsOfShops('bb', 2)));
   await sendAll(app);
   expect(calls.map(String)).toEqual(['0,1', '2,3']);
+  expect(fixture.warnings).toEqual([]);
+});
+
+it.each([
+  ['has a fallback outside a request', () => currentShop.getStore() ?? 'system', /must depend on the event alone/],
+  ['is random', () => randomUUID(), /must depend on the event alone/],
+  ['returns nothing for these events', () => null, /stored without a tenant/],
+])('one warning explains the calls with one payload if the tenant function %s', async (_, tenant, warning) => {
+  const { provider, calls } = batchHandler({ batchSize: 10, tenant });
+  const app = await fixture.start([provider], noWorkers);
+  await currentShop.run('a', () => record(app, ...viewsOfShops('aaa')));
+  await sendAll(app);
+  expect(calls.map(String).toSorted()).toEqual(['0', '1', '2']);
+  expect(fixture.warnings).toEqual([expect.stringMatching(warning)]);
 });
 
 it.each([

@@ -75,11 +75,14 @@ it('commits a skip with one attempt for each delivery', async () => {
 describe('a call that several retries share', () => {
   /** Fails the first call of three deliveries. One retry then succeeds alone, and `end` ends the call of the other two. */
   async function shareRetry(end: (tx: any) => unknown) {
-    const { provider, calls } = batchHandler({ batchSize: 10, transactional: true }, async (payloads, { tx }) => {
-      await tx.query(insertViews(payloads));
-      if (calls.length === 1) throw new Error('once');
-      return payloads.length > 1 ? await end(tx) : undefined;
-    });
+    const { provider, calls } = batchHandler(
+      { batchSize: 10, batchRetries: true, transactional: true },
+      async (payloads, { tx }) => {
+        await tx.query(insertViews(payloads));
+        if (calls.length === 1) throw new Error('once');
+        return payloads.length > 1 ? await end(tx) : undefined;
+      },
+    );
     await record(await fixture.start([provider]), ...views(3));
     const errors = (await fixture.ended()).map(({ error }) => String(error)).toSorted();
     return { errors, sizes: calls.map(({ length }) => length) };

@@ -25,7 +25,7 @@ export class Handlers {
   @DeliveryHandler(pageViewed, batchOptions)
   list(_views: readonly View[], _handling: BatchHandling): void {}
 
-  @DeliveryHandler([pageViewed, pageLeft], { name: 'b', batchSize: 2, transactional: true })
+  @DeliveryHandler([pageViewed, pageLeft], { name: 'b', batchSize: 2, batchRetries: true, transactional: true })
   severalEvents(_views: { n: number }[], _handling: Handling<EntityManager>): void {}
 
   @DeliveryHandler<View>(pageViewed, { name: 'f', batchSize: 2, transactional: true })

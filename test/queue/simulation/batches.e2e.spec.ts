@@ -7,7 +7,7 @@ const settings = { workers: 1, webServers: 1, warmUpMs: 1_000, durationMs: 100 }
 
 it('an outage of four seconds tries at most 50 of 1,000 jobs, and the others still run in batches', async () => {
   const bursts = [{ atMs: 0, count: 1_000 }];
-  const lanes = [{ name: 'index', jobsPerCall: 40, takesMs: 1, downUntilMs: 4_000, bursts }];
+  const lanes = [{ name: 'index', jobsPerCall: 40, batchRetries: true, takesMs: 1, downUntilMs: 4_000, bursts }];
   const report = await play({ ...settings, lanes });
 
   const tried = new Set(report.starts.filter(({ atMs }) => atMs < 4_000).map(({ job }) => job));

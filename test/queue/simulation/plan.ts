@@ -43,6 +43,7 @@ export interface LaneOptions {
   readonly transactional?: boolean;
   /** The option `batchSize`. Not with `keys`, `withoutCall` or `mutexPerAccount`. */
   readonly jobsPerCall?: number;
+  readonly batchRetries?: boolean;
   readonly sendTimeoutMs?: number;
   /** The number of ordering keys. With `rising` or `scattered`, each job has its own, in that order of names. */
   readonly keys?: number | 'rising' | 'scattered';

@@ -42,8 +42,8 @@ export interface Tuning {
      * @param storedTenant what the handler's option `tenant` returned when the delivery was stored, if anything
      */
     readonly mayShareCall?: (delivery: Delivery, storedTenant: string | undefined) => boolean;
-    /** Whether several retries of the handler with this name may share a call. */
-    readonly sharesRetries?: (handler: string) => boolean;
+    /** The names of the handlers that have `batchRetries`. */
+    readonly withBatchRetries?: ReadonlySet<string>;
     readonly limit?: StartLimit;
     /** The names of the handlers that have a `priority`. */
     readonly prioritized?: ReadonlySet<string>;

@@ -146,7 +146,7 @@ const mustRunAlone = (claim: Claim): boolean =>
 
 /** Whether a call's handler can take several retries at once. */
 const sharesRetries = ({ channel, first }: Call): boolean =>
-  channel.instance[tuning]?.handlers?.sharesRetries?.(first.delivery.lane!) ?? true;
+  channel.instance[tuning]?.handlers?.withBatchRetries?.has(first.delivery.lane!) ?? false;
 
 /** Whether the tenant under which a delivery is stored still tells with whom it may share a call. */
 function fitsStoredTenant({ channel }: Call, claim: Claim): boolean {
