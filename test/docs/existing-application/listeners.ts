@@ -64,6 +64,7 @@ export const withMikroOrm = () => [
     useFactory: (orm: MikroORM) => ({
       connection: process.env.DATABASE_URL,
       transaction: (run) => orm.em.fork().transactional(run),
+      standaloneCalls: 'direct',
     }),
   }),
 ];

@@ -19,6 +19,7 @@ export const withRowLevelSecurity = () => [
             return run();
           }),
       },
+      standaloneCalls: 'transaction',
       transaction: (run) =>
         dataSource.transaction(async (tx) => {
           await tx.query(`SELECT set_config('app.tenant', $1, true)`, [cls.get('tenantId')]);
@@ -35,6 +36,7 @@ export const withRequestContext = () => [
       connection: process.env.DATABASE_URL,
       handlers: { around: (_, run) => RequestContext.create(orm.em, run) },
       transaction: (run) => orm.em.fork().transactional(run),
+      standaloneCalls: 'direct',
     }),
   }),
 ];

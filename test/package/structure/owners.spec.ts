@@ -56,6 +56,7 @@ test('the paths of today import no more from deprecated code than this', () => {
     'commands/src/run-commands.ts: startWithNestCommander',
     'operations/src/delivery-operations.ts: DeprecatedOperations',
     'operations/src/providers.ts: deprecatedProviders',
+    'queue/src/database/transaction/application-transactions.ts: StallGuard',
     'queue/src/seam/runtime-channels.ts: DeprecatedRuntimeChannels',
     'testing/src/deliveries-tester.ts: DeprecatedTester',
     'webhooks/src/endpoint-providers.ts: deprecatedProviders',

@@ -102,7 +102,7 @@ export class EmailQueue {
       if (!settings.allowsAddressLists && hasAddressList([mail.to, mail.cc, mail.bcc])) this.warnOfAddressList();
       const address = firstAddress(mail.to, mail.cc, mail.bcc, mail['envelope']?.to);
       const toHash = address === undefined ? null : settings.keys.digestsOf(address)[0]!;
-      const insert = async (joined: CallerTransaction, eventId: string): Promise<void> =>
+      const insert = async (joined: CallerTransaction, eventId: string): Promise<boolean> =>
         settings.store.insert(joined, eventId, await compress(serialized));
       return { tx, event: queuedEmailEvent({ data, group, toHash, ...(group === null && templateOf(mail)) }), insert };
     });

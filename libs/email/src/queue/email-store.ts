@@ -31,14 +31,15 @@ export class EmailStore {
       `stored AS (
          INSERT INTO ${seam.schema}.queued_emails (event_id, sealed)
          SELECT $2::text::uuid, decode($3::text, 'base64') WHERE ${isOpen()}
-         ON CONFLICT DO NOTHING)`,
-      { name: 'deliveries_queue_email' },
+         ON CONFLICT DO NOTHING RETURNING true AS inserted)`,
+      { name: 'deliveries_queue_email', rows: 'SELECT inserted FROM stored' },
     );
   }
 
-  /** Encrypts a compressed email and inserts it in its event's transaction, unless it is already stored. */
-  async insert(tx: CallerTransaction, eventId: string, compressed: Buffer): Promise<void> {
-    await tx.query(this.insertStatement, [tx.token, eventId, this.keys.seal(eventId, compressed).toString('base64')]);
+  /** Encrypts a compressed email and inserts it in its event's transaction. Returns false if it is already stored. */
+  async insert(tx: CallerTransaction, eventId: string, compressed: Buffer): Promise<boolean> {
+    const sealed = this.keys.seal(eventId, compressed).toString('base64');
+    return (await tx.query(this.insertStatement, [tx.token, eventId, sealed])).length > 0;
   }
 
   /**

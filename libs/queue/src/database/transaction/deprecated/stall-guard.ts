@@ -1,7 +1,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { withTimeout } from '../../../../utils/src';
-import { isPoolTimeoutError } from '../clients/errors';
-import type { RunningCalls } from './running-calls';
+import { DeliveriesLogger } from '../../../../../options/src';
+import { withTimeout } from '../../../../../utils/src';
+import { isPoolTimeoutError } from '../../clients/errors';
+import type { RunningCalls } from '../running-calls';
 
 /** How long a transaction may take to begin before its pool counts as full. Prisma's callers give up after 2 s. */
 const maxBeginMs = 250;
@@ -15,12 +16,13 @@ const maxBeginOnFullPoolMs = 10;
 type Work<T> = (tx: unknown) => Promise<T>;
 
 /**
- * Gives up transactions that don't begin. The pool behind the option `transaction` can't be seen, and the callers of
- * `emit` and `sendMail` may hold all its connections.
+ * Gives up transactions that don't begin, for applications that have the option `transaction` but not
+ * `standaloneCalls`. It takes each delay for a full pool, although the option may be joining a busy transaction.
  */
 export class StallGuard {
   /** How many transactions were given up, and still wait for a connection. */
   private stalledCount = 0;
+  private hasWarned = false;
 
   constructor(private readonly runningCalls: RunningCalls) {}
 
@@ -50,6 +52,17 @@ export class StallGuard {
     state.isGivenUp = true;
     this.stalledCount += 1;
     void opened.catch(() => undefined).finally(() => (this.stalledCount -= 1));
+    this.warnOnce();
     return undefined;
+  }
+
+  private warnOnce(): void {
+    if (this.hasWarned) return;
+    this.hasWarned = true;
+    new DeliveriesLogger().warn(
+      'A call of sendMail or emit bypassed the option transaction, because that was slow to begin. The call commits by itself, ' +
+        "even if its caller rolls back. In DeliveriesModule, set standaloneCalls: 'transaction' if your option joins the " +
+        "caller's transaction or sets a role, and standaloneCalls: 'direct' if it only opens a new transaction.",
+    );
   }
 }
