@@ -100,6 +100,15 @@ it('logs one line per attempt, with a level for each outcome, and only ids, numb
   expect(JSON.stringify(lines) + lines.map(([, message]) => String(message)).join()).not.toContain('ada@');
 });
 
+it('tells the duration of a failed attempt from the delay of its retry', async () => {
+  await start();
+  const lines = attemptLines();
+  mail.on('later', () => retry(503, { retryAfter: '90m' }));
+  await enqueueOne(app, mail, { script: 'later' });
+  const [, entry] = await until('it is logged', () => lines[0]);
+  expect(String(entry)).toMatch(/attempt 1: to be retried \(503\) in 1 h 30 min\. The attempt took [\d.]+ ms\.$/);
+});
+
 it('logs outcomes that came too late, and deliveries that were not sent [SEND-8]', async () => {
   await start();
   const lines = attemptLines();

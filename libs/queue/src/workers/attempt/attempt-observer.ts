@@ -6,6 +6,7 @@ import { withTimeout } from '../../../../utils/src';
 import { KnownHandlers } from '../../channels/registry/known-handlers';
 import type { Delivery } from '../../core/delivery/delivery';
 import { handlerChannels, hasLaneInEveryRelease, handlerNameOf } from '../../core/delivery/handler-rows';
+import { durationText } from '../../core/delivery/in-words';
 import { shutdownKind } from '../../core/delivery/outcome';
 import { Queue } from '../../database/queue';
 
@@ -71,13 +72,14 @@ export class EndedAttempt {
     /** The name of the handler, if the delivery is for one. */
     readonly handler?: string,
     isCancelled = false,
+    retryDelayMs?: number,
   ) {
     const owner = handler === undefined ? `channel "${channel}"` : `handler "${handler}"`;
     const result = (handler === undefined ? outcomeLabels : handlerOutcomeLabels)[outcome];
     const reason = kind === undefined ? '' : ` (${kind})`;
-    const duration = durationMs === undefined ? ', not sent' : ` after ${durationMs} ms`;
+    const times = describeTimes(durationMs, outcome === 'retried' ? retryDelayMs : undefined);
     const hint = outcomeHints[outcome] ?? (isCancelled ? ' The delivery was cancelled.' : '');
-    this.msg = `Delivery ${deliveryId} of ${owner}, attempt ${attempt}: ${result}${reason}${duration}.${hint}`;
+    this.msg = `Delivery ${deliveryId} of ${owner}, attempt ${attempt}: ${result}${reason}${times}.${hint}`;
   }
 
   /** The attempt as a sentence, in the field that winston takes for the message. */
@@ -92,6 +94,13 @@ export class EndedAttempt {
   [inspect.custom](): string {
     return this.toString();
   }
+}
+
+/** Words how long an attempt took and, if it is retried, when the retry is due. */
+function describeTimes(durationMs: number | undefined, retryDelayMs: number | undefined): string {
+  const delay = retryDelayMs === undefined ? '' : ` in ${durationText(retryDelayMs)}`;
+  if (durationMs === undefined) return `${delay}, not sent`;
+  return delay ? `${delay}. The attempt took ${durationMs} ms` : ` after ${durationMs} ms`;
 }
 
 /** How the log line of a channel's attempt names each outcome. */
@@ -140,7 +149,7 @@ export interface EndedSend {
 export interface SendSubscriber {
   add(ended: EndedSend): void;
   /** Called after the last send, while the connections are still open. */
-  close(): Promise<void>;
+  close?(): Promise<void>;
 }
 
 /** How long a drain waits for logs and statistics to be written. */
@@ -235,7 +244,7 @@ export class AttemptObserver {
 
   /** Lets subscribers write what is left before the connections are closed. */
   async close(): Promise<void> {
-    await Promise.all(this.subscribers.map((subscriber) => subscriber.close()));
+    await Promise.all(this.subscribers.map(async (subscriber) => subscriber.close?.()));
   }
 
   /**
@@ -244,6 +253,7 @@ export class AttemptObserver {
    * @param times `undefined` if the delivery was not sent
    * @param isCancelled the channel cancelled the delivery, such as a failed test. In a lane, that counts neither as
    *   failed nor against its receiver
+   * @param retryDelayMs the time until the delivery is due again, if it is retried
    */
   ended(
     delivery: Delivery,
@@ -252,6 +262,7 @@ export class AttemptObserver {
     kind: string | undefined,
     times: SendTimes | undefined,
     isCancelled = false,
+    retryDelayMs?: number,
   ): void {
     const isDropped = isCancelled && delivery.lane !== null;
     const isCounted = !isDropped || this.countsCancelled(delivery);
@@ -276,6 +287,7 @@ export class AttemptObserver {
       times && roundDuration(Math.max(0, times.waited)),
       findHandlerName(delivery),
       isCancelled,
+      retryDelayMs,
     );
     if (isLogged) this.logger[logLevels[outcome]](ended);
     this.diagnostics.publish(ended);

@@ -266,7 +266,9 @@ export class Finisher {
     const outcome = written === 'lost' ? 'lease_lost' : countedOutcomeByStatus[settlement.status];
     const waited = result.startedAt - claim.wasDueAt / 1_000;
     const times = result.times && { waited, took: result.times.took, endedAt: result.times.endedAt };
-    this.parts.observer.ended(claim.delivery, claim.attempt, outcome, settlement.attempt?.error, times, isCancelled);
+    const error = settlement.attempt?.error;
+    const retryDelayMs = settlement.status === 'pending' ? settlement.dueIn : undefined;
+    this.parts.observer.ended(claim.delivery, claim.attempt, outcome, error, times, isCancelled, retryDelayMs);
   }
 }
 
