@@ -31,7 +31,7 @@ import { overdueSql } from '../../../monitoring/src';
 import { secondMs } from '../../../utils/src';
 import { onlyRow } from '../only-row';
 import type { SelfPauseFacts } from '../situation/facts/facts';
-import { selfPausesSql } from '../situation/facts/facts.sql';
+import { isSendingSql, selfPausesSql } from '../situation/facts/facts.sql';
 import { firstLine, plainLine } from '../situation/text/first-line';
 import { checksOmitted } from '../situation/rules/finding';
 import { judge } from '../situation/rules/judge';
@@ -40,6 +40,7 @@ import {
   pausedObstacle,
   type PauseRow,
   channelPausesSql,
+  sendingWindowMs,
   unknownAfterSeconds,
   unknownChannelsSql,
 } from '../situation/facts/queue-watch';
@@ -234,14 +235,11 @@ export class Doctor {
           situation.kind === 'not_sending' && (situation.channel === channel || situation.error === 'crashed'),
       );
     for (const channel of channels.filter((name) => !isIncoming(name) && !isExplained(name))) {
-      const rows = await this.database.rows<{ overdue: number | null; active: boolean }>(activitySql(schema), [
-        channel,
-      ]);
-      const activity = onlyRow(rows);
-      const overdueSeconds = Math.round(activity.overdue ?? 0);
+      const late = onlyRow(await this.database.rows<{ overdue: number | null }>(overdueSql(schema), [channel]));
+      const overdueSeconds = Math.round(late.overdue ?? 0);
       const isHandlers = channel === handlersChannel;
       const due = `A delivery of ${isHandlers ? 'a handler' : `channel "${channel}"`} has been due for ${overdueSeconds} s`;
-      if (!activity.active && overdueSeconds > unknownAfterSeconds + options.pollInterval / secondMs) {
+      if (overdueSeconds > unknownAfterSeconds + options.pollInterval / secondMs && !(await this.isSending(channel))) {
         const action = isHandlers
           ? unrunHandlerAdvice
           : `Start a process that has the channel's class and workers, and whose option run includes it. If the channel was removed, use the command "delete-channel ${channel}".`;
@@ -258,13 +256,19 @@ export class Doctor {
     );
   }
 
-  /** Returns the problems that the dashboard reports about handlers and the processes that run them. */
+  /** Whether any process sends deliveries of this channel. */
+  private async isSending(channel: string): Promise<boolean> {
+    const sql = isSendingSql(this.queue.schema);
+    return onlyRow(await this.database.rows<{ sending: boolean }>(sql, [channel, sendingWindowMs])).sending;
+  }
+
+  /** Returns the problems that the dashboard reports about handlers, their processes, and the application's receivers. */
   private async handlerProblems(): Promise<Situation[]> {
     const situation = judge(await this.state.load());
     const usualWaitMs = unknownAfterSeconds * 1_000 + this.queue.options.pollInterval;
     return [situation, ...situation.further].filter((finding) => {
       const { kind, harm, handler, error, since, at } = finding;
-      if (isRelayOutage(finding)) return true;
+      if (isRelayOutage(finding) || isOutageOfOwnReceiver(finding)) return true;
       if (kind === 'obstacle' && (error === 'no_answer' || error === checksOmitted)) return true;
       if (harm === 'at_risk') return kind !== 'sender_fails';
       return handler && (kind === 'not_sending' ? at.getTime() - since!.getTime() > usualWaitMs : harm);
@@ -282,6 +286,10 @@ export class Doctor {
     return this.database.rows<PauseRow>(channelPausesSql(this.queue.schema), [channels]);
   }
 }
+
+/** Whether a situation warns that a handler or a whole channel keeps failing. Other lanes are customers' receivers. */
+const isOutageOfOwnReceiver = ({ kind, severity, handler, receiver }: Situation): boolean =>
+  kind === 'receiver_fails' && severity === 'warning' && (Boolean(handler) || receiver?.lane === null);
 
 /**
  * Converts a situation into a verdict. Warnings become notes, so that a failed delivery can't block the deployment of
@@ -318,17 +326,6 @@ const disabledTriggersSql = `
 SELECT DISTINCT format('%I.%I', n.nspname, c.relname) AS name
   FROM pg_namespace n JOIN pg_class c ON c.relnamespace = n.oid JOIN pg_trigger t ON t.tgrelid = c.oid
  WHERE n.nspname = $1 AND t.tgenabled IN ('D', 'R')`;
-
-/**
- * Selects how many seconds a channel's oldest delivery is overdue, and whether a process has made attempts for the
- * channel in the last two minutes (`active`). $1 channel
- */
-const activitySql = (schema: string): string => `
-SELECT late.overdue, EXISTS (
-         SELECT FROM ${schema}.delivery_counts c
-          WHERE c.channel = $1 AND c.lane = '' AND c.at > now() - interval '2 minutes'
-            AND c.succeeded + c.retried + c.failed > 0) AS active
-  FROM (${overdueSql(schema)}) late`;
 
 /**
  * The advice for handler deliveries that no process runs. It doesn't suggest `delete-channel`, because that would

@@ -1,10 +1,11 @@
 import { Module } from '@nestjs/common';
 import { LazyModuleLoader } from '@nestjs/core';
-import { DeliveriesHealthIndicator } from 'nest-deliveries';
+import { DeliveriesHealthIndicator, succeeded } from 'nest-deliveries';
+import { runCommand } from '../../../commands/support';
 import { captureLog } from '../../faults/support/captured-log';
 import { enqueue } from '../../faults/support/enqueue';
 import { useApp } from '../../../support/fixture';
-import { until } from '../../../support/until';
+import { gate, until } from '../../../support/until';
 import { countByStatus } from '../../faults/support/rows';
 import { scriptedChannel } from '../../faults/support/scripted-channel';
 import type { DeliveriesApp } from '../../../support/deliveries-app';
@@ -51,6 +52,32 @@ test('deliveries of a removed channel are reported, and deleted only by a comman
   expect((await operations.audit()).events).toMatchObject([
     { type: 'channel_deleted', actor, payload: { channel: 'fax', deliveries: 5 } },
   ]);
+});
+
+test('a channel with a backlog is not reported while another application sends it, or while it is paused', async () => {
+  const names = ['busy', 'finishing', 'retrying', 'paused', 'removed'];
+  const channels = names.map((name) => scriptedChannel({ name, maxAge: '1d', concurrency: 1 }));
+  const types = channels.map(({ type }) => type);
+  const recording = await fixture.start(types, { workers: 0 });
+  const longAttempt = gate();
+  channels[0]!.on('long', () => longAttempt.passed.then(() => succeeded()));
+  const backlog = Array.from({ length: 20 }, () => ({ script: 'long' }));
+  for (const channel of channels) await enqueue(recording, channel, backlog);
+  await fixture.start([types[0]], { workers: 1 });
+  fixture.onCleanup(longAttempt.open);
+  await until('the long attempt runs', () => channels[0]!.inFlight().length > 0);
+  await insertRows(database, { count: 1, channel: 'finishing', settledAgo: "interval '0 s'" });
+  await database.query(`
+    INSERT INTO deliveries.delivery_counts (channel, lane, at, retried) VALUES ('retrying', '', now(), 5);
+    UPDATE deliveries.deliveries SET due_at = now() - interval '3 min' WHERE status = 'pending' AND attempts = 0`);
+  await recording.operations.pause({ channel: 'paused' }, { actor: 'ada' });
+
+  app = await fixture.start([mail.type], { listen: false });
+  const notes = await until('it has checked', async () => Reflect.get(await readiness(), 'notes'));
+  const { stdout } = await runCommand(['doctor'], database.url);
+
+  const advice = [notes.join(), stdout].map((text) => text.match(/delete-channel \w+/g));
+  expect(advice).toEqual([['delete-channel removed'], ['delete-channel removed']]);
 });
 
 test('a channel loaded by LazyModuleLoader is reported, because nothing is recorded for it', async () => {

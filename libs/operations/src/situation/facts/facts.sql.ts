@@ -137,10 +137,10 @@ SELECT (${blockedSql(schema, 'c.name')})
  ORDER BY c.nth`;
 
 /**
- * Selects whether a channel is sending: a delivery is in flight or has ended recently. In each index, the first rows
- * are those that are claimed first.
+ * Selects whether a channel is sending: a delivery is in flight, or has recently ended or been retried. In each index,
+ * the first rows are those that are claimed first.
  *
- * $1 channel · $2 how long ago a delivery may have ended, in ms
+ * $1 channel · $2 how long ago an attempt may have ended, in ms
  */
 export function isSendingSql(schema: string): string {
   const ended = (status: string): string => `EXISTS (
@@ -160,6 +160,9 @@ export function isSendingSql(schema: string): string {
   return `
 SELECT ${ended('succeeded')}
     OR ${ended('failed')}
+    OR EXISTS (SELECT FROM ${schema}.delivery_counts c
+                WHERE c.channel = $1 AND c.lane = '' AND c.at > now() - $2::float8 * interval '1 ms'
+                  AND c.succeeded + c.retried + c.failed > 0)
     OR EXISTS (SELECT FROM (${first}) d WHERE d.lease_expires_at > now()) AS sending`;
 }
 

@@ -16,9 +16,10 @@ import {
   Queue,
   WorkerDatabase,
 } from '../../../../queue/src';
-import { withTimeout } from '../../../../utils/src';
+import { minuteMs, withTimeout } from '../../../../utils/src';
 import { outboxPrefix } from '../../change/delete-channel.sql';
 import { waitingChannelsSql } from '../../find/pairs.sql';
+import { isSendingSql } from './facts.sql';
 
 /**
  * How often the tables are checked for pauses. With a longer `pollInterval`, they are only checked after polls, so that
@@ -32,6 +33,8 @@ const unknownCheckIntervalMs = 30_000;
  * deployment.
  */
 export const unknownAfterSeconds = 60;
+/** How long after its last attempt a channel still counts as being sent, so that its deletion isn't suggested. */
+export const sendingWindowMs = 2 * minuteMs;
 /** How long shutdown waits for a check in progress. */
 const stopTimeoutMs = 1_000;
 
@@ -93,11 +96,7 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
    */
   async checkTables(sending: readonly string[], isUnpaused = false): Promise<void> {
     try {
-      const pauses = isUnpaused
-        ? []
-        : await this.database.query<PauseRow>('deliveries_watch_pauses', channelPausesSql(this.queue.schema), [
-            sending,
-          ]);
+      const pauses = isUnpaused ? [] : await this.readPauses(sending);
       this.report('pauses', pauses.map(pausedObstacle));
       if (performance.now() - this.unknownCheckedAt < unknownCheckIntervalMs) return;
       this.unknownCheckedAt = performance.now();
@@ -116,16 +115,24 @@ export class QueueWatch implements OnApplicationBootstrap, BeforeApplicationShut
       [known],
     );
     const abandoned: string[] = [];
-    for (const { channel } of rows) {
-      const values = [channel];
-      const [row] = await this.database.query<{ overdue: number | null }>(
-        'deliveries_late',
-        overdueSql(this.queue.schema),
-        values,
-      );
-      if ((row!.overdue ?? 0) > unknownAfterSeconds) abandoned.push(channel);
-    }
+    for (const { channel } of rows) if (await this.isAbandoned(channel)) abandoned.push(channel);
     return abandoned;
+  }
+
+  /** Whether a channel has overdue deliveries, although it is neither paused nor being sent. */
+  private async isAbandoned(channel: string): Promise<boolean> {
+    const { database } = this;
+    const { schema } = this.queue;
+    const [late] = await database.query<{ overdue: number | null }>('deliveries_late', overdueSql(schema), [channel]);
+    if ((late!.overdue ?? 0) <= unknownAfterSeconds) return false;
+    const values = [channel, sendingWindowMs];
+    const [activity] = await database.query<{ sending: boolean }>('deliveries_sending', isSendingSql(schema), values);
+    return !activity!.sending && (await this.readPauses([channel])).length === 0;
+  }
+
+  /** Reads the pauses that stop these channels. */
+  private readPauses(channels: readonly string[]): Promise<PauseRow[]> {
+    return this.database.query<PauseRow>('deliveries_watch_pauses', channelPausesSql(this.queue.schema), [channels]);
   }
 
   /** Reports the obstacles that a check has found, and clears those of its last run that are gone. */
@@ -152,7 +159,7 @@ const unknownChannelObstacle = (channel: string): readonly [string, Obstacle] =>
   {
     problem: `Deliveries of ${channelInWords(channel)} are waiting, but no process ${channel === handlersChannel ? 'runs' : 'sends'} them.`,
     action: unknownChannelAdvice(channel),
-    solved: `No deliveries of ${channelInWords(channel)} are waiting any more.`,
+    solved: `Deliveries of ${channelInWords(channel)} no longer wait for a process.`,
     isNote: true,
     isStored: true,
   },
