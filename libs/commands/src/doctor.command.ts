@@ -32,8 +32,13 @@ export class DoctorCommand extends DeliveriesCommand {
   }
 }
 
-/** Returns the last line of `doctor`, which counts the problems and notes. */
+/**
+ * Returns the last line of `doctor`, which counts the problems and notes. A note about deliveries, such as an outage of
+ * the relay, doesn't change the exit code, so the line repeats it.
+ */
 function formatSummary(problems: number, findings: readonly Finding[]): string {
+  const warning = findings.find(({ status, topic }) => status === 'note' && topic === 'deliveries');
+  if (problems === 0 && warning) return `Deliveries need attention: ${printable(warning.text)}`;
   const notes = findings.filter(({ status }) => status === 'note').length;
   const found = `${['No problems', '1 problem'][problems] ?? `${problems} problems`} found.`;
   return notes === 0 ? found : `${found} See the ${notes === 1 ? 'note' : `${notes} notes`} above.`;

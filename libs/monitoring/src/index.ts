@@ -13,6 +13,7 @@ export { type HandlerPlan, handlerPlansSql, longAttemptMs } from './handler-plan
 export { type DeliveriesHealth, DeliveriesHealthIndicator } from './health';
 export type { MetricDefinition } from './metric';
 export { DeliveriesMetrics } from './metrics';
+export { OutageLog } from './outage-log';
 export { overdueSql } from './overdue.sql';
 export { type PendingCount, QueueCounter } from './queue-counter';
 export { type Part, readInBulk, readInSteps } from './reading';

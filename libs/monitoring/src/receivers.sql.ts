@@ -1,4 +1,5 @@
 import { inTenantsOf, isPaused, isWaiting, pendingIndexes } from '../../queue/src';
+import { minuteMs } from '../../utils/src';
 import { maxCountedDeliveries } from './due.sql';
 import { allEmailHandlersSql, failsAtRelay } from './relay-outages';
 
@@ -49,9 +50,13 @@ export const withWaiting = (schema: string, receivers: string): string => `(
           )
           .join(' UNION ALL ')}) d) w)`;
 
-/** SQL condition: the receiver has accepted nothing for at least a minute and three attempts. */
+/** A receiver is down once it has accepted nothing for this many attempts, and for this long. */
+export const downThresholds = { minFailures: 3, minDurationMs: minuteMs } as const;
+
+/** SQL condition: the receiver has reached the {@link downThresholds}. */
 export const isDown = (r: string): string =>
-  `(${r}.failing_since IS NOT NULL AND ${r}.failing_since <= now() - interval '1 minute' AND ${r}.failures >= 3)`;
+  `(${r}.failing_since IS NOT NULL AND ${r}.failing_since <= now() - interval '${downThresholds.minDurationMs} ms'
+    AND ${r}.failures >= ${downThresholds.minFailures})`;
 
 /** SQL expression: since when the relay of the email handlers is down, by their attempts together. Otherwise null. */
 export const relayDownSinceSql = (schema: string): string =>

@@ -39,6 +39,9 @@ export function noteRelayFault(deliveryId: string): void {
   relayFaultIds.add(deliveryId);
 }
 
+/** Returns whether the ended attempt of a delivery was a failure of the relay, and forgets that. */
+export const takeRelayFault = (deliveryId: string): boolean => relayFaultIds.delete(deliveryId);
+
 /** Tells the mistyped addresses of email handlers from a relay that refuses everybody with the same reply codes. */
 export class RefusedAddresses {
   private readonly refusedIds = new BoundedSet<string>(maxRememberedRefusals);
@@ -49,7 +52,7 @@ export class RefusedAddresses {
   observe({ channel, deliveryId, outcome, error }: EndedSend): boolean {
     if (channel !== emailHandlersChannel) return false;
     if (outcome === 'succeeded') this.streak = 0;
-    const isRelayAtFault = relayFaultIds.delete(deliveryId);
+    const isRelayAtFault = takeRelayFault(deliveryId);
     if (isRelayAtFault || !isRefusedAddress(channel, error)) return false;
     // The module has refused an invalid email itself, and the relay has accepted one whose copy it defers.
     if (error === 'invalid_email' || error === copyDeferredKind) return true;

@@ -1,4 +1,5 @@
-import { noteRelayFault } from '../../../monitoring/src';
+import { errorInWords, noteRelayFault, OutageLog } from '../../../monitoring/src';
+import { DeliveriesLogger } from '../../../options/src';
 import { kindOfThrown } from '../../../queue/src';
 import { minuteMs, secondMs } from '../../../utils/src';
 import { isConnectionError, mayBeThrottle, statusInCode, type Verdict } from '../answers/judge';
@@ -28,7 +29,7 @@ export interface Outage {
   readonly at: number;
 }
 
-/** Remembers whether the last email that a transport got has met an outage. It pauses nothing. */
+/** Remembers whether the last email that a transport got has met an outage, and logs outages. It pauses nothing. */
 export class OutageWatch {
   /** `reportedFrom` is the time from which the outage counts. `domain` is that of the refused recipient. */
   private latest: (Outage & { readonly reportedFrom: number; readonly domain?: string }) | undefined;
@@ -36,6 +37,17 @@ export class OutageWatch {
   private accepted = { at: -Infinity, domain: '' };
   /** When an accepted email last ended an outage, by `performance.now()`. */
   private recoveredAt = -Infinity;
+  private readonly log: OutageLog;
+
+  /** @param label returns the transport's name at the start of a sentence */
+  constructor(label: () => string) {
+    this.log = new OutageLog(new DeliveriesLogger('Email'), {
+      minFailures: 1,
+      minDurationMs: 0,
+      describeStart: (error) => `${label()} is unavailable: ${errorInWords(error)}. Its emails wait, and are retried.`,
+      describeEnd: (duration) => `${label()} accepts emails again, after ${duration}.`,
+    });
+  }
 
   /** The transport's outage. It ends with another answer, or after five minutes. */
   get current(): Outage | undefined {
@@ -52,7 +64,10 @@ export class OutageWatch {
       return result;
     } catch (error) {
       const reason = kindOfThrown(error);
-      if (isConnectionError(reason)) this.latest = { reason, stage: 'session', at: performance.now(), reportedFrom: 0 };
+      if (isConnectionError(reason)) {
+        this.latest = { reason, stage: 'session', at: performance.now(), reportedFrom: 0 };
+        this.reportFault(email, reason);
+      }
       throw error;
     }
   }
@@ -71,13 +86,19 @@ export class OutageWatch {
       const reportedFrom = this.countsFrom(verdict, kind, domain);
       const outageStage = stage === 'recipient' || stage === 'message' ? 'message' : 'session';
       this.latest = { reason: kind, stage: outageStage, at, reportedFrom, domain };
-      if (at >= reportedFrom) noteRelayFault(email.id);
+      if (at >= reportedFrom) this.reportFault(email, kind);
     } else if (statusInCode(kind) !== undefined) {
       this.latest = undefined;
     }
   }
 
+  private reportFault({ id }: EmailAttempt, error: string): void {
+    noteRelayFault(id);
+    this.log.recordFailure(error);
+  }
+
   private noteAccepted(domain: string): void {
+    this.log.recordSuccess();
     const at = performance.now();
     if (this.latest) this.recoveredAt = at;
     this.accepted = { at, domain };

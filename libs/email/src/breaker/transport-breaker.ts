@@ -59,7 +59,7 @@ export class TransportBreaker {
   private readonly suspicion: ProbedPause<TransportTrouble>;
   /** Decides whether a refusal concerns the sending account or only one recipient. */
   private readonly classifier: RefusalClassifier;
-  private readonly outages = new OutageWatch();
+  private readonly outages = new OutageWatch(() => this.transportLabel);
   /** The send of the one email that is testing whether the transport works again. */
   private trialInFlight: Promise<unknown> | undefined;
   private readonly refusedTrials: RefusedTrials;
