@@ -21,6 +21,8 @@ interface FirstApplication {
   readonly channel: string;
   /** Its files with tests, and a pattern for the number that pass in each. */
   readonly tests: Record<string, string>;
+  /** Whether a request creates its account. Such an application has no dashboard. */
+  readonly waitsForRequest?: true;
 }
 
 const welcome = { channel: 'welcome', tests: { 'welcome.test.js': String.raw`[1-9]\d+` } };
@@ -35,6 +37,7 @@ const firstApplications: Record<Release, FirstApplication> = {
   '1.3.0': { first: 'quick-start', ...handlers },
   '1.4.0': { first: 'quick-start', ...handlers },
   '1.5.0': { first: 'quick-start', ...handlers },
+  '1.6.0': { first: 'quick-start', ...handlers, tests: { 'accounts.service.test.js': '1' }, waitsForRequest: true },
 };
 
 const allReleases = Object.keys(firstApplications) as Release[];
@@ -131,7 +134,7 @@ const runGroups = byApplications().filter(
 );
 
 describe.each(runGroups.map((same) => [same.join(' and '), same.at(-1)!] as const))('release %s', (_, release) => {
-  const { first, channel, tests } = firstApplications[release];
+  const { first, channel, tests, waitsForRequest } = firstApplications[release];
   let database: TestDatabase;
   let crm: TestReceiver;
   const started: { stop(): Promise<unknown> }[] = [];
@@ -159,7 +162,7 @@ describe.each(runGroups.map((same) => [same.join(' and '), same.at(-1)!] as cons
     return { child, ended, stop };
   }
 
-  /** Each application creates an account once it listens. */
+  /** Waits until the CRM has heard of the application's first account. */
   async function untilDelivered({ child, ended }: ReturnType<typeof start>) {
     await until('the CRM is notified', () => crm.arrivals.length > 0 || child.exitCode !== null, 90_000);
     if (child.exitCode !== null) throw new Error(`The application ended early: ${JSON.stringify(await ended)}`);
@@ -210,9 +213,15 @@ describe.each(runGroups.map((same) => [same.join(' and '), same.at(-1)!] as cons
       PORT: String(port),
       OPERATORS_PASSWORD: 'correct horse',
     });
+    const origin = `http://127.0.0.1:${port}`;
+    if (waitsForRequest) {
+      await until('the application listens', () => get(origin).catch(() => false), 90_000);
+      await fetch(`${origin}/accounts`, { method: 'POST', body: new URLSearchParams({ handle: 'ada' }) });
+    }
     await untilDelivered(application);
-    const dashboard = `http://127.0.0.1:${port}/admin/deliveries`;
-    expect(await get(dashboard, `Basic ${btoa('ada:correct horse')}`)).toEqual([200, expect.stringContaining(channel)]);
+    expect(await get(`${origin}/admin/deliveries`, `Basic ${btoa('ada:correct horse')}`)).toEqual(
+      waitsForRequest ? [404, expect.anything()] : [200, expect.stringContaining(channel)],
+    );
     expect(await application.stop('SIGTERM')).toMatchObject({ code: 0, stderr: '' });
     expect(await start(`docs/${first}/cli.js`, ['list', '--status', 'succeeded', '--json']).ended).toMatchObject({
       code: 0,

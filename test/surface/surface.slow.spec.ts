@@ -17,6 +17,7 @@ const digests = {
   '1.3.0': '733a59f7a8fcbd17a5af7f12d6b630fba59481af0397793b1f9c4f0871605b0d',
   '1.4.0': '14171335208a7af08cf9f1b63f58e133abfeb442e308ed26661d3f94be8bd7d7',
   '1.5.0': 'd9fd4f11cf2424e751e94d0625e36ee74a35c1c4ad1335356d222143423f23b2',
+  '1.6.0': 'bf3ad35b1773799f76363468fffec1aba2da1167ba05aeddb83422f6378b8991',
 };
 
 /** What 0.1.0 offered and 1.0.0-rc.1 replaced, with the reason. Nothing of a later release belongs here. */

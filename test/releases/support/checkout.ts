@@ -15,6 +15,7 @@ export const releases = {
   '1.3.0': '6666847506ffa91fc317afe8e03b27b0fa299dbb',
   '1.4.0': '16d0526471f6f7c334af963f8bfd21df890fbf81',
   '1.5.0': 'e174c8d408d3559a145a15b617dd92f1426df5a2',
+  '1.6.0': '0a9a352c7a550881ebcee71e432a5eda21b814e6',
 } as const;
 
 export type Release = keyof typeof releases;
@@ -39,6 +40,9 @@ export const withFormats = withStudio.slice(1);
 
 /** The releases with `EmailQueue`, learned rates and batch handlers, which `campaign.ts` uses. */
 export const withCampaign = withFormats.slice(1);
+
+/** The releases that retry single recipients and whole batches, which `fill-retries.ts` uses. */
+export const withPartialRetries = withCampaign.slice(1);
 
 const root = join(__dirname, '..', '..', '..');
 /** Inside the repository, so that a release finds today's `node_modules`. */

@@ -16,6 +16,7 @@ import {
   withCampaign,
   withFormats,
   withHousekeeping,
+  withPartialRetries,
   withStories,
   withStudio,
 } from './checkout';
@@ -215,6 +216,12 @@ async function main(): Promise<void> {
   const fillCampaignWaiting = await campaign?.fillCampaign(query, expected, (options, emailQueue) =>
     startShop(url, options, [], { smtpUrl, keyring: keyringOf('older'), ...api.options(), emailQueue }),
   );
+
+  if (withPartialRetries.includes(release)) {
+    const { fillPartlySentEmail, fillFailedBatch } = require('./fill-retries') as typeof import('./fill-retries');
+    await fillPartlySentEmail(url, query, expected, { smtpUrl, keyring: keyringOf('older'), ...api.options() });
+    await fillFailedBatch(url, query, expected);
+  }
 
   if (withStories.includes(release)) {
     await (require('./fill-stories') as typeof import('./fill-stories')).fillStories(url, query);
