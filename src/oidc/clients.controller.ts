@@ -51,7 +51,12 @@ class RegisteredClient extends NewClient {
 }
 
 class LogoutUri {
-  @ApiProperty({ nullable: true, type: String, description: 'null: it is no longer notified' })
+  @ApiProperty({
+    nullable: true,
+    type: String,
+    example: 'https://shop.example/logout',
+    description: 'null: it is no longer notified',
+  })
   backchannelLogoutUri: string | null;
 }
 

@@ -30,7 +30,7 @@ export async function adminRouteCells(): Promise<string[][]> {
     Object.entries(methods as Record<string, Route>).map(([method, route]) => [
       code(`${method.toUpperCase()} ${path.slice(1).replaceAll(/{(\w+)}/g, ':$1')}`),
       route.deprecated ? `Deprecated. ${route.summary.replace(/(GET|POST) \S+/, code)}` : route.summary,
-      listOfFields(fieldsOf(route)),
+      route.deprecated ? '' : listOfFields(fieldsOf(route)),
     ]),
   );
   return [['Route', 'What it does', 'Query or body'], ...rows];

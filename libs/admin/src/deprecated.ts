@@ -7,14 +7,28 @@ import {
   refuseUnknownKeys,
   type Throughput,
 } from '../../operations/src';
-import { ApiOperation, type IncomingRequest } from '../../pages/src';
+import { ApiProperty, type IncomingRequest } from '../../pages/src';
+import { ConditionsModel } from './api/api-model';
+import { documented, type RouteDescription } from './api/documented';
 import { readOperation, readQuery } from './api/read-request';
 import type { DashboardResponder } from './dashboard/dashboard-responder';
 import { messageHref, withQuery } from './dashboard/view/links';
 import { type Operators, requireRightToFilter } from './operators';
 
 /** Marks a route as deprecated in the OpenAPI document, and names its replacement. */
-const replacedBy = (route: string): MethodDecorator => ApiOperation({ deprecated: true, summary: `Use ${route}` });
+const replacedBy = (route: string, request: Pick<RouteDescription, 'body' | 'queries'> = {}): MethodDecorator =>
+  documented(`Use ${route}`, { ...request, type: Object, deprecated: true });
+
+class BulkChangeBody {
+  static readonly example: object = { conditions: { handler: 'send-receipt', status: 'failed' } };
+
+  @ApiProperty({ type: ConditionsModel }) conditions: DeliveryConditions;
+  @ApiProperty({ type: String, format: 'date-time', required: false }) asOf?: Date;
+  @ApiProperty({ type: Number, required: false }) limit?: number;
+  @ApiProperty({ type: String, required: false }) after?: string;
+  @ApiProperty({ type: String, required: false, description: 'Only for a retry' }) spreadOver?: string;
+  @ApiProperty({ type: Boolean, required: false, description: 'Only for a retry' }) restartAgeBehind?: boolean;
+}
 
 /** The routes of the JSON API that only programs written for 0.1.0 need. */
 export abstract class DeprecatedApiRoutes {
@@ -32,7 +46,7 @@ export abstract class DeprecatedApiRoutes {
 
   /** @deprecated Use `GET chart`. */
   @Get('throughput')
-  @replacedBy('GET chart')
+  @replacedBy('GET chart', { queries: [{ name: 'window', example: '1h' }, { name: 'bucket' }] })
   throughput(@Query() query: unknown): Promise<Throughput> {
     return this.operations.throughput(readQuery(query));
   }
@@ -40,7 +54,7 @@ export abstract class DeprecatedApiRoutes {
   /** @deprecated Use `POST operations`. */
   @Post('retry')
   @HttpCode(200)
-  @replacedBy('POST operations')
+  @replacedBy('POST operations', { body: BulkChangeBody })
   async retryMatching(@Body() body: unknown, @Req() request: unknown): Promise<BulkReport> {
     return this.operations.retryMatching(...(await this.readBulk(body, request)));
   }
@@ -48,7 +62,7 @@ export abstract class DeprecatedApiRoutes {
   /** @deprecated Use `POST operations`. */
   @Post('cancel')
   @HttpCode(200)
-  @replacedBy('POST operations')
+  @replacedBy('POST operations', { body: BulkChangeBody })
   async cancelMatching(@Body() body: unknown, @Req() request: unknown): Promise<BulkReport> {
     return this.operations.cancelMatching(...(await this.readBulk(body, request)));
   }

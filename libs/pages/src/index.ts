@@ -18,6 +18,7 @@ export { palette, theme } from './look/theme';
 export {
   ApiBody,
   ApiExcludeController,
+  ApiHeader,
   ApiOkResponse,
   ApiOperation,
   ApiProperty,

@@ -5,6 +5,7 @@ type Decorators = Pick<
   typeof Swagger,
   | 'ApiBody'
   | 'ApiExcludeController'
+  | 'ApiHeader'
   | 'ApiOkResponse'
   | 'ApiOperation'
   | 'ApiProperty'
@@ -23,7 +24,17 @@ function loadDecorators(): Decorators {
     return require('@nestjs/swagger') as typeof Swagger;
   } catch (error) {
     continueWithoutPackage('@nestjs/swagger', error);
-    const names = ['Body', 'ExcludeController', 'OkResponse', 'Operation', 'Property', 'Query', 'Response', 'Tags'];
+    const names = [
+      'Body',
+      'ExcludeController',
+      'Header',
+      'OkResponse',
+      'Operation',
+      'Property',
+      'Query',
+      'Response',
+      'Tags',
+    ];
     return Object.fromEntries(names.map((name) => [`Api${name}`, noopDecorator])) as unknown as Decorators;
   }
 }
@@ -31,6 +42,7 @@ function loadDecorators(): Decorators {
 export const {
   ApiBody,
   ApiExcludeController,
+  ApiHeader,
   ApiOkResponse,
   ApiOperation,
   ApiProperty,

@@ -1,12 +1,7 @@
 // Calls every route of the document behind the page /api.
-import { Service } from './support/service';
-
-interface Operation {
-  readonly method: string;
-  readonly path: string;
-  readonly security?: Record<string, unknown>[];
-  readonly requestBody?: { content: Record<string, { schema: { $ref?: string } }> };
-}
+import { scriptedResolver } from '../../../libs/outbound-http/src/testing/scripted-resolver';
+import { exampleBodyOf, type Operation, operationsOf, tryOut } from '../../support/open-api';
+import { operatorToken, Service } from './support/service';
 
 const someId = '00000000-0000-4000-8000-000000000000';
 
@@ -15,11 +10,10 @@ let document: any;
 let operations: Operation[];
 
 beforeAll(async () => {
-  service = await Service.start();
+  // No name resolves, so the URLs of the examples reach nothing.
+  service = await Service.start({ outboundHttp: { resolver: scriptedResolver() } });
   document = await service.must('GET', '/api-json');
-  operations = Object.entries<object>(document.paths).flatMap(([path, methods]) =>
-    Object.entries(methods).map(([method, operation]) => ({ ...operation, method: method.toUpperCase(), path })),
-  );
+  operations = operationsOf(document);
   await service.person('ada');
 });
 
@@ -31,7 +25,7 @@ const schemeOf = ({ security = [] }: Operation): string | undefined => Object.ke
 async function tokenFor(operation: Operation): Promise<string | undefined> {
   const scheme = schemeOf(operation);
   if (scheme === undefined) return undefined;
-  return scheme === 'operator' ? 'operator' : (await service.signIn('ada')).token;
+  return scheme === 'operator' ? operatorToken : (await service.signIn('ada')).token;
 }
 
 const pathOf = ({ path }: Operation, value = someId): string => path.replaceAll(/{\w+}/g, encodeURIComponent(value));
@@ -39,13 +33,6 @@ const pathOf = ({ path }: Operation, value = someId): string => path.replaceAll(
 async function statusOf(operation: Operation, path: string, body: object = {}): Promise<number> {
   const options = { token: await tokenFor(operation), ...(operation.method !== 'GET' && { body }) };
   return (await service.call(operation.method, path, options)).status;
-}
-
-/** The fields of an operation's body, with their examples. */
-function exampleBodyOf({ requestBody }: Operation): Record<string, unknown> {
-  const name = requestBody?.content['application/json']?.schema.$ref?.split('/').at(-1);
-  const properties = name === undefined ? {} : document.components.schemas[name].properties;
-  return Object.fromEntries(Object.entries<any>(properties).map(([field, { example = 'text' }]) => [field, example]));
 }
 
 it('offers to authorize with the token that each route needs', async () => {
@@ -72,7 +59,7 @@ describe.each([
     const answers: Record<string, number> = {};
     for (const operation of operations) {
       const example = exampleBodyOf(operation);
-      for (const field of Object.keys(example)) {
+      for (const field of Object.keys(operation.requestBody?.content['application/json']?.schema.properties ?? {})) {
         const status = await statusOf(operation, pathOf(operation), { ...example, [field]: text });
         answers[`${operation.path} ${field}`] = status;
       }
@@ -102,4 +89,22 @@ it('a NUL character is refused with 400 in each path, and in the query of a page
   }
   expect(Object.keys(answers).length).toBeGreaterThan(10);
   expect(Object.entries(answers).filter(([, status]) => status !== 400)).toEqual([]);
+});
+
+it('refuses no example for its form', async () => {
+  const refusals: Record<string, string> = {};
+  // The tests of the admin API call its routes, in an application that has the handlers of their examples.
+  for (const operation of operations.filter(({ path }) => !path.startsWith('/admin/deliveries/'))) {
+    const parameters = { id: someId, endpoint: someId, message: someId };
+    // A user copies this token from an email.
+    const fields = 'token' in (exampleBodyOf(operation) ?? {}) ? { token: 'a'.repeat(43) } : undefined;
+    const response = await tryOut(service.application.url, operation, {
+      parameters,
+      fields,
+      token: await tokenFor(operation),
+    });
+    if (![400, 415, 500].includes(response.status)) continue;
+    refusals[`${operation.method} ${operation.path}`] = await response.text();
+  }
+  expect(refusals).toEqual({});
 });

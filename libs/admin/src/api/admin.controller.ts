@@ -77,7 +77,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
 
   @Post('deliveries/:id/cancel')
   @HttpCode(200)
-  @documented('Cancels a pending or failed delivery', { type: model.CancelledModel })
+  @documented('Cancels a pending or failed delivery', { type: model.CancelledModel, body: model.NoArgumentsBody })
   async cancel(@Param('id') id: string, @Body() body: unknown, @Req() request: unknown): Promise<model.CancelledModel> {
     requireKnownKeys(readBody(body), []);
     return this.operations.cancel(id, { actor: await this.operators.requireActor(request) });
@@ -132,7 +132,10 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
 
   @Post('operations/:id/stop')
   @HttpCode(200)
-  @documented('Stops an operation; the rest stays as it is', { type: model.OperationModel })
+  @documented('Stops an operation; the rest stays as it is', {
+    type: model.OperationModel,
+    body: model.NoArgumentsBody,
+  })
   async stop(@Param('id') id: string, @Body() body: unknown, @Req() request: unknown): Promise<model.OperationModel> {
     requireKnownKeys(readBody(body), []);
     return this.operations.stop(id, { actor: await this.operators.requireActor(request) });
@@ -140,7 +143,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
 
   @Post('operations/:id/restore')
   @HttpCode(200)
-  @documented('Brings the deliveries of a `cancel` back', { type: model.OperationModel })
+  @documented('Brings the deliveries of a `cancel` back', { type: model.OperationModel, body: model.NoArgumentsBody })
   async restore(
     @Param('id') id: string,
     @Body() body: unknown,
@@ -153,7 +156,11 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @Get('replays/preview')
   @documented('Counts the stored events that a replay would give to a handler', {
     type: handlers.ReplayPreviewModel,
-    queries: ['handler', 'channel', 'from', 'until', 'subject', 'eventId', 'again'].map((name) => ({ name })),
+    queries: [
+      { name: 'handler', required: true, example: 'send-receipt' },
+      ...['channel', 'from', 'until', 'subject', 'eventId'].map((name) => ({ name })),
+      { name: 'again', enum: ['true', 'false'] },
+    ],
   })
   previewReplay(@Query() query: unknown): Promise<handlers.ReplayPreviewModel> {
     return this.operations.previewReplay(readQuery(query) as never);
@@ -187,7 +194,10 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
 
   @Post('replays/:id/stop')
   @HttpCode(200)
-  @documented('Stops a replay; events that are already queued still run', { type: handlers.ReplayModel })
+  @documented('Stops a replay; events that are already queued still run', {
+    type: handlers.ReplayModel,
+    body: model.NoArgumentsBody,
+  })
   async stopReplay(
     @Param('id') id: string,
     @Body() body: unknown,
@@ -272,7 +282,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @Get('story')
   @documented('Shows the timeline of a subject in all channels, with what led to it and what followed', {
     type: model.StoryModel,
-    queries: [{ name: 'text', example: 'ord_123' }, { name: 'after' }],
+    queries: [{ name: 'text', required: true, example: 'ord_123' }, { name: 'after' }],
   })
   async story(@Query() query: unknown): Promise<model.StoryModel> {
     const { text, ...options } = requireKnownKeys(readQuery(query) as Record<string, unknown>, ['text', 'after']);
@@ -284,7 +294,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
     'Finds messages by id, subject, key, event type or customer, and receivers by name; recipients only if you may see payloads',
     {
       type: [model.HitModel],
-      queries: [{ name: 'text', example: 'ord_123' }, { name: 'customer' }, { name: 'after' }],
+      queries: [{ name: 'text', required: true, example: 'ord_123' }, { name: 'customer' }, { name: 'after' }],
     },
   )
   async search(@Query() query: unknown, @Req() request: unknown): Promise<model.HitModel[]> {
@@ -338,7 +348,12 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   @Get('audit')
   @documented('The audit trail of operators and clean-up, newest first', {
     type: model.AuditPageModel,
-    queries: [{ name: 'deliveryId' }, { name: 'actor' }, { name: 'type', example: 'delivery_retried' }, ...pageQueries],
+    queries: [
+      { name: 'deliveryId' },
+      { name: 'actor' },
+      { name: 'type', description: 'Such as `delivery_retried`' },
+      ...pageQueries,
+    ],
   })
   audit(@Query() query: unknown): Promise<model.AuditPageModel> {
     return this.operations.audit(readQuery(query));

@@ -4,6 +4,7 @@ import {
   attemptOutcomes,
   type DeliveryStatus,
   deliveryStatuses,
+  handlersChannel,
   type PendingState,
   pendingStates,
 } from '../../../queue/src';
@@ -56,6 +57,7 @@ import {
   type StoryEntry,
 } from '../../../operations/src';
 import { ApiProperty } from '../../../pages/src';
+import type { AllFields } from './all-fields';
 
 // Requests and responses for the OpenAPI document. `implements` keeps them in sync with the types of the operations.
 
@@ -63,10 +65,17 @@ const dateTimeSchema = { type: String, format: 'date-time' } as const;
 const nullableDateTimeSchema = { ...dateTimeSchema, nullable: true } as const;
 const nullableStringSchema = { type: String, nullable: true } as const;
 /** The OpenAPI schema of arbitrary JSON that is hidden from users who may not see payloads. */
-const hideableJsonSchema = { nullable: true, description: 'Any JSON; null if hidden' } as const;
+const hideableJsonSchema = {
+  // Without `anyOf`, `@nestjs/swagger` would describe it as an object.
+  anyOf: [{}],
+  description: 'Any JSON; null if hidden',
+};
+
+/** The OpenAPI schema of a choice or null. `nullable` alone doesn't add null to the choices. */
+const nullableEnumSchema = (choices: readonly string[]): object => ({ enum: [...choices, null], nullable: true });
 
 /** A delivery as lists show it, without its payload and attempts. */
-export class DeliverySummaryModel implements DeliverySummary {
+export class DeliverySummaryModel implements AllFields<DeliverySummary, DeliverySummaryModel> {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: String, format: 'uuid' }) eventId: string;
   @ApiProperty({ type: String }) channel: string;
@@ -74,7 +83,7 @@ export class DeliverySummaryModel implements DeliverySummary {
   @ApiProperty(nullableStringSchema) lane: string | null;
   @ApiProperty(nullableStringSchema) orderingKey: string | null;
   @ApiProperty({ enum: deliveryStatuses }) status: DeliveryStatus;
-  @ApiProperty({ enum: pendingStates, nullable: true }) state?: PendingState | null;
+  @ApiProperty(nullableEnumSchema(pendingStates)) state?: PendingState | null;
   /** Whether the delivery is being sent. It stays true after its worker has crashed, until another one claims it. */
   @ApiProperty({ type: Boolean }) inFlight: boolean;
   @ApiProperty({ type: Number }) attempts: number;
@@ -113,7 +122,7 @@ const nextCursorSchema = {
   description: 'Pass it as `after` for the next page; missing on the last',
 } as const;
 
-export class DeliveryPageModel implements DeliveryPage {
+export class DeliveryPageModel implements AllFields<DeliveryPage, DeliveryPageModel> {
   @ApiProperty({ type: [DeliverySummaryModel] }) deliveries: readonly DeliverySummaryModel[];
   @ApiProperty(nextCursorSchema) next: string | undefined;
   @ApiProperty({
@@ -125,7 +134,7 @@ export class DeliveryPageModel implements DeliveryPage {
 }
 
 /** One finished attempt of a delivery, with its outcome and error. */
-export class AttemptModel implements AttemptView {
+export class AttemptModel implements AllFields<AttemptView, AttemptModel> {
   @ApiProperty({ type: Number }) number: number;
   @ApiProperty(dateTimeSchema) startedAt: Date;
   @ApiProperty(dateTimeSchema) endedAt: Date;
@@ -139,7 +148,7 @@ export class AttemptModel implements AttemptView {
 }
 
 /** A recorded event: the one that caused a delivery, or an entry of the audit trail. */
-export class EventModel implements EventView {
+export class EventModel implements AllFields<EventView, EventModel> {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: String }) type: string;
   @ApiProperty(hideableJsonSchema) payload: unknown;
@@ -148,7 +157,7 @@ export class EventModel implements EventView {
 }
 
 /** The earlier delivery with the same ordering key that a delivery waits for. */
-export class BlockerModel implements BlockerView {
+export class BlockerModel implements AllFields<BlockerView, BlockerModel> {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ enum: deliveryStatuses }) status: DeliveryStatus;
   @ApiProperty({ type: Boolean }) inFlight: boolean;
@@ -158,14 +167,14 @@ export class BlockerModel implements BlockerView {
 }
 
 /** Identifies a receiver by channel and lane, and gives its display name. */
-export class ReceiverNameModel implements Receiver {
+export class ReceiverNameModel implements AllFields<Receiver, ReceiverNameModel> {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty(nullableStringSchema) lane: string | null;
   @ApiProperty({ type: String }) name: string;
 }
 
 /** The state of a message's delivery to one receiver. */
-export class MessageDeliveryModel implements MessageDelivery {
+export class MessageDeliveryModel implements AllFields<MessageDelivery, MessageDeliveryModel> {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: ReceiverNameModel }) receiver: ReceiverNameModel;
   @ApiProperty(nullableStringSchema) destination: string | null;
@@ -182,7 +191,7 @@ export class MessageDeliveryModel implements MessageDelivery {
 }
 
 /** A message with its deliveries to all receivers. */
-export class MessageViewModel implements MessageView {
+export class MessageViewModel implements AllFields<MessageView, MessageViewModel> {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String, description: 'The id by which receivers know it' }) id: string;
   @ApiProperty(nullableStringSchema) title: string | null;
@@ -196,7 +205,10 @@ export class MessageViewModel implements MessageView {
 }
 
 /** A delivery with its payload, attempts, event and history. */
-export class DeliveryDetailModel extends DeliverySummaryModel implements DeliveryDetail {
+export class DeliveryDetailModel
+  extends DeliverySummaryModel
+  implements AllFields<DeliveryDetail, DeliveryDetailModel>
+{
   @ApiProperty({ type: Boolean, description: 'Whether you may see payloads and recipients' }) payloadShown: boolean;
   @ApiProperty(hideableJsonSchema) payload: unknown;
   @ApiProperty(hideableJsonSchema) recipient: unknown;
@@ -232,7 +244,7 @@ class DeliveryGroupModel {
 }
 
 /** The number of deliveries that match a request's conditions. */
-export class CountModel implements CappedCount {
+export class CountModel implements AllFields<CappedCount, CountModel> {
   @ApiProperty({ type: Number }) count: number;
   @ApiProperty({ type: Boolean, description: 'Whether counting took too long: there are more than `count`' })
   capped: boolean;
@@ -249,21 +261,21 @@ export class CountModel implements CappedCount {
 }
 
 /** The response to retrying a failed delivery. */
-export class RetriedModel implements RetriedDelivery {
+export class RetriedModel implements AllFields<RetriedDelivery, RetriedModel> {
   @ApiProperty(dateTimeSchema) dueAt: Date;
   /** How many deliveries behind it in its ordering key had their age restarted. */
   @ApiProperty({ type: Number }) restartedBehind: number;
 }
 
 /** The response to cancelling a delivery, with the state that it had before. */
-export class CancelledModel implements CancelledDelivery {
+export class CancelledModel implements AllFields<CancelledDelivery, CancelledModel> {
   /** The delivery's status before it was cancelled. */
   @ApiProperty({ enum: deliveryStatuses }) was: DeliveryStatus;
   @ApiProperty({ type: Boolean }) wasInFlight: boolean;
 }
 
 /** A current pause of a channel or of one of its lanes. */
-export class PauseModel implements PauseView {
+export class PauseModel implements AllFields<PauseView, PauseModel> {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty(nullableStringSchema) lane: string | null;
   @ApiProperty({ type: String }) reason: string;
@@ -273,13 +285,13 @@ export class PauseModel implements PauseView {
 }
 
 /** The response to pausing a channel or a receiver. */
-export class PauseResultModel extends PauseModel implements PauseResult {
+export class PauseResultModel extends PauseModel implements AllFields<PauseResult, PauseResultModel> {
   @ApiProperty({ type: String, required: false }) receiverName?: string;
   @ApiProperty({ type: String, required: false, description: 'No such receiver is known' }) warning?: string;
 }
 
 /** The due deliveries of a channel, with a forecast of when they will have been sent. */
-export class BacklogModel implements Backlog {
+export class BacklogModel implements AllFields<Backlog, BacklogModel> {
   @ApiProperty({ type: Number }) due: number;
   @ApiProperty({ type: Number, nullable: true, description: 'Change per minute; null if it is not known yet' })
   perMinute: number | null;
@@ -288,7 +300,7 @@ export class BacklogModel implements Backlog {
 }
 
 /** The state of a channel: its pauses, counts of deliveries and backlog. */
-export class ChannelModel implements ChannelState {
+export class ChannelModel implements AllFields<ChannelState, ChannelModel> {
   @ApiProperty({ type: String }) channel: string;
   /** Whether this process has the channel. Deliveries of other channels wait for a process that has them. */
   @ApiProperty({ type: Boolean }) known: boolean;
@@ -300,14 +312,20 @@ export class ChannelModel implements ChannelState {
   @ApiProperty({ type: Number }) scheduled: number;
   @ApiProperty(nullableDateTimeSchema) oldestWaitingSince: Date | null;
   @ApiProperty({ type: Number }) failed: number;
+  @ApiProperty({
+    type: Number,
+    required: false,
+    description: 'Those of `failed` whose receiver is disabled or removed',
+  })
+  failedAtDisabled?: number;
   /** The trend of the due deliveries, and when they will be done. Null if none is due. */
   @ApiProperty({ type: BacklogModel, nullable: true }) backlog: BacklogModel | null;
 }
 
 /** The health of a receiver, with counts of its waiting and failed deliveries. */
-export class ReceiverModel extends ReceiverNameModel implements ReceiverHealth {
+export class ReceiverModel extends ReceiverNameModel implements AllFields<ReceiverHealth, ReceiverModel> {
   @ApiProperty(nullableDateTimeSchema) failingSince: Date | null;
-  @ApiProperty({ enum: [...errorCauses], nullable: true }) cause?: ErrorCause | null;
+  @ApiProperty(nullableEnumSchema(errorCauses)) cause?: ErrorCause | null;
   @ApiProperty(nullableStringSchema) lastError: string | null;
   /** Whether all failures of the current outage had the same error. */
   @ApiProperty({ type: Boolean }) sameError: boolean;
@@ -338,10 +356,10 @@ class LastHourModel {
 }
 
 /** A problem that the health checks found, with its severity, its extent and the actions that may solve it. */
-export class ProblemModel implements Omit<Situation, 'further'> {
+class ProblemFields {
   @ApiProperty({ enum: [...situationKinds] }) kind: SituationKind;
   @ApiProperty({ enum: ['critical', 'warning', 'note', 'ok'] }) severity: Severity;
-  @ApiProperty({ enum: ['lost', 'late', 'at_risk'], nullable: true, description: "To the application's own work" })
+  @ApiProperty({ ...nullableEnumSchema(['lost', 'late', 'at_risk']), description: "To the application's own work" })
   harm?: 'lost' | 'late' | 'at_risk' | null;
   @ApiProperty(nullableStringSchema) handler?: string | null;
   @ApiProperty(nullableStringSchema) channel: string | null;
@@ -364,7 +382,7 @@ export class ProblemModel implements Omit<Situation, 'further'> {
   @ApiProperty({ type: CountOfModel, nullable: true }) receivers: CountOfModel | null;
   @ApiProperty({ type: BacklogModel, nullable: true }) backlog: BacklogModel | null;
   @ApiProperty({ type: LastHourModel, nullable: true }) lastHour: LastHourModel | null;
-  @ApiProperty({ enum: [...errorCauses], nullable: true }) cause?: ErrorCause | null;
+  @ApiProperty(nullableEnumSchema(errorCauses)) cause?: ErrorCause | null;
   @ApiProperty({ ...nullableStringSchema, description: 'The kind of message that a receiver rejects' }) title?:
     | string
     | null;
@@ -387,8 +405,13 @@ export class ProblemModel implements Omit<Situation, 'further'> {
   @ApiProperty(dateTimeSchema) at: Date;
 }
 
+/** A problem other than the worst one. */
+export class ProblemModel extends ProblemFields implements AllFields<Situation, ProblemModel> {
+  @ApiProperty({ type: [Object], description: 'Always empty' }) further: readonly Situation[];
+}
+
 /** The overall health of the queue: the worst problem, with its text and all other problems. */
-export class SituationModel extends ProblemModel implements Situation {
+export class SituationModel extends ProblemFields implements AllFields<Situation, SituationModel> {
   @ApiProperty({ type: String, description: 'The sentence at the top of the dashboard, with times in UTC' })
   line: string;
   @ApiProperty({ type: String, description: 'The start of `line`' }) headline: string;
@@ -397,7 +420,7 @@ export class SituationModel extends ProblemModel implements Situation {
 }
 
 /** The counts of attempts in one time interval of a chart. */
-export class BucketModel implements ChartBucket {
+export class BucketModel implements AllFields<ChartBucket, BucketModel> {
   @ApiProperty(dateTimeSchema) from: Date;
   @ApiProperty(dateTimeSchema) until: Date;
   @ApiProperty({ type: Number }) succeeded: number;
@@ -410,7 +433,7 @@ export class BucketModel implements ChartBucket {
 }
 
 /** A period in which a receiver was failing. */
-export class OutageModel extends ReceiverNameModel implements Outage {
+export class OutageModel extends ReceiverNameModel implements AllFields<Outage, OutageModel> {
   @ApiProperty(dateTimeSchema) from: Date;
   @ApiProperty(nullableDateTimeSchema) until: Date | null;
   @ApiProperty(nullableStringSchema) error: string | null;
@@ -419,7 +442,7 @@ export class OutageModel extends ReceiverNameModel implements Outage {
 }
 
 /** Counts of attempts over time, and the outages of receivers in that time. */
-export class ChartModel implements Chart {
+export class ChartModel implements AllFields<Chart, ChartModel> {
   @ApiProperty(dateTimeSchema) from: Date;
   @ApiProperty(dateTimeSchema) until: Date;
   @ApiProperty({ type: Number }) bucketMs: number;
@@ -445,7 +468,7 @@ export class HitModel {
 }
 
 /** One event or message in the timeline of a subject, with its deliveries. */
-export class StoryEntryModel implements StoryEntry {
+export class StoryEntryModel implements AllFields<StoryEntry, StoryEntryModel> {
   @ApiProperty({ enum: ['received', 'recorded', 'published', 'enqueued'] }) kind: StoryEntry['kind'];
   @ApiProperty({ type: String, description: 'Of the event, or of the published message' }) id: string;
   @ApiProperty(dateTimeSchema) at: Date;
@@ -472,7 +495,7 @@ export class StoryEntryModel implements StoryEntry {
 }
 
 /** The timeline of a subject, such as an order, across all channels. */
-export class StoryModel implements Story {
+export class StoryModel implements AllFields<Story, StoryModel> {
   /** The text that was searched for, such as the id of an order. */
   @ApiProperty({ type: String }) text: string;
   @ApiProperty({ type: [StoryEntryModel], description: 'Oldest first' }) entries: readonly StoryEntryModel[];
@@ -481,7 +504,7 @@ export class StoryModel implements Story {
 }
 
 /** The outcome of the immediate attempt that an operator asked for. */
-export class SentNowModel implements SentNow {
+export class SentNowModel implements AllFields<SentNow, SentNowModel> {
   @ApiProperty({ ...nullableStringSchema, format: 'uuid' }) id: string | null;
   @ApiProperty({ enum: ['succeeded', 'failed', 'waiting', 'nothing'] }) outcome: SentNow['outcome'];
   @ApiProperty(nullableStringSchema) error: string | null;
@@ -489,7 +512,7 @@ export class SentNowModel implements SentNow {
 }
 
 /** A receiver that a bulk operation stopped sending to, because it kept failing. */
-export class GivenUpModel extends ReceiverNameModel implements GivenUp {
+export class GivenUpModel extends ReceiverNameModel implements AllFields<GivenUp, GivenUpModel> {
   @ApiProperty(nullableStringSchema) error: string | null;
   @ApiProperty({ type: Number }) tried: number;
   @ApiProperty({ type: Number, description: 'Left as they were' }) left: number;
@@ -497,7 +520,7 @@ export class GivenUpModel extends ReceiverNameModel implements GivenUp {
 }
 
 /** Failed and retrying deliveries of one receiver that share an error and the source location that threw it. */
-export class FailureGroupModel implements FailureGroup {
+export class FailureGroupModel implements AllFields<FailureGroup, FailureGroupModel> {
   @ApiProperty(nullableStringSchema) handler?: string | null;
   @ApiProperty({ type: ReceiverNameModel }) receiver: ReceiverNameModel;
   @ApiProperty({ type: String }) error: string;
@@ -517,7 +540,7 @@ export class FailureGroupModel implements FailureGroup {
 }
 
 /** The outcomes of the deliveries that a bulk operation retried or sent. */
-export class OperationResultsModel implements OperationResults {
+export class OperationResultsModel implements AllFields<OperationResults, OperationResultsModel> {
   @ApiProperty({ type: Number }) succeeded: number;
   @ApiProperty({ type: Number, description: 'Failed again' }) failed: number;
   @ApiProperty({ type: Number }) waiting: number;
@@ -525,7 +548,7 @@ export class OperationResultsModel implements OperationResults {
 }
 
 /** A bulk operation that retries, sends, cancels or restores deliveries in the background, with its progress. */
-export class OperationModel implements Operation {
+export class OperationModel implements AllFields<Operation, OperationModel> {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ enum: [...operationKinds] }) kind: OperationKind;
   @ApiProperty({ type: Object }) conditions: DeliveryConditions;
@@ -552,11 +575,11 @@ export class OperationModel implements Operation {
   warning?: string;
 }
 
-export class AuditEventModel extends EventModel implements AuditEvent {
+export class AuditEventModel extends EventModel implements AllFields<AuditEvent, AuditEventModel> {
   @ApiProperty({ ...nullableStringSchema, format: 'uuid' }) deliveryId: string | null;
 }
 
-export class AuditPageModel implements AuditPage {
+export class AuditPageModel implements AllFields<AuditPage, AuditPageModel> {
   @ApiProperty({ type: [AuditEventModel] }) events: readonly AuditEventModel[];
   @ApiProperty(nextCursorSchema) next: string | undefined;
 }
@@ -565,6 +588,7 @@ export class AuditPageModel implements AuditPage {
 export class ErrorModel {
   @ApiProperty({ type: Number }) statusCode: number;
   @ApiProperty({ type: String, example: 'DELIVERIES_STATE' }) code: string;
+  @ApiProperty({ type: String, required: false, example: 'Conflict' }) error?: string;
   @ApiProperty({ type: String }) message: string;
   @ApiProperty({ type: String, required: false, description: '400: the invalid argument' }) path?: string;
   @ApiProperty({ enum: deliveryStatuses, required: false, description: '409: the status of the delivery' })
@@ -589,13 +613,23 @@ for (const name of conditionNames) {
   ApiProperty({ ...type, required: false, description, ...(example && { example }) })(ConditionsModel.prototype, name);
 }
 
+/** The body of a change that has no arguments. */
+// oxlint-disable-next-line typescript/no-extraneous-class -- Swagger's models are classes.
+export class NoArgumentsBody {
+  static readonly example: object = {};
+}
+
 export class RetryBody {
+  static readonly example: object = {};
+
   @ApiProperty({ type: Boolean, required: false, description: 'Also restart the age of the deliveries behind it' })
   restartAgeBehind?: boolean;
 }
 
 /** The request body that begins a bulk operation. */
 export class BeginBody {
+  static readonly example: object = { kind: 'retry', conditions: { handler: 'send-receipt', newerThan: '1h' } };
+
   @ApiProperty({ enum: ['retry', 'send', 'cancel'] }) kind: OperationKind;
   @ApiProperty({ type: ConditionsModel, description: 'At least one' }) conditions: DeliveryConditions;
   @ApiProperty({ ...optionalStringSchema, example: '10m', description: 'Spreads it evenly over this time' })
@@ -613,17 +647,23 @@ export class BeginBody {
 
 /** The request to send one delivery now, which is chosen by its id or by its receiver. */
 export class SendNowBody {
+  static readonly example: object = { channel: handlersChannel, lane: 'send-receipt' };
+
   @ApiProperty({ ...optionalStringSchema, format: 'uuid', description: 'A delivery; or give a receiver' }) id?: string;
   @ApiProperty(optionalStringSchema) channel?: string;
   @ApiProperty(optionalStringSchema) lane?: string;
 }
 
 export class ResumeBody implements PauseTarget {
+  static readonly example: object = { channel: handlersChannel, lane: 'send-receipt' };
+
   @ApiProperty({ type: String, description: '`*`: all channels' }) channel: string;
   @ApiProperty({ ...optionalStringSchema, description: 'Default: the whole channel' }) lane?: string;
 }
 
 export class PauseBody extends ResumeBody {
+  static override readonly example: object = { ...ResumeBody.example, for: '1h' };
+
   @ApiProperty({ ...optionalDateTimeSchema, description: 'Default: until it is resumed' }) until?: Date;
   @ApiProperty({ ...optionalStringSchema, example: '1h', description: 'Duration, instead of `until`' }) for?: Duration;
 }

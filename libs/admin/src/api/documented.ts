@@ -7,6 +7,8 @@ import { ApiBody, ApiOkResponse, ApiOperation, ApiQuery, ApiResponse } from '../
 interface QueryDescription {
   readonly name: string;
   readonly description?: string;
+  readonly required?: boolean;
+  /** Swagger UI sends this value unless the user deletes it, so a filter has its example in the description. */
   readonly example?: unknown;
   readonly enum?: readonly string[];
 }
@@ -14,7 +16,11 @@ interface QueryDescription {
 /** The query parameters that filter deliveries, for the OpenAPI document. */
 export const conditionQueries: readonly QueryDescription[] = conditionNames.map((name) => {
   const { description, example, choices } = conditionTexts[name];
-  return { name, description, ...(example && { example }), ...(choices && { enum: choices }) };
+  return {
+    name,
+    description: example ? `${description}, such as \`${example}\`` : description,
+    ...(choices && { enum: choices }),
+  };
 });
 
 /** The query parameter that limits the length of a list, for the OpenAPI document. */
@@ -26,15 +32,27 @@ export const pageQueries: readonly QueryDescription[] = [
   { name: 'after', description: 'The `next` of the previous page' },
 ];
 
+/** The request and the response of a route. */
+export interface RouteDescription {
+  readonly type: Type | [Type];
+  /**
+   * Every POST route needs a body, or else clients leave out the content type that `EntranceGuard` requires. Without an
+   * example, Swagger UI would make up a value for each optional field.
+   */
+  readonly body?: Type & { readonly example: object };
+  readonly queries?: readonly QueryDescription[];
+  readonly deprecated?: boolean;
+}
+
 /** Documents a route in OpenAPI. */
 export function documented(
   summary: string,
-  { type, body, queries = [] }: { type: Type | [Type]; body?: Type; queries?: readonly QueryDescription[] },
+  { type, body, queries = [], deprecated }: RouteDescription,
 ): MethodDecorator {
   return applyDecorators(
-    ApiOperation({ summary }),
+    ApiOperation({ summary, ...(deprecated && { deprecated }) }),
     ApiOkResponse({ type }),
-    ...(body ? [ApiBody({ type: body })] : []),
+    ...(body ? [ApiBody({ type: body, examples: { example: { value: body.example } } })] : []),
     ...queries.map((query) =>
       ApiQuery({ required: false, type: String, ...query, enum: query.enum && [...query.enum] }),
     ),

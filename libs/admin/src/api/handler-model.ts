@@ -8,6 +8,7 @@ import type {
 } from '../../../operations/src';
 import type { Duration } from '../../../options/src';
 import { ApiProperty } from '../../../pages/src';
+import type { AllFields } from './all-fields';
 
 const dateTimeSchema = { type: String, format: 'date-time' } as const;
 const nullableDateTimeSchema = { ...dateTimeSchema, nullable: true } as const;
@@ -26,7 +27,7 @@ class ProcessHandlerModel {
 }
 
 /** A process of an application that uses the database, with what it runs and records. */
-export class ProcessModel implements ProcessView {
+export class ProcessModel implements AllFields<ProcessView, ProcessModel> {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: String }) application: string;
   @ApiProperty({ type: String }) host: string;
@@ -45,18 +46,20 @@ export class ProcessModel implements ProcessView {
 }
 
 export class UnsubscribeBody {
+  static readonly example: object = { handler: 'send-receipt' };
+
   @ApiProperty({ type: String }) handler: string;
 }
 
 /** The response to ending the subscriptions of a removed handler. */
-export class UnsubscribedModel implements Unsubscribed {
+export class UnsubscribedModel implements AllFields<Unsubscribed, UnsubscribedModel> {
   @ApiProperty({ type: [String], description: 'Event types' }) ended: readonly string[];
   @ApiProperty({ type: [String], description: 'Those that a live process subscribes to' }) kept: readonly string[];
   @ApiProperty({ type: Number }) cancelled: number;
 }
 
 /** The numbers of events that a replay skips, by reason. */
-class ReplaySkipsModel implements ReplaySkips {
+class ReplaySkipsModel implements AllFields<ReplaySkips, ReplaySkipsModel> {
   @ApiProperty({ type: Number, description: 'The handler already got them' }) handled: number;
   @ApiProperty({ type: Number, description: 'It may already have got them' }) unknown: number;
   @ApiProperty({ type: Number, description: 'Their delivery is pending or has failed' }) unfinished: number;
@@ -64,7 +67,7 @@ class ReplaySkipsModel implements ReplaySkips {
 }
 
 /** How many stored events a replay would give to a handler, and how many it would skip. */
-export class ReplayPreviewModel implements ReplayPreview {
+export class ReplayPreviewModel implements AllFields<ReplayPreview, ReplayPreviewModel> {
   @ApiProperty({ type: Number }) count: number;
   @ApiProperty({ type: Boolean, description: 'Whether there may be more' }) capped: boolean;
   @ApiProperty({ type: ReplaySkipsModel }) skipped: ReplaySkipsModel;
@@ -73,7 +76,7 @@ export class ReplayPreviewModel implements ReplayPreview {
 }
 
 /** A replay of stored events to one handler, with its progress. */
-export class ReplayModel implements Replay {
+export class ReplayModel implements AllFields<Replay, ReplayModel> {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String }) handler: string;
@@ -102,6 +105,8 @@ export class BegunReplayModel extends ReplayModel {
 }
 
 export class ReplayBody implements ReplayRequest {
+  static readonly example: object = { handler: 'send-receipt', subject: 'ord_123', again: true };
+
   @ApiProperty({ type: String }) handler: string;
   @ApiProperty({ ...optionalStringSchema, description: 'Only if two channels have this handler' }) channel?: string;
   @ApiProperty(optionalDateTimeSchema) from?: Date;

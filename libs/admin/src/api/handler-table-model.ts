@@ -1,5 +1,6 @@
 import type { HandlerSettings, HandlerView, Severity } from '../../../operations/src';
 import { ApiProperty } from '../../../pages/src';
+import type { AllFields } from './all-fields';
 import { PauseModel } from './api-model';
 import { ScheduleModel } from './schedule-model';
 
@@ -12,7 +13,7 @@ class RunsModel {
 }
 
 /** A handler with its settings, health, counts of deliveries and recent runs. */
-export class HandlerModel implements HandlerView {
+export class HandlerModel implements AllFields<HandlerView, HandlerModel> {
   @ApiProperty({ type: String }) name: string;
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String, nullable: true }) application: string | null;

@@ -1,8 +1,9 @@
 import type { ExtraRun, ScheduleView } from '../../../operations/src';
 import { ApiProperty } from '../../../pages/src';
+import type { AllFields } from './all-fields';
 
 /** The cron schedule of a handler, with the times of its last and next run. */
-export class ScheduleModel implements ScheduleView {
+export class ScheduleModel implements AllFields<ScheduleView, ScheduleModel> {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String }) handler: string;
   @ApiProperty({ type: String, example: '0 6 * * *' }) expression: string;
@@ -24,12 +25,14 @@ export class ScheduleModel implements ScheduleView {
 
 /** The request to run a scheduled handler outside its schedule. */
 export class RunNowBody {
+  static readonly example: object = { handler: 'daily-report' };
+
   @ApiProperty({ type: String }) handler: string;
   @ApiProperty({ type: String, required: false, description: 'Only if two channels have it' }) channel?: string;
 }
 
 /** The response to queuing a run of a scheduled handler outside its schedule. */
-export class ExtraRunModel implements ExtraRun {
+export class ExtraRunModel implements AllFields<ExtraRun, ExtraRunModel> {
   @ApiProperty({ type: String }) channel: string;
   @ApiProperty({ type: String }) handler: string;
   @ApiProperty({ type: String, format: 'uuid' }) deliveryId: string;

@@ -16,7 +16,7 @@ import {
   type StreamableFile,
 } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
-import { acceptEmptyDelete, ApiOperation } from '../../../pages/src';
+import { acceptEmptyDelete } from '../../../pages/src';
 import type { Catalog } from '../catalog/event-type';
 import type { CatalogEntry } from '../catalog/read-catalog';
 import type { CreatedEndpoint, EndpointSummary, WebhookEndpoint } from '../endpoint/endpoint-views';
@@ -35,13 +35,12 @@ import type { TenantWebhooks } from '../tenant/tenant-webhooks';
 import { Webhooks } from '../webhooks';
 import type { ResolvedTenantApi } from './api-options';
 import { csvFile } from './csv-file';
+import { documented } from './documented';
 import { readRequestFields } from './read-request-fields';
+import * as fields from './request-fields';
 
 /** The injection token of the JSON API's resolved options. */
 export const tenantApiToken = Symbol('nest-deliveries webhooks api');
-
-/** Sets a route's summary in the OpenAPI document. */
-const summary = (text: string): MethodDecorator => ApiOperation({ summary: text });
 
 /** Injects the request's `Idempotency-Key` header. */
 const IdempotencyKey = (): ParameterDecorator => Headers('idempotency-key');
@@ -64,138 +63,155 @@ export class TenantApiController implements OnModuleInit {
   }
 
   @Get('event-types')
-  @summary('Lists the event types that endpoints can subscribe to')
+  @documented('Lists the event types that endpoints can subscribe to', { returns: 'list' })
   eventTypes(): readonly CatalogEntry[] {
     return this.webhooks.catalog;
   }
 
   @Get('endpoints')
-  @summary('Lists the endpoints, sorted by id')
+  @documented('Lists the endpoints, sorted by id', { query: fields.endpointPage })
   async endpoints(@Req() request: unknown, @Query() query: unknown): Promise<WebhookPage<EndpointSummary>> {
-    const { after } = readRequestFields(query, { after: 'text' });
+    const { after } = readRequestFields(query, fields.endpointPage);
     return (await this.tenantWebhooks(request)).endpoints(after);
   }
 
   @Post('endpoints')
-  @summary('Registers an endpoint. The response contains its secret, which can’t be read again')
+  @documented('Registers an endpoint. The response contains its secret, which can’t be read again', {
+    body: fields.newEndpoint,
+    required: ['url'],
+    example: { url: 'https://customer.example/webhooks' },
+    returns: 'created',
+    idempotent: true,
+  })
   async create(
     @Req() request: unknown,
     @Body() body: unknown,
     @IdempotencyKey() idempotencyKey?: string,
   ): Promise<CreatedEndpoint> {
-    const fields = readRequestFields(body, { ...endpointSettingFields, id: 'any', secret: 'any', schemes: 'any' });
-    return (await this.tenantWebhooks(request)).create({ ...fields, idempotencyKey } as never);
+    const settings = readRequestFields(body, fields.newEndpoint);
+    return (await this.tenantWebhooks(request)).create({ ...settings, idempotencyKey } as never);
   }
 
   @Get('endpoints/:endpoint')
-  @summary('Shows an endpoint with its condition and its attempts of the last 24 hours')
+  @documented('Shows an endpoint with its condition and its attempts of the last 24 hours')
   async endpoint(@Req() request: unknown, @Param('endpoint') id: string): Promise<EndpointSummary> {
     return (await this.tenantWebhooks(request)).endpoint(id);
   }
 
   @Get('endpoints/:endpoint/statistics')
-  @summary('Shows the success rate and the latency of an endpoint over a `period`: 1h, 24h, 7d or 30d')
+  @documented('Shows the success rate and the latency of an endpoint over a `period`: 1h, 24h, 7d or 30d', {
+    query: fields.statistics,
+  })
   async statistics(
     @Req() request: unknown,
     @Param('endpoint') id: string,
     @Query() query: unknown,
   ): Promise<EndpointStatistics> {
-    return (await this.tenantWebhooks(request)).statistics(id, readRequestFields(query, { period: 'text' }) as never);
+    return (await this.tenantWebhooks(request)).statistics(id, readRequestFields(query, fields.statistics) as never);
   }
 
   @Patch('endpoints/:endpoint')
-  @summary('Changes the given settings of an endpoint')
+  @documented('Changes the given settings of an endpoint', {
+    body: fields.endpointSettings,
+    example: { description: 'Production' },
+  })
   async update(
     @Req() request: unknown,
     @Param('endpoint') id: string,
     @Body() body: unknown,
   ): Promise<WebhookEndpoint> {
-    return (await this.tenantWebhooks(request)).update(id, readRequestFields(body, endpointSettingFields));
+    return (await this.tenantWebhooks(request)).update(id, readRequestFields(body, fields.endpointSettings));
   }
 
   @Delete('endpoints/:endpoint')
   @HttpCode(204)
-  @summary('Removes an endpoint. Its waiting messages fail')
+  @documented('Removes an endpoint. Its waiting messages fail', { returns: 'nothing' })
   async remove(@Req() request: unknown, @Param('endpoint') id: string): Promise<void> {
     await (await this.tenantWebhooks(request)).remove(id);
   }
 
   @Post('endpoints/:endpoint/enable')
   @HttpCode(204)
-  @summary('Enables an endpoint')
+  @documented('Enables an endpoint', { body: {}, returns: 'nothing' })
   async enable(@Req() request: unknown, @Param('endpoint') id: string): Promise<void> {
     await (await this.tenantWebhooks(request)).enable(id);
   }
 
   @Post('endpoints/:endpoint/disable')
   @HttpCode(204)
-  @summary('Disables an endpoint')
+  @documented('Disables an endpoint', { body: {}, returns: 'nothing' })
   async disable(@Req() request: unknown, @Param('endpoint') id: string): Promise<void> {
     await (await this.tenantWebhooks(request)).disable(id);
   }
 
   @Post('endpoints/:endpoint/rotate-secret')
   @HttpCode(200)
-  @summary('Creates a new secret. The old one stays valid for `overlap`, one day by default')
+  @documented('Creates a new secret. The old one stays valid for `overlap`, one day by default', {
+    body: fields.rotation,
+    idempotent: true,
+  })
   async rotate(
     @Req() request: unknown,
     @Param('endpoint') id: string,
     @Body() body: unknown,
     @IdempotencyKey() idempotencyKey?: string,
   ): Promise<ShownSecrets> {
-    const options = readRequestFields(body, { overlap: 'any', replaces: 'text', secret: 'any' });
+    const options = readRequestFields(body, fields.rotation);
     return (await this.tenantWebhooks(request)).rotateSecret(id, { ...options, idempotencyKey });
   }
 
   @Post('endpoints/:endpoint/revoke-old-secrets')
   @HttpCode(204)
-  @summary('Ends the overlap of rotations now: only the current secret signs')
+  @documented('Ends the overlap of rotations now: only the current secret signs', { body: {}, returns: 'nothing' })
   async revokeOldSecrets(@Req() request: unknown, @Param('endpoint') id: string): Promise<void> {
     await (await this.tenantWebhooks(request)).revokeOldSecrets(id);
   }
 
   @Post('endpoints/:endpoint/test')
   @HttpCode(200)
-  @summary('Sends the example of an event type, by default of `webhook.test`')
+  @documented('Sends the example of an event type, by default of `webhook.test`', {
+    body: fields.testMessage,
+    idempotent: true,
+  })
   async test(
     @Req() request: unknown,
     @Param('endpoint') id: string,
     @Body() body: unknown,
     @IdempotencyKey() idempotencyKey?: string,
   ): Promise<{ readonly messageId: string }> {
-    return (await this.tenantWebhooks(request)).sendTest(id, readRequestFields(body, { type: 'text' }).type, {
+    return (await this.tenantWebhooks(request)).sendTest(id, readRequestFields(body, fields.testMessage).type, {
       idempotencyKey,
     });
   }
 
   @Get('endpoints/:endpoint/attempts')
-  @summary('Lists the attempts of an endpoint, newest first')
+  @documented('Lists the attempts of an endpoint, newest first', { query: fields.attemptPage })
   async attempts(
     @Req() request: unknown,
     @Param('endpoint') id: string,
     @Query() query: unknown,
   ): Promise<WebhookPage<EndpointAttempt>> {
-    return (await this.tenantWebhooks(request)).attempts(
-      id,
-      readRequestFields(query, { failed: 'flag', before: 'text' }),
-    );
+    return (await this.tenantWebhooks(request)).attempts(id, readRequestFields(query, fields.attemptPage));
   }
 
   @Post('endpoints/:endpoint/recovery')
   @HttpCode(200)
-  @summary('Sends all waiting and failed messages of an endpoint, in the background')
+  @documented('Sends all waiting and failed messages of an endpoint, in the background', {
+    body: fields.recovery,
+    idempotent: true,
+  })
   async recover(
     @Req() request: unknown,
     @Param('endpoint') id: string,
     @Body() body: unknown,
     @IdempotencyKey() idempotencyKey?: string,
   ): Promise<Recovery> {
-    const options = readRequestFields(body, { from: 'time', until: 'time', spreadOver: 'duration' });
+    const options = readRequestFields(body, fields.recovery);
     return (await this.tenantWebhooks(request)).recover(id, { ...options, idempotencyKey });
   }
 
   @Get('endpoints/:endpoint/recovery')
-  @summary('Shows the progress or the result of that. `recovery` is null if there was none in the last day')
+  @documented('Shows the progress or the result of that. `recovery` is null if there was none in the last day')
   async recovery(
     @Req() request: unknown,
     @Param('endpoint') id: string,
@@ -205,32 +221,33 @@ export class TenantApiController implements OnModuleInit {
 
   @Post('endpoints/:endpoint/failed/count')
   @HttpCode(200)
-  @summary('Counts the failed messages of an endpoint')
+  @documented('Counts the failed messages of an endpoint', { body: fields.timeSpan })
   async countFailed(
     @Req() request: unknown,
     @Param('endpoint') id: string,
     @Body() body: unknown,
   ): Promise<FailedCount> {
-    return (await this.tenantWebhooks(request)).countFailed(
-      id,
-      readRequestFields(body, { from: 'time', until: 'time' }),
-    );
+    return (await this.tenantWebhooks(request)).countFailed(id, readRequestFields(body, fields.timeSpan));
   }
 
   @Post('endpoints/:endpoint/failed/resend')
   @HttpCode(200)
-  @summary('Sends the failed messages that were counted again')
+  @documented('Sends the failed messages that were counted again', {
+    body: fields.resendFailed,
+    required: ['asOf'],
+    example: { asOf: '2026-03-01T08:30:00Z' },
+  })
   async resendFailed(
     @Req() request: unknown,
     @Param('endpoint') id: string,
     @Body() body: unknown,
   ): Promise<{ readonly count: number }> {
-    const options = readRequestFields(body, { from: 'time', until: 'time', asOf: 'time', spreadOver: 'any' });
+    const options = readRequestFields(body, fields.resendFailed);
     return (await this.tenantWebhooks(request)).resendFailed(id, options as never);
   }
 
   @Get('endpoints/:endpoint/failed/resend')
-  @summary('Shows how far the last resend of failed messages has come. `progress` is null if there was none')
+  @documented('Shows how far the last resend of failed messages has come. `progress` is null if there was none')
   async resendProgress(
     @Req() request: unknown,
     @Param('endpoint') id: string,
@@ -239,36 +256,45 @@ export class TenantApiController implements OnModuleInit {
   }
 
   @Get('messages')
-  @summary('Lists messages, newest first')
+  @documented('Lists messages, newest first', { query: fields.messagePage })
   async messages(@Req() request: unknown, @Query() query: unknown): Promise<WebhookPage<MessageSummary>> {
-    return (await this.tenantWebhooks(request)).messages(
-      readRequestFields(query, { ...messageFilterFields, before: 'text' }) as never,
-    );
+    return (await this.tenantWebhooks(request)).messages(readRequestFields(query, fields.messagePage) as never);
   }
 
   @Get('messages.csv')
-  @summary('Exports all messages that match the same filters as CSV')
+  @documented('Exports all messages that match the same filters as CSV', {
+    query: fields.messageFilter,
+    returns: 'csv',
+  })
   async exportMessages(@Req() request: unknown, @Query() query: unknown): Promise<StreamableFile> {
     return csvFile(
-      await (await this.tenantWebhooks(request)).exportMessages(readRequestFields(query, messageFilterFields) as never),
+      await (
+        await this.tenantWebhooks(request)
+      ).exportMessages(readRequestFields(query, fields.messageFilter) as never),
     );
   }
 
   @Get('messages/:message')
-  @summary('Shows a message with its attempts, and with its body as the first or the given `endpoint` gets it')
+  @documented('Shows a message with its attempts, and with its body as the first or the given `endpoint` gets it', {
+    query: fields.message,
+  })
   async message(
     @Req() request: unknown,
     @Param('message') id: string,
     @Query() query: unknown,
   ): Promise<MessageDetail> {
     // This route ignores unknown query parameters, for backward compatibility.
-    const { endpoint } = readRequestFields({ endpoint: Object(query).endpoint }, { endpoint: 'text' });
+    const { endpoint } = readRequestFields({ endpoint: Object(query).endpoint }, fields.message);
     return (await this.tenantWebhooks(request)).message(id, { endpoint });
   }
 
   @Post('messages/:message/endpoints/:endpoint/resend')
   @HttpCode(204)
-  @summary('Sends a message to an endpoint again, with the same id')
+  @documented('Sends a message to an endpoint again, with the same id', {
+    body: {},
+    idempotent: true,
+    returns: 'nothing',
+  })
   async resend(
     @Req() request: unknown,
     @Param('message') message: string,
@@ -280,7 +306,10 @@ export class TenantApiController implements OnModuleInit {
 
   @Post('messages/:message/endpoints/:endpoint/skip')
   @HttpCode(204)
-  @summary('Gives up a message at an ordered endpoint, so that those behind it are sent')
+  @documented('Gives up a message at an ordered endpoint, so that those behind it are sent', {
+    body: {},
+    returns: 'nothing',
+  })
   async skip(
     @Req() request: unknown,
     @Param('message') message: string,
@@ -301,25 +330,3 @@ export class TenantApiController implements OnModuleInit {
     throw new ForbiddenException({ statusCode: 403, code: 'NO_TENANT', error: 'Forbidden', message });
   }
 }
-
-/** The query parameters that filter the message list and its CSV export, with their types. */
-const messageFilterFields = {
-  search: 'text',
-  endpoint: 'text',
-  type: 'text',
-  subject: 'text',
-  state: 'text',
-  from: 'time',
-  until: 'time',
-} as const;
-
-/** The body fields that create or update an endpoint. `TenantWebhooks` validates their values. */
-const endpointSettingFields = {
-  url: 'any',
-  eventTypes: 'any',
-  description: 'any',
-  metadata: 'any',
-  headers: 'any',
-  perSecond: 'any',
-  ordered: 'any',
-} as const;

@@ -14,7 +14,7 @@ export interface EndpointRules extends UrlRules {
   readonly eventTypes: ReadonlySet<string>;
 }
 
-const supportedSchemes = ['rullst-v1', 'standard', 'ed25519'] as const satisfies readonly EndpointScheme[];
+export const supportedSchemes = ['rullst-v1', 'standard', 'ed25519'] as const satisfies readonly EndpointScheme[];
 
 /** Throws the input error for an invalid setting of an endpoint. */
 const refuseSetting = (subject: string, rule: string, field: string): never => {

@@ -29,12 +29,13 @@ export interface EndpointStatistics extends AttemptFigures {
 }
 
 /** The length and number of the buckets into which each period of the statistics is divided. */
-const bucketsByPeriod: Readonly<Record<StatisticsPeriod, { readonly stepMs: number; readonly steps: number }>> = {
-  '1h': { stepMs: 5 * minuteMs, steps: 12 },
-  '24h': { stepMs: hourMs, steps: 24 },
-  '7d': { stepMs: 6 * hourMs, steps: 28 },
-  '30d': { stepMs: dayMs, steps: 30 },
-};
+export const bucketsByPeriod: Readonly<Record<StatisticsPeriod, { readonly stepMs: number; readonly steps: number }>> =
+  {
+    '1h': { stepMs: 5 * minuteMs, steps: 12 },
+    '24h': { stepMs: hourMs, steps: 24 },
+    '7d': { stepMs: 6 * hourMs, steps: 28 },
+    '30d': { stepMs: dayMs, steps: 30 },
+  };
 
 /** How many of an endpoint's newest attempts the statistics count. */
 const maxCountedAttempts = 10_000;

@@ -174,7 +174,7 @@ const toMessageSummary = ({ id, type, subject, key, endpoints }: MessageRow): Me
 });
 
 /** The values that the `state` filter of the message list accepts. */
-const filterableStates = ['waiting', 'accepted', 'failed', 'not_sent', 'blocking'] as const;
+export const filterableStates = ['waiting', 'accepted', 'failed', 'not_sent', 'blocking'] as const;
 
 /** A UUID that is greater than every message id, for lists without an upper bound. */
 const maxUuid = 'ffffffff-ffff-ffff-ffff-ffffffffffff';

@@ -1,4 +1,4 @@
-import type { INestApplication } from '@nestjs/common';
+import type { INestApplication, Provider } from '@nestjs/common';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { DeliveryOperations } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
@@ -45,11 +45,20 @@ export interface Stage {
 
 export const tenant = 'acme';
 
-export async function startStage(platform: 'express' | 'fastify' = 'express'): Promise<Stage> {
+/** What a test adds to the stage's application. */
+interface Additions {
+  readonly providers?: Provider[];
+  readonly beforeListen?: (app: INestApplication) => void;
+}
+
+export async function startStage(
+  platform: 'express' | 'fastify' = 'express',
+  additions: Additions = {},
+): Promise<Stage> {
   const database = await createTestDatabase();
   const receivers = await Promise.all([204, 500, 410].map(answering));
   const logged: string[] = [];
-  const app = await startApp(database.url, platform, logged);
+  const app = await startApp(database.url, platform, logged, additions);
   const root = await app.getUrl();
   const webhooks = app.get<Webhooks<typeof eventTypes>>(Webhooks);
   const operations = app.get(DeliveryOperations);
@@ -124,9 +133,14 @@ async function answering(status: number): Promise<TestReceiver> {
   return receiver;
 }
 
-async function startApp(url: string, platform: 'express' | 'fastify', logged: string[]): Promise<INestApplication> {
+async function startApp(
+  url: string,
+  platform: 'express' | 'fastify',
+  logged: string[],
+  { providers = [], beforeListen }: Additions,
+): Promise<INestApplication> {
   const guards = [{ canActivate: () => true }];
-  const module = await compileDeliveriesApp(url, [], {
+  const module = await compileDeliveriesApp(url, providers, {
     admin: { guards, actor: () => 'anna', canSeePayload: () => true },
     // Nothing here waits for a poll, and the tests run for minutes.
     pollInterval: '1s',
@@ -149,6 +163,7 @@ async function startApp(url: string, platform: 'express' | 'fastify', logged: st
     platform === 'fastify'
       ? module.createNestApplication(new FastifyAdapter(), options)
       : module.createNestApplication(options);
+  beforeListen?.(app);
   await app.listen(0, '127.0.0.1');
   return app;
 }

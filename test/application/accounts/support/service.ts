@@ -13,7 +13,7 @@ import { createTestDatabase, type TestDatabase } from '../../../support/test-dat
 let sharedSecrets: Secrets | undefined;
 
 export const publicUrl = 'https://accounts.example';
-const operatorToken = 'known-to-operators';
+export const operatorToken = 'known-to-operators';
 
 export interface Answer<Body = unknown> {
   readonly status: number;

@@ -1,0 +1,144 @@
+// Calls the admin API and the JSON API of webhooks as their OpenAPI document describes them.
+import { DocumentBuilder, SwaggerModule } from '@nestjs/swagger';
+import { deliveryEvent, scheduled } from 'nest-deliveries';
+import { handlerOf } from '../handlers/support';
+import { record } from '../support/fixture';
+import {
+  differences,
+  exampleBodyOf,
+  type Operation,
+  operationsOf,
+  responseDifferences,
+  tryOut,
+} from '../support/open-api';
+import { until } from '../support/until';
+import { describeInBrowser, TestBrowser } from './browser/support/browser';
+import { type Stage, startStage } from './input/support/stage';
+
+const orderPaid = deliveryEvent<{ orderId: string }>('order_paid', { subject: ({ orderId }) => orderId });
+
+let stage: Stage;
+let root: string;
+let operations: Operation[];
+
+beforeAll(async () => {
+  stage = await startStage('express', {
+    // The examples name these handlers.
+    providers: [
+      handlerOf(orderPaid, { name: 'send-receipt' }, (_payload, { delivery }) =>
+        stage.operations.setOutput(delivery, 'sent'),
+      ),
+      handlerOf(scheduled('0 6 1 1 *'), { name: 'daily-report' }),
+    ],
+    beforeListen(app) {
+      const document = SwaggerModule.createDocument(app, new DocumentBuilder().build());
+      SwaggerModule.setup('docs', app, document, { swaggerOptions: { validatorUrl: null } });
+      operations = operationsOf(document);
+    },
+  });
+  root = await stage.app.getUrl();
+});
+
+afterEach(() => stage.restore());
+afterAll(() => stage.close());
+
+const nameOf = ({ method, path }: Operation): string => `${method} ${path}`;
+const adminRead = (path: string): Operation =>
+  operations.find((operation) => nameOf(operation) === `GET /admin/deliveries/api/${path}`)!;
+
+/** Runs the handler once, and returns the id of its delivery. */
+async function sendReceipt(): Promise<string> {
+  await record(stage.app, orderPaid({ orderId: 'ord_123' }));
+  return until('the handler has run', async () => {
+    const { deliveries } = await stage.operations.list({ handler: 'send-receipt', status: 'succeeded' });
+    return deliveries[0]?.id;
+  });
+}
+
+/** The ids of things that are in the right state for the operation. */
+async function idsFor({ path }: Operation): Promise<Record<string, string>> {
+  const { failing, message, operation, failed } = stage.ids;
+  if (path.includes('/operations/')) return { id: operation };
+  if (path.includes('/replays')) await sendReceipt();
+  if (!path.includes('/replays/{id}')) return { id: failed, endpoint: failing, message };
+  const replay = await stage.operations.replay({ handler: 'send-receipt', again: true }, { actor: 'anna' });
+  return { id: replay.id };
+}
+
+it('accepts the example of every operation, and responds as described', async () => {
+  const problems: string[] = [];
+  for (const operation of operations) {
+    const response = await tryOut(root, operation, { parameters: await idsFor(operation) });
+    const bodySchema = operation.requestBody?.content['application/json']!.schema;
+    const found = [
+      ...(bodySchema ? differences(bodySchema, exampleBodyOf(operation), 'example') : []),
+      ...(response.ok ? await responseDifferences(operation, response) : [await response.text()]),
+    ];
+    problems.push(...found.map((problem) => `${nameOf(operation)}: ${problem}`));
+    if (operation.method !== 'GET') await stage.restore();
+  }
+  expect(operations.length).toBeGreaterThan(55);
+  // This refusal is about the handler, and not about the request's form.
+  expect(problems).toEqual([expect.stringMatching(/unsubscribe: .*send-receipt.* has no subscription/)]);
+});
+
+it('describes every field that a route names when it refuses an unknown one, and that refusal', async () => {
+  const problems: string[] = [];
+  let compared = 0;
+  for (const operation of operations) {
+    const response = await tryOut(root, operation, { parameters: await idsFor(operation), fields: { zzz: 'x' } });
+    if (response.ok) {
+      if (operation.method !== 'GET') await stage.restore();
+      continue;
+    }
+    const known = /known are ([\w, ]+)/i.exec(await response.clone().text())?.[1]!.split(', ') ?? [];
+    const described = [
+      ...operation.parameters.map(({ name }) => name),
+      ...Object.keys(operation.requestBody?.content['application/json']!.schema.properties ?? {}),
+    ];
+    const found = [
+      ...known.filter((name) => !described.includes(name)),
+      ...(await responseDifferences(operation, response)),
+    ];
+    problems.push(...found.map((problem) => `${nameOf(operation)}: ${problem}`));
+    compared += known.length;
+  }
+  expect(problems).toEqual([]);
+  expect(compared).toBeGreaterThan(100);
+});
+
+it('fills in no filter that would hide deliveries', async () => {
+  const response = await tryOut(root, adminRead('count'));
+  expect(await response.json()).toEqual(await stage.operations.count({}));
+});
+
+it('requires no header', () => {
+  const headers = operations.flatMap(({ parameters }) => parameters.filter((parameter) => parameter.in === 'header'));
+  expect(headers).toEqual(Array(5).fill(expect.objectContaining({ name: 'idempotency-key', required: false })));
+});
+
+it("describes a handler's delivery whose output is no object", async () => {
+  const id = await sendReceipt();
+  const show = adminRead('deliveries/{id}');
+  const response = await tryOut(root, show, { parameters: { id } });
+  expect(await response.clone().json()).toMatchObject({ output: 'sent' });
+  expect(await responseDifferences(show, response)).toEqual([]);
+});
+
+describeInBrowser('Swagger UI', () => {
+  it('cancels a delivery', async () => {
+    const browser = await TestBrowser.launch();
+    try {
+      const page = await browser.page(await browser.context());
+      await page.goto(`${root}/docs#/deliveries/DeliveriesAdminController_cancel`);
+      await page.getByRole('button', { name: 'Try it out' }).click();
+      await page.getByPlaceholder('id', { exact: true }).fill(stage.ids.waiting);
+      await page.getByRole('button', { name: 'Execute' }).click();
+
+      expect(await page.locator('.live-responses-table .response .response-col_status').innerText()).toBe('200');
+      expect(await stage.operations.show(stage.ids.waiting)).toMatchObject({ status: 'cancelled' });
+    } finally {
+      await browser.close();
+    }
+  });
+});
