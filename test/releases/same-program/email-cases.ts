@@ -1,4 +1,5 @@
 // What the tests and the recipients of a program see of its emails.
+import { MailerModule, MailerService } from '@nestjs-modules/mailer';
 import { deliveryEvent, DeliveryHandler, type Outcome, succeeded } from 'nest-deliveries';
 import {
   email,
@@ -10,6 +11,7 @@ import {
   queuedEmail,
 } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
+import { autoMock } from '../../email/support/auto-mock';
 import { startRelay } from '../../email/support/relay';
 import type { Readings } from './shop';
 import { encryptionKeys, from, letter, openApp } from './small-app';
@@ -26,6 +28,13 @@ class Invoices {
   @EmailHandler(invoiceIssued, { name: 'invoice' })
   send({ cc }: { cc?: string }) {
     return email(invoice, emailAddress(customer), {}, cc ? { cc: [emailAddress(cc)] } : {});
+  }
+}
+
+class Letters {
+  @EmailHandler(invoiceIssued, { name: 'letter' })
+  send() {
+    return letter;
   }
 }
 
@@ -108,6 +117,20 @@ export const emailCases = {
       'fields of the payloads': payloads.map((payload) => Object.keys(payload).toSorted().join()),
       stored: await storedDeliveries(),
     };
+  },
+
+  'a generated mock of MailerService': async () => {
+    const mails: unknown[] = [];
+    const { recorder, tester } = await openApp({
+      email: {},
+      imports: [MailerModule.forRoot({ transport: { jsonTransport: true } })],
+      providers: [Letters],
+      override: [MailerService, autoMock({ sendMail: (mail: unknown) => void mails.push(mail) })],
+    });
+    await recorder.emit(invoiceIssued({}));
+    // A release that throws must end the case with a reading.
+    await tester.drain().catch(() => undefined);
+    return { 'emails that the mock got': mails.length };
   },
 
   'the Date of queued emails that have waited': async () => {

@@ -81,7 +81,8 @@ export function readReceipt(result: unknown): Answer {
 }
 
 function readRejections({ rejectedErrors }: Pick<SmtpError, 'rejectedErrors'>): Map<string, Refusal> {
-  return new Map(rejectedErrors?.map((error) => [String(error.recipient), readRefusal(error)]));
+  const errors: readonly SmtpError[] = Array.isArray(rejectedErrors) ? rejectedErrors : [];
+  return new Map(errors.map((error) => [String(error.recipient), readRefusal(error)]));
 }
 
 function readRefusal(error: SmtpError): Refusal {

@@ -14,15 +14,11 @@ import { describeMailerError, quoteTemplate } from './describe-mailer-error';
 import { type AddressPolicy, extractAddresses, checkAddresses } from './mailer-addresses';
 import { streamLargeAttachments } from './large-attachments';
 import { MailerContents } from './mailer-contents';
-import { MailerRendering, type RenderingMailer, TemplateError } from './mailer-rendering';
+import { countTransporters, type MailerSettings, memberOf, settingsOf, transporterFor } from './mailer-members';
+import { MailerRendering, TemplateError } from './mailer-rendering';
 import { loadMailerPackage, outcomeOfSuppression, sendOnce } from './mailer-versions';
 import { findHeader, messageIdOf } from './message-id';
 import type { NodemailerMailer } from './nodemailer-transport';
-
-/** The private settings of `MailerService` that are used here. A mock has none. */
-interface MailerSettings {
-  readonly defaults?: MailerOptions;
-}
 
 /** One attempt to send an email, as far as judging its answer needs it. */
 interface Sending {
@@ -43,8 +39,7 @@ export const mailerServiceClass = (): Function | undefined => loadMailerPackage(
  * @param from the default sender. Without it, the transporter's own applies
  */
 export function asMailerService(transporter: NodemailerMailer, from: Sender | undefined): NodemailerMailer {
-  // oxlint-disable-next-line no-underscore-dangle -- nodemailer has no public accessor
-  const defaults = (transporter as { _defaults?: MailerOptions })._defaults;
+  const defaults = memberOf(transporter, '_defaults');
   const service = {
     transporter,
     mailerOptions: { defaults: { ...defaults, ...(from && { from }) } },
@@ -71,14 +66,13 @@ export class ApplicationMailer {
     private readonly mailer: NodemailerMailer,
     private readonly policy: MailerPolicy,
   ) {
-    this.settings = (mailer as { mailerOptions?: MailerSettings }).mailerOptions ?? {};
-    this.rendering = new MailerRendering(mailer as RenderingMailer);
+    this.settings = settingsOf(mailer);
+    this.rendering = new MailerRendering(mailer);
   }
 
   /** How many transports the mailer has now. The application can add some while it runs. */
   get transportCount(): number {
-    const { transporter, transporters } = this.mailer as { transporter?: object; transporters?: Map<string, object> };
-    return Math.max(1, (transporter ? 1 : 0) + (transporters?.size ?? 0));
+    return Math.max(1, countTransporters(this.mailer));
   }
 
   /** The mailer's default `from`, as text. Undefined if it isn't set, or if a mock hides it. */
@@ -89,19 +83,10 @@ export class ApplicationMailer {
     return name && address ? `${name} <${address}>` : address;
   }
 
-  /** Returns the transporter of nodemailer that sends these options. A mock has none. */
-  private transporterFor(mail: MailerOptions): Record<string, any> | undefined {
-    const { transporter, transporters } = this.mailer as {
-      transporter?: object;
-      transporters?: Map<unknown, object>;
-    };
-    return transporters?.get(mail['transporterName']) ?? transporter;
-  }
-
   /** Whether nodemailer would read the files that these options name. Its option `disableFileAccess` forbids that. */
   mayReadFiles(mail: MailerOptions): boolean {
-    const used = this.transporterFor(mail);
-    return ![mail, used?.['options'], this.settings.defaults].some((options) => options?.['disableFileAccess']);
+    const ofTransporter = memberOf(transporterFor(this.mailer, mail), 'options');
+    return ![mail, ofTransporter, this.settings.defaults].some((options) => options?.['disableFileAccess']);
   }
 
   /**
@@ -202,7 +187,7 @@ export class ApplicationMailer {
   /** Calls the mailer's `sendMail`, and has its receipt or error judged. */
   private async send(mail: MailerOptions, contents: MailerContents, sending: Sending): Promise<TransportResult> {
     const { id, recipients, circumstances } = sending;
-    const transporter = this.transporterFor(mail);
+    const transporter = transporterFor(this.mailer, mail);
     const built = new BuiltMessage(sending.date);
     try {
       if (contents.streamError) throw contents.streamError as Error;

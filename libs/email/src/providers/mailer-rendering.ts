@@ -1,5 +1,6 @@
 import { getAsyncValue, withAsyncValue } from '../../../queue/src';
 import type { MailerOptions } from '../transport';
+import { settingsOf, transporterFor } from './mailer-members';
 
 /** The callback with which an adapter or a plugin of nodemailer reports its end. */
 type DoneCallback = (error?: unknown) => void;
@@ -27,14 +28,10 @@ interface Transporter {
   use?(step: 'stream', plugin: (mail: Mail, done: DoneCallback) => void): unknown;
 }
 
-/** The private members of `MailerService` that are used here. A mock has none. */
-export interface RenderingMailer {
-  readonly mailerOptions?: {
-    readonly defaults?: MailerOptions;
-    readonly template?: { readonly adapter?: TemplateAdapter; readonly resolver?: TemplateResolver };
-  };
-  readonly transporter?: Transporter;
-  readonly transporters?: ReadonlyMap<string, Transporter>;
+/** The option `template` of `MailerModule`. */
+interface TemplateSettings {
+  readonly adapter?: TemplateAdapter;
+  readonly resolver?: TemplateResolver;
 }
 
 /** The rendering state of one email that this module sends. The application's direct calls of `sendMail` have none. */
@@ -68,8 +65,8 @@ export class MailerRendering {
   /** The transporters that already have the plugin that stops blank emails. */
   private readonly guardedTransporters = new WeakSet<Transporter>();
 
-  constructor(private readonly mailer: RenderingMailer) {
-    const { adapter, resolver } = mailer.mailerOptions?.template ?? {};
+  constructor(private readonly mailer: object) {
+    const { adapter, resolver }: TemplateSettings = settingsOf(mailer).template ?? {};
     if (adapter) {
       this.watchAdapter(adapter);
     }
@@ -84,13 +81,12 @@ export class MailerRendering {
    * @throws TemplateError, or the error of `send`
    */
   async sendWatched<T>(mail: MailerOptions, send: () => Promise<T>): Promise<T> {
-    const withDefaults = { ...this.mailer.mailerOptions?.defaults, ...mail };
+    const withDefaults = { ...settingsOf(this.mailer).defaults, ...mail };
     if (!templateName(withDefaults)) {
       return send();
     }
     // The application can add transports while it runs.
-    const name: string | undefined = mail['transporterName'];
-    this.addBlankEmailGuard(name ? this.mailer.transporters?.get(name) : this.mailer.transporter);
+    this.addBlankEmailGuard(transporterFor(this.mailer, mail));
     const rendering: RenderingState = { givenHtml: withDefaults['html'] };
     try {
       return await withAsyncValue(this, rendering, send);
@@ -192,7 +188,7 @@ export class MailerRendering {
     if (!mail['template']) {
       return 'the text template is missing or empty, so the email would be blank.';
     }
-    const { adapter, resolver } = this.mailer.mailerOptions?.template ?? {};
+    const { adapter, resolver }: TemplateSettings = settingsOf(this.mailer).template ?? {};
     // An adapter of the application may leave a template to the provider. The mailer's own adapters never do.
     const mustRender = resolver || adapter?.config?.inlineCssEnabled !== undefined;
     if (!mustRender && !plainTransports.includes(transporter?.name ?? '')) {

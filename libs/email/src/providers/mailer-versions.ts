@@ -2,16 +2,16 @@ import { types } from 'node:util';
 import { type Outcome, skipped } from 'nest-deliveries';
 import { isSameAddress } from '../compose/address';
 import type { MailerOptions } from '../transport';
+import { settingsOf } from './mailer-members';
 
 /*
  * `MailerService` of `@nestjs-modules/mailer` has a time limit since version 2. Version 4 also retries, drops
  * suppressed recipients, and wraps the errors of its transports.
  */
 
-/** The members of `MailerService` that are used here. A transporter or a mock has only `sendMail`. */
+/** A `MailerService`, a transporter, or a wrapper or mock of one. */
 interface Mailer {
   sendMail(mail: MailerOptions): Promise<unknown>;
-  readonly mailerOptions?: { readonly sendTimeout?: number; readonly suppress?: unknown; readonly intercept?: unknown };
 }
 
 /** The properties of the result of `sendMail` that show whether a recipient was suppressed. */
@@ -48,7 +48,7 @@ export function loadMailerPackage(): MailerPackage | undefined {
  * @throws the transport's own error, also if the mailer has wrapped it, or the transport has returned it
  */
 export async function sendOnce(mailer: Mailer, mail: MailerOptions): Promise<unknown> {
-  const hasTimeLimit = Boolean(mail['timeout'] ?? mailer.mailerOptions?.sendTimeout);
+  const hasTimeLimit = Boolean(mail['timeout'] ?? settingsOf(mailer).sendTimeout);
   try {
     const result = await mailer.sendMail({
       ...mail,
@@ -95,7 +95,7 @@ function unwrapError(error: unknown): unknown {
 export function outcomeOfSuppression(mailer: Mailer, receipt: unknown, to: string | undefined): Outcome | undefined {
   if (to === undefined) return undefined;
   const { suppressed, envelope } = Object(receipt) as SuppressionReceipt;
-  const { suppress, intercept } = mailer.mailerOptions ?? {};
+  const { suppress, intercept } = settingsOf(mailer);
   const hasRecipient = (addresses: unknown[]): boolean => addresses.some((other) => isSameAddress(String(other), to));
   const isListed = Array.isArray(suppressed) && hasRecipient(suppressed);
   const isLeftOut = Boolean(suppress) && !intercept && Array.isArray(envelope?.to) && !hasRecipient(envelope.to);

@@ -7,6 +7,7 @@ import { EmailOptionsError } from '../errors';
 import { openRecipients } from '../recipients/open-recipients';
 import { envelopeRecipients, toSendMailOptions } from '../smtp/mail-options';
 import type { EmailTransport } from '../transport';
+import { memberOf } from './mailer-members';
 import { outcomeOfSuppression, sendOnce } from './mailer-versions';
 
 /** A transporter of nodemailer, or the `MailerService` of `@nestjs-modules/mailer`. */
@@ -60,5 +61,5 @@ export function nodemailerTransport(mailer: NodemailerMailer): EmailTransport {
  */
 export function transporterOf(transport: EmailTransport | undefined): NodemailerMailer | undefined {
   const mailer = transport && mailersByTransport.get(transport);
-  return mailer && !('mailerOptions' in mailer) ? mailer : undefined;
+  return mailer && !memberOf(mailer, 'mailerOptions') ? mailer : undefined;
 }
