@@ -11,7 +11,7 @@ import { smtp } from './support/mailer-app';
 import { replyText, startRelay } from './support/relay';
 
 const fixture = useApp({ database: 'shared' });
-/** The payload is the local part of the address, which the relay takes for its reply code. */
+/** The payload is the local part of the address, which the relay takes for its reply code, or an error to store. */
 const wanted = deliveryEvent<string>('wanted', { subject: (key) => `account-${key}` });
 const synced = deliveryEvent('synced', { subject: () => 'account-crm' });
 let app: DashboardApp;
@@ -19,6 +19,7 @@ let app: DashboardApp;
 class Letters {
   @EmailHandler(wanted, { name: 'letters' })
   letter(key: string) {
+    if (key.startsWith('error:')) return failed(key.slice('error:'.length));
     return { to: `${key}@example.com`, subject: 'Hello', text: 'Hello.' };
   }
 }
@@ -42,9 +43,14 @@ async function textsAbout(event: ReturnType<typeof wanted | typeof synced>, subj
 }
 
 it.each([
-  ['550', 'the mailbox doesn’t exist'],
-  ['452', 'the mailbox is full'],
+  ['550', 'The relay refused the email.'],
+  ['452', 'The relay put the email off.'],
   ['421', 'The relay was unavailable'],
+  ['error:ECONNREFUSED', 'Nothing accepts connections at that host and port'],
+  ['error:ENOTFOUND', 'host name'],
+  ['error:DEPTH_ZERO_SELF_SIGNED_CERT', 'certificate'],
+  ['error:timeout:greeting', 'secure: true'],
+  ['error:starttls:502', 'STARTTLS'],
   ['no address', 'an address, a header or an attachment is invalid'],
 ])('says what %s means on the page of an email and in its story', async (key, words) => {
   for (const text of await textsAbout(wanted(key), `account-${key}`)) {

@@ -26,6 +26,7 @@ export {
   relayDownSinceSql,
   withWaiting,
 } from './receivers.sql';
+export { explainConnectionError } from './connection-advice';
 export { allEmailHandlersSql, failsAtRelay, isRelayError } from './relay-outages';
 export { isRefusedAddress, isRefusedAddressSql, noteRelayFault } from './refused-addresses';
 export { endsStreak, maxStreakGapSql, mayReadSenders, type SenderTrouble, senderTroubleSql } from './senders.sql';

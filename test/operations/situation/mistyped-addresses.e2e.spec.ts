@@ -60,7 +60,7 @@ it('shows one warning about a mistyped address below a customer’s outage, howe
   await deployBesideOutage();
   await record(site.app, signedUp(unknownMailbox), invited(unknownMailbox));
   await site.pass(12);
-  await site.expectLines(outage, /^warning: welcome has given up on 2 deliveries with 550.*may be mistyped/);
+  await site.expectLines(outage, /^warning: welcome has given up on 2 deliveries with 550.*onSendError/);
 
   await site.pass(16, () => record(site.app, forgot(unknownMailbox)));
   await site.expectLines(outage, /^warning: 6 deliveries of email.handlers failed with 550/);

@@ -1,9 +1,9 @@
-import { isRelayError } from '../../../monitoring/src';
+import { explainConnectionError, isRelayError } from '../../../monitoring/src';
 import { emailHandlersChannel } from '../../../queue/src';
 
 /*
- * What the stored error of an email means, for support. The text of a reply is never stored, so each sentence gives
- * the usual meaning of its code (RFC 5321, section 4.2.3, and RFC 4954, section 6).
+ * What the stored error of an email means, for support. The text of a reply is never stored, and relays and providers
+ * use one code for many causes. So a sentence gives a cause only if the code has no other.
  */
 
 /** The channels that are known to send emails, by their default names. */
@@ -11,23 +11,26 @@ export const emailChannels: ReadonlySet<string> = new Set([emailHandlersChannel,
 
 const loginRejected = 'The relay rejects the application’s login, so no email goes out until that is corrected.';
 const providerDown = 'The relay or provider had an error of its own.';
-const providerRefusesEmail =
-  'The provider refused the email, usually because the address is invalid or on its list of bounces.';
+/** Says where the text of a refusal can be found. */
+export const whereTheReasonIs = 'The reason isn’t stored, but the application gets it in onSendError of EmailModule.';
+const relayDefersEmail = `The relay put the email off. ${whereTheReasonIs}`;
+const relayRefusesEmail = `The relay refused the email. ${whereTheReasonIs}`;
+const providerRefusesEmail = `The provider refused the email. ${whereTheReasonIs}`;
 const providerRefusesAccount = 'The provider refuses the application’s key, account or sender.';
 
 /** The sentences for the errors that only emails have, so that they apply in a channel of any name. */
 const emailOnlySentences = new Map([
-  ['450', 'The relay put the email off, usually because it can’t find the address’s domain or the mailbox is busy.'],
-  ['452', 'The relay put the email off, usually because the mailbox is full.'],
-  ['454', 'The relay put the email off, usually because it got too many emails or logins.'],
+  ['450', relayDefersEmail],
+  ['452', relayDefersEmail],
+  ['454', relayDefersEmail],
   ['534', loginRejected],
   ['535', loginRejected],
-  ['550', 'The relay refused the email, usually because the mailbox doesn’t exist or doesn’t accept this sender.'],
-  ['551', 'The relay refused the email, because it doesn’t deliver to this address.'],
-  ['552', 'The relay refused the email, usually because the mailbox is full or the email is too large.'],
-  ['553', 'The relay refused the email, usually because the recipient’s or the sender’s address isn’t allowed.'],
-  ['554', 'The relay refused the email, usually as spam or because the address is blocked.'],
-  ['555', 'The relay refused the email, usually because it can’t read the address.'],
+  ['550', relayRefusesEmail],
+  ['551', relayRefusesEmail],
+  ['552', relayRefusesEmail],
+  ['553', relayRefusesEmail],
+  ['554', relayRefusesEmail],
+  ['555', relayRefusesEmail],
   ['556', 'The relay refused the email, because the address’s domain accepts no email.'],
   [
     'invalid_email',
@@ -46,13 +49,14 @@ const sharedSentences = new Map([
   ['400', providerRefusesEmail],
   ['401', providerRefusesAccount],
   ['403', providerRefusesAccount],
+  ['409', providerRefusesEmail],
   ['413', 'The provider refused the email, because it is too large.'],
   ['421', 'The relay was unavailable or too busy. That says nothing about the address.'],
   ['422', providerRefusesEmail],
   ['429', 'The provider got too many emails, and asked to send them more slowly.'],
-  ['451', 'The relay put the email off, usually because of an error of its own or a check for spam.'],
+  ['451', relayDefersEmail],
   ['500', providerDown],
-  ['501', 'The relay refused the email, usually because the address is malformed.'],
+  ['501', relayRefusesEmail],
   ['502', providerDown],
   ['503', providerDown],
   ['504', providerDown],
@@ -65,10 +69,10 @@ const sharedSentences = new Map([
   ['email_deleted', 'The email was deleted after it was sent, so it can’t be sent again.'],
   [
     'email_missing',
-    'The email wasn’t stored, usually because sendMail wasn’t awaited or a restore left out its table.',
+    'The email isn’t stored. That happens if sendMail wasn’t awaited, or a restore left out its table.',
   ],
   ['suppressed', 'The mailer didn’t send it to this address, which is on the application’s suppression list.'],
-  ['timeout', 'The attempt took too long, usually because the relay didn’t answer.'],
+  ['timeout', 'The attempt took longer than its sendTimeout.'],
 ]);
 
 /** Explains the stored error of an email in a sentence. Returns undefined for other deliveries and unknown errors. */
@@ -78,8 +82,6 @@ export function explainEmailError(channel: string, error: string | null): string
   const [code = ''] = error.split(':');
   const sentence = emailOnlySentences.get(code);
   if (sentence || !emailChannels.has(channel)) return sentence;
-  const isConnectionError = !/^\d+$/.test(code) && isRelayError(emailHandlersChannel, error);
-  return (
-    sharedSentences.get(code) ?? (isConnectionError ? 'A connection failed, usually the one to the relay.' : undefined)
-  );
+  const isConnectionError = !/^\d+$/.test(code) && error !== 'timeout' && isRelayError(emailHandlersChannel, error);
+  return isConnectionError ? (explainConnectionError(error) ?? 'A connection failed.') : sharedSentences.get(code);
 }

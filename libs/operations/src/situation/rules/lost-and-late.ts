@@ -1,4 +1,4 @@
-import { causeOf, isRefusedAddress, isRelayError } from '../../../../monitoring/src';
+import { causeOf, explainConnectionError, isRefusedAddress, isRelayError } from '../../../../monitoring/src';
 import {
   emailHandlersChannel,
   everyChannel,
@@ -8,6 +8,7 @@ import {
   isHold,
   preparedOf,
 } from '../../../../queue/src';
+import { emailChannels, whereTheReasonIs } from '../../describe/email-errors';
 import type { Facts, LostWork, WaitingWork, Work } from '../facts/facts';
 import { earliest, sumBy } from '../lists';
 import type { Finding } from './finding';
@@ -181,7 +182,11 @@ const queueErrorExplanations = new Map<string | null | undefined, string>([
 /** Returns advice for a finding about the application's work whose rule gave none. */
 function defaultAdvice(finding: Finding, facts: Facts): string | null {
   if (!finding.harm && !finding.handler) return null;
-  return [queueErrorExplanations.get(finding.error), nextStep(finding, facts)].filter(Boolean).join(' ') || null;
+  const { channel, error } = finding;
+  const ofConnection = error && emailChannels.has(channel ?? '') ? explainConnectionError(error) : undefined;
+  return (
+    [queueErrorExplanations.get(error) ?? ofConnection, nextStep(finding, facts)].filter(Boolean).join(' ') || null
+  );
 }
 
 /** Returns the sentence that tells an operator what to do about lost or late work. */
@@ -189,10 +194,11 @@ function nextStep({ kind, harm, error, blocked, channel, handler }: Finding, { w
   if (harm === 'lost' && !blocked && handler === queuedEmailHandler && error === 'invalid_email') {
     return 'The log names the invalid part. For several addresses in one string, set allowAddressLists and retry. Otherwise send a new email from the application, and cancel this one.';
   }
-  if (harm === 'lost' && !blocked && isRefusedAddress(channel ?? '', error)) {
-    return handler === queuedEmailHandler
-      ? "The address may be mistyped. A queued email can't be changed, so correct the address in the application, send a new email from there, and cancel this one."
-      : 'The address may be mistyped. Correct it and retry, or cancel what is no longer needed.';
+  // Only the text of a reply tells a refused recipient from a refused sender or content.
+  if (harm === 'lost' && !blocked && isRefusedAddress(channel ?? '', error) && /^\d/.test(error!)) {
+    const ifQueued =
+      handler === queuedEmailHandler ? ' To change a queued email, send a new one from the application.' : '';
+    return `${whereTheReasonIs} Fix the cause and retry, or cancel what is no longer needed.${ifQueued}`;
   }
   if (harm === 'lost') return blocked ? undefined : 'Fix the cause and retry, or cancel what is no longer needed.';
   if (harm !== 'late') return undefined;

@@ -1,4 +1,4 @@
-import { isRelayError } from '../../../../monitoring/src';
+import { explainConnectionError, isRelayError } from '../../../../monitoring/src';
 import { queuedEmailHandler } from '../../../../queue/src';
 import type { FailingFacts } from '../facts/facts';
 import { earliest, groupBy, type NonEmpty, sumBy } from '../lists';
@@ -48,7 +48,10 @@ export function asOneReceiver(group: NonEmpty<FailingFacts>): FailingFacts {
  */
 export function relayFields(group: NonEmpty<FailingFacts>): Partial<Finding> {
   const [{ channel, error, relayDownSince }] = group;
-  const common = { handler: null, advice: 'Check your mail relay or provider first.' };
+  const common = {
+    handler: null,
+    advice: explainConnectionError(error!) ?? 'Check your mail relay or provider first.',
+  };
   if (relayDownSince) return common;
   return {
     ...common,
