@@ -18,6 +18,7 @@ export { type Chart, type ChartBucket, type ChartOptions, type Outage } from './
 export { DeliveryOperations } from './delivery-operations';
 export { emailEventTitle } from './describe/email-events';
 export { explainEmailError } from './describe/email-errors';
+export { EmailRecipientReader, type EmailRecipients } from './describe/email-recipients';
 export type { MessageDelivery, MessageView } from './describe/messages';
 export { type MessageField, searchLimit } from './find/message-search';
 export { Doctor } from './doctor/doctor';

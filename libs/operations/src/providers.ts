@@ -9,6 +9,7 @@ import { DeliveryDrainer } from './delivery-drainer';
 import { DeliveryOperations } from './delivery-operations';
 import { deprecatedProviders } from './deprecated/deprecated-operations';
 import { Descriptions } from './describe/descriptions';
+import { EmailRecipientReader } from './describe/email-recipients';
 import { ReceiverFinder } from './describe/receiver-finder';
 import { MessageSearch } from './find/message-search';
 import { RevivableChannels } from './change/revivable-channels';
@@ -51,6 +52,7 @@ export const operationsProviders: { readonly exported: readonly Type[]; readonly
     Charts,
     ReceiverList,
     Descriptions,
+    EmailRecipientReader,
     ReceiverFinder,
     MessageSearch,
     Search,

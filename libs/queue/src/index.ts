@@ -315,6 +315,7 @@ export {
   queuedEmailLabelSql,
   queuedEmailHandler,
   queuedEmailType,
+  type RecipientLists,
 } from './core/delivery/queued-emails';
 export { jsonText, maxPayloadBytes } from './recording/record/check-draft';
 export { QueueSeam } from './seam/queue-seam';

@@ -56,8 +56,8 @@ const open = (path: string, operator = 'grace') => ServedPage.open(root + path, 
 it('finds the emails to an address for those who may see recipients, and says what happened', async () => {
   const rows = (await open(search)).rows('Deliveries');
   expect(rows).toEqual([
-    expect.stringMatching(/^Queued email \(reset\) .*Retrying .*full/),
-    expect.stringMatching(/^Queued email \(invoices\) .*Failed .*mailbox doesn’t exist/),
+    expect.stringMatching(/^Queued email \(reset\) .*Retrying .*put the email off/),
+    expect.stringMatching(/^Queued email \(invoices\) .*Failed .*refused the email/),
     expect.stringMatching(/^Queued email \(invoices\) .*Succeeded/),
   ]);
   expect((await open('search?q=copy@example.com')).text).toMatch(/^Nothing found.*only by its first recipient/);
@@ -79,7 +79,7 @@ it('speaks of the email on its page, and leads to the others to the same address
   expect(story.text).not.toMatch(rawNames);
 });
 
-it('shows no hash, raw event type, address or token on any page', async () => {
+it('shows no hash, raw event type or token on any page, and an address only on that of an unsent email', async () => {
   const lists = ['now', 'messages', 'messages?status=failed', 'failures', 'handlers'];
   const handlers = ['email.handlers&lane=email-queue', 'handlers&lane=invoice-sent', 'handlers&lane=invoice-lost'];
   const paths = [
@@ -91,7 +91,9 @@ it('shows no hash, raw event type, address or token on any page', async () => {
   const leaks: string[] = [];
   for (const path of paths) {
     const { status, text, html } = await open(path);
-    const leak = new RegExp(`.{0,40}(${rawNames.source}).{0,20}`).exec(text) ?? /CANARY|ada@example/.exec(html);
+    const isUnsentEmail = [ids.failed, ids.waiting].some((id) => path === `messages/${id}`);
+    const secrets = isUnsentEmail ? /CANARY|Reset your/ : /CANARY|Reset your|ada@example/;
+    const leak = new RegExp(`.{0,40}(${rawNames.source}).{0,20}`).exec(text) ?? secrets.exec(html);
     if (status !== 200 || leak) leaks.push(`${path} ${status}: ${leak?.[0]}`);
   }
   expect(leaks).toEqual([]);

@@ -2,6 +2,7 @@ import { Body, Controller, Get, HttpCode, Inject, Param, Post, Query, Req } from
 import {
   type DeliveryConditions,
   DeliveryOperations,
+  EmailRecipientReader,
   explain,
   firstLine,
   plainLine,
@@ -23,6 +24,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   constructor(
     @Inject(DeliveryOperations) protected readonly operations: DeliveryOperations,
     @Inject(Operators) protected readonly operators: Operators,
+    @Inject(EmailRecipientReader) private readonly emailRecipients: EmailRecipientReader,
   ) {
     super();
   }
@@ -63,7 +65,9 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
   async show(@Param('id') id: string, @Req() request: unknown): Promise<model.DeliveryDetailModel> {
     const payloadShown = await this.operators.canSeePayload(request);
     const delivery = await this.operations.show(id);
-    return { ...(payloadShown ? delivery : withoutPayload(delivery)), payloadShown };
+    if (!payloadShown) return { ...withoutPayload(delivery), payloadShown };
+    const emailRecipients = await this.emailRecipients.read(delivery);
+    return { ...delivery, payloadShown, ...(emailRecipients && { emailRecipients }) };
   }
 
   @Post('deliveries/:id/retry')

@@ -204,6 +204,15 @@ export class MessageViewModel implements AllFields<MessageView, MessageViewModel
   @ApiProperty({ type: [MessageDeliveryModel] }) deliveries: readonly MessageDeliveryModel[];
 }
 
+/** The recipients of a queued email, as they were passed to `sendMail`. */
+class EmailRecipientsModel {
+  @ApiProperty({ type: [String] }) to: readonly string[];
+  @ApiProperty({ type: [String] }) cc: readonly string[];
+  @ApiProperty({ type: [String] }) bcc: readonly string[];
+  @ApiProperty({ type: [String] }) envelope: readonly string[];
+  @ApiProperty({ ...nullableStringSchema, description: 'Why the recipients cannot be read' }) problem: string | null;
+}
+
 /** A delivery with its payload, attempts, event and history. */
 export class DeliveryDetailModel
   extends DeliverySummaryModel
@@ -212,6 +221,8 @@ export class DeliveryDetailModel
   @ApiProperty({ type: Boolean, description: 'Whether you may see payloads and recipients' }) payloadShown: boolean;
   @ApiProperty(hideableJsonSchema) payload: unknown;
   @ApiProperty(hideableJsonSchema) recipient: unknown;
+  /** Only for a queued email that has not been sent, and only if the user may see payloads. */
+  @ApiProperty({ type: EmailRecipientsModel, required: false }) emailRecipients?: EmailRecipientsModel;
   /** The last value that the delivery's handler passed to `setOutput`. */
   @ApiProperty(hideableJsonSchema) output?: unknown;
   @ApiProperty({ type: Number, required: false, description: 'From 1 (first) to 10, if its handler has that option' })

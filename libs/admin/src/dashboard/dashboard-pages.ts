@@ -9,6 +9,7 @@ import {
   type DeliveryPage,
   storyDeliveries,
   Descriptions,
+  EmailRecipientReader,
   HandlerList,
   handlerOf,
   hitsOutsideStory,
@@ -53,6 +54,7 @@ export class DashboardPages {
     private readonly names: ReceiverNames,
     private readonly handlers: HandlerList,
     private readonly descriptions: Descriptions,
+    private readonly emailRecipients: EmailRecipientReader,
   ) {}
 
   /** Renders the overview page "Now". */
@@ -106,6 +108,8 @@ export class DashboardPages {
       this.operations.operationList({ deliveryId: delivery.id }),
       this.finder.readHindrances(delivery.message?.deliveries ?? [delivery]),
     ]);
+    // Recipients never change, so a refresh needn't decrypt the email again.
+    const recipients = view.canSeePayload && !view.isRefresh ? await this.emailRecipients.read(delivery) : undefined;
     const pause = findPause(pauses, channel, lane);
     const receiverName = lane === null ? delivery.destination : (delivery.receiverName ?? lane);
     const name = handlerOf(delivery) ?? receiverName;
@@ -113,6 +117,7 @@ export class DashboardPages {
       page: messagePage(view, {
         delivery,
         hindrances,
+        recipients,
         name,
         paused: pause && { ...pause, name: pausedName(pause, name) },
         operations,

@@ -70,6 +70,7 @@ export class DashboardResponder {
       canSeePayload: false,
       canSignOut: hasSignedIn(request),
       hasOnlyHandlers: await this.channels.hasOnlyHandlers(),
+      isRefresh,
       notice,
     };
     const answer = await this.runOrShowError(request, view, async () => {

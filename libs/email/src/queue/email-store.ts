@@ -1,7 +1,15 @@
 import type { Delivery } from 'nest-deliveries';
-import { type CallerTransaction, GuardedStatement, isOpen, type QueueSeam } from '../../../queue/src';
+import {
+  type CallerTransaction,
+  GuardedStatement,
+  isOpen,
+  type QueueSeam,
+  type RecipientLists,
+} from '../../../queue/src';
+import { KeyedMutex } from '../../../utils/src';
 import type { MailerOptions } from '../transport';
 import type { EmailKeys } from './email-keys';
+import { listRecipients } from './list-recipients';
 import { deserialize } from './serialize';
 
 /**
@@ -18,10 +26,15 @@ interface StoredPart {
   readonly base64: string;
 }
 
+/** Who reads an email. An operator's request must not take a connection from the workers. */
+type Reader = 'worker' | 'operator';
+
 /** Writes and reads the table `queued_emails`. Triggers on `deliveries` delete its rows. */
 export class EmailStore {
   /** $2 event · $3 the encrypted email in base64 */
   private readonly insertStatement: GuardedStatement;
+  /** Operators read one email at a time, because a large one takes several times its size in memory. */
+  private readonly mutex = new KeyedMutex();
 
   constructor(
     private readonly seam: QueueSeam,
@@ -47,11 +60,11 @@ export class EmailStore {
    *
    * @throws SealBrokenError
    */
-  async read(eventId: string): Promise<MailerOptions | undefined> {
+  async read(eventId: string, reader: Reader = 'worker'): Promise<MailerOptions | undefined> {
     let sealed: Buffer | undefined;
     let offset = 0;
     do {
-      const part = await this.readPart(eventId, offset);
+      const part = await this.readPart(eventId, offset, reader);
       if (!part) return undefined;
       sealed ??= Buffer.alloc(part.totalBytes);
       sealed.write(part.base64, offset, 'base64');
@@ -66,7 +79,7 @@ export class EmailStore {
    * @throws SealBrokenError
    */
   async readIfSmall(eventId: string): Promise<{ readonly mail?: MailerOptions; readonly largeBytes?: number }> {
-    const part = await this.readPart(eventId, 0);
+    const part = await this.readPart(eventId, 0, 'worker');
     if (!part) return {};
     if (part.totalBytes > partBytes) return { largeBytes: part.totalBytes };
     try {
@@ -76,6 +89,16 @@ export class EmailStore {
       if ((error as NodeJS.ErrnoException).code !== 'ERR_BUFFER_TOO_LARGE') throw error;
       return { largeBytes: maxSmallUnpackedBytes };
     }
+  }
+
+  /**
+   * Reads the recipients of an email for an operator. Returns undefined if the email was deleted.
+   *
+   * @throws SealBrokenError
+   */
+  async readRecipients(eventId: string): Promise<RecipientLists | undefined> {
+    const mail = await this.mutex.run('operator', () => this.read(eventId, 'operator'));
+    return mail && listRecipients(mail);
   }
 
   /** Whether a delivery's email has or had another delivery, whose end may have deleted it. A replay adds one. */
@@ -99,12 +122,15 @@ SELECT true AS found FROM ${schema}.delivery_removals r WHERE r.event_id = $2::u
   }
 
   /** Reads the part of an encrypted email that begins at a byte. Returns undefined if the email was deleted. */
-  private async readPart(eventId: string, offset: number): Promise<StoredPart | undefined> {
+  private async readPart(eventId: string, offset: number, reader: Reader): Promise<StoredPart | undefined> {
     const sql = `
 SELECT octet_length(sealed) AS "totalBytes",
        encode(substring(sealed FROM $2::integer + 1 FOR ${partBytes}), 'base64') AS base64
   FROM ${this.seam.schema}.queued_emails WHERE event_id = $1::uuid`;
-    const [part] = await this.seam.queryForSend<StoredPart>('deliveries_queued_email', sql, [eventId, offset]);
+    const [part] =
+      reader === 'worker'
+        ? await this.seam.queryForSend<StoredPart>('deliveries_queued_email', sql, [eventId, offset])
+        : await this.seam.database.rows<StoredPart>(sql, [eventId, offset]);
     return part;
   }
 }

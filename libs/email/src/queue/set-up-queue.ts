@@ -15,7 +15,7 @@ interface QueueOptions {
 }
 
 /**
- * Creates what `EmailQueue` needs, and lets searches and the testing kit read queued emails.
+ * Creates what `EmailQueue` needs, and lets operators and the testing kit read queued emails.
  *
  * @param module the name of the `DeliveriesModule`
  * @returns undefined without the option `encryptionKeys`
@@ -34,6 +34,7 @@ export function setUpQueue(
       return address === undefined ? [] : keys.digestsOf(address).map(addressSubject);
     },
     defaultSender: mailer?.defaultSender,
+    readRecipients: (eventId) => store.readRecipients(eventId),
     readAll: () => store.readAll(),
   };
   return {

@@ -13,6 +13,7 @@ import {
   type DeliveryConditions,
   type DeliveryDetail,
   emailEventTitle,
+  type EmailRecipients,
   handlerOf,
   type MessageDelivery,
   type Operation,
@@ -28,7 +29,13 @@ import { stateView } from './message-table';
 import { explainDelivery, type Hindrances, orderingKeyText, deliveryBadgeState } from './message-words';
 import { outputCard } from './output-view';
 import { operationProgressSentence } from './operation-view';
-import { isAboutQueuedEmail, isQueuedEmail, queuedEmailHeadline, withEmailNamed } from './queued-emails';
+import {
+  isAboutQueuedEmail,
+  isQueuedEmail,
+  queuedEmailHeadline,
+  recipientsCard,
+  withEmailNamed,
+} from './queued-emails';
 import { isTick, withTickNamed } from './ticks';
 import { timelineView } from './timeline';
 
@@ -36,6 +43,7 @@ import { timelineView } from './timeline';
 export interface MessageFacts {
   readonly delivery: DeliveryDetail;
   readonly hindrances: Hindrances;
+  readonly recipients?: EmailRecipients | undefined;
   /** The display name of the delivery's receiver or handler. */
   readonly name: string;
   /** The paused channel or receiver that keeps the delivery from being sent. */
@@ -100,7 +108,7 @@ export function messagePage(view: View, facts: MessageFacts): PageContent {
     main: html`${top}
       ${!hasHandlers(delivery.channel) && siblings}
       <div class="with-aside">
-        <div class="stack">${livePart('error', errorCard(view, delivery))} ${livePart('output', outputCard(delivery))} ${livePart('attempts', attempts)} ${card({ title: 'Content' }, contentView(view, delivery))}</div>
+        <div class="stack">${facts.recipients && recipientsCard(facts.recipients)} ${livePart('error', errorCard(view, delivery))} ${livePart('output', outputCard(delivery))} ${livePart('attempts', attempts)} ${card({ title: 'Content' }, contentView(view, delivery))}</div>
         ${card({ title: 'Details' }, livePart('details', factList(detailFacts(view, facts))))}
       </div>
       ${hasHandlers(delivery.channel) && siblings}`,

@@ -1,5 +1,6 @@
-import { html, type Html } from '../../../../pages/src';
-import { type DeliveryDetail, emailEventTitle } from '../../../../operations/src';
+import { excerpt, printable } from '../../../../options/src';
+import { card, facts, html, type Html, type HtmlValue } from '../../../../pages/src';
+import { type DeliveryDetail, emailEventTitle, type EmailRecipients } from '../../../../operations/src';
 import {
   emailHandlersChannel,
   eventDestination,
@@ -15,6 +16,9 @@ import { jsonExcerpt } from '../view/json-excerpt';
  * How pages show the emails of `EmailQueue` and their reactions. Their event types and the hash of their address say
  * nothing to an operator.
  */
+
+/** How many addresses of one option, such as `bcc`, a page shows. */
+const maxShownAddresses = 20;
 
 /** The fields of a delivery or table row that get words here. */
 interface NamedFields {
@@ -56,6 +60,25 @@ export function queuedEmailHeadline(delivery: DeliveryDetail): Sentence | undefi
   return [inFlight ? 'This email is being sent' : 'This email has not been sent yet'];
 }
 
+/** Renders the recipients of a queued email, or the reason why they can't be read. */
+export function recipientsCard({ to, cc, bcc, envelope, problem }: EmailRecipients): Html {
+  const lists = Object.entries({ To: to, Cc: cc, Bcc: bcc, Envelope: envelope }).filter(([, list]) => list.length > 0);
+  return card(
+    { title: 'Recipients' },
+    lists.length > 0
+      ? facts(lists.map(([label, list]) => [label, addressLines(list)]))
+      : html`<p class="dim">${problem ?? 'The email names no recipient.'}</p>`,
+  );
+}
+
+function addressLines(addresses: readonly string[]): HtmlValue {
+  const hiddenCount = addresses.length - maxShownAddresses;
+  return [
+    addresses.slice(0, maxShownAddresses).map((address) => html`<div><bdi>${printable(excerpt(address))}</bdi></div>`),
+    hiddenCount > 0 && html`<div class="dim">and ${hiddenCount} more</div>`,
+  ];
+}
+
 /** Renders what a queued email or its reaction stores in the clear, in place of its payload. */
 export function queuedEmailContent(delivery: DeliveryDetail): Html {
   const withoutHash = (payload: unknown): object => {
@@ -69,7 +92,7 @@ export function queuedEmailContent(delivery: DeliveryDetail): Html {
   const note =
     delivery.status === 'succeeded' && delivery.channel === emailHandlersChannel
       ? 'The email was deleted when its delivery ended, because it may contain a secret link.'
-      : 'The email is stored encrypted and is not shown, because it may contain a secret link.';
+      : 'The subject and the body are stored encrypted and are not shown, because they may contain a secret link.';
   const hasData = payload['data'] !== null && payload['data'] !== undefined;
   return html`<p class="dim">${note}${hasData && ' The application stored this data with it:'}</p>
     ${hasData && jsonView(payload['data'])}`;

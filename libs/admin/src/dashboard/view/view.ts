@@ -26,6 +26,8 @@ export interface View {
   readonly canSignOut: boolean;
   /** Whether all deliveries are for handlers. Pages then don't speak of channels, lanes and receivers. */
   readonly hasOnlyHandlers?: boolean;
+  /** Whether an open page is fetching itself again, which replaces only its live parts. */
+  readonly isRefresh?: boolean;
   readonly notice: Notice | undefined;
 }
 

@@ -25,9 +25,18 @@ export interface QueuedEmailAccess {
   subjectsOf(text: string): string[];
   /** The sender of the emails that have none. Processes report it, since they all take from the same queue. */
   readonly defaultSender: string | undefined;
+  /**
+   * Decrypts the recipients of an event's email. Returns undefined if the email was deleted.
+   *
+   * @throws SealBrokenError
+   */
+  readRecipients(eventId: string): Promise<RecipientLists | undefined>;
   /** Decrypts the emails that have not been sent, oldest first. */
   readAll(): Promise<Record<string, any>[]>;
 }
+
+/** The recipients of a queued email, by the option of `sendMail` that names them. */
+export type RecipientLists = Readonly<Record<'to' | 'cc' | 'bcc' | 'envelope', readonly string[]>>;
 
 /** The ids of an email that a transport has accepted, which handlers of `emailSent` get. */
 export interface EmailReceipt {
