@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import { EmailHealthIndicator } from 'nest-deliveries/email';
 import { until } from '../support/until';
 import { useMail } from './support/harness';
@@ -107,14 +108,19 @@ async function start({ server, options }: Way, timeoutMs: number) {
   const relay = mail.keep(await startRawRelay());
   const provider = mail.keep(await startProvider());
   const given = await options(server === 'smtp' ? relay.port : Number(new URL(provider.url).port), timeoutMs);
+  const onSendError = jest.fn();
   // With a configured rate, the module doesn't learn one, so one situation doesn't slow down the next.
-  const { app, send } = await mail.start(undefined, { ...given, email: { ...given.email, perSecond: 1_000 } });
+  const { app, send } = await mail.start(undefined, {
+    ...given,
+    email: { ...given.email, perSecond: 1_000, onSendError },
+  });
   const accepted = () => relay.accepted.length + provider.accepted.length;
   const health = async () => (await app.module.get(EmailHealthIndicator).check()).email.status;
 
   /** Sends one email in a situation, and returns what has followed. The server then works again. */
   async function meet(situation: Situation) {
     const acceptedBefore = accepted();
+    onSendError.mockClear();
     if (server === 'smtp') relay.behaviours.set(...situation.smtp!);
     else provider.script.answer = () => situation[server];
     await send(letter({ to: 'ada@example.com', ...situation.letter }));
@@ -123,6 +129,11 @@ async function start({ server, options }: Way, timeoutMs: number) {
     );
     const [pause] = await mail.database.query<{ reason: string }>('SELECT reason FROM deliveries.delivery_pauses');
     const result = { isRetried: status === 'pending', pause: pause?.reason, health: await health() };
+    const { calls } = onSendError.mock;
+    expect(calls).not.toEqual([]);
+    if (situation === situations['a bad recipient']) {
+      expect(calls.map(([error]) => inspect(error, { depth: 5 }))).toEqual([expect.stringContaining('CANARY')]);
+    }
 
     relay.behaviours.clear();
     provider.script.answer = () => undefined;

@@ -2,7 +2,9 @@ import { failed, postponed, retry } from 'nest-deliveries';
 import { Dispatcher } from '../../libs/email/src/channel/dispatcher';
 import { EmailHandlersChannel } from '../../libs/email/src/channel/email-handlers.channel';
 import { EmailRates } from '../../libs/email/src/channel/email-rates';
+import { SendErrorHook } from '../../libs/email/src/channel/send-error-hook';
 import { SendSlots } from '../../libs/email/src/channel/send-slots';
+import { UsedKeys } from '../../libs/email/src/channel/used-keys';
 import { EarlyFailures } from '../../libs/email/src/breaker/early-failures';
 import { resultOf } from '../../libs/email/src/answers/results';
 import { RecipientTracker } from '../../libs/email/src/recipients/recipient-tracker';
@@ -48,6 +50,8 @@ it.each([
     rates,
     limits,
     new RecipientTracker(unused, {}),
+    new UsedKeys(unused),
+    new SendErrorHook({ onSendError: undefined }),
   );
   const send = jest.fn(() => new Promise((resolve) => setTimeout(resolve, 1_000, { outcome: { type: 'succeeded' } })));
   const endsAt = Date.now() + 1_000 + remainingMs;

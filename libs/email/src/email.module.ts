@@ -15,6 +15,8 @@ import { Dispatcher } from './channel/dispatcher';
 import { EmailRates } from './channel/email-rates';
 import { EmailSender } from './channel/email-sender';
 import { LateAnswers } from './channel/late-answers';
+import { SendErrorHook } from './channel/send-error-hook';
+import { UsedKeys } from './channel/used-keys';
 import { brandOf } from './compose/address';
 import { Composer } from './compose/composer';
 import { loadTemplates } from './compose/check-templates';
@@ -177,6 +179,8 @@ const providers: Provider[] = [
   TransportBreakers,
   LateAnswers,
   RecipientTracker,
+  UsedKeys,
+  SendErrorHook,
   Dispatcher,
   EmailHandlersSetup,
   {
@@ -230,9 +234,10 @@ const mailerProvider = (): Provider => ({
   provide: ApplicationMailer,
   inject: [optionsToken, { token: mailerServiceClass() ?? Symbol('no mailer'), optional: true }],
   useFactory: (options: ResolvedEmailOptions, mailerService?: NodemailerMailer) => {
-    const { accountReplies, allowAddressLists = false, transporter, from, missingSender } = options;
-    const mailer = transporter ? asMailerService(transporter, missingSender ? undefined : from) : mailerService;
-    return mailer && new ApplicationMailer(mailer, { accountReplies, allowAddressLists });
+    const { accountReplies, allowAddressLists = false, transporter, missingSender } = options;
+    const from = transporter && !missingSender ? options.from : undefined;
+    const mailer = transporter ? asMailerService(transporter, from) : mailerService;
+    return mailer && new ApplicationMailer(mailer, { accountReplies, allowAddressLists, from });
   },
 });
 

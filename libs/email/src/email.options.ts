@@ -1,6 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { resolve } from 'node:path';
 import { types } from 'node:util';
+import type { Delivery } from 'nest-deliveries';
 import {
   byDefault,
   count,
@@ -151,6 +152,15 @@ const moduleOptions = {
     'must be a number from 0.00001 to 1000',
     'Write perSecond: 30 / 60 for 30 a minute',
   ),
+  /**
+   * `(error, delivery) => void`: gets the transport's own error for each failed attempt and each refused recipient. Its
+   * text can quote an address. Default: none.
+   */
+  onSendError: like<(error: any, delivery: Delivery<any, any>) => unknown>(
+    (value) => typeof value === 'function',
+    'must be a function',
+    'Write onSendError: (error) => Logger.warn(error.message)',
+  ),
   /** Matches further replies with which your relay refuses the account, and not the email. Default: none. */
   accountReplies: like<RegExp>(
     types.isRegExp,
@@ -232,6 +242,7 @@ const mailerOptionNames = [
   'attachmentLimit',
   'allowAddressLists',
   'perSecond',
+  'onSendError',
   'accountReplies',
   'channels',
   'connections',
@@ -340,7 +351,8 @@ function resolveNodemailerOptions(
   const { name: senderName, address = options.from } = Object(options.from) as Partial<Record<string, unknown>>;
   const isBlank = (value: unknown): boolean => !value || (typeof value === 'string' && value.trim() === '');
   const hasBlankAddress = isObject(options.from) && 'address' in options.from && isBlank(options.from.address);
-  const hasSender = !isBlank(options.from) && !hasBlankAddress;
+  // While email is off, nothing uses the sender, so a malformed one must not stop the start.
+  const hasSender = transporter !== undefined && !isBlank(options.from) && !hasBlankAddress;
   const sender = isBlank(senderName) ? address : options.from;
   const from = hasSender ? (sender as EmailOptions['from']) : mailerOnlyPlaceholders.from;
   const resolved = resolveEmailOptions({ ...options, transport: options.transport || undefined, from, kinds: [] });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Injectable } from '@nestjs/common';
+import { Injectable, Logger } from '@nestjs/common';
 import { DeliveryHandler, DeliveryRecorder, gaveUp, type Handling, type PayloadOf } from 'nest-deliveries';
 import { EmailModule, EmailQueue, emailSent, nodemailerTransport, queuedEmail } from 'nest-deliveries/email';
 import type { DeliveriesTester } from 'nest-deliveries/testing';
@@ -8,7 +8,10 @@ import type { EntityManager } from 'typeorm';
 
 export const withMailerModule = () => [
   // In AppModule's imports, next to DeliveriesModule and MailerModule
-  EmailModule.forRoot({ encryptionKeys: process.env.EMAIL_KEYS }),
+  EmailModule.forRoot({
+    encryptionKeys: process.env.EMAIL_KEYS,
+    onSendError: (error, { id }) => Logger.warn(`Delivery ${id}: ${error.message}`, 'Relay'),
+  }),
 ];
 
 export const withNodemailer = () => [
@@ -17,6 +20,7 @@ export const withNodemailer = () => [
     encryptionKeys: process.env.EMAIL_KEYS,
     transport: nodemailerTransport(createTransport(process.env.SMTP_URL)),
     from: { name: 'Example', address: 'hello@example.com' },
+    onSendError: (error, { id }) => Logger.warn(`Delivery ${id}: ${error.message}`, 'Relay'),
   }),
 ];
 
@@ -79,7 +83,13 @@ export function transportFor(resend: Resend) {
   const transport = nodemailerTransport({
     async sendMail({ from, to, cc, bcc, replyTo, subject, text, html, headers, attachments, messageId }) {
       const sender = from.name ? `${JSON.stringify(from.name)} <${from.address}>` : (from.address ?? from);
-      const mail = { from: sender, to, cc, bcc, replyTo, subject, text, html, headers, attachments };
+      const files = attachments?.map(({ content, encoding, href, cid, ...others }: any) => ({
+        content: content && Buffer.from(content, encoding).toString('base64'),
+        path: href,
+        contentId: cid,
+        ...others,
+      }));
+      const mail = { from: sender, to, cc, bcc, replyTo, subject, text, html, headers, attachments: files };
       const result = await resend.emails.send(mail, { idempotencyKey: messageId });
       return { ...result, messageId: result.data?.id };
     },

@@ -1,4 +1,4 @@
-import { Module } from '@nestjs/common';
+import { Logger, Module } from '@nestjs/common';
 import { TerminusModule } from '@nestjs/terminus';
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesModule } from 'nest-deliveries';
@@ -31,6 +31,7 @@ const isDev = process.env.NODE_ENV !== 'production';
       encryptionKeys: process.env.EMAIL_KEYS,
       transport: nodemailerTransport(createTransport(process.env.SMTP_URL)),
       from: { name: 'Example', address: 'hello@example.com' },
+      onSendError: (error, { id }) => Logger.warn(`Delivery ${id}: ${error.message}`, 'Relay'),
     }),
     TerminusModule,
   ],

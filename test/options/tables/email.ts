@@ -72,6 +72,7 @@ export const emailTables: OptionTable[] = [
       perSecond: { takes: [0.5, 1, 1_000], sense: ['a fraction'], refuses: [[0, 'from 0.00001 to 1000']] },
       returnPath: { takes: ['bounces@example.com'], refuses: [['bounces', 'must be an address']] },
       dkim: { takes: [dkim], secret: true, refuses: [[{ ...dkim, privateKey: 'x' }, 'a private RSA key in PEM']] },
+      onSendError: { takes: [() => undefined], sense: ['a function'] },
       accountReplies: { takes: [/no credits/i], refuses: [['no credits', 'must be a regular expression']] },
       deliveries: { takes: ['billing'], sense: ['some text'] },
       templates: { takes: ['templates'], sense: ['some text'] },

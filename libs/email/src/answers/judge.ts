@@ -54,6 +54,8 @@ export interface Verdict {
   readonly split?: RecipientSplit;
   /** Set by the module's own relay, whose deferred copies are retried for as long as any other email. */
   readonly keepsCopies?: true;
+  /** Set if the provider has sent other content under this idempotency key. `UsedKeys` must confirm the success. */
+  readonly isKeyUsed?: true;
 }
 
 /** What has happened to the recipients of one attempt. */
@@ -239,7 +241,7 @@ function demandsTls({ status, text }: Reply, { plainSession }: Circumstances): b
 
 function judgeApiResponse({ status, code = '', text, retryAfter }: Reply, { sender }: Circumstances): Verdict {
   const meaning = providerCodes.get(code);
-  if (meaning === 'accepted') return { outcome: succeeded() };
+  if (meaning === 'used_key') return { outcome: succeeded(), isKeyUsed: true };
   const kind = /^\d{1,4}$/.test(code) ? `${status}:${code}` : status;
   const isNamedRefusal = meaning === 'login' || meaning === 'account' || meaning === 'sender';
   const refused = isNamedRefusal ? meaning : (detectRefusal(text, sender) ?? refusalForStatus(status, text));

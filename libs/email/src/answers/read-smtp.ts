@@ -66,10 +66,15 @@ export function readSmtpError(thrown: unknown): Answer & { readonly refusal: Ref
   return { refusal: readRefusal(error), rejections: readRejections(error) };
 }
 
-/** Reads the result of a `sendMail` that has resolved. Transports that aren't SMTP may return anything. */
-export function readReceipt(result: unknown): Answer {
+/**
+ * Reads the result of a `sendMail` that has resolved. Transports that aren't SMTP may return anything.
+ *
+ * @param skipped the recipients that the transport has left out without an error
+ */
+export function readReceipt(result: unknown, skipped: readonly string[] = []): Answer {
   const receipt = Object(result) as Receipt;
   const rejections = readRejections(receipt);
+  for (const address of skipped) rejections.set(address, invalidEmail);
   for (const address of Array.isArray(receipt.rejected) ? receipt.rejected : []) {
     const hasNoReply = typeof address === 'string' && !rejections.has(address);
     if (hasNoReply) rejections.set(address, { stage: 'recipient', code: 'partly_accepted' });

@@ -2,6 +2,7 @@ import { type Outcome, retry } from 'nest-deliveries';
 import type { TransportResult } from '../transport';
 import { type Concern, judgeRefusal, judgeResult, type Verdict } from './judge';
 import { readSmtpError } from './read-smtp';
+import { withErrors } from './send-errors';
 
 /**
  * The verdict behind each outcome. It is kept beside the outcomes, which are public values, so that it also passes
@@ -49,5 +50,6 @@ export function verdictOf(result: TransportResult): Verdict {
 export function outcomeOfSmtpError(error: unknown): Outcome {
   const verdict = judgeRefusal(readSmtpError(error).refusal, {});
   const { outcome, concerns } = verdict;
-  return refusesOthers(concerns) && 'kind' in outcome ? retry(outcome.kind) : resultOf(verdict).outcome;
+  const result = refusesOthers(concerns) && 'kind' in outcome ? { outcome: retry(outcome.kind) } : resultOf(verdict);
+  return withErrors(result, [error]).outcome;
 }

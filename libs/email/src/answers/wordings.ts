@@ -1,10 +1,10 @@
 /** What the providers' error codes mean, for errors that their HTTP status doesn't tell from others. */
 export const providerCodes = new Map<
   string,
-  'accepted' | 'login' | 'account' | 'sender' | 'recipient' | 'rate' | 'temporary'
+  'used_key' | 'login' | 'account' | 'sender' | 'recipient' | 'rate' | 'temporary'
 >([
-  // Resend. With the first, it has sent an email under this key, whose content differed, as before a deployment.
-  ['invalid_idempotent_request', 'accepted'],
+  // Resend. With the first, it has sent an email under this key, whose content differed.
+  ['invalid_idempotent_request', 'used_key'],
   ['daily_quota_exceeded', 'account'],
   ['monthly_quota_exceeded', 'account'],
   // Postmark

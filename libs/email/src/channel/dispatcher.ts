@@ -9,7 +9,9 @@ import { RecipientTracker } from '../recipients/recipient-tracker';
 import { type DispatchLimits, EmailRates } from './email-rates';
 import { LateAnswers } from './late-answers';
 import { acceptedWith } from '../answers/receipts';
+import { SendErrorHook } from './send-error-hook';
 import { SendSlots } from './send-slots';
+import { UsedKeys } from './used-keys';
 import { optionsToken } from '../tokens';
 
 /** The callbacks that hand one email to its transport and complete its attempt. */
@@ -34,6 +36,8 @@ export class Dispatcher {
     private readonly rates: EmailRates,
     @Inject(optionsToken) private readonly limits: DispatchLimits,
     private readonly recipients: RecipientTracker,
+    private readonly usedKeys: UsedKeys,
+    private readonly errorHook: SendErrorHook,
   ) {}
 
   /**
@@ -47,7 +51,9 @@ export class Dispatcher {
     attempt: Attempt,
     onProviderId: (id: string) => Promise<void>,
   ): Promise<Outcome> {
-    return this.recipients.send(delivery.id, email, attempt, (open) =>
+    const send: PreparedEmail['send'] = (context) =>
+      this.errorHook.observe(delivery, async () => this.usedKeys.resolve(delivery.id, await email.send(context)));
+    return this.recipients.send(delivery.id, { ...email, send }, attempt, (open) =>
       this.dispatch(delivery, open, attempt, onProviderId),
     );
   }

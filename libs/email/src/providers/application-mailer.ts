@@ -4,14 +4,15 @@ import { type Answer, invalidEmail, invalidSenderCode, noSenderCode } from '../a
 import { type Circumstances, judge, judgeRefusal, type Recipients } from '../answers/judge';
 import { readError } from '../answers/read-error';
 import { readReceipt, readSmtpError } from '../answers/read-smtp';
-import { resultOf } from '../answers/results';
+import { resultOf, verdictOf } from '../answers/results';
+import { errorsInReceipt, withErrors } from '../answers/send-errors';
 import { domainOf, type Sender } from '../compose/address';
 import { InvalidEmailError } from '../errors';
 import { openRecipients } from '../recipients/open-recipients';
 import type { MailerOptions, PreparedEmail, TransportResult } from '../transport';
 import { BuiltMessage } from './built-message';
 import { describeMailerError, quoteTemplate } from './describe-mailer-error';
-import { type AddressPolicy, extractAddresses, checkAddresses } from './mailer-addresses';
+import { type AddressPolicy, extractAddresses, checkAddresses, findSkippedAddresses } from './mailer-addresses';
 import { streamLargeAttachments } from './large-attachments';
 import { MailerContents } from './mailer-contents';
 import { countTransporters, type MailerSettings, memberOf, settingsOf, transporterFor } from './mailer-members';
@@ -52,6 +53,8 @@ export function asMailerService(transporter: NodemailerMailer, from: Sender | un
 interface MailerPolicy {
   readonly accountReplies: RegExp | undefined;
   readonly allowAddressLists: boolean;
+  /** The option `from` with plain nodemailer. Unlike a mailer's default, it also replaces an email's empty `from`. */
+  readonly from?: Sender | undefined;
 }
 
 /** Sends through the application's `MailerService`, with its templates, defaults, plugins and transports. */
@@ -107,6 +110,8 @@ export class ApplicationMailer {
         { id, date },
         {
           allowsLists: this.policy.allowAddressLists,
+          // A transporter of nodemailer has a transport inside, and a wrapper around an SDK has none.
+          allowsEmailField: !memberOf(transporterFor(this.mailer, options), 'transporter'),
           onDropped,
         },
       );
@@ -179,14 +184,20 @@ export class ApplicationMailer {
 
   /** Returns options that go only to these recipients, and keep their headers and their envelope sender. */
   private narrowEnvelope(mail: MailerOptions, addresses: readonly string[]): MailerOptions {
-    const { envelope, from, sender, replyTo }: MailerOptions = { ...this.settings.defaults, ...mail };
-    const { cc: _cc, bcc: _bcc, ...others }: MailerOptions = envelope ?? { from: from || sender || replyTo };
+    const { envelope, from, headers, sender, replyTo }: MailerOptions = { ...this.settings.defaults, ...mail };
+    const {
+      cc: _cc,
+      bcc: _bcc,
+      ...others
+    }: MailerOptions = envelope ?? {
+      from: from || this.policy.from || findHeader(headers, 'from')?.value || sender || replyTo,
+    };
     return { ...mail, envelope: { ...others, to: addresses.map((address) => ({ name: '', address })) } };
   }
 
   /** Calls the mailer's `sendMail`, and has its receipt or error judged. */
   private async send(mail: MailerOptions, contents: MailerContents, sending: Sending): Promise<TransportResult> {
-    const { id, recipients, circumstances } = sending;
+    const { recipients, circumstances } = sending;
     const transporter = transporterFor(this.mailer, mail);
     const built = new BuiltMessage(sending.date);
     try {
@@ -195,26 +206,41 @@ export class ApplicationMailer {
       const sendMail = (): Promise<unknown> => built.watch(transporter, mail, () => sendOnce(this.mailer, mail));
       const receipt = await this.rendering.sendWatched(mail, sendMail);
       const suppression = outcomeOfSuppression(this.mailer, receipt, recipients.first);
-      if (suppression) return { outcome: suppression };
-      const answer = readReceipt(receipt);
-      return resultOf(judge(answer, recipients, circumstances), answer.providerId);
+      const answer = readReceipt(receipt, findSkippedAddresses(mail, receipt, recipients.all));
+      const verdict = suppression ? { outcome: suppression } : judge(answer, recipients, circumstances);
+      const result = withErrors(resultOf(verdict, answer.providerId), errorsInReceipt(receipt));
+      const isSkipped = verdict.stage === 'validation';
+      return isSkipped ? this.logFailure(sending.id, 'needs { name, address } in to', result) : result;
     } catch (error) {
       contents.discard();
-      if (error instanceof TemplateError) return this.resultOfTemplateError(error, mail, id);
-      const failedPart = contents.findFailedPart(error);
-      if (failedPart) return this.resultOfUnreadablePart(error, failedPart, id);
-      const answer = readError(error);
-      if (!answer?.refusal) return this.resultOfLocalError(error, mail, id);
-      const { stage, code } = answer.refusal;
-      if (code === invalidSenderCode) return this.resultOfInvalidSender(answer, mail, sending);
-      const result = resultOf(judge(answer, recipients, { ...circumstances, lacksSender: built.lacksSender }));
-      if ('kind' in result.outcome && result.outcome.kind === noSenderCode) return this.logMissingSender(id, result);
-      if (stage === 'request') return this.logFailure(id, 'got an error from its provider', result);
-      if (stage === 'validation') return this.logFailure(id, 'finds it invalid', result);
-      // The queue logs the code of each attempt, which says enough about a reply of the relay.
-      const { command = 'API' } = Object(error) as { readonly command?: unknown };
-      return command === 'API' ? this.logFailure(id, 'failed', result) : result;
+      const failed = { ...sending, circumstances: { ...circumstances, lacksSender: built.lacksSender } };
+      const original = error instanceof TemplateError ? error.original : error;
+      return withErrors(this.resultOfError(error, mail, contents, failed), [original]);
     }
+  }
+
+  /** Has an error of `sendMail` judged, and logs what the queue's line about the attempt doesn't say. */
+  private resultOfError(
+    error: unknown,
+    mail: MailerOptions,
+    contents: MailerContents,
+    sending: Sending,
+  ): TransportResult {
+    const { id, recipients, circumstances } = sending;
+    if (error instanceof TemplateError) return this.resultOfTemplateError(error, mail, id);
+    const failedPart = contents.findFailedPart(error);
+    if (failedPart) return this.resultOfUnreadablePart(error, failedPart, id);
+    const answer = readError(error);
+    if (!answer?.refusal) return this.resultOfLocalError(error, mail, id);
+    const { stage, code } = answer.refusal;
+    if (code === invalidSenderCode) return this.resultOfInvalidSender(answer, mail, sending);
+    const result = resultOf(judge(answer, recipients, circumstances));
+    if ('kind' in result.outcome && result.outcome.kind === noSenderCode) return this.logMissingSender(id, result);
+    if (stage === 'request') return this.logFailure(id, 'got an error from its provider', result);
+    if (stage === 'validation') return this.logFailure(id, 'finds it invalid', result);
+    // The queue logs the code of each attempt, which says enough about a reply of the relay.
+    const { command = 'API' } = Object(error) as { readonly command?: unknown };
+    return command === 'API' ? this.logFailure(id, 'failed', result) : result;
   }
 
   /** Warns of an email that was refused because it has no sender, and returns its result. */
@@ -236,11 +262,12 @@ export class ApplicationMailer {
 
   /**
    * Warns of a failed send, and returns its result. It logs only the code, since the text of an error may quote a
-   * response. A refusal of the account is logged with its pause instead.
+   * response. An outage, a throttle or a refusal of the account concerns all emails, so it is logged once, elsewhere.
    */
   private logFailure(id: string, what: string, result: TransportResult): TransportResult {
     const { outcome, refused = 'sender' } = result;
-    if ('kind' in outcome && refused === 'sender') {
+    const { concerns } = verdictOf(result);
+    if ('kind' in outcome && refused === 'sender' && concerns !== 'connection' && concerns !== 'rate') {
       this.logger.warn(`Delivery ${id}: the mailer ${what} (${outcome.kind}).`);
     }
     return result;

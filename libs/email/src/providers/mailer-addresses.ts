@@ -1,9 +1,17 @@
 import { installAdvice } from '../../../options/src';
-import { countAddresses, hasSeveralAddresses, readAddress, readMailbox, type Sender } from '../compose/address';
+import {
+  comparableAddress,
+  countAddresses,
+  hasSeveralAddresses,
+  readAddress,
+  readMailbox,
+  type Sender,
+} from '../compose/address';
 import { toSingleLine } from '../compose/clean';
 import { readText } from '../compose/email-kind';
 import { readSender } from '../compose/read-extras';
 import { EmailOptionsError, InvalidEmailError } from '../errors';
+import type { MailerOptions } from '../transport';
 
 /** A checked option of `sendMail` that holds addresses. */
 interface CheckedAddresses {
@@ -52,10 +60,26 @@ export const extractAddresses = (value: unknown): string[] =>
     )
     .flatMap(({ address }) => (typeof address === 'string' && address !== '' ? address : []));
 
+/** Whether an entry has SendGrid's form `{ email, name }`, which nodemailer skips. */
+const hasEmailField = (entry: unknown): entry is { readonly email: unknown; readonly name?: unknown } =>
+  typeof entry === 'object' && entry !== null && 'email' in entry && !('address' in entry);
+
+/** Returns the recipients in the form `{ email }` that nodemailer has skipped behind a wrapper, as its receipt shows. */
+export function findSkippedAddresses(mail: MailerOptions, receipt: unknown, recipients: readonly string[]): string[] {
+  const given = [mail.to, mail.cc, mail.bcc].flat(Infinity).filter(hasEmailField);
+  const sentTo: unknown = (Object(receipt) as MailerOptions)['envelope']?.to;
+  if (given.length === 0 || !Array.isArray(sentTo)) return [];
+  const sent = new Set(extractAddresses(sentTo).map(comparableAddress));
+  const withEmailField = new Set(given.map(({ email }) => email));
+  return recipients.filter((address) => withEmailField.has(address) && !sent.has(comparableAddress(address)));
+}
+
 /** What to do with the entries of an address option that aren't one valid address. */
 export interface AddressPolicy {
   /** The option `allowAddressLists`. */
   readonly allowsLists: boolean;
+  /** Whether `{ email, name }` is an address too, because the mailer may be a provider's SDK. */
+  readonly allowsEmailField?: boolean;
   /** Gets the error of each malformed entry, which is then left out. Without it, that error is thrown. */
   readonly onDropped?: ((error: InvalidEmailError) => void) | undefined;
 }
@@ -90,6 +114,7 @@ export function checkAddresses(
   policy: AddressPolicy = { allowsLists: false },
 ): CheckedAddresses {
   if (Array.isArray(value)) return checkList(value, path, policy);
+  if (policy.allowsEmailField && hasEmailField(value)) return checkEmailField(value, path, policy);
   try {
     return checkEntry(value, path);
   } catch (error) {
@@ -100,12 +125,28 @@ export function checkAddresses(
     if (entries.length > 1) return checkSplitText(text as string, entries, path, policy);
     const problem = hasSeveral ? addressListError(path) : error;
     // A refused list fails its email, so that an operator can allow lists and retry it.
-    const isRequired = /^to(?:\[0\])*$/.test(path) || (hasSeveral && !path.startsWith('replyTo'));
+    const isRequired = isFirstRecipient(path) || (hasSeveral && !path.startsWith('replyTo'));
     if (isRequired || !policy.onDropped) throw problem;
     policy.onDropped(problem);
     return dropped;
   }
 }
+
+/** Checks an `{ email, name }` like a `{ name, address }`, and keeps the original object unless it needs cleaning. */
+function checkEmailField(
+  original: { readonly email: unknown; readonly name?: unknown },
+  path: string,
+  policy: AddressPolicy,
+): CheckedAddresses {
+  const mailbox = { name: original.name, address: original.email };
+  const checked = checkAddresses(mailbox, path, policy);
+  // SendGrid's SDK would turn an empty copy into an invalid recipient.
+  if (checked.addresses.length === 0) return isFirstRecipient(path) ? checked : dropped;
+  const { name, address } = checked.value as Sender;
+  return { ...checked, value: checked.value === mailbox ? original : { ...original, name, email: address } };
+}
+
+const isFirstRecipient = (path: string): boolean => /^to(?:\[0\])*$/.test(path);
 
 /** Returns the error for a string with several addresses. */
 function addressListError(path: string): InvalidEmailError {

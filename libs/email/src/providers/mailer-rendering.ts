@@ -49,6 +49,11 @@ export class TemplateError extends Error {
   ) {
     super('The template could not be rendered.', { cause });
   }
+
+  /** The error of the adapter or resolver, or else one that says why the email would be blank. */
+  get original(): unknown {
+    return typeof this.cause === 'string' ? new Error(`The template has failed: ${this.cause}`) : this.cause;
+  }
 }
 
 /**

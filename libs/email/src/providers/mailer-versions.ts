@@ -1,5 +1,6 @@
 import { types } from 'node:util';
 import { type Outcome, skipped } from 'nest-deliveries';
+import { exceptionFor } from '../answers/send-errors';
 import { isSameAddress } from '../compose/address';
 import type { MailerOptions } from '../transport';
 import { settingsOf } from './mailer-members';
@@ -69,8 +70,7 @@ function throwReturnedError(result: unknown): void {
   if (isAccepted) return;
   const thrown = [result, error].find(types.isNativeError);
   if (thrown) throw thrown;
-  if (!error) return;
-  throw Object.assign(new Error('sendMail has returned an error.'), { headers }, typeof error === 'object' && error);
+  if (error) throw exceptionFor(error, headers);
 }
 
 /**

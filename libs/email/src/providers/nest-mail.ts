@@ -6,6 +6,7 @@ import { invalidEmail, type Refusal } from '../answers/answer';
 import { judgeRefusal } from '../answers/judge';
 import { readSmtpError } from '../answers/read-smtp';
 import { resultOf } from '../answers/results';
+import { withErrors } from '../answers/send-errors';
 import type { EmailTransport } from '../transport';
 
 /** The `Mailer` of `@nestjs/mail`. Declared here so that the package stays optional. */
@@ -49,7 +50,8 @@ export function nestMail(mailer: NestMailer): EmailTransport {
         });
         return { outcome: succeeded(), providerId: providerMessageId };
       } catch (error) {
-        return resultOf(judgeRefusal(readNestMailError(error, errors), { sender: from.address }));
+        const verdict = judgeRefusal(readNestMailError(error, errors), { sender: from.address });
+        return withErrors(resultOf(verdict), [error]);
       }
     },
   };

@@ -3,6 +3,7 @@ import { judge } from '../answers/judge';
 import { readError } from '../answers/read-error';
 import { readReceipt } from '../answers/read-smtp';
 import { resultOf } from '../answers/results';
+import { errorsInReceipt, withErrors } from '../answers/send-errors';
 import { EmailOptionsError } from '../errors';
 import { openRecipients } from '../recipients/open-recipients';
 import { envelopeRecipients, toSendMailOptions } from '../smtp/mail-options';
@@ -40,14 +41,14 @@ export function nodemailerTransport(mailer: NodemailerMailer): EmailTransport {
         // The signal isn't passed on: aborting a message that the relay already has would cause a second copy.
         const receipt = await sendOnce(mailer, mail);
         const suppression = outcomeOfSuppression(mailer, receipt, recipients.first);
-        if (suppression) return { outcome: suppression };
         const answer = readReceipt(receipt);
-        return resultOf(judge(answer, recipients, circumstances), answer.providerId);
+        const verdict = suppression ? { outcome: suppression } : judge(answer, recipients, circumstances);
+        return withErrors(resultOf(verdict, answer.providerId), errorsInReceipt(receipt));
       } catch (error) {
         const answer = readError(error);
         // Of any other error, the queue stores only the code or class.
         if (!answer) throw error;
-        return resultOf(judge(answer, recipients, circumstances));
+        return withErrors(resultOf(judge(answer, recipients, circumstances)), [error]);
       }
     },
   };

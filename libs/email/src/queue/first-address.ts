@@ -9,7 +9,8 @@ import { checkAddresses } from '../providers/mailer-addresses';
  */
 export function firstAddress(...options: readonly unknown[]): string | undefined {
   for (const entry of options.flat(Infinity)) {
-    const text: unknown = typeof entry === 'string' ? entry : (Object(entry) as { address?: unknown }).address;
+    const fields = Object(entry) as { readonly address?: unknown; readonly email?: unknown };
+    const text = typeof entry === 'string' ? entry : (fields.address ?? fields.email);
     const address = typeof text === 'string' ? addressIn(text) : undefined;
     if (address) return address;
   }

@@ -7,6 +7,7 @@ import type { Answer } from '../answers/answer';
 import { type Circumstances, judge, judgeRefusal, type Recipients, type Verdict } from '../answers/judge';
 import { readReceipt, readSmtpError } from '../answers/read-smtp';
 import { resultOf } from '../answers/results';
+import { withErrors } from '../answers/send-errors';
 import { isThrottle } from '../answers/wordings';
 import { openRecipients } from '../recipients/open-recipients';
 import { isWorthStreaming, streamInChunks } from './chunks';
@@ -87,6 +88,12 @@ export type ProbeResult =
       readonly isThrottled?: true;
     };
 
+/** What has come of one message, and the errors of nodemailer that have led to it. */
+interface Transfer {
+  readonly verdict: Verdict;
+  readonly errors: readonly unknown[];
+}
+
 /** The transport that sends emails to the SMTP relay in the option `url`. */
 export class Relay implements EmailTransport {
   /** The optional packages nodemailer and `@nestjs-modules/mailer`. */
@@ -123,17 +130,18 @@ export class Relay implements EmailTransport {
     const { signal } = context;
     const recipients = openRecipients(envelopeRecipients(message), context);
     if (recipients.all.length === 0) return { outcome: succeeded() };
-    let verdict: Verdict;
+    let transfer: Transfer;
     try {
-      verdict = await this.withSession(signal, (session, onWritten) =>
+      transfer = await this.withSession(signal, (session, onWritten) =>
         this.transferMessage(session, message, recipients, onWritten),
       );
     } catch (error) {
       if (signal.aborted && error === signal.reason) return { outcome: retry('timeout') };
-      verdict = this.judgeError(error, message.from.address);
+      transfer = { verdict: this.judgeError(error, message.from.address), errors: [error] };
     }
 
-    const result = resultOf({ ...verdict, keepsCopies: true });
+    const { verdict, errors } = transfer;
+    const result = withErrors(resultOf({ ...verdict, keepsCopies: true }), errors);
     const isOwnSender =
       result.refused === 'sender' && hasOwnSender(message, this.settings.sender, this.settings.returnPath);
     if (result.refused && !isOwnSender) this.refusedAfterMailFrom = isAfterMailFrom(verdict);
@@ -141,7 +149,7 @@ export class Relay implements EmailTransport {
     // If the module's sender is refused too, the reply is about the account.
     const probe = await this.verify(this.settings.timeout);
     if (probe.reached) return result;
-    return { outcome: retry(probe.reason), ...(probe.refused && { refused: 'account' }) };
+    return withErrors({ outcome: retry(probe.reason), ...(probe.refused && { refused: 'account' }) }, errors);
   }
 
   /** Probes the relay: runs the SMTP commands of a message up to the step of the last refusal, but sends no message. */
@@ -256,14 +264,14 @@ export class Relay implements EmailTransport {
     message: Message,
     recipients: Recipients,
     onWritten: () => void,
-  ): Promise<Verdict> {
+  ): Promise<Transfer> {
     const envelope: Envelope = {
       from: encodedAddress(message.returnPath ?? message.from.address),
       to: [...recipients.all],
     };
     // Without SMTPUTF8, nodemailer would send such an address as raw bytes, and the relay might even accept it.
     if (!session.smtpUtf8 && [envelope.from, ...envelope.to].some(needsSmtpUtf8)) {
-      return { outcome: failed('smtputf8_unsupported'), concerns: 'message' };
+      return { verdict: { outcome: failed('smtputf8_unsupported'), concerns: 'message' }, errors: [] };
     }
     const options = {
       ...toSendMailOptions(message, streamIfLarge),
@@ -292,13 +300,14 @@ export class Relay implements EmailTransport {
 
     const circumstances = this.circumstances(message.from.address);
     const verdict = judge(answer, recipients, circumstances);
+    const errors = envelope.rejectedErrors ?? [];
     const { first } = recipients;
     if (verdict.outcome.type === 'succeeded' && first && !needsSmtpUtf8(first)) this.lastAcceptedRecipient = first;
     if (verdict.concerns === 'account' && verdict.suspicion) {
       // A relay that has accepted a copy doesn't refuse everybody.
       const needsTest = answer.refusal !== undefined && session.isOpen;
       const refusesKnownRecipient = needsTest && (await this.refusesKnownRecipient(session));
-      return judge(answer, recipients, { ...circumstances, refusesKnownRecipient });
+      return { verdict: judge(answer, recipients, { ...circumstances, refusesKnownRecipient }), errors };
     }
     if (answer.refusal) {
       // After a rejected recipient, the session is as good as before.
@@ -306,7 +315,7 @@ export class Relay implements EmailTransport {
       if (isUsable) await session.command('RSET').catch(() => session.close());
       else session.close();
     }
-    return verdict;
+    return { verdict, errors };
   }
 
   private judgeError(error: unknown, sender?: string): Verdict {

@@ -1,0 +1,45 @@
+import type { Outcome } from 'nest-deliveries';
+import type { TransportResult } from '../transport';
+
+/**
+ * The transport's own errors behind each outcome, for the option `onSendError`. They can quote an address, so they are
+ * kept beside the outcomes, which are stored and logged.
+ */
+const errorsByOutcome = new WeakMap<Outcome, readonly unknown[]>();
+
+/** The `error` in a result of `sendMail`, by the exception that was thrown for it. */
+const returnedErrors = new WeakMap<object, unknown>();
+
+/** Returns an exception for the `error` in a result of `sendMail`, which may be any value. */
+export function exceptionFor(returned: unknown, headers: unknown): Error {
+  const fields = typeof returned === 'object' && returned;
+  const exception = Object.assign(new Error('sendMail has returned an error.'), { headers }, fields);
+  returnedErrors.set(exception, returned);
+  return exception;
+}
+
+/** Returns an error as the transport has thrown or returned it. */
+export const originalError = (error: unknown): unknown => returnedErrors.get(error as object) ?? error;
+
+/** Remembers the errors that have led to a result, and returns that result. */
+export function withErrors(result: TransportResult, errors: readonly unknown[]): TransportResult {
+  if (errors.length > 0) errorsByOutcome.set(result.outcome, errors);
+  return result;
+}
+
+/** Returns the errors behind a result. A failure without one, as from an application's transport, gets its code. */
+export function errorsOf({ outcome }: TransportResult): readonly unknown[] {
+  const known = errorsByOutcome.get(outcome);
+  if (known || (outcome?.type !== 'retry' && outcome?.type !== 'failed')) return known ?? [];
+  return [Object.assign(new Error(`The transport has not sent the email (${outcome.kind}).`), { code: outcome.kind })];
+}
+
+/** Returns an error for each recipient that the result of a `sendMail` lists as rejected. */
+export function errorsInReceipt(receipt: unknown): readonly unknown[] {
+  const { rejectedErrors, rejected } = Object(receipt) as Readonly<Record<string, unknown>>;
+  if (Array.isArray(rejectedErrors) && rejectedErrors.length > 0) return rejectedErrors;
+  const recipients: unknown[] = Array.isArray(rejected) ? rejected : [];
+  return recipients.map((recipient) =>
+    Object.assign(new Error('The transport has rejected a recipient.'), { recipient }),
+  );
+}

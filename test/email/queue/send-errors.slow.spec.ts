@@ -1,0 +1,110 @@
+// The option `onSendError`. `answers.slow.spec.ts` runs it with each transport.
+import { failed } from 'nest-deliveries';
+import { nodemailerTransport, outcomeOfSmtpError } from 'nest-deliveries/email';
+import { createTransport } from 'nodemailer';
+import { until } from '../../support/until';
+import { receiptTo, useMail } from '../support/harness';
+import { startRelay } from '../support/relay';
+import { ada, refusal, reset, useQueue } from './support';
+
+const onSendError = jest.fn();
+const errors = (): any[] => onSendError.mock.calls.map(([error]) => error);
+beforeEach(() => onSendError.mockReset());
+
+describe('with queued emails', () => {
+  const fixture = useQueue();
+
+  it('gets what each attempt has thrown or returned, with the delivery', async () => {
+    const given = [refusal(450), new RangeError('No'), { statusCode: 503, message: 'Down' }, 'Down', new Error('No')];
+    const answers = [
+      () => Promise.reject(given[0]),
+      () => Promise.reject(given[1]),
+      () => ({ data: null, error: given[2] }),
+      () => ({ error: given[3] }),
+      () => given[4],
+    ];
+    const { emails } = await fixture.start({ email: { onSendError }, answer: () => answers.shift()?.() });
+
+    const { deliveries } = await emails.sendMail(reset, { data: { invoiceId: 7 } });
+
+    expect(await fixture.ended()).toMatchObject([{ status: 'succeeded', attempts: 6 }]);
+    expect(errors().map((error) => given.indexOf(error))).toEqual([0, 1, 2, 3, 4]);
+    expect(onSendError.mock.lastCall[1]).toMatchObject({ id: deliveries[0]!.id, payload: { data: { invoiceId: 7 } } });
+  });
+
+  it.each([
+    ['throws', () => JSON.parse('CANARY'), 1],
+    ['rejects', () => Promise.reject(new Error('CANARY')), 1],
+    ['hangs', () => new Promise(() => undefined), 0],
+    ['changes the error', (error: object) => Object.assign(error, { responseCode: 450 }), 0],
+  ])('changes no outcome if it %s', async (_, hook, logLines) => {
+    onSendError.mockImplementation(hook);
+    const { emails, log } = await fixture.start({
+      email: { onSendError },
+      answer: ({ cc }) => (cc ? { rejected: [cc] } : Promise.reject(refusal(550))),
+    });
+
+    for (const cc of [undefined, 'bob@example.com']) await emails.sendMail({ ...reset, cc });
+
+    const rows = await fixture.ended();
+    expect(rows.map(({ status, attempts }) => `${status} ${attempts}`).toSorted()).toEqual(['failed 1', 'succeeded 1']);
+    expect(onSendError).toHaveBeenCalledTimes(2);
+    expect(log.filter((line) => line.includes('onSendError threw'))).toHaveLength(logLines);
+    expect(log.join()).not.toContain('CANARY');
+  });
+
+  it('gets an error that comes after the time limit, and none for an email that no transport got', async () => {
+    let refuse: ((error: Error) => void) | undefined;
+    const answer = () => new Promise((_, reject) => (refuse = reject));
+    const { emails } = await fixture.start({ email: { onSendError }, answer, sendTimeout: 500 });
+    for (const to of [ada, 'typo']) await emails.sendMail({ ...reset, to });
+    await until('the email is overdue', async () => refuse && (await fixture.rows(`last_error = 'timeout'`)).length);
+
+    refuse!(refusal(550));
+
+    await fixture.ended();
+    expect(errors()).toMatchObject([{ responseCode: 550 }]);
+  });
+
+  it("gets each attempt of a provider's outage, while the module warns of no single email", async () => {
+    const answer = () => onSendError.mock.calls.length < 3 && { error: { statusCode: 503 } };
+    const { emails, log } = await fixture.start({ email: { onSendError }, answer });
+    await emails.sendMail(reset);
+    expect(await fixture.ended()).toMatchObject([{ status: 'succeeded', attempts: 4 }]);
+    expect(log.filter((line) => line.includes('the mailer'))).toEqual([]);
+  });
+});
+
+describe('with a channel', () => {
+  const mail = useMail();
+  const cc: any = ['bob@example.com', 'cy@example.com'];
+
+  it.each(['url', 'kinds', 'options'])('gets the error of each refused copy (%s)', async (way) => {
+    const { port } = mail.keep(await startRelay({ onRecipient: (address) => (address === ada ? undefined : 550) }));
+    const transport = nodemailerTransport(createTransport({ host: '127.0.0.1', port }));
+    const { send } = await mail.start(way === 'url' ? port : undefined, {
+      isMailerOnly: way === 'options',
+      email: { onSendError, ...(way !== 'url' && { transport }) },
+      message: (to) => (way === 'options' ? ({ ...reset, cc } as never) : receiptTo(to, { cc })),
+    });
+
+    await send(ada);
+
+    expect(await mail.ended()).toMatchObject([{ status: 'succeeded' }]);
+    const response = expect.stringContaining('CANARY');
+    expect(errors()).toMatchObject(cc.map((recipient: string) => ({ recipient, response })));
+  });
+
+  it("gets the error of an application's own transport, or else one with its code", async () => {
+    const [thrown, mapped] = [new Error('Down'), refusal(450)];
+    const send = jest
+      .fn()
+      .mockRejectedValueOnce(thrown)
+      .mockResolvedValueOnce({ outcome: outcomeOfSmtpError(mapped) })
+      .mockResolvedValueOnce({ outcome: failed('blocked') });
+    await (await mail.start(undefined, { email: { onSendError, transport: { send } } })).send(ada);
+
+    await mail.ended();
+    expect(errors()).toEqual([thrown, mapped, expect.objectContaining({ code: 'blocked' })]);
+  });
+});
