@@ -1,5 +1,5 @@
 // Mailers that aren't a plain transporter: mocks, providers' SDKs and wrappers.
-import { MailerService } from '@nestjs-modules/mailer';
+import { MailerModule, MailerService } from '@nestjs-modules/mailer';
 import { MailService } from '@sendgrid/mail';
 import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
@@ -31,7 +31,7 @@ it.each([
   const sendMail = jest.fn(() => (isDeep ? autoMock({}, true) : undefined));
   const useValue = autoMock({ sendMail }, isDeep);
   const providers = [{ provide: MailerService, useValue }];
-  const mocks = { module: class Mocks {}, global: true, providers, exports: [MailerService] };
+  const mocks = { module: MailerModule, global: true, providers, exports: [MailerService] };
   const encryptionKeys = keys('a');
   const imports =
     what === 'transporter'

@@ -100,13 +100,12 @@ it.each([
 
 it('still shows the page if the email or its table cannot be read', async () => {
   const { database } = fixture;
-  await database.query('ALTER TABLE deliveries.queued_emails RENAME TO away');
-  const unread = await show(ids.failed).finally(() =>
-    database.query('ALTER TABLE deliveries.away RENAME TO queued_emails'),
-  );
-  expect(unread.page.text).toContain('reading the email failed');
   await database.query('DELETE FROM deliveries.queued_emails WHERE octet_length(sealed) > 1000000');
   expect((await show(ids.large)).page.text).toContain('the email isn’t stored');
+
+  await database.query('ALTER TABLE deliveries.queued_emails RENAME TO away');
+  fixture.onCleanup(() => database.query('ALTER TABLE deliveries.away RENAME TO queued_emails'));
+  expect((await show(ids.failed)).page.text).toContain('reading the email failed');
 });
 
 it('has no address and no text of a reply in a table, a metric or the log', async () => {

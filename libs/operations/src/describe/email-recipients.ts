@@ -34,8 +34,8 @@ export class EmailRecipientReader {
 
   /** Returns undefined for other deliveries, and for a sent email, which is deleted. It never rejects. */
   async read({ destination, status, eventId }: DeliverySummary): Promise<EmailRecipients | undefined> {
-    if (destination !== eventDestination(queuedEmailHandler, queuedEmailType) || status === 'succeeded')
-      return undefined;
+    const isQueuedEmail = destination === eventDestination(queuedEmailHandler, queuedEmailType);
+    if (!isQueuedEmail || status === 'succeeded') return undefined;
     const { queuedEmails } = this.queue;
     if (!queuedEmails) return unreadable('this process has no encryptionKeys in EmailModule');
     try {

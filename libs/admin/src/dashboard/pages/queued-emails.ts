@@ -94,7 +94,7 @@ export function queuedEmailContent(delivery: DeliveryDetail): Html {
       ? 'The email was deleted when its delivery ended, because it may contain a secret link.'
       : 'The subject and the body are stored encrypted and are not shown, because they may contain a secret link.';
   const hasData = payload['data'] !== null && payload['data'] !== undefined;
-  return html`<p class="dim">${note}${hasData && ' The application stored this data with it:'}</p>
+  return html`<p class="dim">${note}${hasData && ' The application stored this data with the email:'}</p>
     ${hasData && jsonView(payload['data'])}`;
 }
 
