@@ -1,3 +1,5 @@
+const { findLongSpecs } = require('./test/support/long-specs.cjs');
+
 // Nest 12 and a few other packages ship as ES modules only, which Jest can require() only from Node 24.9 on. @swc/jest turns both our
 // TypeScript and these packages into CommonJS instead, so the tests run on every supported Node.
 const esmOnly = [
@@ -35,11 +37,11 @@ const quick = { displayName: 'quick', testRegex: '(?<!\\.slow|\\.e2e|\\.long)\\.
 const slow = { displayName: 'slow', testRegex: '\\.slow\\.spec\\.ts$' };
 // These take branches by chance, so they don't count for coverage.
 const e2e = { displayName: 'e2e', testRegex: '\\.e2e\\.spec\\.ts$', coveragePathIgnorePatterns: ['.'] };
-const long = { displayName: 'long', testRegex: '\\.long\\.spec\\.ts$' };
+const long = () => ({ displayName: 'long', testRegex: findLongSpecs().map((path) => `/${path}$`) });
 
 /** @type {import('jest').Config} */
 module.exports = {
-  projects: (process.env.TEST_LONG ? [long] : [quick, slow, e2e]).map((project) => ({ ...common, ...project })),
+  projects: (process.env.TEST_LONG ? [long()] : [quick, slow, e2e]).map((project) => ({ ...common, ...project })),
   globalSetup: '<rootDir>/test/support/global-setup.ts',
   globalTeardown: '<rootDir>/test/support/global-teardown.ts',
   // Where a mistake loses a delivery, sends it twice or opens a network, tests take every branch, or a comment

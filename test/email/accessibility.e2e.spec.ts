@@ -6,6 +6,7 @@ import { seriousFindings } from '../admin/browser/support/axe';
 import { describeInBrowser, TestBrowser } from '../admin/browser/support/browser';
 import { from } from './support/kinds';
 import { samples } from './support/samples';
+import { isLongRun } from '../support/long-run';
 
 const folder = join(__dirname, 'renderings');
 const widths = [600, 360] as const;
@@ -13,7 +14,7 @@ const schemes = ['light', 'dark'] as const;
 
 // Automated checks of the emails: no serious axe-core findings, nothing wider than the screen, no external resources. The long run also
 // takes screenshots for manual review.
-const isPictured = Boolean(process.env.TEST_LONG);
+const isPictured = isLongRun;
 
 describeInBrowser('how emails look', () => {
   let browser: TestBrowser;
@@ -35,6 +36,8 @@ describeInBrowser('how emails look', () => {
       const findings: string[] = [];
       for (const width of widths) {
         for (const scheme of schemes) {
+          // CI has each width and each scheme once.
+          if (!isLongRun && (width === 600) !== (scheme === 'light')) continue;
           const context = await browser.context({ viewport: { width, height: 740 }, colorScheme: scheme });
           await context.route('**', (route) => {
             findings.push(`${route.request().url()} is loaded`);

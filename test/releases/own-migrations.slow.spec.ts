@@ -7,9 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DataSource, type MigrationInterface, type QueryRunner } from 'typeorm';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { type Release, releases } from './support/checkout';
+import { readFixture } from './support/fixture';
 import { installationOf } from './support/installation';
 import { insertRows, migrateTo, useNeighbours } from './support/neighbours';
 import { describeSchema } from './support/schema';
+import { isLongRun } from '../support/long-run';
 
 const { connect, databaseAt, afterTest } = useNeighbours();
 const script = migrationScript('deliveries');
@@ -57,13 +60,16 @@ describe('the printed SQL', () => {
     expect(await rowsOf(database)).toHaveLength(1);
   });
 
-  // Of the versions before that of 1.2.0, only the long run has those that no release had.
+  // CI leaves out the versions between two releases.
   it('applies what is missing at every earlier version', async () => {
+    const released = (Object.keys(releases) as Release[]).map(
+      (release) => readFixture(release).rows.schema_migrations!.length,
+    );
     const database = await databaseAt(0);
     const client = await connect(database.url);
     for (let version = 1; version <= currentVersion; version += 1) {
       await migrateTo(client, version);
-      if (!process.env.TEST_LONG && version < 37 && ![2, 3, 13, 21, 26].includes(version)) continue;
+      if (!isLongRun && version < released.at(-1)! && !released.includes(version)) continue;
       await database.query(`BEGIN; ${script}`);
       expect({ version, schema: await describeSchema(database) }).toEqual({ version, schema: newest });
       await database.query('ROLLBACK');

@@ -13,6 +13,7 @@ import { endOf } from '../support/ts-child';
 import { until } from '../support/until';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { checkout, type Release, releases } from './support/checkout';
+import { firstInCi } from '../support/long-run';
 
 /** The first application of a release's documentation. */
 interface FirstApplication {
@@ -128,10 +129,8 @@ test('the documented examples of all releases compile', () => {
   expect(compiled).toMatchObject({ code: 0, stdout: '', stderr: '' });
 });
 
-/** CI compiles the programs of every release, but runs only the oldest and the newest. */
-const runGroups = byApplications().filter(
-  (_, index, all) => process.env.TEST_LONG || index === 0 || index === all.length - 1,
-);
+/** CI compiles the programs of every release, but runs only those of the last one. */
+const runGroups = firstInCi(byApplications().toReversed());
 
 describe.each(runGroups.map((same) => [same.join(' and '), same.at(-1)!] as const))('release %s', (_, release) => {
   const { first, channel, tests, waitsForRequest } = firstApplications[release];

@@ -3,14 +3,15 @@ import { DataSource } from 'typeorm';
 import { runCommand } from '../commands/support';
 import type { TestDatabase } from '../support/test-database';
 import { booked, messageOf, reminderSet } from './support/bookings';
-import { releases, withBookings } from './support/checkout';
+import { withBookings } from './support/checkout';
 import { restore } from './support/fixture';
 import { type Installation, installationOf } from './support/installation';
 import { startShop } from './support/shop';
 import { startingPoints } from './support/starting-points';
+import { isLongRun } from '../support/long-run';
 
-/** The longest upgrade and the usual one. The long run tries every way from the other databases, too. */
-const inEveryWay = ['0.1.0', Object.keys(releases).at(-1)];
+/** CI tries the other ways only for the longest upgrade, which runs every migration. */
+const inEveryWay = '0.1.0';
 
 describe.each(startingPoints)('a database of $name', ({ name, release, prepare }) => {
   let template: TestDatabase;
@@ -43,7 +44,7 @@ describe.each(startingPoints)('a database of $name', ({ name, release, prepare }
     await expectDrainedOnce();
   });
 
-  if (!process.env.TEST_LONG && !inEveryWay.includes(name)) return;
+  if (!isLongRun && name !== inEveryWay) return;
 
   it('is upgraded by three applications that start and send at once', async () => {
     await Promise.all([1, 2, 3].map(() => old.start({ migrate: true })));
@@ -86,7 +87,7 @@ describe.each(startingPoints)('a database of $name', ({ name, release, prepare }
 });
 
 /** CI has the oldest and the newest release with subscribers. */
-const subscribers = process.env.TEST_LONG ? withBookings : [withBookings[0]!, withBookings.at(-1)!];
+const subscribers = isLongRun ? withBookings : [withBookings[0]!, withBookings.at(-1)!];
 
 it.each(subscribers)(
   'a subscriber of %s gets what an upgraded application records before it returns',

@@ -4,6 +4,7 @@ import { addEndpoint, type Customer, visit } from './support/journeys';
 import { PortalStage } from './support/portal-stage';
 import { answering } from './support/visitor';
 import { describeInBrowser } from '../admin/browser/support/browser';
+import { isLongRun } from '../support/long-run';
 
 const order = (tenant: string, number: number) =>
   ({ tenant, type: 'order.paid', subject: `ord_${number}`, data: { orderId: `ord_${number}`, total: 1 } }) as const;
@@ -39,7 +40,7 @@ describeInBrowser('a customer in the portal', () => {
 
   afterEach(() => stage?.browser.requireContent());
 
-  it('finds an order among 100,000 messages with one search and one click', async () => {
+  it('finds an order among many messages with one search and one click', async () => {
     const books = await answering(500, 'The ledger is locked');
     await stage.asCustomer({}, async (customer) => {
       const { app, database, tenant, portal, receiver } = customer;
@@ -48,7 +49,7 @@ describeInBrowser('a customer in the portal', () => {
       await own.create({ url: books.url, description: 'Accounting' });
       await publishAll(customer, [123]);
       await until('both were tried', async () => (await own.endpoints()).items.every((each) => each.lastAttempt));
-      await database.query(copiesSql, [tenant, 99_999]);
+      await database.query(copiesSql, [tenant, isLongRun ? 99_999 : 2_000]);
       await database.query('ANALYZE deliveries.webhook_messages');
 
       await portal.getByRole('searchbox').fill('ord_123');

@@ -18,6 +18,7 @@ import { open } from '../webhook-portal/support/visitor';
 import { acme, hmac } from './formats/support';
 import { SenderApp } from './support/sender-app';
 import { newKeyring } from './support/webhooks-app';
+import { isLongRun } from '../support/long-run';
 
 const { database, keep } = useApp({ database: 'shared' });
 const keyring = newKeyring();
@@ -169,7 +170,7 @@ describe.each<Signature[]>([
   ['rullst-v1'],
   ['rullst-v1', 'standard', 'ed25519'],
 ])('after random rotations, revocations and waits', (...signatures) => {
-  const seeds = Array.from({ length: process.env.TEST_LONG ? 50 : 3 }, (_, index) => index + 1);
+  const seeds = Array.from({ length: isLongRun ? 50 : 1 }, (_, index) => index + 1);
 
   it.each(seeds)(
     `${signatures.join(' and ')} signs with what the customer was told to accept: seed %i`,

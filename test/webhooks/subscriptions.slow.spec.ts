@@ -6,6 +6,7 @@ import { spawnRelease } from '../releases/support/checkout';
 import { useApp } from '../support/fixture';
 import type { TestReceiver } from '../support/receiver';
 import { catalogOf, SenderApp } from './support/sender-app';
+import { longTest } from '../support/long-run';
 
 const keys = `k1:${randomBytes(32).toString('base64')}`;
 const types = ['order.paid', 'order.item.added', 'orders.listed', 'order', 'user.created'];
@@ -72,19 +73,23 @@ it.each([
   });
 });
 
-it('a process of 1.0.0-rc.1 publishes to patterns, also a type that the catalogue has gained since', async () => {
-  const { tenant, own, id, receiver } = await sender.customer({ eventTypes: ['order.*'] });
-  await (await start('order.shipped')).close();
-  const publisher = spawnRelease('1.0.0-rc.1', 'test/webhooks/support/publish.child.ts', {
-    args: [tenant, 'order.paid', 'order.shipped', 'user.created'],
-    env: { DATABASE_URL: database.url, WEBHOOK_KEYS: keys },
-    stdio: 'inherit',
-  });
-  expect((await once(publisher, 'exit'))[0]).toBe(0);
-  await sender.tester.drain();
-  expect(typesAt(receiver)).toEqual(['order.paid', 'order.shipped']);
-  expect((await own.endpoint(id)).eventTypes).toEqual(['order.*']);
-}, 120_000);
+longTest(
+  'a process of 1.0.0-rc.1 publishes to patterns, also a type that the catalogue has gained since',
+  async () => {
+    const { tenant, own, id, receiver } = await sender.customer({ eventTypes: ['order.*'] });
+    await (await start('order.shipped')).close();
+    const publisher = spawnRelease('1.0.0-rc.1', 'test/webhooks/support/publish.child.ts', {
+      args: [tenant, 'order.paid', 'order.shipped', 'user.created'],
+      env: { DATABASE_URL: database.url, WEBHOOK_KEYS: keys },
+      stdio: 'inherit',
+    });
+    expect((await once(publisher, 'exit'))[0]).toBe(0);
+    await sender.tester.drain();
+    expect(typesAt(receiver)).toEqual(['order.paid', 'order.shipped']);
+    expect((await own.endpoint(id)).eventTypes).toEqual(['order.*']);
+  },
+  120_000,
+);
 
 describe('the portal', () => {
   async function pageOf(tenant: string, path: string) {

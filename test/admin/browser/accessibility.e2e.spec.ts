@@ -8,6 +8,7 @@ import { seriousFindings } from './support/axe';
 import { describeInBrowser, TestBrowser } from './support/browser';
 import { startDashboardApp, type DashboardApp } from './support/dashboard-app';
 import { furnish } from './support/furnish';
+import { isLongRun } from '../../support/long-run';
 
 const folder = join(__dirname, 'screenshots');
 
@@ -19,7 +20,7 @@ const schemes = ['light', 'dark'] as const;
 
 // Automated checks of the pages: no serious axe-core findings, nothing wider than the screen, no console errors. The long run also takes a
 // screenshot of each page for manual review, which is most of the work.
-const isPictured = Boolean(process.env.TEST_LONG);
+const isPictured = isLongRun;
 
 describeInBrowser('how the pages look', () => {
   let database: TestDatabase;

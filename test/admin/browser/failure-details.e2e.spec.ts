@@ -8,6 +8,7 @@ import { until } from '../../support/until';
 import { PortalStage } from '../../webhook-portal/support/portal-stage';
 import { seriousFindings } from './support/axe';
 import { describeInBrowser, TestBrowser } from './support/browser';
+import { firstInCi, isLongRun } from '../../support/long-run';
 
 const folder = join(__dirname, 'screenshots');
 const body = '{"id":"evt_1",\r\n\t"type":"invoice.paid",  "note":"zoë \u202e\u0085 <b>&amp;", "total":1.10}\n';
@@ -16,6 +17,8 @@ const screens = [
   { viewport: { width: 1440, height: 900 }, colorScheme: 'light' },
   { viewport: { width: 390, height: 844 }, colorScheme: 'dark' },
 ] as const;
+/** CI has the phone, where a page is more likely to overflow. */
+const screensToTry = firstInCi(screens.toReversed());
 
 /** Opens what is folded, and checks the page. With `TEST_LONG`, it also takes a screenshot. */
 async function look(page: Page, name: string, frame: Page | Frame = page): Promise<void> {
@@ -24,7 +27,7 @@ async function look(page: Page, name: string, frame: Page | Frame = page): Promi
   );
   expect(await frame.evaluate<number>('document.documentElement.scrollWidth - innerWidth')).toBe(0);
   expect(await seriousFindings(frame as Page)).toEqual([]);
-  if (!process.env.TEST_LONG && !process.env.SHOTS) return;
+  if (!isLongRun && !process.env.SHOTS) return;
   mkdirSync(folder, { recursive: true });
   await page.screenshot({ path: join(folder, `${name}-${page.viewportSize()!.width}.png`), fullPage: true });
 }
@@ -51,7 +54,7 @@ describeInBrowser('failures in the dashboard', () => {
     const id = (await fixture.attempted()).at(-1)!;
     const browser = await TestBrowser.launch();
     try {
-      for (const screen of screens) {
+      for (const screen of screensToTry) {
         const context = await browser.context({ ...screen, permissions, timezoneId: 'UTC' });
         await context.addCookies([{ name: 'operator', value: 'grace', url: fixture.url }]);
         const page = await browser.page(context);
@@ -75,7 +78,7 @@ describeInBrowser('the body in the portal', () => {
   beforeAll(async () => void (fixture = await PortalStage.start({ retry: '10h' })));
   afterAll(() => fixture?.close());
 
-  it.each(screens)('is copied as it was signed, $viewport.width px wide', async (screen) => {
+  it.each(screensToTry)('is copied as it was signed, $viewport.width px wide', async (screen) => {
     await fixture.asCustomer({ ...screen, permissions }, async ({ app, tenant, portal, receiver }) => {
       const own = app.webhooks.of(tenant);
       await own.create({ url: receiver.url });

@@ -2,9 +2,7 @@ import { createTestDatabase, type TestDatabase } from '../../support/test-databa
 import { describeInBrowser, TestBrowser } from './support/browser';
 import { startDashboardApp, type DashboardApp } from './support/dashboard-app';
 import { jobs, manners, Operator, Stage } from './support/operator-tasks';
-
-// The long run does every job in every manner.
-const tried = process.env.TEST_LONG ? manners : manners.slice(0, 1);
+import { firstInCi } from '../../support/long-run';
 
 describeInBrowser('an operator', () => {
   let database: TestDatabase;
@@ -27,7 +25,7 @@ describeInBrowser('an operator', () => {
     browser.requireContent();
   });
 
-  describe.each(tried)('with $name', (manner) => {
+  describe.each(firstInCi(manners))('with $name', (manner) => {
     it.each(Object.keys(jobs))('%s', async (name) => {
       const context = await browser.context({
         viewport: manner.viewport,

@@ -5,7 +5,8 @@ import { targetsOfPages } from './support/pages';
 import { targetsOfApi } from './support/routes';
 import { type Stage, startStage } from './support/stage';
 import { faultsOf, idsIn, type Target } from './support/targets';
-import { isLong, seed } from './support/values';
+import { seed } from './support/values';
+import { longOnly } from '../../support/long-run';
 
 const surfaces: readonly [name: string, find: (stage: Stage) => Target[] | Promise<Target[]>, expected: string[]][] = [
   [
@@ -54,36 +55,33 @@ const surfaces: readonly [name: string, find: (stage: Stage) => Target[] | Promi
   ['the commands', targetsOfCommands, ['list status', 'retry over', 'show argument:id', 'pause until']],
 ];
 
-describe.each(isLong ? (['express', 'fastify'] as const) : (['express'] as const))(
-  `on %s with INPUT_SEED=${seed}`,
-  (platform) => {
-    let stage: Stage;
-    let known: ReadonlySet<string>;
+describe.each(['express', ...longOnly('fastify')] as const)(`on %s with INPUT_SEED=${seed}`, (platform) => {
+  let stage: Stage;
+  let known: ReadonlySet<string>;
 
-    beforeAll(async () => {
-      stage = await startStage(platform);
-      const [row] = await stage.database.query<{ ids: string }>(`
+  beforeAll(async () => {
+    stage = await startStage(platform);
+    const [row] = await stage.database.query<{ ids: string }>(`
       SELECT string_agg(id::text, ' ') AS ids
         FROM (SELECT id FROM deliveries.deliveries UNION SELECT id FROM deliveries.webhook_endpoints) AS stored`);
-      known = new Set(idsIn(row!.ids));
-    });
+    known = new Set(idsIn(row!.ids));
+  });
 
-    afterAll(() => stage?.close());
+  afterAll(() => stage?.close());
 
-    test.each(platform === 'express' ? surfaces : surfaces.slice(0, -1))(
-      'every field of %s gives the clean result for other spellings, and names the cause for garbage',
-      async (_name, find, expected) => {
-        await stage.restore();
-        const targets = await find(stage);
-        const fields = targets.flatMap((target) => target.fields.map(({ name }) => `${target.name} ${name}`));
-        const faults: string[] = [];
-        // What only reads comes first, since pages keep what they have read for some seconds.
-        for (const target of targets.toSorted((a, b) => Number(a.changes) - Number(b.changes))) {
-          faults.push(...(await faultsOf(stage, target, known)));
-        }
-        expect(faults).toEqual([]);
-        expect(fields).toEqual(expect.arrayContaining(expected));
-      },
-    );
-  },
-);
+  test.each(platform === 'express' ? surfaces : surfaces.slice(0, -1))(
+    'every field of %s gives the clean result for other spellings, and names the cause for garbage',
+    async (_name, find, expected) => {
+      await stage.restore();
+      const targets = await find(stage);
+      const fields = targets.flatMap((target) => target.fields.map(({ name }) => `${target.name} ${name}`));
+      const faults: string[] = [];
+      // What only reads comes first, since pages keep what they have read for some seconds.
+      for (const target of targets.toSorted((a, b) => Number(a.changes) - Number(b.changes))) {
+        faults.push(...(await faultsOf(stage, target, known)));
+      }
+      expect(faults).toEqual([]);
+      expect(fields).toEqual(expect.arrayContaining(expected));
+    },
+  );
+});

@@ -1,13 +1,11 @@
 import { execFileSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Release, releases } from '../../releases/support/checkout';
+import { lastRelease, type Release, releases } from '../../releases/support/checkout';
 
 /** `.data/bench` */
 export const ownBuild = join(__dirname, '../../..');
 const root = join(ownBuild, '../..');
-
-export const lastRelease = Object.keys(releases).at(-1) as Release;
 
 /**
  * Builds a release from git, once.

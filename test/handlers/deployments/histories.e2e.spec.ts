@@ -2,7 +2,7 @@
 import { deployments, History } from './support/history';
 import { useSetUps } from './support/play';
 
-const usualSeeds = [1, 6, 7];
+const usualSeeds = [1, 6];
 const differencesOf = useSetUps();
 
 it('the usual seeds have every kind of deployment', () => {

@@ -13,6 +13,7 @@ import { record } from '../../support/fixture';
 import { endOf, spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
 import { handlerOf } from '../support';
+import { longTest } from '../../support/long-run';
 
 jest.setTimeout(240_000);
 
@@ -159,7 +160,7 @@ async function behindPgBouncer(): Promise<void> {
 
 testWithPgBouncer('keeps it behind PgBouncer, also with a drain', behindPgBouncer);
 
-it('runs every waiting delivery after a rollback to 1.2.0', async () => {
+longTest('runs every waiting delivery after a rollback to 1.2.0', async () => {
   const workers = await Promise.all([startWorker(), startWorker()]);
   await fillSeats(workers);
   await Promise.all(workers.map((worker) => worker.kill()));

@@ -7,6 +7,7 @@ import { grantsOf } from '../../support/documented-grants';
 import { useApp } from '../../support/fixture';
 import { endOf, spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
+import { isLongRun, longTest } from '../../support/long-run';
 
 const file = 'test/handlers/output/process.child.ts';
 /** Roles are shared by all databases of the server. */
@@ -120,30 +121,34 @@ async function behindPgBouncer(): Promise<void> {
   expect(await throughDeploymentAndKill(options)).toMatchObject(resumed);
 }
 
-testWithPgBouncer('does so behind PgBouncer', behindPgBouncer, 240_000);
+if (isLongRun) testWithPgBouncer('does so behind PgBouncer', behindPgBouncer, 240_000);
 
 it('lets a role that only records start a job, but not wait for it', async () => {
   const web = await start({ connection: urlOf(webRole), workers: 0, metrics: false });
   await expect(web.call('wait', await web.call('ask', 1), 0)).rejects.toThrow('permission denied');
 }, 240_000);
 
-it('works beside 1.2.0, which keeps an output and deletes it with its delivery', async () => {
-  const worker = await startWorker();
-  const api = await start(onlyRecords);
-  await worker.call('allow', 1);
-  const begun = await api.call('ask', 2);
-  await reaches(api, begun, 1);
-  await worker.stop('SIGTERM');
+longTest(
+  'works beside 1.2.0, which keeps an output and deletes it with its delivery',
+  async () => {
+    const worker = await startWorker();
+    const api = await start(onlyRecords);
+    await worker.call('allow', 1);
+    const begun = await api.call('ask', 2);
+    await reaches(api, begun, 1);
+    await worker.stop('SIGTERM');
 
-  const old = await startWorker({ retention: { succeeded: 0 } }, '1.2.0');
-  await old.call('allow', 100);
-  expect(await api.call('wait', begun, '1m')).toMatchObject({ status: 'succeeded', attempts: 2, output: 1 });
-  expect(await api.call('wait', await api.call('ask', 3), '1m')).toMatchObject({ status: 'succeeded', output: null });
-  expect(await api.call('wait', await old.call('ask', 4), '1m')).toMatchObject({ status: 'succeeded', output: null });
+    const old = await startWorker({ retention: { succeeded: 0 } }, '1.2.0');
+    await old.call('allow', 100);
+    expect(await api.call('wait', begun, '1m')).toMatchObject({ status: 'succeeded', attempts: 2, output: 1 });
+    expect(await api.call('wait', await api.call('ask', 3), '1m')).toMatchObject({ status: 'succeeded', output: null });
+    expect(await api.call('wait', await old.call('ask', 4), '1m')).toMatchObject({ status: 'succeeded', output: null });
 
-  expect(await old.call('purge', 2)).toBe(1);
-  await expect(api.call('wait', begun, 0)).rejects.toThrow('There is no delivery');
-  await database.query(`UPDATE deliveries.deliveries SET output = '1'`);
-  await old.call('cleanUp');
-  expect(await database.query('SELECT output FROM deliveries.deliveries')).toEqual([]);
-}, 240_000);
+    expect(await old.call('purge', 2)).toBe(1);
+    await expect(api.call('wait', begun, 0)).rejects.toThrow('There is no delivery');
+    await database.query(`UPDATE deliveries.deliveries SET output = '1'`);
+    await old.call('cleanUp');
+    expect(await database.query('SELECT output FROM deliveries.deliveries')).toEqual([]);
+  },
+  240_000,
+);

@@ -10,6 +10,7 @@ import { until } from '../../support/until';
 import { reminderSet } from '../subscriptions/reminders';
 import { useApplications } from '../subscriptions/support';
 import { handlerOf } from '../support';
+import { isLongRun } from '../../support/long-run';
 
 const fixture = useApplications();
 const query = <Row extends object>(sql: string) => fixture.database.query<Row>(sql);
@@ -142,4 +143,6 @@ async function playSwitches(): Promise<void> {
   expect(fixture.logged('PostgreSQL refuses')).toEqual([]);
 }
 
-testWithPgBouncer('a process with schedules off neither stops a worker of 1.2.0, nor hides its crash', playSwitches);
+if (isLongRun) {
+  testWithPgBouncer('a process with schedules off neither stops a worker of 1.2.0, nor hides its crash', playSwitches);
+}

@@ -8,6 +8,7 @@ import { until } from '../../support/until';
 import { rulesOfRelease, todaysRules } from '../support/promtool';
 import { bugs, orderArchived, orderShipped, stripeSecret } from './shop';
 import { fetchOnce, Stage } from './stage';
+import { isLongRun } from '../../support/long-run';
 
 // Incidents with alerts last 14 minutes, in which the shop sells 24 orders. That is expensive, so independent incidents
 // share a test. The rules behind the lines have tables in test/operations/situation/rules.
@@ -44,12 +45,12 @@ function expectAlerts(alerts: NonNullable<Truth['alerts']>): void {
     all.map((labels) => `{alertname="${name}",${labels}}`),
   );
   expect(stage.prometheus.differenceOfSeries(promtool!, firing, series)).toBe('');
+  expect(stage.prometheus.differenceTo(promtool!, Object.keys(alerts), todaysRules)).toBe('');
+  if (!isLongRun) return;
   // Teams upgrade the library without importing the rules again. Those of 1.2.0 have no label for the handler.
   const olderSeries = [...new Set(series.map((labels) => labels.replace(/,handler="\w+"/, '')))];
   expect(stage.prometheus.differenceOfSeries(promtool!, firing, olderSeries, rulesOfRelease())).toBe('');
-  for (const rules of [todaysRules, rulesOfRelease()]) {
-    expect(stage.prometheus.differenceTo(promtool!, Object.keys(alerts), rules)).toBe('');
-  }
+  expect(stage.prometheus.differenceTo(promtool!, Object.keys(alerts), rulesOfRelease())).toBe('');
 }
 
 /** The web process, the worker, the command, the portal and Prometheus must all tell this. */

@@ -32,13 +32,19 @@ it('each long file loads and declares a test, and each name that it or a script 
   const failed = endOf(child).then(({ stderr }) => Promise.reject(new Error(stderr)));
   const [problems] = await Promise.race([once(child, 'message'), failed]);
 
-  expect(longFiles).toContain('test/releases/upgrade.long.spec.ts');
+  expect(longFiles).toContain('test/releases/large-upgrade.long.spec.ts');
   expect(problems).toEqual({
     '.data/stale/moved.spec.ts': expect.stringContaining("Cannot find module './gone'"),
     '.data/stale/renamed.spec.ts': 'Error: nest-deliveries exports no gone.',
     '.data/stale/throws.spec.ts': expect.stringContaining('SyntaxError'),
     '.data/stale/empty.spec.ts': 'Error: It declares no test.',
   });
+});
+
+it('the long run has the long files and the specs with further cases, but no other spec', () => {
+  const specs: string[] = require('../../support/long-specs.cjs').findLongSpecs();
+  expect(specs).toEqual(expect.arrayContaining([...longFiles, 'test/releases/upgrade.slow.spec.ts']));
+  expect(specs).not.toContain('test/releases/frozen-migrations.spec.ts');
 });
 
 it('each script that a test names by its path exists', () => {

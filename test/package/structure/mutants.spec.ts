@@ -17,7 +17,7 @@ it('the file, the texts and the test of each mutant exist; otherwise, update tes
 it.each([
   [{ file: 'moved.ts' }, "moved.ts doesn't exist"],
   [{ test: 'moved.spec.ts' }, "moved.spec.ts doesn't exist"],
-  [{ test: 'test/releases/upgrade.long.spec.ts' }, 'is a long test'],
+  [{ test: 'test/releases/large-upgrade.long.spec.ts' }, 'is a long test'],
   [{ changes: [['"name": "other"', '']] }, 'package.json no longer contains "name": "other"'],
 ])('reports a mutant with %j', (change, problem) => {
   const test = 'test/package/structure/mutants.spec.ts';

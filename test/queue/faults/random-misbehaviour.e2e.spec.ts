@@ -8,9 +8,10 @@ import { until } from '../../support/until';
 import type { Deed } from './support/hostile-main';
 import { hostileErrors, hostileOutcomes } from './support/hostile-values';
 import { scriptedChannel } from './support/scripted-channel';
+import { isLongRun } from '../../support/long-run';
 
 /** Number of hostile rows and recorded drafts. */
-const rounds = process.env.TEST_LONG ? 5_000 : 400;
+const rounds = isLongRun ? 5_000 : 400;
 /** Set `HOSTILE_SEED` to the seed of a failed run to write the same rows again. */
 const seed = Number(process.env.HOSTILE_SEED ?? randomInt(2 ** 31));
 

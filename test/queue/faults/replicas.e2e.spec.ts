@@ -6,6 +6,7 @@ import { type Line, lineTo } from './support/line';
 import { accept, type Receiver, startReceiver } from './support/receiver';
 import { recordFor, type Replica, type ReplicaOrder, startReplica } from './support/replica';
 import { attemptsOf, countByStatus, expireLease, rowOf, rowsOf } from './support/rows';
+import { isLongRun, longOnly } from '../../support/long-run';
 
 const options: DeliveriesOptions = {
   migrate: false,
@@ -147,12 +148,12 @@ async function recordAndClaim(): Promise<string> {
 
 // With `at once`, the process exits before it can send or give back the other deliveries of the claim. The position in the claim differs
 // too. A start takes more than a second, so two of the crashes are written into the tables, except in the long run.
-it.each([['immediately', 5] as const, ...(process.env.TEST_LONG ? [['sent', 0] as const] : [])])(
+it.each([['immediately', 5] as const, ...longOnly(['sent', 0])])(
   'a delivery that crashes its process (%s) fails as crashed, and the 20 beside it arrive [BL-013]',
   async (boom, place) => {
     const payloads = Array.from({ length: 21 }, (_, index) => (index === place ? { boom } : {}));
     const poison = (await recordFor(database, payloads))[place];
-    const written = process.env.TEST_LONG ? 0 : 2;
+    const written = isLongRun ? 0 : 2;
     let starts = 0;
     let over = false as boolean;
     // Restarts the replica after each crash, and ends the leases with SQL instead of waiting.

@@ -17,6 +17,7 @@ import { gate, until } from '../../support/until';
 import { startDeliveriesApp, type DeliveriesApp, transact } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { newKeyring, newSigningKey } from '../../webhooks/support/webhooks-app';
+import { isLongRun } from '../../support/long-run';
 
 const fixture = useApp({ database: 'shared' });
 const { database } = fixture;
@@ -464,7 +465,7 @@ describe('two thousand random transactions', () => {
     };
     // fast-check prints the seed. There is no shrinking, because a shorter history rarely shows the same race.
     await fc.assert(fc.asyncProperty(together, keepsTheRule), {
-      numRuns: process.env.TEST_LONG ? 100 : 10,
+      numRuns: isLongRun ? 100 : 10,
       endOnFailure: true,
     });
   });

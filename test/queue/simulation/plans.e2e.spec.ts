@@ -3,6 +3,7 @@ import { lastRelease } from './intended-differences';
 import { drainsBesideRates, type PlanName, plans, plansWithoutCalls } from './plans';
 import { countStatements, type Report } from './report';
 import { useSimulator } from './simulator';
+import { longTest } from '../../support/long-run';
 
 const today = useSimulator();
 const released = useSimulator(lastRelease);
@@ -15,16 +16,19 @@ async function reportOf(name: PlanName): Promise<Report> {
   return report;
 }
 
-test.each(Object.keys(plans) as PlanName[])(
-  `%s breaks no rule, and goes no worse than on ${lastRelease}`,
-  async (name) => {
-    const run = { seed: 1, plan: plans[name] };
-    const [report, releasedReport] = await Promise.all([reportOf(name), released.play(run)]);
-    expect(withRun(run, report.violations)).toEqual([]);
-    const differences = unexpectedDifferences(name, releasedReport, report);
-    expect(withRun(run, differences)).toEqual([]);
-  },
-);
+const planNames = Object.keys(plans) as PlanName[];
+
+test.each(planNames)('%s breaks no rule', async (name) => {
+  const { violations } = await reportOf(name);
+  expect(withRun({ seed: 1, plan: plans[name] }, violations)).toEqual([]);
+});
+
+longTest.each(planNames)(`%s goes no worse than on ${lastRelease}`, async (name) => {
+  const run = { seed: 1, plan: plans[name] };
+  const [report, releasedReport] = await Promise.all([reportOf(name), released.play(run)]);
+  const differences = unexpectedDifferences(name, releasedReport, report);
+  expect(withRun(run, differences)).toEqual([]);
+});
 
 test.each(Object.entries(plansWithoutCalls))(
   'slow lanes keep to their share although many of their jobs are %s',

@@ -20,6 +20,8 @@ export const releases = {
 
 export type Release = keyof typeof releases;
 
+export const lastRelease = Object.keys(releases).at(-1) as Release;
+
 /** The releases with handlers, the inbox, brokers and ordered endpoints, which `back-office.ts` uses. */
 export const withBackOffice = (Object.keys(releases) as Release[]).slice(2);
 

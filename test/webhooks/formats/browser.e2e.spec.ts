@@ -9,11 +9,12 @@ import { describeInBrowser, TestBrowser } from '../../admin/browser/support/brow
 import { handlerOf } from '../../handlers/support';
 import { portalUrl } from '../../webhook-portal/support/visitor';
 import { acme, publishMessage, useFormats } from './support';
+import { isLongRun } from '../../support/long-run';
 
 const folder = join(__dirname, 'screenshots');
 const phone = { viewport: { width: 390, height: 844 }, colorScheme: 'dark' } as const;
 const desktop = { viewport: { width: 1280, height: 720 }, colorScheme: 'light' } as const;
-const isLong = Boolean(process.env.TEST_LONG ?? process.env.SHOTS);
+const isPictured = isLongRun || Boolean(process.env.SHOTS);
 
 const rowRead = deliveryEvent<object>('row_read');
 
@@ -24,7 +25,7 @@ class ImportModule {}
 async function look(page: Page, name: string): Promise<void> {
   expect(await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth')).toBe(0);
   expect(await seriousFindings(page)).toEqual([]);
-  if (!isLong) return;
+  if (!isPictured) return;
   mkdirSync(folder, { recursive: true });
   await page.screenshot({ path: join(folder, `${name}-${page.viewportSize()!.width}.png`), fullPage: true });
 }
@@ -32,7 +33,7 @@ async function look(page: Page, name: string): Promise<void> {
 describeInBrowser('in a browser', () => {
   const { start } = useFormats();
 
-  it.each(isLong ? [phone, desktop] : [phone])(
+  it.each(isPictured ? [phone, desktop] : [phone])(
     'a filtered message and the confirmation of Cancel all are readable at $viewport.width pixels',
     async (screen) => {
       const portal = WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' });

@@ -5,13 +5,14 @@ import { createTestDatabase } from '../../support/test-database';
 import { endOf, spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
 import { fromGitHub, jsonOf, platforms, send } from './support';
+import { firstInCi } from '../../support/long-run';
 
 const mib = 1_048_576;
 /** Many small objects, which take more of the heap than one long text. */
 const valid = `[${'{"id":12345678},'.repeat(mib / 16 - 1)}"${'x'.repeat(12)}"]`;
 const tooLarge = Buffer.from(jsonOf(10 * mib));
 
-it.each(process.env.TEST_LONG ? platforms : platforms.slice(0, 1))(
+it.each(firstInCi(platforms))(
   'stores 60 webhooks of 1 MiB at once in a heap of 256 MB, and refuses larger ones, on %s',
   async (platform) => {
     const database = await createTestDatabase();

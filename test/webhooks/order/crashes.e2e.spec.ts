@@ -9,13 +9,16 @@ import { gate, until } from '../../support/until';
 import { type PublisherProcess, startPublisher } from '../support/publisher-process';
 import { startTestReceiver } from '../../support/receiver';
 import { oneEventType, startWebhooksApp } from '../support/webhooks-app';
+import { longOnly } from '../../support/long-run';
 
 const [subjects, rounds] = [100, 6];
 const settings = { retry: { first: 20, max: 100 }, sendTimeout: '5s', lease: '10s' } as const;
 
-it.each<[string, Parameters<typeof startPublisher>[0]]>([
+type Row = [release: string, spawn: Parameters<typeof startPublisher>[0]];
+
+it.each<Row>([
   ['this release', spawnTs],
-  ['1.0.0-rc.1', (...given) => spawnRelease('1.0.0-rc.1', ...given)],
+  ...longOnly<Row>(['1.0.0-rc.1', (...given) => spawnRelease('1.0.0-rc.1', ...given)]),
 ])(
   'with 100 subjects, 30 %% errors and a killed process of %s, each subject arrives in commit order',
   async (_, spawn) => {

@@ -1,6 +1,7 @@
 import type { Stage } from './stage';
 import { encoded, faultIn, type Field, type Reply, samplesOf, type Target } from './targets';
-import { isLong, uuids } from './values';
+import { uuids } from './values';
+import { isLongRun } from '../../../support/long-run';
 
 const token = 't'.repeat(43);
 const entities: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', '#39': "'" };
@@ -119,7 +120,7 @@ export async function targetsOfPages(stage: Stage, root: string, starts: readonl
     // Pages of one route differ with the state of what they show, so several are read. The lists have dozens of
     // combinations of three or more filters, and CI reads one page of each.
     const kind = `${route} ${found.fields.map(({ name }) => name).join()}`;
-    const maxVisits = isLong || found.fields.length <= 2 ? 6 : 1;
+    const maxVisits = isLongRun || found.fields.length <= 2 ? 6 : 1;
     if (found.method !== 'GET' || seen.has(found.url.href + kind) || (visits.get(kind) ?? 0) >= maxVisits) continue;
     seen.add(found.url.href + kind);
     visits.set(kind, (visits.get(kind) ?? 0) + 1);

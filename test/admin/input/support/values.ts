@@ -1,9 +1,8 @@
 import fc from 'fast-check';
-
-export const isLong = Boolean(process.env.TEST_LONG);
+import { isLongRun, longOnly } from '../../../support/long-run';
 
 /** Set `INPUT_SEED` to repeat a run. */
-export const seed = Number(process.env.INPUT_SEED ?? (isLong ? Date.now() % 2 ** 31 : 1));
+export const seed = Number(process.env.INPUT_SEED ?? (isLongRun ? Date.now() % 2 ** 31 : 1));
 
 /** None of these is an IP address, so none can become the destination of a request. */
 const texts: readonly string[] = [
@@ -65,7 +64,7 @@ const json: readonly unknown[] = [
 
 /** Chooses values for a field: one in CI. A field gets the same ones for a seed, whichever other fields exist. */
 export function some<T>(field: string, values: readonly T[], countInLongRun: number): T[] {
-  const count = isLong ? countInLongRun : 1;
+  const count = isLongRun ? countInLongRun : 1;
   if (values.length <= count) return [...values];
   const subset = fc.shuffledSubarray([...values], { minLength: count, maxLength: count });
   return fc.sample(subset, { seed: seedOf(field), numRuns: 1 })[0]!;
@@ -79,7 +78,8 @@ export function garbageFor(field: string, valid: unknown, isJson: boolean): unkn
   // A damaged address of the test's receiver could be that of another server.
   const text = typeof valid === 'string' && !valid.includes('127.0.0.1') ? valid : '';
   const damaged = text ? [text.slice(0, -1), `${text}\0`, `${text}${text}`, text.replaceAll(/\d/g, '9')] : [];
-  return ['a\0b', ...some(field, [...texts, ...random, ...damaged], 18), ...(isJson ? some(field, json, 12) : [])];
+  const furtherTexts = longOnly(...some(field, [...texts, ...random, ...damaged], 18));
+  return ['a\0b', ...furtherTexts, ...(isJson ? some(field, json, 12) : [])];
 }
 
 export const uuids = /(?:msg_)?\b[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b|msg_[0-9a-f]{32}/g;

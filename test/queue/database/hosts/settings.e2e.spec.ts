@@ -10,6 +10,7 @@ import { createTestDatabase, databaseUrl, type TestDatabase } from '../../../sup
 import { until } from '../../../support/until';
 import { startTestReceiver } from '../../../support/receiver';
 import { newKeyring, oneEventType } from '../../../webhooks/support/webhooks-app';
+import { firstInCi } from '../../../support/long-run';
 
 let closing: (() => unknown)[] = [];
 
@@ -128,7 +129,7 @@ test('the defaults give the expected results', async () => {
 });
 
 // The next test has the others. Its second DateStyle replaces the first.
-test.each(process.env.TEST_LONG ? harmless : harmless.slice(0, 1))('%s changes nothing', async (setting) => {
+test.each(firstInCi(harmless))('%s changes nothing', async (setting) => {
   await expectWorking((await databaseWith([setting])).url);
 });
 

@@ -1,21 +1,29 @@
-// @starts-first
 import { useSimulator } from '../../simulation/simulator';
-import { range } from './support/holds';
+import type { Plan } from './support/plan';
 import { plansOf } from './support/seeds';
+import { longTest } from '../../../support/long-run';
 
 const simulator = useSimulator();
 
-// Each seed has an option, a naming or a disturbance that the others lack. With 19, two processes share the seats of a handler.
-it.each(plansOf([...range(6, 1), 9, 10, 12, 19, 104]))(
+async function playWithinBound(_seed: number, plan: Plan): Promise<void> {
+  const { violations, worst, isReplayable } = await simulator.playBacklog(plan);
+  expect({ plan, violations: violations.slice(0, 3) }).toEqual({ plan, violations: [] });
+  // Other seeds have no snapshots.
+  if (process.env.TEST_SEED) {
+    return;
+  }
+  expect(isReplayable).toBe(true);
+  expect(worst).toMatchSnapshot();
+}
+
+// Together, these seeds have every option and disturbance. With 19, two processes share the seats of a handler.
+it.each(plansOf([3, 12, 19, 104]))(
   'no delivery is overtaken beyond the bound, with seed %i [SEND-12]',
-  async (_, plan) => {
-    const { violations, worst, isReplayable } = await simulator.playBacklog(plan);
-    expect({ plan, violations: violations.slice(0, 3) }).toEqual({ plan, violations: [] });
-    // Other seeds have no snapshots.
-    if (process.env.TEST_SEED) {
-      return;
-    }
-    expect(isReplayable).toBe(true);
-    expect(worst).toMatchSnapshot();
-  },
+  playWithinBound,
+);
+
+// These add the other ways to name tenants and keys.
+longTest.each(plansOf([1, 2, 4, 5, 6, 9, 10]))(
+  'no delivery is overtaken beyond the bound, with seed %i [SEND-12]',
+  playWithinBound,
 );

@@ -5,15 +5,14 @@ import { withPackage } from './support/clients';
 import { type Listener, type ListenerProgram, listenerPrograms, type Observed, rowsOfJob } from './support/listeners';
 import type { Run } from './support/listeners.child';
 import { firstSeed, useChild } from './support/searcher';
+import { isLongRun, longOnly, longTest } from '../../../../support/long-run';
 
 type Runner = (run: Run) => Promise<Observed[]>;
 const today: Runner = useChild('listeners');
-const released: Record<string, Runner> = {
-  '1.0.0': useChild('listeners', '1.0.0'),
-  '1.1.0': useChild('listeners', '1.1.0'),
-  '1.2.0': useChild('listeners', '1.2.0'),
-};
-const count = Number(process.env.TEST_PROGRAMS ?? (process.env.TEST_LONG ? 50 : 7));
+const released: Record<string, Runner> = Object.fromEntries(
+  longOnly('1.0.0', '1.1.0', '1.2.0').map((release) => [release, useChild('listeners', release)]),
+);
+const count = Number(process.env.TEST_PROGRAMS ?? (isLongRun ? 50 : 7));
 
 const failsInTransaction = ({ listeners }: ListenerProgram): boolean =>
   listeners.some(({ job, at }) => at === 'at once' && (job === 'caughtDuplicate' || job === 'failingMethod'));
@@ -86,7 +85,7 @@ it.each(withPackage.map((client, index) => ({ client, seed: firstSeed * 100 + in
   },
 );
 
-it.each<[string, Run['client'], (listener: Listener) => boolean]>([
+longTest.each<[string, Run['client'], (listener: Listener) => boolean]>([
   ['a write during the commit', 'nestjs-cls with TypeORM', ({ job, at }) => job === 'write' && at === 'committing'],
   ['the end of a long chain', 'typeorm-transactional', ({ job }) => job === 'chain'],
 ])('the same comparison finds that 1.1.0 loses %s', async (_, client, isSuspect) => {

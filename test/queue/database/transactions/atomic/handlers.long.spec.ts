@@ -1,2 +1,0 @@
-// With TEST_LONG, it runs more programs, and both modes.
-import './handlers.e2e.spec';

@@ -1,2 +1,0 @@
-// In the long run, these tests run with more random runs.
-import './transactions.slow.spec';
