@@ -3,6 +3,7 @@ import { EmailQueue } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
 import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import { ServedPage } from '../../admin/support/pages';
+import { captureLog } from '../../queue/faults/support/captured-log';
 import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { startRelay } from '../support/relay';
@@ -10,11 +11,13 @@ import { ada, queueImports, reset, type SendMail } from './support';
 
 const fixture = useApp();
 const host = '127.0.0.1';
+let log: string[];
 
 async function adviceAfter(sendMail: SendMail, maxAttempts?: number): Promise<string[]> {
   const channels = { 'email.handlers': { maxAttempts } };
   const deliveries = { imports: queueImports(sendMail), retry: { first: 100, max: 200 }, channels };
   const app = fixture.keep(await startDashboardApp(fixture.database.url, { deliveries }));
+  log = captureLog();
   const recorded = await app.nest.get(EmailQueue).sendMail(reset);
   const advice = await until('the first line has advice', async () => {
     // An outage counts once it has lasted a minute.
@@ -43,5 +46,5 @@ it.each([
 it.each([undefined, 1])('names secure: true on a port with STARTTLS (maxAttempts: %s)', async (maxAttempts) => {
   const transporter = createTransport({ host, port: fixture.keep(await startRelay()).port, secure: true });
   const texts = await adviceAfter((mail) => transporter.sendMail(mail), maxAttempts);
-  expect(texts).toEqual(Array(2).fill(expect.stringContaining('secure: false')));
+  expect([...texts, log.join()]).toEqual(Array(3).fill(expect.stringContaining('secure: false')));
 });

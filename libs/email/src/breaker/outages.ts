@@ -1,4 +1,4 @@
-import { errorInWords, noteRelayFault, OutageLog } from '../../../monitoring/src';
+import { errorInWords, explainConnectionError, noteRelayFault, OutageLog } from '../../../monitoring/src';
 import { DeliveriesLogger } from '../../../options/src';
 import { kindOfThrown } from '../../../queue/src';
 import { minuteMs, secondMs } from '../../../utils/src';
@@ -44,7 +44,10 @@ export class OutageWatch {
     this.log = new OutageLog(new DeliveriesLogger('Email'), {
       minFailures: 1,
       minDurationMs: 0,
-      describeStart: (error) => `${label()} is unavailable: ${errorInWords(error)}. Its emails wait, and are retried.`,
+      describeStart: (error) => {
+        const problem = `${label()} is unavailable: ${errorInWords(error)}. Its emails wait, and are retried.`;
+        return [problem, explainConnectionError(error)].filter(Boolean).join(' ');
+      },
       describeEnd: (duration) => `${label()} accepts emails again, after ${duration}.`,
     });
   }
