@@ -13,7 +13,7 @@ import {
   Post,
   Query,
   Req,
-  type StreamableFile,
+  Res,
 } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { acceptEmptyDelete } from '../../../pages/src';
@@ -266,12 +266,11 @@ export class TenantApiController implements OnModuleInit {
     query: fields.messageFilter,
     returns: 'csv',
   })
-  async exportMessages(@Req() request: unknown, @Query() query: unknown): Promise<StreamableFile> {
-    return csvFile(
-      await (
-        await this.tenantWebhooks(request)
-      ).exportMessages(readRequestFields(query, fields.messageFilter) as never),
-    );
+  async exportMessages(@Req() request: unknown, @Query() query: unknown, @Res() response: unknown): Promise<void> {
+    const webhooks = await this.tenantWebhooks(request);
+    const chunks = await webhooks.exportMessages(readRequestFields(query, fields.messageFilter) as never);
+    // The application's interceptors would wrap a returned file, and serializing its stream can end the process.
+    this.host.httpAdapter.reply(response, csvFile(chunks), 200);
   }
 
   @Get('messages/:message')
