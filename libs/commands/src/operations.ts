@@ -29,6 +29,7 @@ import {
 import { DeliveriesCommand, type OneArgument } from './command';
 import { addSpreadOver, retrySpreadOver, withBulkReport } from './deprecated';
 import { countText, exitCodes, print, printJson, printLines, printNote } from './output';
+import { describeExpiryBehind, printExpiryNote } from './expiry-note';
 import { explainMissingRight } from './missing-right';
 import { operationText } from './operation-text';
 import { actorName, actorOption, addConditions, readConditions } from './command-options';
@@ -175,8 +176,10 @@ export abstract class BulkOperationCommand extends OperationsCommand {
     const operations = await this.operations();
     const steps: { kind: OperationKind; result: Operation | OperationPreview }[] = [];
     const namesGroups = !options.json && maySelectSeveralGroups(conditions);
+    const warnsOfExpiry = !options.json && !given.restartAgeBehind;
     for (const kind of kinds) {
-      if (namesGroups && !options.dryRun) await this.announce(operations, kind, conditions);
+      const notes = { namesGroups, warnsOfExpiry: warnsOfExpiry && kind !== 'send' };
+      if (!options.dryRun) await this.announce(operations, kind, conditions, notes);
       const result = options.dryRun
         ? this.withResponseTimeout(operations.preview(kind, conditions))
         : this.withResponseTimeout(
@@ -201,19 +204,24 @@ export abstract class BulkOperationCommand extends OperationsCommand {
       else if (isSilent) continue;
       else if ('count' in result) printPreview(kind, result, namesGroups);
       else printLines(...operationText(result));
+      if ('count' in result && warnsOfExpiry) printExpiryNote(result, { isDryRun: true });
     }
     if (options.json) printJson(json.length === 1 ? json[0] : json);
   }
 
-  /** Says which handlers and channels an operation is about to change. A failed count must not keep it from running. */
+  /** Says what an operation is about to change, and what then expires. A failed count must not keep it from running. */
   private async announce(
     operations: DeliveryOperations,
     kind: OperationKind,
     conditions: DeliveryConditions,
+    { namesGroups, warnsOfExpiry }: { namesGroups: boolean; warnsOfExpiry: boolean },
   ): Promise<void> {
+    if (!namesGroups && !warnsOfExpiry) return;
     const preview = await this.withResponseTimeout(operations.preview(kind, conditions)).catch(() => undefined);
-    const groups = preview && groupsText(preview);
+    if (!preview) return;
+    const groups = namesGroups && groupsText(preview);
     if (groups) printNote(`About to ${kind} ${groups}.`);
+    if (warnsOfExpiry) printExpiryNote(preview, { isDryRun: false });
   }
 
   /** Polls a bulk operation until it has ended, and shows its progress in a terminal. */
@@ -245,6 +253,7 @@ abstract class RetryOrCancelCommand extends BulkOperationCommand {
 
   protected override addOptions(command: Command): void {
     addConditions(command);
+    command.option('--restart-age-behind', 'also restart the age of later deliveries with the same ordering key');
     command.option(...dryRunOption);
     command.option(...actorOption);
   }
@@ -259,9 +268,15 @@ abstract class RetryOrCancelCommand extends BulkOperationCommand {
     if (id !== undefined && bulkFlag) throw new InvalidRequestError(bulkFlag, 'can only be used without an id');
     const operations = await this.operations();
     if (id === undefined) return this.changeMatching(operations, conditions, options);
+    // The count only serves a note, so its failure must not keep the change from running.
+    const expiry =
+      !options.json &&
+      !options.restartAgeBehind &&
+      (await this.withResponseTimeout(describeExpiryBehind(operations, this.operation, id)).catch(() => undefined));
     const { done, words } = await this.withResponseTimeout(this.changeOne(operations, id, actorName(options), options));
     if (options.json) printJson({ id: parseUuid(id), ...done });
     else printLines(words);
+    if (expiry) printNote(expiry);
   }
 
   /** Retries or cancels all deliveries that match the conditions. */
@@ -362,9 +377,13 @@ export class CancelCommand extends RetryOrCancelCommand {
     operations: DeliveryOperations,
     id: string,
     actor: string,
+    options: Record<string, unknown>,
   ): Promise<{ done: object; words: string }> {
-    const done = await operations.cancel(id, { actor });
-    const words = `Cancelled: it was ${done.was}.`;
+    const done = await operations.cancel(id, { actor, restartAgeBehind: options.restartAgeBehind === true });
+    const restarted = done.restartedBehind
+      ? ` Restarted the age of ${deliveriesInWords(done.restartedBehind)} behind it.`
+      : '';
+    const words = `Cancelled: it was ${done.was}.${restarted}`;
     if (!done.wasInFlight) return { done, words };
     const { channel } = await operations.show(id);
     return {
@@ -373,8 +392,8 @@ export class CancelCommand extends RetryOrCancelCommand {
     };
   }
 
-  protected bulkOptions({ startIn = 0 }: Record<string, unknown>): Partial<BeginOptions> {
-    return { startIn: startIn as never };
+  protected bulkOptions({ startIn = 0, restartAgeBehind }: Record<string, unknown>): Partial<BeginOptions> {
+    return { startIn: startIn as never, restartAgeBehind: restartAgeBehind === true };
   }
 }
 
@@ -390,7 +409,6 @@ export class RetryCommand extends RetryOrCancelCommand {
     command.option('--waiting', 'also send those that match and wait for their next attempt');
     command.option(...overOption);
     addSpreadOver(command);
-    command.option('--restart-age-behind', 'also restart the age of later deliveries with the same ordering key');
   }
 
   protected async changeOne(

@@ -123,9 +123,12 @@ export class DeliveryOperations extends DeprecatedOperations {
    * dropped. A cancelled delivery with an ordering key can't be retried, because later ones may already have been
    * sent.
    *
-   * @throws DeliveryNotFoundError, DeliveryStateError, InvalidRequestError; RequestTimeoutError after ten seconds
+   * @param options.restartAgeBehind also restart the `maxAge` of the deliveries that waited behind it in its ordering
+   *   key
+   * @throws DeliveryNotFoundError, DeliveryStateError, InvalidRequestError; RequestTimeoutError after ten seconds,
+   *   except with `restartAgeBehind`
    */
-  async cancel(id: string, options: { actor: string }): Promise<CancelledDelivery> {
+  async cancel(id: string, options: { actor: string; restartAgeBehind?: boolean }): Promise<CancelledDelivery> {
     return this.invalidateCacheAfter(this.oneDelivery.cancel(await this.resolveDeliveryId(id), options));
   }
 

@@ -50,6 +50,7 @@ export type { Hindrance } from './find/hindrances.sql';
 export type { CountedState, StateCounts } from './find/state-counts';
 export { handlerOf } from './find/views';
 export { read } from './find/read';
+export { expiryWarning, type WaitingBehind } from './find/behind';
 export { type DeliveryFilter, DeliveryFinder } from './find/delivery-finder';
 export { asSkipped, type CancelledDelivery, type RetriedDelivery } from './change/one-delivery';
 export { type PauseOptions, type PauseResult, type PauseTarget, type PauseView } from './change/pauses';

@@ -6,6 +6,7 @@ export {
   cancelLocked,
   lockedColumns,
   lockByIds,
+  restartAgeBehindSql,
   retryLocked,
   retryRefusal,
   sendLocked,
@@ -263,7 +264,7 @@ export {
 export { shutdownHooksAdvice } from './core/process/shutdown-hooks';
 export { type OutputMode, Outputs, setOutput } from './workers/output/outputs';
 export { isOutdated, replacedBySql } from './channels/order/latest-only.sql';
-export { inSubjectKeys, isSubjectKey, pendingInLane } from './channels/order/subject-keys';
+export { inSubjectKeys, isAgeless, isSubjectKey, pendingInLane } from './channels/order/subject-keys';
 export {
   ChannelPauses,
   everyChannel,

@@ -81,10 +81,10 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
 
   @Post('deliveries/:id/cancel')
   @HttpCode(200)
-  @documented('Cancels a pending or failed delivery', { type: model.CancelledModel, body: model.NoArgumentsBody })
+  @documented('Cancels a pending or failed delivery', { type: model.CancelledModel, body: model.CancelBody })
   async cancel(@Param('id') id: string, @Body() body: unknown, @Req() request: unknown): Promise<model.CancelledModel> {
-    requireKnownKeys(readBody(body), []);
-    return this.operations.cancel(id, { actor: await this.operators.requireActor(request) });
+    const options = requireKnownKeys(readBody(body), ['restartAgeBehind']);
+    return this.operations.cancel(id, { ...options, actor: await this.operators.requireActor(request) });
   }
 
   @Post('send-now')

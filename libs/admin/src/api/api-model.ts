@@ -267,6 +267,12 @@ export class CountModel implements AllFields<CappedCount, CountModel> {
   asOf?: Date;
   @ApiProperty({ type: [DeliveryGroupModel], required: false, description: 'With `operation`: by handler and channel' })
   groups?: readonly DeliveryGroupModel[];
+  @ApiProperty({ type: Number, required: false, description: 'With `operation`: how many a cancel could not restore' })
+  ordered?: number;
+  @ApiProperty({ type: Number, required: false, description: 'Later ones that expire without `restartAgeBehind`' })
+  expiringBehind?: number;
+  @ApiProperty({ type: Number, required: false, description: 'Later ones whose `maxAge` is unknown to this process' })
+  uncheckedBehind?: number;
   @ApiProperty({ type: String, required: false, description: 'With `operation`: a name in the conditions is unknown' })
   warning?: string;
 }
@@ -283,6 +289,7 @@ export class CancelledModel implements AllFields<CancelledDelivery, CancelledMod
   /** The delivery's status before it was cancelled. */
   @ApiProperty({ enum: deliveryStatuses }) was: DeliveryStatus;
   @ApiProperty({ type: Boolean }) wasInFlight: boolean;
+  @ApiProperty({ type: Number, required: false, description: 'With `restartAgeBehind`' }) restartedBehind?: number;
 }
 
 /** A current pause of a channel or of one of its lanes. */
@@ -636,6 +643,8 @@ export class RetryBody {
   @ApiProperty({ type: Boolean, required: false, description: 'Also restart the age of the deliveries behind it' })
   restartAgeBehind?: boolean;
 }
+
+export class CancelBody extends RetryBody {}
 
 /** The request body that begins a bulk operation. */
 export class BeginBody {

@@ -1,7 +1,9 @@
 import { Injectable } from '@nestjs/common';
 import { DeliveryStateError, hasHandlers, InvalidRequestError } from '../../../queue/src';
 import {
+  DeliveryFinder,
   DeliveryOperations,
+  expiryWarning,
   handlerOf,
   operationKinds,
   read,
@@ -19,16 +21,20 @@ import { pauseDurationChoices, spreadChoices } from './pages/situation-view';
 import { readConditions, readSingleValue } from './read-conditions';
 import { planRunAgain } from './run-again';
 import type { Sentence } from './view/clock';
+import { confirmHref } from './view/links';
 import type { Notice, View } from './view/view';
 import { numberText } from './view/text';
 
-/** Performs the action of a submitted form, and returns the notice to show on the next page. */
-type FormHandler = (form: URLSearchParams, actor: string, view: View) => Promise<Notice | undefined>;
+/** Performs the action of a submitted form. Returns the notice for the next page, or the page that must confirm it. */
+type FormHandler = (form: URLSearchParams, actor: string, view: View) => Promise<Notice | { goTo: string } | undefined>;
 
 /** Performs the actions of the dashboard's forms, such as retry, cancel and pause. */
 @Injectable()
 export class DashboardActions {
-  constructor(private readonly operations: DeliveryOperations) {}
+  constructor(
+    private readonly operations: DeliveryOperations,
+    private readonly finder: DeliveryFinder,
+  ) {}
 
   /**
    * Performs a form's action, and redirects to the page that had the form.
@@ -40,7 +46,8 @@ export class DashboardActions {
     if (!handleForm) {
       throw new InvalidRequestError('the address', `must end in one of ${Object.keys(this.formHandlers).join(', ')}`);
     }
-    return { goTo: view.here, notice: await handleForm(form, actor, view).catch(stateErrorToNotice) };
+    const result = await handleForm(form, actor, view).catch(stateErrorToNotice);
+    return result && 'goTo' in result ? result : { goTo: view.here, notice: result };
   }
 
   /** The handler of each form, by the last segment of its URL. */
@@ -59,11 +66,17 @@ export class DashboardActions {
     },
     begin: async (form, actor, view) => {
       const kind = read.choice(readSingleValue(form, 'kind'), 'kind', operationKinds);
-      const conditions = readConditions(form, view, ['kind', 'asOf', 'over']);
+      const conditions = readConditions(form, view, ['kind', 'asOf', 'over', 'confirmed', 'restartAgeBehind']);
       const over = readOfferedDuration(form, 'over', spreadChoices);
       const asOf = readSingleValue(form, 'asOf');
+      // Menus retry without the confirmation page, which offers `restartAgeBehind`.
+      const isUnconfirmedRetry = kind === 'retry' && !form.has('confirmed');
+      if (isUnconfirmedRetry && expiryWarning(await this.finder.countBehind(kind, conditions))) {
+        return { goTo: confirmHref(kind, conditions) };
+      }
       const { warning } = await this.operations.begin(kind, conditions, {
         actor,
+        restartAgeBehind: readRestartAgeBehind(form),
         ...(over !== '' && { over }),
         ...(asOf !== '' && { asOf: read.time(asOf, 'asOf') }),
       });
@@ -86,11 +99,14 @@ export class DashboardActions {
       if (ids.length === 0) return { tone: 'bad', text: ['Nothing was done: no delivery was selected.'] };
       const kinds = readSingleValue(form, 'act') === 'cancel' ? (['cancel'] as const) : (['retry', 'send'] as const);
       let affectedCount = 0;
+      let confirmation: string | undefined;
       for (const kind of kinds) {
-        const { count, asOf } = await this.operations.preview(kind, { ids });
-        if (count > 0) await this.operations.begin(kind, { ids }, { actor, asOf });
+        const { count, asOf, ...behind } = await this.operations.preview(kind, { ids });
+        if (expiryWarning(behind)) confirmation = confirmHref(kind, { ids });
+        else if (count > 0) await this.operations.begin(kind, { ids }, { actor, asOf });
         affectedCount += count;
       }
+      if (confirmation !== undefined) return { goTo: confirmation };
       return affectedCount === 0
         ? { tone: 'bad', text: ['Nothing was done: these deliveries have ended, or are scheduled for later.'] }
         : undefined;
@@ -138,7 +154,8 @@ export class DashboardActions {
       return (await this.warnIfPaused('Queued again', delivery)) ?? queued;
     },
     cancel: async (form, actor) => {
-      const { wasInFlight } = await this.operations.cancel(readSingleValue(form, 'id'), { actor });
+      const restartAgeBehind = readRestartAgeBehind(form);
+      const { wasInFlight } = await this.operations.cancel(readSingleValue(form, 'id'), { actor, restartAgeBehind });
       if (!wasInFlight) return undefined;
       const { channel } = await this.operations.show(readSingleValue(form, 'id'));
       const was = hasHandlers(channel) ? 'running and may still finish' : 'being sent and may have arrived';
@@ -259,6 +276,10 @@ function readOfferedDuration<T extends string>(
   const ms = milliseconds(given);
   return values.find((value) => ms !== undefined && milliseconds(value) === ms) ?? read.choice(given, name, values);
 }
+
+/** Reads whether the operator has chosen to restart the age of later deliveries. An empty value means no. */
+const readRestartAgeBehind = (form: URLSearchParams): boolean =>
+  read.flag(readSingleValue(form, 'restartAgeBehind') || false, 'restartAgeBehind');
 
 /** Reads the channel, and the lane if there is one, that a form acts on. */
 function readTarget(form: URLSearchParams): { channel: string; lane?: string } {

@@ -110,6 +110,8 @@ export class DashboardPages {
     ]);
     // Recipients never change, so a refresh needn't decrypt the email again.
     const recipients = view.canSeePayload && !view.isRefresh ? await this.emailRecipients.read(delivery) : undefined;
+    const mayBlockKey = delivery.orderingKey !== null && (status === 'pending' || status === 'failed');
+    const behind = view.canAct && mayBlockKey ? await this.finder.countBehind('cancel', { ids: [delivery.id] }) : {};
     const pause = findPause(pauses, channel, lane);
     const receiverName = lane === null ? delivery.destination : (delivery.receiverName ?? lane);
     const name = handlerOf(delivery) ?? receiverName;
@@ -117,6 +119,7 @@ export class DashboardPages {
       page: messagePage(view, {
         delivery,
         hindrances,
+        behind,
         recipients,
         name,
         paused: pause && { ...pause, name: pausedName(pause, name) },

@@ -1,5 +1,12 @@
 import { v7 as uuidv7 } from 'uuid';
-import { cancelLocked, type Channel, lockByIds, retryLocked, sendLocked } from '../../../queue/src';
+import {
+  cancelLocked,
+  type Channel,
+  lockByIds,
+  restartAgeBehindSql,
+  retryLocked,
+  sendLocked,
+} from '../../../queue/src';
 import { auditEntriesSql } from '../change/audit.sql';
 import { cancellable, Parameters, retryable } from '../find/selection';
 import type { OperationKind } from './operation';
@@ -61,11 +68,15 @@ export function changeSql(schema: string, change: BatchChange, channels: readonl
   const { kind, spreadMs, actor } = change;
   const parameters = new Parameters();
   const ids = parameters.add(change.ids, 'uuid[]');
-  const matches = isChangeableSql(kind, parameters.add(change.asOf, 'timestamptz'));
+  const asOf = parameters.add(change.asOf, 'timestamptz');
+  const matches = isChangeableSql(kind, asOf);
   const setting = (name: 'lease' | 'maxAge'): string => parameters.add(settingByChannelJson(channels, name), 'jsonb');
   const steps = [lockByIds(schema, ids, matches, 'SKIP LOCKED')];
-  if (kind === 'cancel') steps.push(cancelLocked(schema, setting('lease')));
-  else if (kind === 'send') steps.push(sendLocked(schema));
+  if (kind === 'cancel') {
+    steps.push(cancelLocked(schema, setting('lease')));
+    // Many batches may cancel deliveries of one key, and only the first needs to write the others.
+    if (change.restartAgeBehind) steps.push(restartAgeBehindSql(schema, `d.waiting_since < ${asOf}`, 'SKIP LOCKED'));
+  } else if (kind === 'send') steps.push(sendLocked(schema));
   else {
     // The delay is at most half of `maxAge`, so that no delivery expires before its turn.
     const delay = spreadMs

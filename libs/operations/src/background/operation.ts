@@ -1,6 +1,7 @@
 import type { Duration } from '../../../options/src';
 import type { DeliveryConditions } from '../find/conditions';
 import type { Receiver } from '../situation/situation';
+import type { WaitingBehind } from '../find/behind';
 import type { CappedCount } from '../find/views';
 
 /**
@@ -75,7 +76,7 @@ export interface GivenUp extends Receiver {
 }
 
 /** What an operation would change. */
-export interface OperationPreview extends CappedCount {
+export interface OperationPreview extends CappedCount, WaitingBehind {
   /** How many deliveries of a `cancel` have an ordering key, and so can't be restored. */
   readonly ordered: number;
   /** The time of the count. Pass it to `begin` to leave out deliveries that match only since then. */
@@ -101,7 +102,10 @@ export interface BeginOptions {
   readonly startIn?: Duration;
   /** The `asOf` of a preview. Default: now. */
   readonly asOf?: Date;
-  /** Whether to restart the `maxAge` of deliveries behind a retried one in its ordering key. Default: false. */
+  /**
+   * Whether to restart the `maxAge` of deliveries behind a retried or cancelled one in its ordering key. Default:
+   * false.
+   */
   readonly restartAgeBehind?: boolean;
 }
 

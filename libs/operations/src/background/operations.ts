@@ -62,9 +62,10 @@ export class Operations {
     }
     const groups = await this.finder.group(conditions, { kind: wanted, asOf: all.asOf }, all.count);
     const preview = { ...all, ordered: 0, ...(groups && { groups }) };
+    if (kind === 'retry') return { ...preview, ...(await this.finder.countBehind(kind, conditions)) };
     if (kind !== 'cancel') return preview;
     const { count } = await this.finder.count(conditions, { kind: wanted, asOf: 'infinity', ordered: true });
-    return { ...preview, ordered: count };
+    return { ...preview, ordered: count, ...(count > 0 && (await this.finder.countBehind(kind, conditions))) };
   }
 
   async begin(kind: OperationKind, conditions: DeliveryConditions, options: BeginOptions): Promise<Operation> {

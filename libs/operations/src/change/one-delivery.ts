@@ -14,6 +14,7 @@ import {
   isOpen,
   OwnDatabase,
   Queue,
+  restartAgeBehindSql,
   retryLocked,
   retryRefusal,
   skippedError,
@@ -50,18 +51,20 @@ WITH target AS MATERIALIZED (
 SELECT d.channel, d.status, d.claim_token IS NOT NULL AS in_flight, d.refusal, d.ordering_key, changed.due_at${more}
   FROM judged d LEFT JOIN changed ON true`;
 
+const restartedBehindColumn = ', (SELECT count(*)::integer FROM behind) AS restarted_behind';
+
 /**
  * Cancels one pending or failed delivery, with an audit entry.
  *
  * $1 id · $2 actor · $3 id for the event · $4 the lease of each channel · $5 a new last error, or null
  */
-export const cancelSql = (schema: string): string =>
-  changeOneDeliverySql(
-    schema,
-    'cancel',
-    `CASE WHEN d.status NOT IN ('pending', 'failed') THEN 'ended' END`,
-    cancelLocked(schema, '$4::jsonb', '$5::text'),
-  );
+export function cancelSql(schema: string, { restartAgeBehind = false } = {}): string {
+  const refusal = `CASE WHEN d.status NOT IN ('pending', 'failed') THEN 'ended' END`;
+  const cancel = cancelLocked(schema, '$4::jsonb', '$5::text');
+  if (!restartAgeBehind) return changeOneDeliverySql(schema, 'cancel', refusal, cancel);
+  const change = `${cancel}, ${restartAgeBehindSql(schema, 'true', '')}`;
+  return changeOneDeliverySql(schema, 'cancel', refusal, change, restartedBehindColumn);
+}
 
 /**
  * Retries one failed or cancelled delivery, with an audit entry.
@@ -71,13 +74,7 @@ export const cancelSql = (schema: string): string =>
  */
 export function retrySql(schema: string): string {
   const change = retryLocked(schema, { isNamed: true, behind: '$5::boolean' });
-  return changeOneDeliverySql(
-    schema,
-    'retry',
-    retryRefusal('$4::text[]'),
-    change,
-    ', (SELECT count(*)::integer FROM behind) AS restarted_behind',
-  );
+  return changeOneDeliverySql(schema, 'retry', retryRefusal('$4::text[]'), change, restartedBehindColumn);
 }
 
 /** The key of the internal option of `cancel` that marks a delivery as skipped by its receiver. */
@@ -138,6 +135,8 @@ export interface CancelledDelivery {
   readonly was: DeliveryStatus;
   /** Whether it was being sent. The attempt may still reach the receiver, but its outcome is dropped. */
   readonly wasInFlight: boolean;
+  /** With `restartAgeBehind`, the number of deliveries behind it in its ordering key whose age was restarted. */
+  readonly restartedBehind?: number;
 }
 
 /** The timeout for changing one delivery, which another session may have locked. */
@@ -164,13 +163,19 @@ export class OneDelivery {
     return { dueAt: row.due_at, restartedBehind: row.restarted_behind };
   }
 
-  async cancel(id: string, options: { actor: string }): Promise<CancelledDelivery> {
+  async cancel(id: string, options: { actor: string; restartAgeBehind?: boolean }): Promise<CancelledDelivery> {
     const actor = readActor(options);
+    const restartAgeBehind = optionalFlag(options.restartAgeBehind, 'restartAgeBehind');
     const leases = settingByChannelJson(this.channels.all(), 'lease');
     const values = [id, actor, uuidv7(), leases, skippedOptionKey in options ? skippedError : null];
-    const row = await this.change('cancel', id, cancelSql(this.queue.schema), values, changeTimeoutMs);
+    const text = cancelSql(this.queue.schema, { restartAgeBehind });
+    const row = await this.change('cancel', id, text, values, restartAgeBehind ? 0 : changeTimeoutMs);
     if (row.ordering_key !== null) this.wakeUps.changed(row.channel);
-    return { was: row.status, wasInFlight: row.in_flight };
+    return {
+      was: row.status,
+      wasInFlight: row.in_flight,
+      ...(restartAgeBehind && { restartedBehind: row.restarted_behind }),
+    };
   }
 
   async show(id: string): Promise<DeliveryDetail> {

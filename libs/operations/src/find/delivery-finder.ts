@@ -1,8 +1,17 @@
 import { Injectable } from '@nestjs/common';
-import { hasHandlers, OwnDatabase, Queue, RequestTimeoutError, type WorkerStatement } from '../../../queue/src';
+import {
+  ChannelRegistry,
+  hasHandlers,
+  OwnDatabase,
+  Queue,
+  RequestTimeoutError,
+  type WorkerStatement,
+} from '../../../queue/src';
 import { RevivableChannels } from '../change/revivable-channels';
 import { ReceiverFinder } from '../describe/receiver-finder';
 import { onlyRow } from '../only-row';
+import type { WaitingBehind } from './behind';
+import { behindSql } from './behind.sql';
 import type { CappedCount, DeliveryPage, DeliverySummary } from './views';
 import {
   checkConditions,
@@ -47,8 +56,8 @@ const initialCountLimit = 200_000;
 const countTimeoutMs = 5_000;
 /** How many deliveries are grouped by handler and channel at most. No index has a delivery's handler. */
 const maxGroupedDeliveries = 100_000;
-/** The statement timeout of that grouping. */
-const groupTimeoutMs = 2_000;
+/** The statement timeout of the details of a preview, such as that grouping. */
+const detailsTimeoutMs = 2_000;
 
 /** Finds and counts deliveries. */
 @Injectable()
@@ -58,6 +67,7 @@ export class DeliveryFinder {
     private readonly revivable: RevivableChannels,
     private readonly receivers: ReceiverFinder,
     private readonly shapes: RecipientShapes,
+    private readonly channels: ChannelRegistry,
     private readonly queue: Queue,
   ) {}
 
@@ -159,11 +169,30 @@ export class DeliveryFinder {
     const { channel } = conditions;
     if (channel !== undefined && !hasHandlers(channel)) return [{ channel, handler: null, count: total }];
     const selection = (await this.selector(conditions, purpose))();
+    return this.readDetails<DeliveryGroup>(conditions, groupsSql(selection, maxGroupedDeliveries), selection.values);
+  }
+
+  /** Counts the deliveries that would expire if those that match were retried or cancelled. */
+  async countBehind(kind: 'retry' | 'cancel', conditions: DeliveryConditions): Promise<WaitingBehind> {
+    const selection = (await this.selector(conditions, { kind, asOf: 'infinity', ordered: true }))();
+    const text = behindSql(selection, this.channels.all());
+    const rows = await this.readDetails<{ expiring: number; unchecked: number }>(conditions, text, selection.values);
+    if (!rows) return {};
+    const { expiring, unchecked } = onlyRow(rows);
+    return { ...(expiring > 0 && { expiringBehind: expiring }), ...(unchecked > 0 && { uncheckedBehind: unchecked }) };
+  }
+
+  /** Runs a query that a preview can do without. Returns undefined if it takes too long. */
+  private async readDetails<Row extends object>(
+    conditions: DeliveryConditions,
+    text: string,
+    values: unknown[],
+  ): Promise<Row[] | undefined> {
     try {
       return await this.database.read(async (run) => {
         await allowBitmaps(run, conditions);
-        return run<DeliveryGroup>(groupsSql(selection, maxGroupedDeliveries), selection.values);
-      }, groupTimeoutMs);
+        return run<Row>(text, values);
+      }, detailsTimeoutMs);
     } catch (error) {
       if (error instanceof RequestTimeoutError) return undefined;
       throw error;

@@ -1,4 +1,4 @@
-import type { DeliveryConditions, OperationPreview } from '../../../../operations/src';
+import { type DeliveryConditions, expiryWarning, type OperationPreview } from '../../../../operations/src';
 import { card, heading, html, type Html, type HtmlValue, table } from '../../../../pages/src';
 import { emailHandlersChannel } from '../../../../queue/src';
 import {
@@ -29,7 +29,10 @@ export function confirmPage(view: View, facts: ConfirmFacts): PageContent {
   const back = messagesHref(conditions);
   const isEmpty = preview.count === 0;
   const title = isEmpty ? `Nothing to ${kind}` : question(view, facts);
-  const fields = { ...conditionsToQuery(conditions), kind, asOf: preview.asOf };
+  const fields = { ...conditionsToQuery(conditions), kind, asOf: preview.asOf, confirmed: 'yes' };
+  const restartChoice =
+    expiryWarning(preview) !== undefined &&
+    html`<label class="check"><input type="checkbox" name="restartAgeBehind" value="true" checked /> Restart the age of the later deliveries</label>`;
   const backButton = html`<a class="button" href="${view.root}${back}">Back to the list</a>`;
   const buttons = html`<div class="buttons">${beginButtons(facts)}${backButton}</div>`;
   return {
@@ -41,7 +44,7 @@ export function confirmPage(view: View, facts: ConfirmFacts): PageContent {
       html`<div class="preview">
         ${warnings(facts).map((warning) => html`<p class="notice warn">${warning}</p>`)}
         <p>${isEmpty ? 'No delivery matches that this action can change.' : consequences[kind]}</p>
-        ${(!isEmpty && form({ ...view, here: back }, 'begin', fields, buttons)) || html`<div class="buttons">${backButton}</div>`}
+        ${(!isEmpty && form({ ...view, here: back }, 'begin', fields, restartChoice, buttons)) || html`<div class="buttons">${backButton}</div>`}
       </div>`,
     )}`,
   };
@@ -76,6 +79,7 @@ function warnings({ preview, scheduledWarning }: ConfirmFacts): string[] {
     count > 0 && scheduledWarning,
     ordered > 0 &&
       `${numberText(ordered)} ${ordered === 1 ? 'has an ordering key' : 'have ordering keys'} and cannot be brought back later.`,
+    expiryWarning(preview),
   ].filter((text) => typeof text === 'string');
 }
 

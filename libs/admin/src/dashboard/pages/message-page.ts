@@ -18,6 +18,8 @@ import {
   type MessageDelivery,
   type Operation,
   wasFiltered,
+  expiryWarning,
+  type WaitingBehind,
 } from '../../../../operations/src';
 import { hasHandlers, hasLatestOnlyKey, inboxSenderOf, isAddressSubject } from '../../../../queue/src';
 import { handlerHref, messageHref, messagesHref, receiverHref, withQuery } from '../view/links';
@@ -43,6 +45,8 @@ import { timelineView } from './timeline';
 export interface MessageFacts {
   readonly delivery: DeliveryDetail;
   readonly hindrances: Hindrances;
+  /** The later deliveries of its ordering key that would expire after a cancel. */
+  readonly behind?: WaitingBehind;
   readonly recipients?: EmailRecipients | undefined;
   /** The display name of the delivery's receiver or handler. */
   readonly name: string;
@@ -204,14 +208,7 @@ function deliveryButtons(view: View, facts: MessageFacts): HtmlValue[] {
     (status === 'pending' || status === 'failed') &&
     (orderingKey === null
       ? form(view, 'cancel', { id }, html`<button class="danger">Cancel</button>`)
-      : menu(view, {
-          label: 'Cancel',
-          action: 'cancel',
-          fields: { id },
-          explanation: cancelExplanation(delivery),
-          name: 'sure',
-          choices: [{ value: 'yes', label: 'Cancel it' }],
-        }));
+      : orderedCancelMenu(view, facts));
   if (status === 'failed' || (status === 'cancelled' && orderingKey === null)) {
     return [form(view, 'retry', { id }, html`<button class="key">Retry now</button>`), cancel];
   }
@@ -232,6 +229,20 @@ function deliveryButtons(view: View, facts: MessageFacts): HtmlValue[] {
     form(view, 'send-now', { id }, html`<button class="key">${ofHandler ? 'Run now' : 'Try it now'}</button>`),
     cancel,
   ];
+}
+
+/** Renders the menu that confirms the cancel of a delivery with an ordering key. */
+function orderedCancelMenu(view: View, { delivery, behind = {} }: MessageFacts): HtmlValue {
+  const warning = expiryWarning(behind);
+  const plainChoice = { value: 'false', label: 'Cancel it' };
+  return menu(view, {
+    label: 'Cancel',
+    action: 'cancel',
+    fields: { id: delivery.id },
+    explanation: warning ? `This delivery cannot be retried afterwards. ${warning}` : cancelExplanation(delivery),
+    name: 'restartAgeBehind',
+    choices: warning ? [{ value: 'true', label: 'Cancel it, and restart their age' }, plainChoice] : [plainChoice],
+  });
 }
 
 /** Explains what cancelling a delivery means for its ordering key. */

@@ -54,9 +54,10 @@ progress.output { margin-bottom: .75rem }
 .filter form, .replay { display: grid; grid-template-columns: repeat(auto-fill, minmax(14rem, 1fr)); align-items: end; gap: .75rem; padding-block: .25rem }
 .filter label, .replay label { display: grid; gap: .25rem; font-size: var(--text-s) }
 .filter form button, .replay button { justify-self: start }
-.replay .check { display: flex; grid-column: 1 / -1; align-items: center; gap: .5rem }
+:is(.replay, .preview) .check { display: flex; grid-column: 1 / -1; align-items: center; gap: .5rem }
 .preview { display: grid; gap: .75rem; overflow-wrap: anywhere }
 .preview p { margin: 0 }
+.preview .check { margin-bottom: .75rem }
 .chips { display: flex; flex-wrap: wrap; gap: .5rem; margin: 0; padding: 0; list-style: none }
 .chips li { padding-block: .1rem; padding-inline: .7rem .2rem; border: 1px solid var(--border); border-radius: 2rem; font-size: var(--text-s); overflow-wrap: anywhere }
 .chips a { display: inline-block; min-width: 1.5rem; color: var(--dim); font-size: 1rem; text-align: center; text-decoration: none }

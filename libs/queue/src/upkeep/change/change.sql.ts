@@ -107,20 +107,33 @@ export function retryLocked(schema: string, { isNamed, behind, delay = '0' }: Re
          waiting_since = ${start}, retried_at = clock_timestamp(), settled_at = NULL,
          attempts_at_retry = d.attempts, crashes = 0, planned_at = NULL
     ${fromLockedSql}
-), ${endLaneHoldsSql(schema)}, blocked AS MATERIALIZED (
+), ${endLaneHoldsSql(schema)}, ${restartAgeBehindSql(schema, behind, isNamed ? '' : 'SKIP LOCKED')}`;
+}
+
+/**
+ * Common table expressions that restart the `maxAge` of the deliveries that wait behind those in `changed` in their
+ * ordering keys. The expression `behind` lists them.
+ *
+ * @param where a further condition on the waiting delivery `d`
+ */
+export const restartAgeBehindSql = (
+  schema: string,
+  where: string,
+  skip: 'SKIP LOCKED' | '',
+): string => `blocked AS MATERIALIZED (
   SELECT d.id
-    FROM changed JOIN ${schema}.deliveries d
-      ON d.channel = changed.channel AND d.ordering_key = changed.ordering_key AND d.ordinal > changed.ordinal
+    FROM (SELECT channel, ordering_key, min(ordinal) AS ordinal FROM changed GROUP BY channel, ordering_key) head
+    JOIN ${schema}.deliveries d
+      ON d.channel = head.channel AND d.ordering_key = head.ordering_key AND d.ordinal > head.ordinal
      AND ${unfinished('d')}
-   WHERE ${behind} AND d.status = 'pending' AND d.id NOT IN (SELECT id FROM changed) AND NOT ${isLatestOnly('changed')}
+   WHERE ${where} AND d.status = 'pending' AND d.id NOT IN (SELECT id FROM changed) AND NOT ${isLatestOnly('head')}
    ORDER BY d.id
-     FOR UPDATE OF d ${isNamed ? '' : 'SKIP LOCKED'}
+     FOR UPDATE OF d ${skip}
 ), behind AS (
   UPDATE ${schema}.deliveries d SET waiting_since = clock_timestamp(), retried_at = clock_timestamp()
     FROM blocked WHERE ${byId('d', 'blocked.id')}
   RETURNING d.channel, d.ordering_key
 )`;
-}
 
 /**
  * Common table expressions for "send now": they give the waiting deliveries in `locked` an extra attempt, and end the
