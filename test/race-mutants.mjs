@@ -22,6 +22,12 @@ export const mutants = [
     changes: [['AND d.attempts = $attempt::integer - 1', 'AND $attempt::integer > 0']],
   },
   {
+    rule: 'A rest defers only retries',
+    file: 'libs/queue/src/workers/claim/batch.sql.ts',
+    test: 'test/handlers/batches/retries.slow.spec.ts',
+    changes: [['AND d.attempts > 0', '']],
+  },
+  {
     rule: 'A batch commits only while all of its claims hold',
     file: 'libs/queue/src/workers/send/transactional-sends.ts',
     test: 'test/handlers/batches/transactions.slow.spec.ts',

@@ -51,12 +51,12 @@ describe('after one failed call', () => {
     expect(calls.at(-1)).toEqual([500]);
   });
 
-  it('its deliveries fall due together, despite the jitter of the backoff', async () => {
-    const { provider } = withBatchRetries({ batchSize: 50, retry: ['10d'], maxAge: '30d' }, () => retry(503));
+  it.each([true, false])('its deliveries fall due together only with batchRetries (%p)', async (batchRetries) => {
+    const { provider } = batchHandler({ batchSize: 50, batchRetries, retry: ['10d'], maxAge: '30d' }, () => retry(503));
     await sendAll(await recordBacklog(provider, 50));
     const dueTimes = (await fixture.rows()).map(({ due_at }) => Number(due_at));
-    // The jitter would spread them over two days.
-    expect(Math.max(...dueTimes) - Math.min(...dueTimes)).toBeLessThan(3_600_000);
+    // The jitter spreads them over two days.
+    expect(Math.max(...dueTimes) - Math.min(...dueTimes) < 3_600_000).toBe(batchRetries);
   });
 
   it.each([
@@ -196,6 +196,23 @@ describe('a shared retry', () => {
     const waiting = `claim_token IS NULL AND attempts = 1 AND due_at > now() + interval '50 minutes'`;
     await until('both are back in the queue', async () => (await fixture.rows(waiting)).length === 2);
     expect(calls).toEqual([[0], [1, 2]]);
+  });
+
+  it('rests after two failures without using an attempt, while a new event goes ahead', async () => {
+    const statesAtNewEvent: string[] = [];
+    const { provider, calls } = withBatchRetries({ batchSize: 10, retry: ['1h', '1h'] }, async (payloads) => {
+      if (has(payloads, 5)) {
+        statesAtNewEvent.push(...(await fixture.rows()).map(({ attempts, last_error }) => `${attempts} ${last_error}`));
+      }
+      return calls.length <= 2 ? retry(500) : undefined;
+    });
+    await recordRetries(provider, 6);
+    await database.query(`UPDATE deliveries.deliveries SET attempts = 0, last_error = NULL WHERE payload->>'n' = '5'`);
+    await fixture.start([provider]);
+
+    await fixture.reach(4);
+    expect(calls.flat()).toEqual([0, 1, 5, 2, 3, 4]);
+    expect(statesAtNewEvent.slice(2, 5)).toEqual(['1 503', '1 503', '1 503']);
   });
 
   it('has one number of attempt, and no delivery whose worker has crashed', async () => {

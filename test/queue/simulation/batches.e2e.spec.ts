@@ -1,5 +1,5 @@
 // How handlers with `batchSize` share the workers, and what an outage costs them.
-import { useExactRuns } from './exact-run';
+import { stream, useExactRuns } from './exact-run';
 import { countStatements } from './report';
 
 const play = useExactRuns();
@@ -16,6 +16,42 @@ it('an outage of four seconds tries at most 50 of 1,000 jobs, and the others sti
   expect(report.lanes.index!.ended).toBe(1_000);
   // The retries of the first batch take five more, of 2, 4, 8 and 16 jobs and the rest.
   expect(countStatements(report, /^deliveries_claim_batch/)).toBeLessThanOrEqual(1_000 / 40 + 2 + 5);
+});
+
+describe('with batchRetries', () => {
+  const index = { name: 'index', jobsPerCall: 300, batchRetries: true, takesMs: 20 };
+
+  it('a batch of 300 needs at most 100 calls for an outage of 20 s', async () => {
+    const lanes = [{ ...index, downUntilMs: 20_000, bursts: [{ atMs: 0, count: 300 }] }];
+    const report = await play({ ...settings, lanes });
+
+    expect(report.lanes.index!.ended).toBe(300);
+    expect(report.lanes.index!.attempts).toBeLessThanOrEqual(100);
+    expect(report.starts.at(-1)!.atMs).toBeLessThan(25_000);
+  });
+
+  it('new events start at once while the retries of bad payloads rest', async () => {
+    const newEvents = stream(3, 2_300, 3_500).map((burst) => ({ ...burst, account: 'new' }));
+    const lanes = [{ ...index, bursts: [{ atMs: 0, count: 300, failures: 9 }, ...newEvents] }];
+    const report = await play({ ...settings, durationMs: 10_000, leavesBacklog: true, lanes });
+
+    expect(report.lanes.index!.waits.new!.maxMs).toBeLessThan(100);
+    expect(report.lanes.index!.attempts).toBeLessThan(25);
+  });
+
+  it('five bad payloads with a short backoff do not keep 600 good retries waiting', async () => {
+    const bursts = [
+      { atMs: 0, count: 5, failures: 29 },
+      { atMs: 0, count: 600, failures: 1 },
+    ];
+    const report = await play({
+      ...settings,
+      durationMs: 14_000,
+      leavesBacklog: true,
+      lanes: [{ ...index, jobsPerCall: 1_000, bursts }],
+    });
+    expect(report.lanes.index!.ended).toBe(600);
+  });
 });
 
 it('a quick handler starts at once beside a backlog of slow batches that could fill all slots', async () => {

@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util';
 import { type Release, withCampaign as withBatches } from '../../releases/support/checkout';
 import { compare } from './compare';
 import { type PlanName, plans } from './plans';
-import { randomPlan, randomPlanForReleases } from './random-plan';
+import { randomPlan, randomPlanForReleases, randomPlanWithBatches } from './random-plan';
 import { countStatements } from './report';
 import { type Run, Simulator } from './simulator';
 
@@ -34,7 +34,8 @@ function runsOf(argument: string): Run[] {
   }
   const seeds = Array.from({ length: Number(last) - Number(first) + 1 }, (_, index) => Number(first) + index);
   const lacksBatches = [flags.release, flags.compare].some((name) => name && !withBatches.includes(name as Release));
-  const planOf = lacksBatches ? randomPlanForReleases : randomPlan;
+  const planForRelease = lacksBatches ? randomPlanForReleases : randomPlanWithBatches;
+  const planOf = flags.release || flags.compare ? planForRelease : randomPlan;
   return seeds.map((seed) => ({ seed, plan: planOf(seed) }));
 }
 

@@ -80,6 +80,8 @@ export interface Burst {
   readonly account?: string;
   /** How many attempts of each job kill their process. */
   readonly kills?: number;
+  /** How many calls with each job throw. */
+  readonly failures?: number;
   /** Makes each job hold its whole lane once. See `holdMs`. */
   readonly holds?: boolean;
 }

@@ -27,8 +27,15 @@ const endpointFeatures: readonly Partial<LanePlan>[] = [
   { perSecond: 4, keys: 30 },
 ];
 
-/** The plan of a seed. Half of its handlers without keys take batches. */
+/** The plan of a seed. In two of three, the handlers with batches have `batchRetries`. */
 export function randomPlan(seed: number): Plan {
+  const plan = randomPlanWithBatches(seed);
+  const batchRetries = seed % 3 > 0;
+  return { ...plan, lanes: plan.lanes.map((lane) => (lane.jobsPerCall ? { ...lane, batchRetries } : lane)) };
+}
+
+/** The plan of a seed for 1.5.0 and 1.6.0, which refuse `batchRetries`. Half of its handlers without keys take batches. */
+export function randomPlanWithBatches(seed: number): Plan {
   const plan = randomPlanForReleases(seed);
   const random = new Random(`${seed} batches`);
   const takesBatches = ({ customer, keys, withoutCall }: LanePlan): boolean =>

@@ -1,7 +1,7 @@
 // @starts-first
 import { unexpectedDifferences, withRun } from './problems';
 import { lastRelease } from './intended-differences';
-import { randomPlan } from './random-plan';
+import { randomPlan, randomPlanWithBatches } from './random-plan';
 import { useSimulator } from './simulator';
 
 const today = useSimulator();
@@ -15,7 +15,7 @@ test.each(seedsFrom(21, 500))('the plan of seed %i breaks no rule', async (seed)
 });
 
 test.each(seedsFrom(1, 40))(`the plan of seed %i goes no worse than on ${lastRelease}`, async (seed) => {
-  const run = { seed, plan: randomPlan(seed) };
+  const run = { seed, plan: randomPlanWithBatches(seed) };
   const differences = unexpectedDifferences(seed, await released.play(run), await today.play(run));
   expect(withRun(run, differences)).toEqual([]);
 });

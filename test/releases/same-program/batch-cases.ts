@@ -1,4 +1,5 @@
-// Batch handlers that rely on the last release's promise that a retry runs alone.
+// Batch handlers that rely on the promises of 1.5.0, such as that a retry runs alone.
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { type AroundHandler, type BatchHandling, deliveryEvent, DeliveryHandler, failed, retry } from 'nest-deliveries';
 import type { Readings } from './shop';
 import { type AppOptions, openApp } from './small-app';
@@ -47,6 +48,55 @@ export const batchCases = {
       { transactional: true },
     );
     return { written: (await client.query('SELECT n FROM views ORDER BY n')).rows.map(({ n }) => n), stored };
+  },
+
+  'a batch handler that takes the last payload of a retry': async () => {
+    const sent: number[] = [];
+    const stored = await runBatches((payloads, { attempt }) =>
+      attempt === 1 ? retry(503) : void sent.push(payloads.pop()!),
+    );
+    return { 'all are sent once': String(sent.toSorted((a, b) => a - b)) === String(numbers), stored };
+  },
+
+  'a batch handler that looks at the first payload, and works through the deliveries': async () => {
+    let rowCount = 0;
+    const stored = await runBatches((payloads, { attempt, deliveries }) => {
+      if (attempt === 1 || payloads[0] === undefined) return retry(503);
+      return void (rowCount += deliveries.length);
+    });
+    return { 'a row for each event': rowCount === numbers.length, stored };
+  },
+
+  'a batch handler that gives up a refused retry': async () => {
+    let retryCount = 0;
+    let givenUpCount = 0;
+    await runBatches((payloads, { attempt }) => {
+      if (attempt === 1) return retry(503);
+      retryCount += 1;
+      if (retryCount !== 3) return undefined;
+      givenUpCount += payloads.length;
+      return payloads.map(() => failed(400));
+    });
+    return { 'only one is given up': givenUpCount === 1 };
+  },
+
+  "a batch handler whose tenant comes from the request's context": async () => {
+    const currentShop = new AsyncLocalStorage<string>();
+    let callCount = 0;
+    class Analytics {
+      @DeliveryHandler(pageViewed, {
+        name: 'analytics',
+        batchSize: 100,
+        tenant: () => currentShop.getStore() ?? 'system',
+      })
+      store() {
+        callCount += 1;
+      }
+    }
+    const { recorder, tester } = await openApp({ providers: [Analytics] });
+    await currentShop.run('acme', () => recorder.emit(numbers.map((n) => pageViewed(n))));
+    await tester.drain();
+    return { calls: callCount, stored: await storedDeliveries() };
   },
 
   'the recipe for final errors in a batch': async () => {

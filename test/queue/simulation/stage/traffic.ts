@@ -111,8 +111,13 @@ function createScript(lane: LanePlan, burst: Burst, random: Random): Script {
     ['throw', lane.throws],
   ] as const;
   const kills = Array.from({ length: burst.kills ?? 0 }, () => 'kill' as const);
+  const failures = Array.from({ length: burst.failures ?? 0 }, () => 'throw' as const);
   return {
     takesMs: burst.takesMs ?? lane.takesMs * (lane.varies ? 0.5 + random.next() : 1),
-    mishaps: [...kills, ...chances.filter(([, probability]) => random.chance(probability)).map(([mishap]) => mishap)],
+    mishaps: [
+      ...kills,
+      ...failures,
+      ...chances.filter(([, probability]) => random.chance(probability)).map(([mishap]) => mishap),
+    ],
   };
 }

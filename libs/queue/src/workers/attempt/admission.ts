@@ -50,6 +50,7 @@ export class Admission {
     (call) => (hasLatestOnlyKey(call.first.delivery) ? this.checkLatestOnly(call) : undefined),
     (call) => this.checkAgeAndCrashes(call),
     (call) => checkDestination(call),
+    (call) => this.batches.checkRest(call),
     (call) => (hasLimits(call) ? this.awaitLimits(call) : undefined),
     // The steps above see only the first delivery. A batch is filled last, so a crash counts only attempts that began.
     (call) => this.batches.fill(call),

@@ -1,18 +1,35 @@
-import { BoundedMap, BoundedSet } from '../../../../utils/src';
+import { BoundedMap } from '../../../../utils/src';
 import { tuning } from '../../channels/registry/tuning';
 import { BatchClaims } from '../claim/batch-claims';
 import type { Claimer } from '../claim/claimer';
 import { handlerTenantOf } from '../../core/delivery/handler-rows';
 import { committedEarlyKind } from '../../core/delivery/outcome';
-import { type Claim, isOrdered, type SendOutcome, storedTenantOf } from '../../core/delivery/row';
+import { type Claim, databaseNow, isOrdered, type SendOutcome, storedTenantOf } from '../../core/delivery/row';
 import type { Call } from '../send/call';
 import type { Sent } from '../send/send';
+import type { CallResult } from './call-result';
+import { RetryRest } from './retry-rest';
 
-/** How long a handler gets no claims after two failed first attempts in a row. */
+/** How long a handler, or the retries of a tenant, rest after two failures in a row. */
 const restAfterFailuresMs = 1_000;
 
-/** How many tenants each of the collections of {@link Batches} remembers. */
+/** How many tenants {@link Batches} remembers. */
 const maxTenants = 10_000;
+
+/** What the recent calls of a stored tenant have shown. */
+class TenantState {
+  /** Whether a first attempt has failed since the last success. */
+  hasFailedFirstAttempt = false;
+  /** Whether a retry has used up its attempt since the last success. */
+  hasFailedRetry = false;
+  /** The rests of its retries, from the second such failure on. */
+  rest: RetryRest | undefined;
+  /** Whether the last call was throttled. */
+  wasThrottled = false;
+
+  /** @param retrySize how many retries may share the next call */
+  constructor(public retrySize = 1) {}
+}
 
 /**
  * Decides how many deliveries share a call of a handler with `batchSize`. A batch has one tenant, one event type and
@@ -20,23 +37,20 @@ const maxTenants = 10_000;
  *
  * If the handler lists an outcome for each payload, each delivery gets its own. If the call fails as a whole:
  *
- * - **First attempts** all use that attempt, and fall due together. An outage must not use up the first attempts of a
- *   whole backlog, so the tenant's calls then get one delivery until one succeeds. After two failed calls in a row, the
- *   handler rests in this process.
- * - **Retries** use no attempt and are requeued; see {@link isInconclusive}. Calls begin with one delivery, double after
- *   each success, and return to one after each failure. So a bad payload ends up alone, and has cost the others only
- *   their first attempt. A single 429 keeps the size, because smaller batches would mean more calls to a receiver that
- *   has just asked for fewer.
+ * - **First attempts** all use that attempt. An outage must not use up the first attempts of a whole backlog, so the
+ *   tenant's calls then get one delivery until one succeeds. After two failed calls in a row, the handler rests in this
+ *   process.
+ * - **Retries** share a call only with `batchRetries`. They then use no attempt and are requeued; see
+ *   {@link isInconclusive}. Calls begin with one delivery, double after each success, and return to one after each
+ *   failure. So a bad payload ends up alone, and has cost the others only their first attempt. A single 429 keeps the
+ *   size, because smaller batches would mean more calls to a receiver that has just asked for fewer. After two counted
+ *   failures in a row, the tenant's retries rest, or an outage would cost a call for each of them.
  */
 export class Batches {
-  /** The stored tenants in which a first attempt has failed since the last success. Each begins with its handler. */
-  private readonly failingTenants = new BoundedSet<string>(maxTenants);
+  /** The states by stored tenant, which begins with its handler. A tenant that has only succeeded needs none. */
+  private readonly tenants = new BoundedMap<string, TenantState>(maxTenants);
   /** The handlers of which a first attempt has failed since the last success. */
   private readonly failingHandlers = new Set<string>();
-  /** How many retries of each stored tenant may share its next call. Default: 1. */
-  private readonly retrySizes = new BoundedMap<string, number>(maxTenants);
-  /** The stored tenants whose last call was throttled. */
-  private readonly throttledTenants = new BoundedSet<string>(maxTenants);
   private readonly claims: BatchClaims;
 
   constructor(
@@ -52,25 +66,55 @@ export class Batches {
     return size > 1 && fitsStoredTenant(call, call.first) ? this.claimOthers(call, size - 1) : undefined;
   }
 
-  /** Learns from a call how large the next ones may be, and makes the handler rest if it keeps failing. */
-  learnFrom(call: Call, { outcome, outcomes }: Sent): void {
+  /** Defers a retry whose tenant rests. Returns no promise if the call may go on, and never rejects. */
+  checkRest(call: Call): Promise<CallResult> | undefined {
     const { first, slot } = call;
+    if (first.attempt === 1 || !slot || !sharesRetries(call) || mustRunAlone(first)) return undefined;
+    const rest = this.tenants.get(storedTenantOf(first))?.rest;
+    return rest?.covers(first) ? rest.defer(first) : undefined;
+  }
+
+  /** Learns from a call how large the next ones may be, and whether they must wait. */
+  learnFrom(call: Call, sent: Sent): void {
     const batchSize = batchSizeOf(call);
     // Calls by hand are left out, so that a test's batches don't depend on the tests before it.
-    if (batchSize === undefined || !slot) return;
+    if (batchSize === undefined || !call.slot) return;
+    const types = new Set(sent.outcomes.map(({ type }) => type));
+    if (types.has('succeeded')) this.noteSuccess(call.first, batchSize);
+    // A skip shows that the handler works, but one for several retries counts only once they run alone.
+    else if (types.has('skipped')) this.noteSuccess(call.first, 1);
+    else this.noteSetback(call, sent, types.has('retry') && !isInconclusive(call, sent));
+  }
+
+  /** Forgets the failures of a claim's tenant and handler. After a retry, twice as many may share the next call. */
+  private noteSuccess(first: Claim, maxRetrySize: number): void {
+    const tenant = storedTenantOf(first);
+    const lastSize = this.tenants.get(tenant)?.retrySize ?? 1;
+    const retrySize = Math.min(maxRetrySize, first.attempt > 1 ? 2 * lastSize : lastSize);
+    if (retrySize > 1) this.tenants.set(tenant, new TenantState(retrySize));
+    else this.tenants.delete(tenant);
+    this.failingHandlers.delete(first.delivery.lane!);
+  }
+
+  /** Makes the calls of a tenant smaller, and begins a rest after the second counted failure in a row. */
+  private noteSetback({ first, slot }: Call, { outcome }: Sent, isCountedFailure: boolean): void {
     const tenant = storedTenantOf(first);
     const handler = first.delivery.lane!;
-    const types = new Set(outcomes.map(({ type }) => type));
-
-    const setback = isThrottle(outcome) ? 'throttle' : 'failure';
-    this.resizeRetries(first, batchSize, types.has('succeeded') ? 'success' : setback);
-    if (types.has('succeeded') || types.has('skipped')) {
-      this.failingTenants.delete(tenant);
-      this.failingHandlers.delete(handler);
-    } else if (types.has('retry') && first.attempt === 1) {
-      if (this.failingHandlers.has(handler)) slot.restLane(restAfterFailuresMs);
-      this.failingTenants.add(tenant);
+    const state = this.tenants.get(tenant) ?? new TenantState();
+    this.tenants.set(tenant, state);
+    // A second throttle in a row may mean that the receiver counts payloads, and never takes that many.
+    if (!isThrottle(outcome) || state.wasThrottled) state.retrySize = 1;
+    state.wasThrottled = isThrottle(outcome);
+    if (!isCountedFailure) return;
+    // The two kinds count separately, so that a stream of bad new events can't keep the retries resting.
+    if (first.attempt > 1) {
+      if (state.hasFailedRetry) state.rest ??= new RetryRest(this.claimer);
+      state.rest?.extendTo(databaseNow(first) + restAfterFailuresMs);
+      state.hasFailedRetry = true;
+    } else {
+      if (this.failingHandlers.has(handler)) slot?.restLane(restAfterFailuresMs);
       this.failingHandlers.add(handler);
+      state.hasFailedFirstAttempt = true;
     }
   }
 
@@ -78,26 +122,9 @@ export class Batches {
   private maxSizeOf(call: Call): number {
     const batchSize = batchSizeOf(call);
     if (batchSize === undefined || this.isStopping() || mustRunAlone(call.first)) return 1;
-    const tenant = storedTenantOf(call.first);
-    if (call.first.attempt > 1) return sharesRetries(call) ? this.retrySizeOf(tenant) : 1;
-    return this.failingTenants.has(tenant) ? 1 : batchSize;
-  }
-
-  /** Sets how many retries may share the tenant's next call, after the call of this claim has ended. */
-  private resizeRetries(first: Claim, batchSize: number, ending: 'success' | 'throttle' | 'failure'): void {
-    const tenant = storedTenantOf(first);
-    const wasThrottled = this.throttledTenants.delete(tenant);
-    if (ending === 'throttle') this.throttledTenants.add(tenant);
-    if (ending === 'success') {
-      if (first.attempt > 1) this.retrySizes.set(tenant, Math.min(batchSize, 2 * this.retrySizeOf(tenant)));
-    } else if (ending === 'failure' || wasThrottled) {
-      // A second throttle in a row may mean that the receiver counts payloads, and never takes that many.
-      this.retrySizes.delete(tenant);
-    }
-  }
-
-  private retrySizeOf(tenant: string): number {
-    return this.retrySizes.get(tenant) ?? 1;
+    const { retrySize, hasFailedFirstAttempt } = this.tenants.get(storedTenantOf(call.first)) ?? new TenantState();
+    if (call.first.attempt > 1) return sharesRetries(call) ? retrySize : 1;
+    return hasFailedFirstAttempt ? 1 : batchSize;
   }
 
   /** Adds up to `count` deliveries to a call, and gives back those that have turned out to be of another tenant. */
@@ -144,8 +171,8 @@ function batchSizeOf({ channel, first }: Call): number | undefined {
 const mustRunAlone = (claim: Claim): boolean =>
   claim.crashes > 0 || claim.plannedAt !== null || claim.inHeldLane || isOrdered(claim);
 
-/** Whether a call's handler can take several retries at once. */
-const sharesRetries = ({ channel, first }: Call): boolean =>
+/** Whether a call's handler has `batchRetries`. */
+export const sharesRetries = ({ channel, first }: Call): boolean =>
   channel.instance[tuning]?.handlers?.withBatchRetries?.has(first.delivery.lane!) ?? false;
 
 /** Whether the tenant under which a delivery is stored still tells with whom it may share a call. */

@@ -7,6 +7,7 @@ import type { BacklogWait } from '../../upkeep/incoming/backlog-check';
 import type { LaneHolds } from '../../channels/pause/lane-holds';
 import type { Call, Slot } from '../send/call';
 import { maxHoldMs } from '../settle/decide-settlement';
+import type { CallResult } from './call-result';
 import { holdsLanes } from './update-lane-hold';
 
 /** The outcome with which a channel puts off a delivery without using up an attempt. */
@@ -60,6 +61,15 @@ export class ClaimReturns {
   returnAfterLease({ claims, first, lease }: Call): Promise<void> {
     const dueAtUs = (databaseNow(first) + lease.left()) * 1_000;
     return this.claimer.giveBack(claims, () => dueAtUs);
+  }
+
+  /** Puts off a retry for a moment. Unlike a postponed one, it keeps its last error. */
+  async defer(claim: Claim, { dueAt, wakesWorkers }: Extract<CallResult, { type: 'deferred' }>): Promise<void> {
+    const { channel, lane } = claim.delivery;
+    await this.claimer.giveBack([claim], () => dueAt * 1_000);
+    if (!wakesWorkers) return;
+    void this.holds.wakeAfter({ channel, lane: `${lane} ${claim.token}` }, Math.max(0, dueAt - claim.claimedAt));
+    this.mayFallDue();
   }
 
   /** Puts off a `latestOnly` delivery that an incoming one may replace, so that its slot is free for other handlers. */

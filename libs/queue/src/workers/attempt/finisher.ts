@@ -11,6 +11,7 @@ import { describeThrown } from '../../core/thrown/describe-thrown';
 import { decideSettlement, type Settlement } from '../settle/decide-settlement';
 import { HookedWrite, type OutcomeToWrite, type Settled, type Settler, type SettleResult } from '../settle/settler';
 import type { AttemptObserver } from './attempt-observer';
+import { sharesRetries } from './batches';
 import type { CallOutcomes, CallResult, DeliveredByHand } from './call-result';
 import { ClaimReturns, type Postponement } from './claim-returns';
 import { InFlightCount } from './in-flight-count';
@@ -101,6 +102,9 @@ export class Finisher {
       case 'requeued':
         await this.returns.returnToPlace(call);
         return allReturned(call, 'postponed');
+      case 'deferred':
+        await this.returns.defer(call.first, result);
+        return allReturned(call, 'postponed');
       case 'abandoned':
         await this.returns.giveBack(call.claims);
         return allReturned(call, 'lost');
@@ -130,13 +134,13 @@ export class Finisher {
     const { claims } = call;
     const postponements: Postponement[] = [];
     const decisions: Decision[] = [];
-    // The deliveries of a call get the same jitter, so that their retries fall due together and can share calls.
+    // Retries that can share calls get the same jitter, so that they fall due together.
     let jitter: number | undefined;
     for (const [index, claim] of claims.entries()) {
       const outcome = result.outcomes[index]!;
       if (outcome.type === 'postponed') postponements.push({ claim, outcome });
       else {
-        jitter ??= Math.random();
+        if (jitter === undefined || !sharesRetries(call)) jitter = Math.random();
         decisions.push(decide(call, claim, index, result, jitter));
       }
     }

@@ -13,6 +13,18 @@ const maxCandidates = '8 * $slots::integer + 100';
 /** The SQL assignment that adds the first delivery of the call to those with which `d` has shared one. */
 const noteFirst = 'batch_firsts = array_remove(d.batch_firsts, $firstId::uuid) || $firstId::uuid';
 
+/** Returns a query for the oldest due deliveries of a handler's tenant, from the due time of a claimed one. */
+const waitingBehindSql = (schema: string, limit: string): string => `SELECT d.ctid AS position
+            FROM ${schema}.deliveries d
+           WHERE d.channel = $channel
+             AND ${readyInLane}
+             AND d.tenant = $tenant
+             AND d.lane = $lane
+             AND d.due_at >= ${toTimestamp('$dueFrom')}
+             AND ${claimable('d')}
+           ORDER BY d.due_at
+           LIMIT ${limit}`;
+
 /**
  * Claims the deliveries that share a call with a delivery that a worker is about to send. That first delivery has
  * passed all limits, which count calls, so this statement needs no scan.
@@ -39,16 +51,7 @@ leader AS MATERIALIZED (
 -- Locks the oldest of the deliveries that wait behind the first one and may share its call.
 locked AS MATERIALIZED (
   SELECT candidate.position, d.event_id, ${dueColumns}
-    FROM (SELECT d.ctid AS position
-            FROM ${schema}.deliveries d
-           WHERE d.channel = $channel
-             AND ${readyInLane}
-             AND d.tenant = $tenant
-             AND d.lane = $lane
-             AND d.due_at >= ${toTimestamp('$dueFrom')}
-             AND ${claimable('d')}
-           ORDER BY d.due_at
-           LIMIT ${maxCandidates}) candidate
+    FROM (${waitingBehindSql(schema, maxCandidates)}) candidate
     JOIN ${schema}.deliveries d ON d.ctid = candidate.position
    WHERE ${stillPending('d')}
      AND ${claimable('d')}
@@ -90,6 +93,40 @@ noted AS (
      AND EXISTS (SELECT FROM due)
 )
 ${leaseDueRowsSql(schema, claimedColumnsWithoutPosition, [noteFirst], 'd.ctid = due.position')}`;
+
+/**
+ * Defers the due retries that wait behind a claimed one, without a claim or an attempt. They keep their order, so that
+ * each gets its turn. Extra attempts and deliveries whose worker has crashed stay due.
+ *
+ * $tenant, $lane, $dueFrom: as in {@link claimBatchSql} · $dueBefore, $dueAt in microseconds since 1970 · $most
+ * deliveries to read
+ */
+export const deferRetriesSql = (schema: string): string => `
+WITH
+-- Locks the retries among the waiting deliveries.
+locked AS MATERIALIZED (
+  SELECT candidate.position, d.due_at
+    FROM (${waitingBehindSql(schema, '$most::integer')}) candidate
+    JOIN ${schema}.deliveries d ON d.ctid = candidate.position
+   WHERE ${stillPending('d')}
+     AND ${claimable('d')}
+     AND d.due_at < ${toTimestamp('$dueBefore')}
+     AND d.attempts > 0
+     AND d.crashes = 0
+     AND d.claim_token IS NULL
+     AND d.planned_at IS NULL
+     AND ${asyncCommit}
+     FOR UPDATE OF d SKIP LOCKED
+),
+-- Makes them due a microsecond apart.
+deferred AS (
+  UPDATE ${schema}.deliveries d
+     SET due_at = ${toTimestamp('$dueAt')} + ranked.place * interval '1 us'
+    FROM (SELECT position, row_number() OVER (ORDER BY due_at) AS place FROM locked) ranked
+   WHERE d.ctid = ranked.position
+  RETURNING 1
+)
+SELECT count(*)::integer AS deferred FROM deferred`;
 
 /**
  * Renews the leases of the deliveries that {@link claimBatchSql} has claimed, if their token still matches. It skips

@@ -97,6 +97,15 @@ interface BatchLimits {
   readonly maxAge: number;
 }
 
+/** Which retries of a batch handler to defer, and until when. Times are in ms since 1970. */
+interface Deferral {
+  /** Retries that fell due at this time or later stay as they are. */
+  readonly dueBefore: number;
+  readonly dueAt: number;
+  /** The most deliveries. */
+  readonly most: number;
+}
+
 /** The first row of a scan's result, with its report. */
 type ScanRow = { readonly report: Omit<ScanResult, 'claims' | 'start'> };
 
@@ -247,6 +256,15 @@ export class Claimer {
     };
     const { claims } = await this.runClaim(statements.batch, values, position);
     return claims.toSorted(compareDueTimes);
+  }
+
+  /** Defers due retries that wait behind `first`, and returns their number. */
+  async deferRetries(first: Claim, { dueBefore, dueAt, most }: Deferral): Promise<number> {
+    const { channel, lane } = first.delivery;
+    const timesUs = { dueFrom: first.wasDueAt, dueBefore: dueBefore * 1_000, dueAt: dueAt * 1_000 };
+    const values = { channel, lane, tenant: storedTenantOf(first), most, ...timesUs };
+    const [row]: { deferred: number }[] = await this.run(statements.deferRetries, values);
+    return row!.deferred;
   }
 
   /** Finds the due time at which the waiting deliveries of each busy lane begin; see `Floors`. */

@@ -2,7 +2,7 @@ import type { Tuning } from '../../channels/registry/tuning';
 import type { ClaimPath } from '../../core/delivery/row';
 import { numberParameters } from '../../database/connections/named-sql';
 import { parkSql, unparkSql } from '../../channels/pause/lane-holds.sql';
-import { claimBatchSql } from './batch.sql';
+import { claimBatchSql, deferRetriesSql } from './batch.sql';
 import { claimSql } from './claim.sql';
 import { claimHeadsSql } from './heads.sql';
 import { claimHeldSql } from './held.sql';
@@ -114,6 +114,12 @@ export const statements = {
       'maxBytes',
     ],
     sql: claimBatchSql,
+    isUniform: true,
+  },
+  deferRetries: {
+    name: 'deliveries_defer_retries',
+    parameters: ['channel', 'tenant', 'lane', 'dueFrom', 'dueBefore', 'dueAt', 'most'],
+    sql: deferRetriesSql,
     isUniform: true,
   },
   park: { name: 'deliveries_park', parameters: ['channel', 'tenants', 'lanes', 'most'], sql: parkSql, isUniform: true },
