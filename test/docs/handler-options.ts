@@ -22,6 +22,7 @@ const validValues: Required<BatchHandlerOptions> = {
   isolation: 'SERIALIZABLE',
   orderingKey: () => null,
   latestOnly: () => null,
+  dedupeKey: () => null,
   delay: '1m',
   notBefore: () => null,
   tenant: () => null,

@@ -21,7 +21,7 @@ describe('an option of another queue', () => {
   it.each([
     ['attempts', 'Write maxAttempts'],
     ['backoff', "Write retry: { first: '5s', max: '1h' }"],
-    ['jobId', 'latestOnly'],
+    ['jobId', 'dedupeKey'],
     ['removeOnComplete', 'retention'],
     ['limiter', 'perSecond'],
     ['repeat', 'scheduled('],

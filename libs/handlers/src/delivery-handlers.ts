@@ -45,6 +45,7 @@ const toLocalHandler = (channel: string, handler: Handler, { options }: Queue): 
   name: handler.name,
   transactional: handler.transactional,
   latestOnly: handler.latestOnly !== undefined,
+  hasDedupeKey: handler.dedupeKey !== undefined,
   isOff: handler.lane.isOff,
   timing: handlerTiming(handler),
   perSecond: handler.perSecond,
@@ -147,6 +148,7 @@ export class DeliveryHandlers implements OnModuleInit {
   onModuleInit(): void {
     this.requireModules();
     checkReactions(this.known.local);
+    this.refuseSubscribedDedupeKeys();
     const { name, handlers: { byName = {} } = {} } = this.queue.options;
     checkOverrideNames(byName, this.known.local, () => handlerNamesOnTokens(this.discovery, name));
     this.warnIfCronJobsDisabled();
@@ -232,6 +234,16 @@ export class DeliveryHandlers implements OnModuleInit {
         `Handler "${name}" has a batchSize but no tenant, and handlers.around sees only the first payload of a batch. ${cure}`,
       );
     }
+  }
+
+  /** Throws if a handler has a `dedupeKey` in an application that subscribes. */
+  private refuseSubscribedDedupeKeys(): void {
+    const handler = this.known.local.find(({ hasDedupeKey }) => hasDedupeKey);
+    if (!handler || !this.queue.options.handlers?.subscribe) return;
+    throw new HandlerDefinitionError(
+      `Handler "${handler.name}" (${handler.shown.method}): dedupeKey cannot be combined with handlers.subscribe, because other applications ` +
+        "record their events without the handler's options. Remove it, or import the handler where its events are recorded instead of subscribing.",
+    );
   }
 
   /** Throws if a handler listens to received webhooks, but the application has no inbox. */

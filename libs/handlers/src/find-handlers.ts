@@ -55,6 +55,7 @@ export interface Handler {
   readonly isolation: Isolation | undefined;
   readonly orderingKey: ((payload: unknown) => unknown) | undefined;
   readonly latestOnly: ((payload: unknown) => unknown) | undefined;
+  readonly dedupeKey: ((payload: unknown) => unknown) | undefined;
   /** How long after the event the handler runs, in ms. */
   readonly delay: number | undefined;
   readonly notBefore: ((payload: unknown) => unknown) | undefined;
@@ -144,6 +145,7 @@ function requireSingleton(provider: ProviderWrapper, className: string, { decora
 const contradictions = [
   ['delay', 'notBefore', 'both say when it runs. Add the delay to the date that notBefore returns'],
   ['latestOnly', 'orderingKey', 'orderingKey runs every event of a key, and latestOnly only the newest. Remove one'],
+  ['dedupeKey', 'latestOnly', 'dedupeKey keeps the first event of a key, and latestOnly the newest. Remove one'],
   ['delay', 'orderingKey', 'a scheduled event would block its key. Remove one, or use latestOnly'],
   ['notBefore', 'orderingKey', 'a scheduled event would block its key. Remove one, or use latestOnly'],
   ['priority', 'tenant', 'tenants take turns, and priorities do not. Remove one, or give urgent work its own handler'],
@@ -189,6 +191,7 @@ function buildHandler(
       `${subject}: batchRetries is only for a @DeliveryHandler with batchSize. Add that, or remove it.`,
     );
   }
+  if (read.dedupeKey) checkDedupedSources(sources, event instanceof Scheduled, subject);
   if (read.isolation && !read.transactional) {
     throw new HandlerDefinitionError(
       `${subject}: isolation is only for a @DeliveryHandler with transactional: true. Add that, or remove it.`,
@@ -229,6 +232,18 @@ function buildHandler(
     // Looked up for each call, so that spies and decorators that wrap the method later take effect.
     call: (payload, handling) => methods[method]!(payload, handling),
   };
+}
+
+/** Throws if a handler with `dedupeKey` listens to anything but the events that the application records. */
+function checkDedupedSources(sources: readonly Source[], isScheduled: boolean, subject: string): void {
+  const refuse = (source: string, reason: string): never =>
+    definitionErrorThrower(subject)(`dedupeKey cannot be combined with ${source}, because ${reason}`);
+  const advice = 'Remove it, or let this handler record an event for another one that has the key';
+  if (isScheduled) refuse('scheduled(…)', 'each tick is recorded only once. Remove it');
+  if (sources.some(({ messages }) => messages)) refuse('received(…)', `the inbox drops repeats by their id. ${advice}`);
+  if (sources.some(({ reactsTo }) => reactsTo)) {
+    refuse('gaveUp(…) or emailSent(…)', `a worker records those events without the handler's options. ${advice}`);
+  }
 }
 
 /**

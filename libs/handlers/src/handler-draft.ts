@@ -1,10 +1,12 @@
 import {
   type DeliveryDraft,
   type DeliveryEvent,
+  firstWinsDigest,
   handlerTenantOf,
   type Names,
   plainKey,
   priorities,
+  storedDedupeKey,
   storedKey,
   storedLevel,
   storedTenant,
@@ -40,6 +42,7 @@ export function draftForEvent(
   const stored = (): unknown => JSON.parse(JSON.stringify(payload));
   const placement: Placement = {
     key: callOption.latestOnly(handler, stored) ?? callOption.orderingKey(handler, stored),
+    dedupeKey: callOption.dedupeKey(handler, stored),
     tenant: callOption.tenant(handler, stored),
     priority: callOption.priority(handler, stored),
     notBefore: callOption.notBefore(handler, stored),
@@ -53,7 +56,7 @@ export function handlerDraft(
   handler: Handler,
   source: Source,
   payload: unknown,
-  { key, tenant, priority = priorities.usual, notBefore }: Placement,
+  { key, dedupeKey, tenant, priority = priorities.usual, notBefore }: Placement,
   occurredAt?: Date,
 ): DeliveryDraft {
   const { name, delay } = handler;
@@ -65,6 +68,7 @@ export function handlerDraft(
     payload,
     lane: name,
     ...(key !== undefined && { orderingKey: storedKey(name, keyOption, key, source.messages !== undefined) }),
+    ...(dedupeKey !== undefined && { dedupeKey: storedDedupeKey(name, dedupeKey), dedupeDigest: firstWinsDigest }),
     ...(tenant !== undefined && { tenant: storedTenant(name, tenant) }),
     ...(handler.priority && { tenant: storedLevel(name, priority) }),
     // Only a delivery without a time wakes the workers. Preparation also needs a time that has passed since the event.

@@ -73,6 +73,11 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
    * `orderingKey`.
    */
   readonly latestOnly?: (payload: Payload) => string | number | null | undefined;
+  /**
+   * Runs the handler only for the first event with this key, until that delivery is deleted. Return null for an event
+   * that always runs. Not with `latestOnly`, `gaveUp`, `emailSent` or `handlers.subscribe`.
+   */
+  readonly dedupeKey?: (payload: Payload) => string | number | null | undefined;
   /** Runs the handler this long after the event, such as `'1h'`. Not with `notBefore` or `orderingKey`. */
   readonly delay?: Duration;
   /** Runs the handler at this time. Return null or a past time to run it now. Not with `delay` or `orderingKey`. */
@@ -155,6 +160,7 @@ export const handlerOptions = {
   isolation: oneOf<Isolation>('READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'),
   orderingKey: payloadFunctionRule('orderingKey: (payload) => payload.accountId'),
   latestOnly: payloadFunctionRule('latestOnly: (payload) => payload.productId'),
+  dedupeKey: payloadFunctionRule('dedupeKey: (payload) => payload.orderId'),
   delay: duration(0, '3650d'),
   notBefore: payloadFunctionRule('notBefore: (payload) => new Date(payload.startsAt)'),
   tenant: payloadFunctionRule('tenant: (payload) => payload.shopId'),

@@ -2,10 +2,11 @@ import { types } from 'node:util';
 import { InvalidDraftError, priorities } from '../../queue/src';
 import type { Handler } from './find-handlers';
 
-/** The ordering key, tenant, priority and start time that a handler's functions have returned for one payload. */
+/** The keys, tenant, priority and start time that a handler's functions have returned for one payload. */
 export interface Placement {
   /** The key that `latestOnly` or `orderingKey` has returned. */
   readonly key?: string | undefined;
+  readonly dedupeKey?: string | undefined;
   readonly tenant?: string | undefined;
   readonly priority?: number | undefined;
   readonly notBefore?: Date | undefined;
@@ -28,7 +29,7 @@ type OptionCaller<T> = (handler: Handler, payload: () => unknown) => T | undefin
 /** Creates the function that calls a handler's `option`, such as `tenant`, and validates the result with `check`. */
 const optionCaller =
   <T>(
-    option: 'latestOnly' | 'tenant' | 'priority' | 'notBefore',
+    option: 'latestOnly' | 'dedupeKey' | 'tenant' | 'priority' | 'notBefore',
     check: (value: unknown, refuse: Refuse) => T,
   ): OptionCaller<T> =>
   (handler, payload) => {
@@ -67,6 +68,7 @@ const orderingKey: OptionCaller<string> = (handler, payload) => {
 export const callOption = {
   orderingKey,
   latestOnly: optionCaller('latestOnly', toStorableText),
+  dedupeKey: optionCaller('dedupeKey', toStorableText),
   tenant: optionCaller('tenant', (value, refuse) => {
     const text = toStorableText(value, refuse);
     return text.length <= maxTenantLength

@@ -51,6 +51,10 @@ export class Invoicing {
     });
   }
 
+  async sendOnce(invoiceId: string, mail: object) {
+    await this.mailer.sendMail(mail, { dedupeKey: `invoice/${invoiceId}` });
+  }
+
   async erase(address: string) {
     await this.recorder.transaction((tx) => this.mailer.forget(tx, address));
   }

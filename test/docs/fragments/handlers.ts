@@ -38,6 +38,9 @@ export class Jobs {
   @DeliveryHandler(tableBooked, { name: 'no-show', notBefore: (event) => new Date(event.startsAt) })
   check(): void {}
 
+  @DeliveryHandler(orderPaid, { name: 'invoice', dedupeKey: (event) => event.orderId })
+  issueInvoice(): void {}
+
   @DeliveryHandler(productEdited, { name: 'product-index', latestOnly: (event) => event.productId, delay: '5s' })
   index(): void {}
 

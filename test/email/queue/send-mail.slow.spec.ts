@@ -102,7 +102,7 @@ it('refuses what cannot be stored with its path and a cure, and leaves the trans
     [attached({ content: Buffer.alloc(500) }, { content: 'x'.repeat(501) }), 'attachments[1].content', '1000 bytes'],
     [attached({ path: `data:text/plain;base64,${'A'.repeat(2_000)}` }), 'attachments[0].path', '1000 bytes'],
     [{ html: 'ä'.repeat(mebibyte) }, 'html', 'larger than 2 MiB without its attachments. Move'],
-    [{}, 'the option delay', 'is unknown. Write { tx, group, data }', { delay: 'SECRET' }],
+    [{}, 'the option delay', 'is unknown. Write { tx, group, data, dedupeKey }', { delay: 'SECRET' }],
     [{}, 'the second argument of sendMail', 'await the result', () => undefined],
     [{}, 'group', 'at most 150 characters', { group: 'SECRET'.repeat(26) }],
     [{}, 'group', 'one line', { group: { id: 'SECRET' } }],

@@ -16,6 +16,7 @@ type Options<Payload> = Pick<
   | 'name'
   | 'orderingKey'
   | 'latestOnly'
+  | 'dedupeKey'
   | 'delay'
   | 'notBefore'
   | 'tenant'

@@ -20,13 +20,16 @@ export class EmailKeys {
   readonly #keysById: ReadonlyMap<string, CipherKey>;
   /** The keys for hashing addresses, one derived from each key, so that no key serves two algorithms. */
   readonly #addressKeys: readonly Buffer[];
+  /** The keys for hashing the option `dedupeKey`, derived likewise. */
+  readonly #dedupeHashKeys: readonly Buffer[];
 
   constructor(keys: readonly CipherKey[]) {
     this.#keys = keys;
     this.#keysById = new Map(keys.map((key) => [key.id, key]));
-    this.#addressKeys = keys.map((key) =>
-      Buffer.from(hkdfSync('sha256', key.bytes(), '', 'nest-deliveries.email.address.v1', 32)),
-    );
+    const derive = (purpose: string): Buffer[] =>
+      keys.map((key) => Buffer.from(hkdfSync('sha256', key.bytes(), '', purpose, 32)));
+    this.#addressKeys = derive('nest-deliveries.email.address.v1');
+    this.#dedupeHashKeys = derive('nest-deliveries.email.dedupe.v1');
   }
 
   /** Encrypts an email. It opens only with the same event id, so a row that was copied to another event is useless. */
@@ -49,6 +52,11 @@ export class EmailKeys {
     return this.#addressKeys.map((key) =>
       createHmac('sha256', key).update(canonical).digest().toString('hex', 0, addressDigestBytes),
     );
+  }
+
+  /** Like {@link digestsOf}, for the option `dedupeKey`, which may contain an address. */
+  dedupeDigestsOf(dedupeKey: string): string[] {
+    return this.#dedupeHashKeys.map((key) => createHmac('sha256', key).update(dedupeKey).digest('base64url'));
   }
 }
 

@@ -32,6 +32,11 @@ interface SendMailOptions {
   readonly group?: string | null | undefined;
   /** Plain JSON for the handlers of `emailSent` and `gaveUp`. It is not encrypted. */
   readonly data?: unknown;
+  /**
+   * Queues only the first email with this key, until its delivery is deleted. A repeat returns that delivery, with the
+   * state `duplicate`. Only a keyed hash is stored, so the key may contain an address.
+   */
+  readonly dedupeKey?: string | number | null | undefined;
 }
 
 /** What `EmailQueue` needs from the options of `EmailModule`. */
@@ -97,14 +102,24 @@ export class EmailQueue {
     return this.seam.recordEmail(() => {
       const settings = this.requireSettings();
       checkMail(mail);
-      const { tx, group, data } = readOptions(options);
+      const { tx, group, data, dedupeKey } = readOptions(options);
       const serialized = serialize(mail, settings.limitsFor(mail));
       if (!settings.allowsAddressLists && hasAddressList([mail.to, mail.cc, mail.bcc])) this.warnOfAddressList();
       const address = firstAddress(mail.to, mail.cc, mail.bcc, mail['envelope']?.to);
       const toHash = address === undefined ? null : settings.keys.digestsOf(address)[0]!;
       const insert = async (joined: CallerTransaction, eventId: string): Promise<boolean> =>
         settings.store.insert(joined, eventId, await compress(serialized));
-      return { tx, event: queuedEmailEvent({ data, group, toHash, ...(group === null && templateOf(mail)) }), insert };
+      const event = queuedEmailEvent({ data, group, toHash, ...(group === null && templateOf(mail)) });
+      if (dedupeKey === null) return { tx, event, insert };
+      return {
+        tx,
+        event,
+        insert,
+        keyed: async (eventId) => ({
+          keyDigests: settings.keys.dedupeDigestsOf(dedupeKey),
+          sealed: settings.keys.seal(eventId, await compress(serialized)).toString('base64'),
+        }),
+      };
     });
   }
 
@@ -182,8 +197,10 @@ function templateOf({ template }: MailerOptions): Pick<QueuedEmailPayload, 'temp
 }
 
 /** Checks the second argument of `sendMail`, and copies `data`, which the caller may change before it is written. */
-function readOptions(options: SendMailOptions): Pick<SendMailOptions, 'tx'> & Omit<QueuedEmailPayload, 'toHash'> {
-  const advice = 'Write { tx, group, data }';
+function readOptions(
+  options: SendMailOptions,
+): Pick<SendMailOptions, 'tx'> & Omit<QueuedEmailPayload, 'toHash'> & { readonly dedupeKey: string | null } {
+  const advice = 'Write { tx, group, data, dedupeKey }';
   // A transaction is an instance of a class, or a function. Its fields would be reported as unknown options.
   const prototype: unknown = isObject(options) ? Object.getPrototypeOf(options) : undefined;
   if (prototype === undefined || (prototype !== null && Object.getPrototypeOf(prototype) !== null)) {
@@ -192,10 +209,18 @@ function readOptions(options: SendMailOptions): Pick<SendMailOptions, 'tx'> & Om
       `must be a plain object. ${advice}, and await the result`,
     );
   }
-  const { tx, group = null, data = null, ...others } = options;
+  const { tx, group = null, data = null, dedupeKey = null, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) throw new InvalidEmailError(`the option ${unknown}`, `is unknown. ${advice}`);
-  return { tx, group: readGroup(group), data: copyData(data) };
+  return { tx, group: readGroup(group), data: copyData(data), dedupeKey: readDedupeKey(dedupeKey) };
+}
+
+/** Checks the option `dedupeKey`. Empty text is refused, because it usually stands for a missing id. */
+function readDedupeKey(key: unknown): string | null {
+  if (key === null) return null;
+  const text = integerAsText(key);
+  if (typeof text === 'string' && text !== '') return text;
+  throw new InvalidEmailError('dedupeKey', "must be text such as 'receipt/42', an integer, or null for none");
 }
 
 /** Checks the option `group`. An integer, such as a customer's id, counts as its text. */

@@ -56,6 +56,7 @@ export interface LocalHandler {
   readonly name: string;
   readonly transactional: boolean;
   readonly latestOnly: boolean;
+  readonly hasDedupeKey?: boolean;
   /** Whether the handler has `concurrency: 0`, so that this process records for it but never runs it. */
   readonly isOff?: boolean | undefined;
   /** The handler's timing options. Undefined if it has none, or if a process of 1.1.0 has reported it. */

@@ -209,6 +209,20 @@ export const isLatestOnly = (alias: string): string =>
   `coalesce(starts_with(${alias}.ordering_key, '${latestOnlyPrefix}')
             AND ${isHandlerChannelSql(`${alias}.channel`)}, false)`;
 
+// Dedupe keys
+
+/** Returns the column `dedupe_key` for a handler's key. It contains the handler's name, as an ordering key does. */
+export const storedDedupeKey = (handler: string, key: string): string => storedKey(handler, 'orderingKey', key, false);
+
+/** The column `dedupe_digest` of a handler's delivery. It is constant, because a repeat may have any content. */
+export const firstWinsDigest = 'first wins';
+
+/** Whether a draft's dedupe key comes from a handler's option `dedupeKey`, so that a repeat is never a conflict. */
+export const hasHandlerDedupeKey = (draft: {
+  readonly channel: string;
+  readonly dedupeDigest: string | null;
+}): boolean => draft.dedupeDigest === firstWinsDigest && handlerChannels.includes(draft.channel);
+
 // Tenants
 
 /**

@@ -2,6 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { DedupeConflictError, DedupeUnsettledError, DeliveriesError } from '../../core/errors';
 import type { CallerTransaction, Shortcut } from '../../database/transaction/caller-transaction';
 import type { GuardedStatement } from '../../database/connections/guarded-statement';
+import { hasHandlerDedupeKey } from '../../core/delivery/handler-rows';
 import { toArrayLiteral } from '../../core/delivery/row';
 import { takeOrdinals } from '../../channels/order/ordinals.sql';
 import { Queue } from '../../database/queue';
@@ -20,6 +21,8 @@ import {
   insertOrdered,
   insertManyValues,
   recordRemovals,
+  recordRepeats,
+  repeatValues,
   type NewEvent,
   insertOneValues,
   insertOrderedValues,
@@ -27,6 +30,7 @@ import {
   deleteDeliveries,
   insertsWithStory,
 } from './insert.sql';
+import { insertKeyedEmail, type KeyedEmail, keyedEmailValues, type KeyHolder } from './keyed-email.sql';
 
 /** The result of recording one draft. */
 export interface RecordedDelivery {
@@ -35,7 +39,7 @@ export interface RecordedDelivery {
   readonly channel: string;
   /**
    * - `inserted`
-   * - `duplicate`: a retained delivery has the same dedupe key and content; `id` is its id
+   * - `duplicate`: a retained delivery has the same dedupe key and, for a channel, the same content; `id` is its id
    * - `deferred`: recorded inside `recorder.transaction`; becomes `inserted` or `duplicate` just before the commit
    */
   readonly state: 'inserted' | 'duplicate' | 'deferred';
@@ -73,12 +77,16 @@ export class DeliveryInserter {
   private readonly insertOrdered: GuardedStatement;
   /** The statement that inserts the deliveries whose dedupe key is unused. */
   private readonly insertDeduped: GuardedStatement;
+  /** The statement that inserts a queued email if its dedupe key is unused. */
+  private readonly insertKeyedEmail: GuardedStatement;
   /** The statement that finds the existing deliveries with the same dedupe keys. */
   private readonly dedupeHolders: GuardedStatement;
   /** The statement that finds the events that no savepoint's rollback has removed. */
   private readonly survivingEvents: GuardedStatement;
   /** The statement that tells clean-up that an event lists a delivery that turned out to be a duplicate. */
   private readonly neverInserted: GuardedStatement;
+  /** The statement that tells clean-up and replays which events were repeats for a handler. */
+  private readonly recordRepeats: GuardedStatement;
   /** The statement that deletes the deliveries that a call inserted before it failed. */
   private readonly deleteDeliveries: GuardedStatement;
 
@@ -96,9 +104,11 @@ export class DeliveryInserter {
     };
     this.insertOrdered = insertOrdered(schema);
     this.insertDeduped = insertDeduped(schema);
+    this.insertKeyedEmail = insertKeyedEmail(schema);
     this.dedupeHolders = dedupeHolders(schema);
     this.survivingEvents = survivingEvents(schema);
     this.neverInserted = recordRemovals(schema);
+    this.recordRepeats = recordRepeats(schema);
     this.deleteDeliveries = deleteDeliveries(schema);
   }
 
@@ -174,6 +184,24 @@ export class DeliveryInserter {
       if (error instanceof DeliveriesError) await this.deleteInserted(tx, deliveries);
       throw error;
     }
+    const repeats = deliveries.filter(
+      ({ draft, recorded }) => recorded.state === 'duplicate' && hasHandlerDedupeKey(draft),
+    );
+    if (repeats.length > 0) await tx.query(this.recordRepeats, repeatValues(tx.token, repeats));
+  }
+
+  /**
+   * Inserts a queued email unless its dedupe key is taken, and returns the delivery that has the key.
+   *
+   * @throws DedupeUnsettledError
+   */
+  async insertEmailOnce(tx: CallerTransaction, email: KeyedEmail): Promise<KeyHolder> {
+    const values = keyedEmailValues(tx.token, email);
+    for (let tries = 0; tries < maxDedupeTries; tries += 1) {
+      const [holder] = await tx.query<KeyHolder>(this.insertKeyedEmail, values);
+      if (holder) return holder;
+    }
+    throw new DedupeUnsettledError(email.delivery.draft.channel, maxDedupeTries);
   }
 
   /** Returns those of `eventIds` that still exist, because no savepoint's rollback has removed them. */
@@ -191,11 +219,12 @@ export class DeliveryInserter {
 
   /**
    * Tells clean-up not to wait for these deliveries: their events already list them, but they turned out to be
-   * duplicates.
+   * duplicates. {@link lockKeys} has already reported those of handlers.
    */
   async reportDuplicatesToCleanUp(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
-    const eventIds = [...new Set(deliveries.map(({ eventId }) => eventId))];
-    await tx.query(this.neverInserted, [tx.token, toArrayLiteral(eventIds)]);
+    const ofChannels = deliveries.filter(({ draft }) => !hasHandlerDedupeKey(draft));
+    const eventIds = [...new Set(ofChannels.map(({ eventId }) => eventId))];
+    if (eventIds.length > 0) await tx.query(this.neverInserted, [tx.token, toArrayLiteral(eventIds)]);
   }
 
   /** Tries once to insert deliveries with a dedupe key, and returns those that must be tried again. */
@@ -221,7 +250,8 @@ export class DeliveryInserter {
     return refused.filter(({ id, draft, recorded }) => {
       const holder = holdersByDraftId.get(id);
       if (!holder) return true;
-      if (!holder.same) throw new DedupeConflictError(draft.channel, draft.dedupeKey!, holder.id);
+      const isConflict = !holder.same && !hasHandlerDedupeKey(draft);
+      if (isConflict) throw new DedupeConflictError(draft.channel, draft.dedupeKey!, holder.id);
       Object.assign(recorded, { id: holder.id, state: 'duplicate' });
       return false;
     });

@@ -1,6 +1,7 @@
 import { guardedCall, GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
 import { prepared } from '../../database/connections/host-connection';
 import { numberParameters, orderValues } from '../../database/connections/named-sql';
+import { isHandlerChannelSql } from '../../core/delivery/handler-rows';
 import { toArrayLiteral } from '../../core/delivery/row';
 import { takeOrdinalsSql } from '../../channels/order/ordinals.sql';
 import { callWithStory, enteringCallWithStory, type StoryCall, storyParameters, storySql } from '../story/story.sql';
@@ -265,18 +266,25 @@ export const insertOrderedValues = (
  * two calls with the same keys can't deadlock.
  */
 export const insertDeduped = (schema: string): GuardedStatement =>
-  new GuardedStatement(
-    `inserted AS (
+  new GuardedStatement(`inserted AS (${insertDedupedSql(schema, '$2', isOpen())})`, {
+    rows: 'SELECT id FROM inserted',
+  });
+
+/**
+ * The INSERT of {@link insertDeduped}, for the rows in a parameter. Among rows with one key, the lowest id wins.
+ *
+ * The trigger `fan_out` moves a subscribed handler's delivery to the incoming channel, where its key would be free
+ * again. It only moves rows that were created after the transaction began, so these are dated just before that.
+ */
+export const insertDedupedSql = (schema: string, parameter: string, condition: string): string => `
   INSERT INTO ${schema}.deliveries (${dedupedColumns.map(({ name }) => name).join(', ')}, created_at)
-  SELECT ${dedupedColumns.map(({ name, toSql }) => toSql(`n.${name}`)).join(', ')}, clock_timestamp()
-    FROM ${recordsetSql(dedupedColumns, '$2')}
-   WHERE ${isOpen()}
-   ORDER BY n.channel, n.dedupe_key, n.id
+  SELECT ${dedupedColumns.map(({ name, toSql }) => toSql(`n.${name}`)).join(', ')},
+         CASE WHEN ${isHandlerChannelSql('n.channel')} THEN now() - interval '1 us' ELSE clock_timestamp() END
+    FROM ${recordsetSql(dedupedColumns, parameter)}
+   WHERE ${condition}
+   ORDER BY n.channel, n.dedupe_key, n.id::uuid
   ON CONFLICT (channel, dedupe_key) WHERE dedupe_key IS NOT NULL DO NOTHING
-  RETURNING id
-)`,
-    { rows: 'SELECT id FROM inserted' },
-  );
+  RETURNING id`;
 
 /** Builds the parameters of {@link insertDeduped} and {@link dedupeHolders}. */
 export const dedupedValues = (token: SqlText, rows: readonly DeliveryRow[]): SqlText[] => [
@@ -332,6 +340,29 @@ export const recordRemovals = (schema: string): GuardedStatement =>
    WHERE ${isOpen()}
 )`,
   );
+
+/** The columns that identify a handler's delivery that was left out as a repeat. */
+const repeatColumns = deliveryColumns.filter(({ name }) => ['id', 'event_id', 'destination'].includes(name));
+
+/**
+ * Records the repeats of handlers as if their deliveries had been deleted, so that a replay doesn't take their events
+ * for missed ones.
+ */
+export const recordRepeats = (schema: string): GuardedStatement =>
+  new GuardedStatement(
+    `removal AS (
+  INSERT INTO ${schema}.delivery_removals (event_id, removed_at, delivery_ids, handlers)
+  SELECT n.event_id::uuid, clock_timestamp(), ARRAY[n.id::uuid], ARRAY[n.destination]
+    FROM ${recordsetSql(repeatColumns, '$2')}
+   WHERE ${isOpen()}
+)`,
+  );
+
+/** Builds the parameters of {@link recordRepeats}. */
+export const repeatValues = (token: SqlText, rows: readonly DeliveryRow[]): SqlText[] => [
+  token,
+  rowsToJson(repeatColumns, rows),
+];
 
 /**
  * Finds which of the events in $2 still exist in this transaction. Rolling back a savepoint removes those that were

@@ -5,7 +5,7 @@ const retryAdvice =
   "Write retry: { first: '5s', max: '1h' }, or a list such as retry: ['5s', '1m'], in @DeliveryHandler";
 const delayAdvice = 'Write delay or notBefore in @DeliveryHandler';
 const latestOnlyAdvice = 'To keep one waiting job per key, write latestOnly: (event) => event.id in @DeliveryHandler';
-const oncePerIdAdvice = `${latestOnlyAdvice}. To run once per id, see docs/start/from-another-queue.md#add-a-job-once-per-id`;
+const oncePerIdAdvice = 'To run once per id, write dedupeKey: (event) => event.id in @DeliveryHandler';
 const retentionAdvice = 'Set retention in the options of DeliveriesModule';
 const scheduleAdvice = "Pass scheduled('0 6 * * *') to @DeliveryHandler instead of an event";
 const scheduleOptionAdvice =
@@ -24,7 +24,8 @@ const adviceByJobOption = new Map(
     delay: delayAdvice,
     startAfter: delayAdvice,
     priority: 'Write priority: (event) => (event.isUrgent ? 1 : 5) in @DeliveryHandler',
-    jobId: oncePerIdAdvice,
+    jobId: `${oncePerIdAdvice}. ${latestOnlyAdvice}`,
+    dedupeKey: oncePerIdAdvice,
     singletonKey: latestOnlyAdvice,
     deduplication: latestOnlyAdvice,
     debounce: `${latestOnlyAdvice}, together with delay`,

@@ -72,6 +72,16 @@ export function storyCall(
     });
     return { of: 'record_subject', values };
   }
+  return generalStoryCall(events, deliveries, cause, rows);
+}
+
+/** Builds the call of `record_story`, which takes any number of names, with or without a cause. */
+export function generalStoryCall(
+  events: readonly NamedEvent[],
+  deliveries: readonly NamedDelivery[],
+  cause: Cause | undefined,
+  rows: readonly NameRow[] = nameRows(events, deliveries),
+): StoryCall {
   const values = orderValues(storyParameters.record_story, {
     names: rows.length > 0 ? JSON.stringify(rows) : null,
     storyEventIds: toArrayLiteral(events.map(({ id }) => id)),

@@ -19,6 +19,7 @@ import {
   lockHandlerSql,
   moveToChannelSql,
   requeueRetriedSql,
+  takeDedupeKeysSql,
 } from './prepare.sql';
 
 /**
@@ -73,6 +74,7 @@ export class PreparationStep {
     );
     await this.reactions.record(run, reacted);
     if (deliveries.length > 0) await this.moveToChannel(deliveries);
+    if (handler.hasDedupeKey) await this.dropRepeats(deliveries);
     // This comes before the purges, because a purged delivery that is still pending replaces the others of its key.
     if (deliveries.some(({ draft }) => hasLatestOnlyKey(draft))) await this.endOutdated(rows);
     if (deliveries.some(({ draft }) => draft.recipient !== null)) {
@@ -163,6 +165,14 @@ export class PreparationStep {
     await run(moveToChannelSql(schema), [channel.name, JSON.stringify(rows)]);
     const story = storyCall([], deliveries, undefined);
     if (story) await run(storyAloneSql(schema, story.of), [...story.values]);
+  }
+
+  /** Applies the handler's `dedupeKey` to prepared deliveries, such as those of a replay. */
+  private async dropRepeats(deliveries: readonly NewDelivery[]): Promise<void> {
+    const keyed = deliveries.filter(({ draft }) => draft.dedupeKey !== null);
+    const eventIds = keyed.map(({ eventId }) => eventId);
+    const keys = keyed.map(({ draft }) => draft.dedupeKey);
+    await this.run(takeDedupeKeysSql(this.schema), [this.handler.channel, toIds(keyed), eventIds, keys]);
   }
 
   /**

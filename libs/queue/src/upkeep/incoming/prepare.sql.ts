@@ -1,5 +1,5 @@
 import { eraseSql } from '../clean-up/purge.sql';
-import { incomingOfSql, isLatestOnly, replacedError } from '../../core/delivery/handler-rows';
+import { firstWinsDigest, incomingOfSql, isLatestOnly, replacedError } from '../../core/delivery/handler-rows';
 import { byId } from '../../core/delivery/row';
 import { inBacklog, pendingIndexes } from '../../core/delivery/states.sql';
 import { purgedSinceSql } from '../../recording/reactions/reactions.sql';
@@ -122,6 +122,29 @@ UPDATE ${schema}.deliveries d
     AS n (id uuid, lane text, tenant text, recipient text, "orderingKey" text, ordinal bigint, "notBefore" timestamptz,
           "overdueSince" timestamptz, deadline timestamptz, behind integer, "isLatestOnly" boolean)
  WHERE ${byId('d', 'n.id')}`;
+
+/**
+ * Gives each free dedupe key to its first prepared delivery, and deletes the deliveries whose key belongs to another
+ * event. So a replay with `again` repeats only the event that has the key. If a recorder takes a key meanwhile, the
+ * unique index fails the step.
+ *
+ * $1 channel · $2 ids · $3 ids of their events · $4 dedupe keys
+ */
+export const takeDedupeKeysSql = (schema: string): string => `
+WITH given AS MATERIALIZED (
+  SELECT n.id, n.event_id, n.dedupe_key,
+         row_number() OVER (PARTITION BY n.dedupe_key ORDER BY n.place) = 1 AS is_first,
+         (SELECT d.event_id FROM ${schema}.deliveries d
+           WHERE d.channel = $1 AND d.dedupe_key = n.dedupe_key) AS holder_event_id
+    FROM unnest($2::uuid[], $3::uuid[], $4::text[]) WITH ORDINALITY AS n (id, event_id, dedupe_key, place)
+), taken AS (
+  UPDATE ${schema}.deliveries d
+     SET dedupe_key = given.dedupe_key, dedupe_digest = '${firstWinsDigest}'
+    FROM given
+   WHERE ${byId('d', 'given.id')} AND given.is_first AND given.holder_event_id IS NULL
+)
+DELETE FROM ${schema}.deliveries d
+ WHERE d.id = ANY (ARRAY (SELECT id FROM given WHERE coalesce(holder_event_id <> event_id, NOT is_first)))`;
 
 /**
  * Fails incoming deliveries whose draft has thrown, and stores an attempt for each. They lose their ordering key, so

@@ -8,6 +8,7 @@ import { WorkerDatabase } from '../../database/connections/worker-database';
 import { DueWorkSum } from '../../core/delivery/due-work';
 import { claimPathOf } from '../../core/delivery/row';
 import { Loop } from '../../core/process/loop';
+import { propertyOf } from '../../core/thrown/thrown';
 import { Queue } from '../../database/queue';
 import { Reactions } from '../../recording/reactions/reactions';
 import { LoggedError } from '../../core/thrown/logged-error';
@@ -170,10 +171,11 @@ export class Preparer {
 }
 
 /**
- * Turns `lock_not_available` and `deadlock_detected` into undefined, and throws any other error. PostgreSQL then turns
- * the COMMIT into a rollback, and the connection stays open.
+ * Turns `lock_not_available`, `deadlock_detected` and a lost race for a dedupe key into undefined, and throws any other
+ * error. PostgreSQL then turns the COMMIT into a rollback, and the connection stays open.
  */
 function ignoreLockConflict(error: unknown): undefined {
-  if (['55P03', '40P01'].includes(codeOf(error))) return undefined;
+  const isKeyTaken = propertyOf(error, 'constraint') === 'deliveries_dedupe_idx';
+  if (isKeyTaken || ['55P03', '40P01'].includes(codeOf(error))) return undefined;
   throw error;
 }

@@ -1,0 +1,75 @@
+import { emailHandlersChannel, storedDedupeKey } from '../../core/delivery/handler-rows';
+import { queuedEmailHandler } from '../../core/delivery/queued-emails';
+import { GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
+import { numberParameters, orderValues } from '../../database/connections/named-sql';
+import { type StoryCall, storyParameters, storySql } from '../story/story.sql';
+import { dedupedValues, type DeliveryRow, insertDedupedSql, insertManyValues, type NewEvent } from './insert.sql';
+
+/** The rows of a queued email that has a dedupe key. */
+export interface KeyedEmail {
+  /** The digests of the dedupe key, one for each encryption key. The first one is stored. */
+  readonly keyDigests: readonly string[];
+  /** The encrypted email, in base64. */
+  readonly sealed: string;
+  readonly delivery: DeliveryRow;
+  readonly events: readonly NewEvent[];
+  /** The deliveries without any key that the application's own channels have added to the event. */
+  readonly others: readonly DeliveryRow[];
+  /** A call of `record_story`. */
+  readonly story: StoryCall;
+}
+
+/** The delivery that has an email's dedupe key, which may be the new one. */
+export interface KeyHolder {
+  readonly id: string;
+  readonly eventId: string;
+}
+
+const parameters = ['token', 'keys', 'delivery', 'eventId', 'sealed', 'events', 'others'] as const;
+
+/**
+ * Inserts an email's delivery, body and event if its dedupe key is free, and otherwise nothing, because no documented
+ * role could delete the body again. It returns the {@link KeyHolder}, or no row if a transaction has committed the key
+ * during the statement.
+ *
+ * The delivery's `dedupe_digest` is the id of its event, because a role that only records can't read `event_id`.
+ */
+export function insertKeyedEmail(schema: string): GuardedStatement {
+  const recordEvent = `${schema}.record_many($token::text, $events::text, $others::text)`;
+  const parts = `holder AS MATERIALIZED (
+  SELECT d.id, d.dedupe_digest
+    FROM json_array_elements_text($keys::text::json) AS given (dedupe_key)
+   CROSS JOIN LATERAL (
+      SELECT d.id, d.dedupe_digest FROM ${schema}.deliveries d
+       WHERE d.channel = '${emailHandlersChannel}' AND d.dedupe_key = given.dedupe_key OFFSET 0) d
+   WHERE ${isOpen('$token')}
+), inserted AS (${insertDedupedSql(schema, '$delivery', `${isOpen('$token')} AND NOT EXISTS (SELECT FROM holder)`)}
+), stored AS (
+  INSERT INTO ${schema}.queued_emails (event_id, sealed)
+  SELECT $eventId::text::uuid, decode($sealed::text, 'base64') FROM inserted
+), recorded AS MATERIALIZED (
+  SELECT id, $eventId::text AS event_id, ${storySql(schema, 'record_story', recordEvent)} AS answer FROM inserted
+)`;
+  return new GuardedStatement(numberParameters([...parameters, ...storyParameters.record_story], parts), {
+    rows: `SELECT id, event_id AS "eventId" FROM recorded UNION ALL SELECT id, dedupe_digest FROM holder`,
+  });
+}
+
+/** Builds the parameters of {@link insertKeyedEmail}. */
+export function keyedEmailValues(token: string | null, email: KeyedEmail): (string | null)[] {
+  const { eventId } = email.delivery;
+  const keys = email.keyDigests.map((digest) => storedDedupeKey(queuedEmailHandler, digest));
+  const draft = { ...email.delivery.draft, dedupeKey: keys[0]!, dedupeDigest: eventId };
+  const [, delivery] = dedupedValues(token, [{ ...email.delivery, draft }]);
+  const [, events, others] = insertManyValues(token, email.events, email.others);
+  const named = {
+    token,
+    keys: JSON.stringify(keys),
+    delivery: delivery!,
+    eventId,
+    sealed: email.sealed,
+    events: events!,
+    others: others!,
+  };
+  return [...orderValues(parameters, named), ...email.story.values];
+}
