@@ -66,6 +66,15 @@ describe('with queued emails', () => {
     expect(errors()).toMatchObject([{ responseCode: 550 }]);
   });
 
+  it("is the only one to get the text of an SDK's unknown error, also for an email with a template", async () => {
+    const answers = [() => Promise.reject(new Error('CANARY')), () => ({ error: { message: 'CANARY' } })];
+    const { emails, log } = await fixture.start({ email: { onSendError }, answer: () => answers.shift()?.() });
+    await emails.sendMail({ to: ada, template: 'reset' });
+    await fixture.ended();
+    expect(errors()).toMatchObject([{ message: 'CANARY' }, { message: 'CANARY' }]);
+    expect(log.join()).not.toContain('CANARY');
+  });
+
   it("gets each attempt of a provider's outage, while the module warns of no single email", async () => {
     const answer = () => onSendError.mock.calls.length < 3 && { error: { statusCode: 503 } };
     const { emails, log } = await fixture.start({ email: { onSendError }, answer });

@@ -1,5 +1,6 @@
 import { retry, succeeded } from 'nest-deliveries';
 import { DeliveriesLogger } from '../../../options/src';
+import { classNameOf } from '../../../queue/src';
 import { type Answer, invalidEmail, invalidSenderCode, noSenderCode } from '../answers/answer';
 import { type Circumstances, judge, judgeRefusal, type Recipients } from '../answers/judge';
 import { readError } from '../answers/read-error';
@@ -16,7 +17,7 @@ import { type AddressPolicy, extractAddresses, checkAddresses, findSkippedAddres
 import { streamLargeAttachments } from './large-attachments';
 import { MailerContents } from './mailer-contents';
 import { countTransporters, type MailerSettings, memberOf, settingsOf, transporterFor } from './mailer-members';
-import { MailerRendering, TemplateError } from './mailer-rendering';
+import { MailerRendering, plainTransports, TemplateError } from './mailer-rendering';
 import { loadMailerPackage, outcomeOfSuppression, sendOnce } from './mailer-versions';
 import { findHeader, messageIdOf } from './message-id';
 import type { NodemailerMailer } from './nodemailer-transport';
@@ -297,18 +298,25 @@ export class ApplicationMailer {
     return { outcome: retry('template_error') };
   }
 
-  /** Logs an error that no server has caused. The email is retried, since a deployment can correct the cause. */
+  /**
+   * Logs an error that has neither a status nor a connection's code. The email is retried, since a deployment can
+   * correct the cause.
+   */
   private resultOfLocalError(error: unknown, mail: MailerOptions, id: string): TransportResult {
     const { template } = mail;
     const { name, code, syscall } = Object(error) as Partial<NodeJS.ErrnoException>;
     const isOfTemplate = template !== undefined && (code === undefined || syscall === 'open');
     const { outcome } = resultOf(judgeRefusal(readSmtpError(error).refusal, {}));
     const result = { outcome: isOfTemplate ? retry('template_error') : outcome };
-    if (!isOfTemplate && name !== 'TypeError' && name !== 'ReferenceError') {
-      return this.logFailure(id, 'failed', result);
-    }
+    const isBug = name === 'TypeError' || name === 'ReferenceError';
+    if (!isOfTemplate && !isBug) return this.logFailure(id, 'failed', result);
+    const isPlain = plainTransports.includes(transporterFor(this.mailer, mail)?.['transporter']?.name);
+    const mayQuoteProvider = !isPlain && !isBug && syscall !== 'open';
+    const reason = mayQuoteProvider
+      ? `${classNameOf(error)}. Its text may be a provider's, so only the option onSendError gets it.`
+      : describeMailerError(error, mail);
     const withTemplate = template ? ` with the template ${quoteTemplate(template)}` : '';
-    this.logger.error(`Delivery ${id}: the mailer failed${withTemplate}: ${describeMailerError(error, mail)}`);
+    this.logger.error(`Delivery ${id}: the mailer failed${withTemplate}: ${reason}`);
     return result;
   }
 }
