@@ -1,19 +1,29 @@
 import type { DiscoveryService } from '@nestjs/core';
 import { didYouMean, OptionPath, formatForError } from '../../options/src';
-import { DeliveriesOptionsError, emailHandlersChannel, otherHandlers, type OverridesByName } from '../../queue/src';
+import {
+  DeliveriesOptionsError,
+  emailHandlersChannel,
+  type LocalHandler,
+  otherHandlers,
+  type OverridesByName,
+} from '../../queue/src';
 import type { Handler } from './find-handlers';
-import { deliveryHandlerKind, declaredHandlers } from './handler.decorator';
+import { deliveryHandlerKind, declaredHandlers, handlerKinds } from './handler.decorator';
+import { parseSchedule, parseZone } from './scheduled';
+
+/** Identifies a handler. Handlers of different kinds may have the same name. */
+type HandlerName = Pick<LocalHandler, 'channel' | 'name'>;
 
 /** Returns the handler with the settings from its entry in `handlers.byName` applied. */
 export function applyOverrides(handler: Handler, byName: OverridesByName = {}): Handler {
   // `hasOwn`, because a handler may have the name of an inherited property, such as `constructor`.
   const key = Object.hasOwn(byName, handler.name) && byName[handler.name] ? handler.name : otherHandlers;
   if (!byName[key]) return handler;
-  const { concurrency, sendTimeout, maxAttempts, retry, maxAge, ...limits } = byName[key];
+  const { concurrency, sendTimeout, maxAttempts, retry, maxAge, schedule: _schedule, ...limits } = byName[key];
   const place = new OptionPath('DeliveriesModule', DeliveriesOptionsError, `handlers.byName.${key}`);
   const settings = { concurrency: concurrency || undefined, sendTimeout, maxAttempts, retry, maxAge };
   return {
-    ...handler,
+    ...overrideSchedule(handler, byName),
     // The module has already read durations as ms.
     ...(limits as Partial<Handler>),
     lane: {
@@ -25,41 +35,86 @@ export function applyOverrides(handler: Handler, byName: OverridesByName = {}): 
 }
 
 /**
- * Checks that each name in the option `handlers.byName` belongs to a handler.
+ * Returns a handler of any kind with the `schedule` from its entry in `handlers.byName` applied.
+ *
+ * @throws DeliveriesOptionsError if the expression or the time zone is invalid
+ */
+export function overrideSchedule(handler: Handler, byName: OverridesByName = {}): Handler {
+  const { name, schedule } = handler;
+  const overrides = byName[name]?.schedule;
+  if (!schedule || !overrides) return handler;
+  const refuse = (field: string, problem: string): never => {
+    throw new DeliveriesOptionsError(`DeliveriesModule: handlers.byName.${name}.schedule.${field}: ${problem}.`);
+  };
+  const { cron = schedule.expression, timeZone, disabled = handler.isDisabled } = overrides;
+  const zone = timeZone === undefined ? schedule.zone : parseZone(timeZone, (problem) => refuse('timeZone', problem));
+  return {
+    ...handler,
+    schedule: parseSchedule(cron, zone, (problem) => refuse('cron', problem)),
+    // The module has already read text as a boolean.
+    isDisabled: disabled as boolean | undefined,
+  };
+}
+
+/**
+ * Checks that each entry of the option `handlers.byName` has a handler to which it can apply.
  *
  * @param local the module's handlers, of all kinds
- * @param replaced returns the names of handlers that a test may have replaced with mocks
- * @throws DeliveriesOptionsError if `handlers.byName` has a name that no `@DeliveryHandler` has
+ * @param declared returns the handlers that a test may have replaced with mocks
+ * @throws DeliveriesOptionsError
  */
-export function checkOverrideNames(
+export function checkOverrides(
   byName: OverridesByName,
-  local: readonly { readonly channel: string; readonly name: string }[],
-  replaced: () => readonly string[],
+  local: readonly LocalHandler[],
+  declared: () => readonly HandlerName[],
 ): void {
-  const known = local.filter(({ channel }) => channel === deliveryHandlerKind.channel).map(({ name }) => name);
-  const unknown = Object.keys(byName).find(
-    (name) => name !== otherHandlers && !known.includes(name) && !replaced().includes(name),
-  );
-  if (unknown === undefined) return;
-  const lead = `DeliveriesModule: handlers.byName names ${formatForError(unknown)}`;
-  throw new DeliveriesOptionsError(
-    local.some(({ name }) => name === unknown)
-      ? `${lead}, which is an @EmailHandler. All of those share their settings. Set them in channels['${emailHandlersChannel}'].`
-      : `${lead}, which is no handler of this application${didYouMean(unknown, known)}. Known handlers: ${known.join(', ') || 'none'}. ` +
+  const entries = Object.entries(byName);
+  const onTokens = entries.length > 0 ? declared() : [];
+  for (const [name, { schedule, ...settings } = {}] of entries) {
+    const named = local.filter((handler) => handler.name === name);
+    const isMocked = (other: HandlerName): boolean =>
+      other.name === name && !named.some(({ channel }) => channel === other.channel);
+    if (name === otherHandlers || onTokens.some(isMocked)) continue;
+    const lead = `DeliveriesModule: handlers.byName names ${formatForError(name)}`;
+    if (named.length === 0) {
+      const known = local
+        .filter((handler) => takesSettings(handler) || handler.schedule)
+        .map((handler) => handler.name);
+      throw new DeliveriesOptionsError(
+        `${lead}, which is no handler of this application${didYouMean(name, known)}. Known handlers: ${known.join(', ') || 'none'}. ` +
           "Correct the name, or add the handler's class to the providers of a module.",
-  );
+      );
+    }
+    if (Object.values(settings).some((value) => value !== undefined) && !named.some(takesSettings)) {
+      throw new DeliveriesOptionsError(
+        `${lead}, which is an @EmailHandler. All of those share their settings. Set them in channels['${emailHandlersChannel}'].`,
+      );
+    }
+    if (schedule && !named.some((handler) => handler.schedule)) {
+      throw new DeliveriesOptionsError(
+        `DeliveriesModule: handlers.byName.${name}.schedule is set, but that handler has no schedule. Remove it, or give the ` +
+          'handler scheduled(…) instead of an event.',
+      );
+    }
+  }
 }
+
+/** Whether a handler has its own settings. Email handlers share theirs, apart from the schedule. */
+const takesSettings = ({ channel }: LocalHandler): boolean => channel === deliveryHandlerKind.channel;
 
 /**
  * Returns the names of the handlers that are declared on classes which serve as injection tokens. A test may have
  * replaced such a class with a mock, which has no handlers.
  */
-export const handlerNamesOnTokens = (discovery: DiscoveryService, module: string | undefined): string[] =>
-  discovery
+export function handlerNamesOnTokens(discovery: DiscoveryService, module: string | undefined): HandlerName[] {
+  const prototypes = discovery
     .getProviders()
-    .flatMap(({ token }) =>
-      typeof token === 'function' && token.prototype
-        ? declaredHandlers(token.prototype as object, deliveryHandlerKind)
-        : [],
-    )
-    .flatMap(({ options }) => (options && options.module === module ? options.name : []));
+    .flatMap(({ token }) => (typeof token === 'function' && token.prototype ? [token.prototype as object] : []));
+  return [...handlerKinds].flatMap((kind) =>
+    prototypes
+      .flatMap((prototype) => declaredHandlers(prototype, kind))
+      .flatMap(({ options }) =>
+        options && options.module === module ? { channel: kind.channel, name: options.name } : [],
+      ),
+  );
+}

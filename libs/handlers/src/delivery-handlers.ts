@@ -20,7 +20,7 @@ import {
   type Transaction,
   TransactionalSends,
 } from '../../queue/src';
-import { handlerNamesOnTokens, applyOverrides, checkOverrideNames } from './by-name';
+import { handlerNamesOnTokens, applyOverrides, checkOverrides, overrideSchedule } from './by-name';
 import { cronJobsDisabledWarning } from './cron-switch';
 import { HandlerDefinitionError } from './errors';
 import { type BuiltInHandler, findHandlers, type Handler, sendersOf } from './find-handlers';
@@ -150,7 +150,7 @@ export class DeliveryHandlers implements OnModuleInit {
     checkReactions(this.known.local);
     this.refuseSubscribedDedupeKeys();
     const { name, handlers: { byName = {} } = {} } = this.queue.options;
-    checkOverrideNames(byName, this.known.local, () => handlerNamesOnTokens(this.discovery, name));
+    checkOverrides(byName, this.known.local, () => handlerNamesOnTokens(this.discovery, name));
     this.warnIfCronJobsDisabled();
     this.warnOfBatchesWithoutTenant();
     this.requireInbox();
@@ -172,7 +172,8 @@ export class DeliveryHandlers implements OnModuleInit {
   ): void {
     this.servedKinds.add(kind);
     this.channels.declare(() => {
-      const handlers = [...findHandlers(this.discovery, this.queue.options.name, kind, builtIn).values()];
+      const found = findHandlers(this.discovery, this.queue.options.name, kind, builtIn);
+      const handlers = [...found.values()].map((one) => overrideSchedule(one, this.queue.options.handlers?.byName));
       const channel = handlers.length > 0 ? channelFor(handlers, this.channels.names()) : undefined;
       if (channel) {
         this.known.declare(handlers.map((handler) => toLocalHandler(channel.options.name, handler, this.queue)));
@@ -212,6 +213,7 @@ export class DeliveryHandlers implements OnModuleInit {
     if (passive || handlers?.schedules !== undefined || !this.known.local.some(({ schedule }) => schedule)) return;
     const names = [...this.servedKinds].flatMap((kind) =>
       [...findHandlers(this.discovery, module, kind).values()]
+        .map((handler) => overrideSchedule(handler, handlers?.byName))
         .filter(
           ({ name, schedule, isDisabled }) =>
             schedule && isDisabled === undefined && this.known.mayRun(kind.channel, name),

@@ -29,11 +29,14 @@ export function scheduled(
   return new Scheduled(expression, options) as Handled<{ at: string }>;
 }
 
-/** Throws a `HandlerDefinitionError` for a problem with a handler's schedule. */
+/** Throws the error for a problem with a schedule, and names the decorator or option that has it. */
 type Refuse = (problem: string) => never;
 
 /** The example of a cron expression that error messages end with. */
 const cronExample = "Write, for example, '0 6 * * *' for 06:00 each day";
+
+/** The example of a time zone that error messages end with. */
+const zoneExample = "Write, for example, { timeZone: 'Europe/Berlin' }";
 
 /** Patterns for the syntax of other schedulers, each with advice for the error message. The first match counts. */
 const foreignSyntaxAdvice: readonly (readonly [RegExp, string])[] = [
@@ -86,11 +89,16 @@ export function readSchedule(
   if (typeof expression !== 'string') {
     const advice =
       expression === undefined
-        ? 'Decorators run before ConfigModule reads .env, so check that the value is set by then'
+        ? 'Decorators run before ConfigModule reads .env, so write a default here, and override it with schedule in handlers.byName'
         : cronExample;
     return refuse(`scheduled(…) needs a cron expression; got ${formatForError(expression)}. ${advice}`);
   }
-  const zone = readZone(options, refuse);
+  const schedule = parseSchedule(expression, readZone(options, refuse), refuse);
+  return { schedule, isDisabled: readDisabled(Object(options).disabled, refuse) };
+}
+
+/** Validates a cron expression, and returns its schedule in a time zone. */
+export function parseSchedule(expression: string, zone: TimeZone, refuse: Refuse): Schedule {
   const text = expression.trim().replaceAll(/\s+/g, ' ');
   const lead = `the cron expression ${formatForError(expression)}`;
   let schedule: Schedule;
@@ -108,7 +116,7 @@ export function readSchedule(
     return refuse(advice ? `${lead} is invalid. ${advice}` : `${lead} is invalid: ${message}. ${cronFieldsAdvice}`);
   }
   checkSteps(text, (problem) => refuse(`${lead} ${problem}`));
-  return { schedule, isDisabled: readDisabled(Object(options).disabled, refuse) };
+  return schedule;
 }
 
 /** Validates the option `disabled` of `scheduled`. */
@@ -146,24 +154,30 @@ function checkSteps(text: string, refuse: Refuse): void {
 
 /** Validates the options of `scheduled`, and returns their time zone. The default is UTC. */
 function readZone(options: unknown, refuse: Refuse): TimeZone {
-  const advice = "Write, for example, { timeZone: 'Europe/Berlin' }";
   if (!isObject(options)) {
-    refuse(`the options of scheduled(…) must be an object; got ${formatForError(options)}. ${advice}`);
+    refuse(`the options of scheduled(…) must be an object; got ${formatForError(options)}. ${zoneExample}`);
   }
   const { timeZone = 'UTC', disabled: _disabled, ...others } = options as Record<string, unknown>;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
     const instead = unknown === 'name' ? "Put it into the handler's options" : adviceForJobOption(unknown);
-    refuse(`scheduled(…) has no option ${formatForError(unknown)}, only timeZone and disabled. ${instead ?? advice}`);
+    refuse(
+      `scheduled(…) has no option ${formatForError(unknown)}, only timeZone and disabled. ${instead ?? zoneExample}`,
+    );
   }
+  return parseZone(timeZone, refuse);
+}
+
+/** Validates the name of a time zone. */
+export function parseZone(timeZone: unknown, refuse: Refuse): TimeZone {
   const name = String(timeZone).trim();
   // Node reads BST as Bangladesh, ART (Argentina) as Egypt, and EST as a zone without summer time.
   if (/^([a-z]ST|ACT|ART|ECT)$/i.test(name)) {
-    refuse(`the time zone ${formatForError(timeZone)} is ambiguous. ${advice}`);
+    refuse(`the time zone ${formatForError(timeZone)} is ambiguous. ${zoneExample}`);
   }
   try {
     return new TimeZone(name);
   } catch {
-    return refuse(`the time zone ${formatForError(timeZone)} is unknown. ${advice}`);
+    return refuse(`the time zone ${formatForError(timeZone)} is unknown. ${zoneExample}`);
   }
 }

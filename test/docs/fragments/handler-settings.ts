@@ -8,6 +8,13 @@ DeliveriesModule.forRootAsync({
   }),
 });
 
+DeliveriesModule.forRootAsync({
+  inject: [ConfigService],
+  useFactory: (config: ConfigService) => ({
+    handlers: { byName: { 'daily-report': { schedule: { cron: config.get('REPORT_CRON') } } } },
+  }),
+});
+
 export function raise(workers: DeliveryWorkers): void {
   workers.setConcurrency('invoice', 4);
 }

@@ -43,6 +43,7 @@ describe('ScheduleModule with cronJobs: false', () => {
     await startWith({ cronJobs: false }, report(), { schedules: true });
     await startWith({ cronJobs: false }, report({}, undefined, scheduled(daily(), { disabled: true })));
     await startWith({ cronJobs: false }, handlerOf(orderPaid, { name: 'crm' }));
+    await startWith({ cronJobs: false }, report(), { byName: { report: { schedule: { disabled: true } } } });
     await startWith({ intervals: false }, report());
     expect(fixture.warnings).toEqual([]);
   });

@@ -1,4 +1,4 @@
-import { count, duration, type Given, numberLike, object, type Rule } from '../../../../options/src';
+import { count, duration, flag, type Given, like, numberLike, object, type Rule } from '../../../../options/src';
 import { requireBoundsInOrder, settingsOfChannel } from './channel-settings';
 
 /**
@@ -19,6 +19,28 @@ export const handlerLimits = {
   lateAfter: duration('1s', '3650d'),
 };
 
+/** What an entry of `handlers.byName` overrides in `scheduled(…)`. `undefined` overrides nothing. */
+interface ScheduleOverrides {
+  /** The cron expression. */
+  readonly cron?: string | undefined;
+  readonly timeZone?: string | undefined;
+  /** With true, or text such as `'true'`, this process records no ticks. */
+  readonly disabled?: boolean | string | undefined;
+}
+
+const isText = (value: unknown): boolean => typeof value === 'string';
+
+/** The rules for the fields of `schedule`. Their texts are parsed later, together with those of the decorator. */
+const scheduleShape = {
+  cron: like<string>(isText, 'must be a cron expression', "Write, for example, '0 6 * * *'"),
+  timeZone: like<string>(isText, 'must be the name of a time zone', "Write, for example, 'Europe/Berlin'"),
+  disabled: flag,
+};
+
+const scheduleRule: Rule<ScheduleOverrides, ScheduleOverrides> = {
+  read: (value, at) => at.read(scheduleShape, object("Write, for example, { cron: '0 6 * * *' }").read(value, at)),
+};
+
 const { sendTimeout, maxAttempts, retry, maxAge } = settingsOfChannel;
 /** The rules for the fields of one entry of `handlers.byName`. */
 const shape = {
@@ -32,6 +54,8 @@ const shape = {
   retry,
   maxAge,
   ...handlerLimits,
+  /** Overrides the arguments of the handler's `scheduled(…)`, also those of an email handler. */
+  schedule: scheduleRule,
 };
 
 /** What an entry of `handlers.byName` overrides in `@DeliveryHandler`. `undefined` overrides nothing. */
@@ -53,6 +77,10 @@ export const overridesByName: Rule<OverridesByName, OverridesByName> = {
       if (entry === undefined) return [name, undefined];
       const read = at.at(name).read(shape, entry);
       requireBoundsInOrder(at.at(name), entry, read);
+      if (name === otherHandlers && read.schedule) {
+        const advice = 'To switch all schedules off, set handlers: { schedules: false }';
+        at.at(`${name}.schedule`).refuse(entry.schedule, "needs a handler's name instead of *", advice);
+      }
       // A bound of `retry` that the entry leaves out comes from the decorator, not from the defaults.
       const hasRetry = Object.values(entry.retry ?? {}).some((bound) => bound !== undefined);
       const given = Object.entries(read).filter(([option]) => Reflect.get(entry, option) !== undefined);

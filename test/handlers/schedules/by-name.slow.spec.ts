@@ -1,0 +1,118 @@
+// `handlers.byName[…].schedule` acts like a changed decorator.
+import { ConfigService } from '@nestjs/config';
+import { DeliveriesOptionsError, gaveUp, scheduled } from 'nest-deliveries';
+import { EmailHandler } from 'nest-deliveries/email';
+import { mailer } from '../integrations/support';
+import { handlerOf, orderPaid } from '../support';
+import { by, daily, tick, useSchedules } from './support';
+
+const { runs, report, start } = useSchedules();
+const withSchedule = (schedule: unknown, name = 'report') => ({
+  handlers: { byName: { [name]: { schedule: schedule as never } } },
+});
+
+class Emails {
+  @EmailHandler(scheduled(daily()), { name: 'digest' })
+  digest({ at }: { at: string }) {
+    runs.push(at);
+    return null;
+  }
+
+  @EmailHandler(orderPaid, { name: 'receipt' })
+  receipt() {
+    return null;
+  }
+}
+
+/** A zone without summer time that is two hours behind UTC. */
+const twoHoursBehind = 'America/Noronha';
+
+it.each<[string, Record<string, string>, string]>([
+  ['nothing', {}, tick(0, 2)],
+  ['the expression', { REPORT_CRON: ` ${daily(1).replaceAll(' ', '  ')}\r\n` }, tick(0, 3)],
+  ['the time zone', { REPORT_ZONE: 'utc\n' }, tick(0)],
+])("configuration that sets %s keeps the decorator's other values", async (_, variables, expected) => {
+  const config = new ConfigService<Record<string, string | undefined>>(variables);
+  const schedule = {
+    cron: config.get<string>('REPORT_CRON'),
+    timeZone: config.get<string>('REPORT_ZONE'),
+    disabled: config.get<string>('REPORT_DISABLED'),
+  };
+  const provider = report({}, undefined, scheduled(daily(), { timeZone: twoHoursBehind }));
+  const { tester } = await start([provider], { handlers: { byName: { report: { schedule } } } });
+  await tester.drain({ until: '1d' });
+  expect(runs).toEqual([expected]);
+});
+
+it.each([
+  [undefined, 'true', []],
+  [true, 'false', [tick(0)]],
+  [true, undefined, []],
+])(
+  'with disabled: %p in the decorator and %p by name, the ticks follow the latter if it is set',
+  async (declared, disabled, ticks) => {
+    const provider = report({}, undefined, scheduled(daily(), { disabled: declared }));
+    const { tester, operations } = await start([provider], withSchedule({ disabled }));
+    await tester.drain({ until: '1d' });
+    expect(runs).toEqual(ticks);
+    await operations.runNow('report', by);
+    expect(await tester.drain()).toMatchObject([{ outcome: 'succeeded' }]);
+  },
+);
+
+it('does not switch a schedule on against handlers.schedules', async () => {
+  const { handlers } = withSchedule({ disabled: false });
+  const { tester } = await start([report()], { handlers: { ...handlers, schedules: false } });
+  expect(await tester.drain({ until: '1d' })).toEqual([]);
+});
+
+it('replaces the stored schedule in a deployment, skips its missed tick, and keeps reactions', async () => {
+  const providers = [
+    report({ maxAttempts: 1 }, () => Promise.reject(new Error('down'))),
+    handlerOf(gaveUp(scheduled(daily()), 'report'), { name: 'tell' }),
+  ];
+  const old = await start(providers, withSchedule(undefined));
+  await old.tester.drain();
+  await old.clock.advance('1d');
+  await old.close();
+
+  const { tester, operations } = await start(providers, withSchedule({ cron: daily(1) }));
+
+  expect(await tester.drain({ until: '1d' })).toMatchObject([{ outcome: 'failed' }, { outcome: 'succeeded' }]);
+  expect(runs).toEqual([tick(1, 1)]);
+  expect(await operations.schedules()).toMatchObject([{ handler: 'report', expression: daily(1) }]);
+});
+
+it('applies to an email handler', async () => {
+  const { tester } = await start([Emails], { ...withSchedule({ cron: daily(1) }, 'digest'), imports: mailer() });
+  await tester.drain({ until: '1d' });
+  expect(runs).toEqual([tick(0, 1)]);
+});
+
+it('starts if a test has replaced that email handler with a mock', async () => {
+  const { operations } = await start(
+    [{ provide: Emails, useValue: {} } as never],
+    withSchedule({ cron: daily(1) }, 'digest'),
+  );
+  expect(await operations.schedules()).toEqual([]);
+});
+
+it.each<[string, unknown, string]>([
+  ['report', { cron: '0 25 * * *', disabled: true }, '.cron: the cron expression "0 25 * * *" is invalid'],
+  ['report', { cron: '' }, '.cron: the cron expression "" is invalid'],
+  ['report', { cron: '*/90 * * * *' }, '.cron: the cron expression "*/90 * * * *" has a step of 90 minutes'],
+  ['report', { cron: 6 }, '.cron must be a cron expression; got 6'],
+  ['report', { timeZone: 'Europe/Berln' }, '.timeZone: the time zone "Europe/Berln" is unknown'],
+  ['digest', { timeZone: 'BST' }, '.timeZone: the time zone "BST" is ambiguous'],
+  ['report', { disabled: 'staging' }, '.disabled must be true or false; got "staging"'],
+  ['report', { timezone: 'UTC' }, ': there is no option "timezone"; the nearest is "timeZone"'],
+  ['report', '0 6 * * *', ' must be an object'],
+  ['crm', { cron: '0 6 * * *' }, ' is set, but that handler has no schedule'],
+  ['receipt', { disabled: true }, ' is set, but that handler has no schedule'],
+  ['*', { disabled: true }, " needs a handler's name"],
+])('for %s, %j stops the start and names the entry', async (name, schedule, problem) => {
+  const providers = [report(), handlerOf(orderPaid, { name: 'crm' }), Emails];
+  const starting = start(providers, { ...withSchedule(schedule, name), imports: mailer() });
+  await expect(starting).rejects.toThrow(`handlers.byName.${name}.schedule${problem}`);
+  await expect(starting).rejects.toThrow(DeliveriesOptionsError);
+});
