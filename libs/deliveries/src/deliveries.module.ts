@@ -24,7 +24,7 @@ import {
   CommitWatch,
   dataSourceClass,
   deliveriesToken,
-  LifecycleModule,
+  DeliveriesLifecycleModule,
   followTransactions,
   guardHostConnections,
   moduleNameToken,
@@ -168,7 +168,7 @@ function buildModule(
   return {
     module: DeliveriesModule,
     global: true,
-    imports: [DiscoveryModule, LifecycleModule, ...imports, ...(admin.imports ?? [])],
+    imports: [DiscoveryModule, DeliveriesLifecycleModule, ...imports, ...(admin.imports ?? [])],
     controllers: admin.controllers ?? [],
     providers: [
       queue,

@@ -10,7 +10,7 @@ import {
   type Provider,
 } from '@nestjs/common';
 import { DeliveriesLogger } from '../../options/src';
-import { LifecycleModule } from '../../queue/src';
+import { DeliveriesLifecycleModule } from '../../queue/src';
 import { Dispatcher } from './channel/dispatcher';
 import { EmailRates } from './channel/email-rates';
 import { EmailSender } from './channel/email-sender';
@@ -251,7 +251,7 @@ function defineModule(
   return {
     module: EmailModule,
     global: true,
-    imports: [LifecycleModule, ...(imports ?? [])],
+    imports: [DeliveriesLifecycleModule, ...(imports ?? [])],
     providers: [options, ...queueProviders(deliveries), mailerProvider(), ...providers],
     exports: [EmailQueue, EmailSender, EmailHealthIndicator],
   };

@@ -349,7 +349,7 @@ export { queueProviders } from './providers';
 export { purgeHook } from './channels/registry/channel.decorator';
 export { readWithClaim, type StartLimit, type Tuning, tuning } from './channels/registry/tuning';
 export { migrateSchema, schemaStatus, type SchemaStatus } from './seam/deprecated';
-export { LifecycleModule } from './workers/worker/lifecycle.module';
+export { DeliveriesLifecycleModule } from './workers/worker/lifecycle.module';
 
 keepNames(module.exports as object);
 export { channelInWords, deliveriesInWords, durationText } from './core/delivery/in-words';

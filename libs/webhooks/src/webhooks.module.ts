@@ -19,7 +19,7 @@ import {
   Obstacles,
 } from 'nest-deliveries';
 import { DeliveryHandlers } from '../../handlers/src';
-import { LifecycleModule, QueueSeam } from '../../queue/src';
+import { DeliveriesLifecycleModule, QueueSeam } from '../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { endpointHttp } from './send/endpoint-http';
 import { tenantApiMetadata } from './api/api-parts';
@@ -219,7 +219,7 @@ function buildModule(
   return {
     module: WebhooksModule,
     global: true,
-    imports: [DiscoveryModule, LifecycleModule, ...(imports ?? []), ...(routes?.imports ?? [])],
+    imports: [DiscoveryModule, DeliveriesLifecycleModule, ...(imports ?? []), ...(routes?.imports ?? [])],
     controllers: routes?.controllers ?? [],
     providers: [
       options,

@@ -398,8 +398,8 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /**
-   * Stops the workers, and waits for the sends in flight. `LifecycleModule` calls this before the application's own
-   * shutdown hooks.
+   * Stops the workers, and waits for the sends in flight. `DeliveriesLifecycleModule` calls this before the
+   * application's own shutdown hooks.
    */
   beforeApplicationShutdown(): Promise<void> {
     this.stopping ??= this.stop();
