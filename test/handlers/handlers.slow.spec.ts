@@ -90,21 +90,26 @@ describe('handlers', () => {
     await expect(tester.recordedFor('d')).rejects.toThrow('Known handlers: a, b, c');
   });
 
-  it.each<[Outcome, string, number]>([
-    [postponed('100ms'), 'succeeded', 2],
-    [postponed('100ms', { keepPlace: true }), 'succeeded', 2],
-    [retry('busy'), 'succeeded', 2],
-    [retry(503, { retryAfter: 100 }), 'succeeded', 2],
-    [{ type: 'retry', kind: 'literal' }, 'succeeded', 2],
-    [failed('no'), 'failed', 1],
-    [cancelled('no'), 'cancelled', 1],
-    [skipped('gone'), 'succeeded', 1],
-    [succeeded(), 'succeeded', 1],
-  ])('can return %j', async (outcome, status, calls) => {
-    const handle = jest.fn().mockReturnValueOnce(outcome);
-    await record(await start([handlerOf(orderPaid, { name: 'a' }, handle)]), ...orders(1));
-    expect(await fixture.ended()).toMatchObject([{ status }]);
-    expect(handle).toHaveBeenCalledTimes(calls);
+  describe('with an outcome', () => {
+    const handle = jest.fn();
+    const app = fixture.share(() => start([handlerOf(orderPaid, { name: 'a' }, handle)]));
+
+    it.each<[Outcome, string, number]>([
+      [postponed('100ms'), 'succeeded', 2],
+      [postponed('100ms', { keepPlace: true }), 'succeeded', 2],
+      [retry('busy'), 'succeeded', 2],
+      [retry(503, { retryAfter: 100 }), 'succeeded', 2],
+      [{ type: 'retry', kind: 'literal' }, 'succeeded', 2],
+      [failed('no'), 'failed', 1],
+      [cancelled('no'), 'cancelled', 1],
+      [skipped('gone'), 'succeeded', 1],
+      [succeeded(), 'succeeded', 1],
+    ])('can return %j', async (outcome, status, calls) => {
+      handle.mockReset().mockReturnValueOnce(outcome);
+      await record(app(), ...orders(1));
+      expect(await fixture.ended()).toMatchObject([{ status }]);
+      expect(handle).toHaveBeenCalledTimes(calls);
+    });
   });
 
   it('cost as many queries when a hundred are idle as when one is', async () => {
@@ -144,21 +149,27 @@ describe('transactional handlers', () => {
       return then(handling);
     });
 
-  it.each<[string, (handling: Handling<EntityManager>) => unknown, number, string, string | null]>([
-    ['return', () => undefined, 1, 'succeeded', null],
-    ['skip', () => skipped('gone'), 1, 'succeeded', 'gone'],
-    ['use a savepoint', ({ tx }) => tx.transaction((inner) => inner.query(increment)), 2, 'succeeded', null],
-    ['throw', () => Promise.reject(new RangeError()), 0, 'pending', 'RangeError'],
-    ['fail', () => failed('no'), 0, 'failed', 'no'],
-    ['swallow an SQL error', ({ tx }) => tx.query('SELECT 1/0').catch(() => 0), 0, 'pending', 'DatabaseError'],
-    ['roll back themselves', ({ tx }) => tx.query('ROLLBACK'), 0, 'pending', 'TransactionRequiredError'],
-  ])('commit only together with a success when they %s', async (_, then, counter, status, error) => {
-    const app = await start([counting(then)], { ...byHand, retry: ['1h'] });
-    await record(app, ...orders(1));
-    const played = await app.module.get(DeliveriesTester).drain();
-    expect(played.map(({ outcome }) => outcome)).not.toContain('lost');
-    expect(await fixture.deliveries()).toMatchObject([{ status, error, attempts: 1 }]);
-    expect(await fixture.counter()).toBe(counter);
+  describe('that write', () => {
+    const afterWrite = jest.fn();
+    const shared = fixture.share(() => start([counting(afterWrite)], { ...byHand, retry: ['1h'] }));
+
+    it.each<[string, (handling: Handling<EntityManager>) => unknown, number, string, string | null]>([
+      ['return', () => undefined, 1, 'succeeded', null],
+      ['skip', () => skipped('gone'), 1, 'succeeded', 'gone'],
+      ['use a savepoint', ({ tx }) => tx.transaction((inner) => inner.query(increment)), 2, 'succeeded', null],
+      ['throw', () => Promise.reject(new RangeError()), 0, 'pending', 'RangeError'],
+      ['fail', () => failed('no'), 0, 'failed', 'no'],
+      ['swallow an SQL error', ({ tx }) => tx.query('SELECT 1/0').catch(() => 0), 0, 'pending', 'DatabaseError'],
+      ['roll back themselves', ({ tx }) => tx.query('ROLLBACK'), 0, 'pending', 'TransactionRequiredError'],
+    ])('commit only together with a success when they %s', async (_, then, counter, status, error) => {
+      const app = shared();
+      afterWrite.mockImplementation(then);
+      await record(app, ...orders(1));
+      const played = await app.module.get(DeliveriesTester).drain();
+      expect(played.map(({ outcome }) => outcome)).not.toContain('lost');
+      expect(await fixture.deliveries()).toMatchObject([{ status, error, attempts: 1 }]);
+      expect(await fixture.counter()).toBe(counter);
+    });
   });
 
   it.each(['its lease has expired', 'it was cancelled'])('are rolled back if %s during a stall', async (what) => {

@@ -2,6 +2,7 @@ import { DeliveryRecorder, TransactionRequiredError } from 'nest-deliveries';
 import { TransactionHost } from '@nestjs-cls/transactional';
 import { runOnTransactionCommit, runOnTransactionRollback } from 'typeorm-transactional';
 import { openers } from '../queue/database/transactions/clients/clients';
+import { rarePolls } from '../support/deliveries-app';
 import { record } from '../support/fixture';
 import { createTestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
@@ -26,8 +27,13 @@ async function start(name: ApplicationName, run: (handling: any) => unknown = ()
 }
 
 describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) => {
+  const handle = jest.fn();
+  const shared = fixture.share(() => start(name, handle, rarePolls));
+  afterEach(() => handle.mockReset());
+
   it('the services of a handler that throws once write once, also to the row that the handler has locked', async () => {
-    const app = await start(name, async ({ tx, attempt }) => {
+    const app = shared();
+    handle.mockImplementation(async ({ tx, attempt }) => {
       await app.credits.grant();
       await runIn(tx, increment);
       await app.credits.inside(() => app.credits.grant());
@@ -39,7 +45,7 @@ describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) 
   });
 
   it('recorder.transaction commits the writes of services together with its events, or neither', async () => {
-    const { recorder, credits } = await start(name);
+    const { recorder, credits } = shared();
     const place = (then: () => unknown) =>
       recorder.transaction(async (tx) => {
         await credits.inside(() => credits.grant());
@@ -54,7 +60,8 @@ describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) 
 
   it('what runs beside the part of a handler that throws writes nothing', async () => {
     let isWriting = true;
-    const app = await start(name, async ({ tx, attempt }) => {
+    const app = shared();
+    handle.mockImplementation(async ({ tx, attempt }) => {
       if (attempt > 1) return;
       const write = async () => {
         const direct = async () => (tx.execute ?? tx.$executeRawUnsafe ?? tx.query).call(tx, increment);
@@ -70,7 +77,7 @@ describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) 
   });
 
   it('an error that the caller of a joined call catches undoes only that call, also beside others', async () => {
-    const { recorder, credits } = await start(name);
+    const { recorder, credits } = shared();
     const grant = (then: (tx: any) => unknown) =>
       recorder.transaction(async (tx) => {
         await credits.grant();
@@ -84,7 +91,7 @@ describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) 
   });
 
   it('work that outlives a commit has its own transaction, and work that outlives a rollback throws', async () => {
-    const { recorder, credits } = await start(name);
+    const { recorder, credits } = shared();
     const outlive = async (then: () => unknown) => {
       const over = gate();
       let later!: Promise<unknown>;

@@ -3,7 +3,16 @@ import type { LegacyHeaders, WebhookFormat } from 'nest-deliveries/webhooks';
 import { Webhook } from 'standardwebhooks';
 import { until } from '../../support/until';
 import type { SenderApp } from '../support/sender-app';
-import { acme, bodiesAt, type FormatMessage, logged, publishMessage, useFormats, withAttempt } from './support';
+import {
+  acme,
+  bodiesAt,
+  type FormatMessage,
+  logged,
+  publishMessage,
+  useFormats,
+  useSharedSender,
+  withAttempt,
+} from './support';
 
 const { start } = useFormats();
 
@@ -12,7 +21,7 @@ const canaryData = { card: 'canary-4242' };
 
 const rejected = () => Promise.reject(new Error('canary'));
 
-it.each<[keyof WebhookFormat, string, (message: FormatMessage) => unknown, RegExp]>([
+const mistakes: [keyof WebhookFormat, string, (message: FormatMessage) => unknown, RegExp][] = [
   ['filter', 'throws', () => JSON.parse('canary\n    at canary (x.js:1:1)'), /threw SyntaxError.*mistakes\.slow/s],
   ['filter', 'returns no boolean', ({ data }) => data.card, /must return true or false/],
   ['filter', 'is async', rejected, /promise/],
@@ -42,30 +51,40 @@ it.each<[keyof WebhookFormat, string, (message: FormatMessage) => unknown, RegEx
   ['headers', 'returns null', () => ({ 'X-Key': null }), /"X-Key"/],
   ['headers', 'returns NaN', () => ({ 'X-Time': NaN }), /"X-Time"/],
   ['headers', 'sets Content-Length', ({ body }) => ({ 'Content-Length': body.length }), /"Content-Length"/],
-])('if %s %s, nothing is sent or lost, and the log says why once', async (part, _, broken, cause) => {
-  const format = { ...acme };
-  const sender = await start({ formats: { acme: format } });
-  const { own, id, tenant, receiver } = await sender.customer({ format: 'acme', secret: canarySecret });
-  const errors = logged('error');
+];
 
-  Object.assign(format, { [part]: broken });
-  const message = await publishMessage(sender, tenant, { data: canaryData });
-  await publishMessage(sender, tenant, { data: canaryData });
-  await sender.tester.drain();
+describe('a format that breaks', () => {
+  // The log names each format only once a minute, so each test takes another one. They get their functions only
+  // then, because a check shortly after the start would report a broken body too.
+  const unused = mistakes.map((_, index) => [`acme${index}`, {}] as const);
+  const shared = useSharedSender({ formats: Object.fromEntries(unused) });
 
-  expect(receiver.arrivals).toEqual([]);
-  expect((await withAttempt(own, message)).endpoints).toMatchObject([
-    { state: 'waiting', attempts: [{ reason: 'interrupted' }] },
-  ]);
-  expect(await own.endpoint(id)).toMatchObject({ status: 'enabled', failingSince: undefined, recent: { failed: 0 } });
-  expect(errors).toEqual([expect.stringMatching(cause)]);
-  expect(errors[0]).toMatch(new RegExp(`formats\\.acme\\.${part}.*order\\.paid.*${id}`, 's'));
-  expect(errors[0]).not.toContain('canary');
+  it.each(mistakes)('if %s %s, nothing is sent or lost, and the log says why once', async (part, _, broken, cause) => {
+    const [name, format] = unused.pop()!;
+    Object.assign(format, acme);
+    const sender = shared();
+    const { own, id, tenant, receiver } = await sender.customer({ format: name, secret: canarySecret });
+    const errors = logged('error');
 
-  Object.assign(format, acme);
-  await sender.tester.clock.advance('1m');
-  await sender.tester.drain();
-  expect(receiver.arrivals).toHaveLength(2);
+    Object.assign(format, { [part]: broken });
+    const message = await publishMessage(sender, tenant, { data: canaryData });
+    await publishMessage(sender, tenant, { data: canaryData });
+    await sender.tester.drain();
+
+    expect(receiver.arrivals).toEqual([]);
+    expect((await withAttempt(own, message)).endpoints).toMatchObject([
+      { state: 'waiting', attempts: [{ reason: 'interrupted' }] },
+    ]);
+    expect(await own.endpoint(id)).toMatchObject({ status: 'enabled', failingSince: undefined, recent: { failed: 0 } });
+    expect(errors).toEqual([expect.stringMatching(cause)]);
+    expect(errors[0]).toMatch(new RegExp(`formats\\.${name}\\.${part}.*order\\.paid.*${id}`, 's'));
+    expect(errors[0]).not.toContain('canary');
+
+    Object.assign(format, acme);
+    await sender.tester.clock.advance('1m');
+    await sender.tester.drain();
+    expect(receiver.arrivals).toHaveLength(2);
+  });
 });
 
 it('the log names a broken format again after a minute', async () => {

@@ -3,13 +3,24 @@ import type { NewEndpoint } from 'nest-deliveries/webhooks';
 import { Webhook } from 'standardwebhooks';
 import { DataSource } from 'typeorm';
 import { until } from '../../support/until';
-import { acme, bodiesAt, type FormatMessage, hmac, logged, publishMessage, useFormats, withAttempt } from './support';
+import {
+  acme,
+  bodiesAt,
+  type FormatMessage,
+  hmac,
+  logged,
+  publishMessage,
+  useFormats,
+  useSharedSender,
+  withAttempt,
+} from './support';
 
 const { start } = useFormats();
+const shared = useSharedSender({ formats: { acme, plain: { body: acme.body }, signed: { headers: acme.headers } } });
 
 describe('the body', () => {
   it('is the one of the format in a send, a test and the log of messages', async () => {
-    const sender = await start({ formats: { acme } });
+    const sender = shared();
     const { own, id, tenant, receiver } = await sender.customer({ format: 'acme' });
 
     const message = await publishMessage(sender, tenant, { data: { total: 42, note: 'Grüße 🎁' } });
@@ -35,7 +46,7 @@ describe('the body', () => {
   });
 
   it('is signed by Standard Webhooks if the format has no headers', async () => {
-    const sender = await start({ formats: { plain: { body: acme.body } } });
+    const sender = shared();
     const { own, id, secret, receiver, publish } = await sender.customer({ format: 'plain' });
 
     await publish();
@@ -47,7 +58,7 @@ describe('the body', () => {
   });
 
   it('is the usual envelope if the format has no body', async () => {
-    const sender = await start({ formats: { signed: { headers: acme.headers } } });
+    const sender = shared();
     const { receiver, publish } = await sender.customer({ format: 'signed' });
 
     await publish();
@@ -78,7 +89,7 @@ describe('the body', () => {
   });
 
   it('is formatted if it is too large for the batch that reads endpoints', async () => {
-    const sender = await start({ formats: { acme } });
+    const sender = shared();
     const { tenant, receiver } = await sender.customer({ format: 'acme', metadata: { shop: 'a' } });
     const text = 'x'.repeat(100_000);
 
@@ -116,7 +127,7 @@ describe('the body', () => {
   });
 
   it('is that of the given endpoint in `message`, and by default that of the first', async () => {
-    const sender = await start({ formats: { acme } });
+    const sender = shared();
     const { own, id, receiver, publish } = await sender.customer({ format: 'acme' });
     const { endpoint: standard } = await own.create({ url: receiver.url });
     const message = await publish();
@@ -129,7 +140,7 @@ describe('the body', () => {
   });
 
   it('is the standard one in `message` if the message has no endpoint any more', async () => {
-    const sender = await start({ formats: { acme } });
+    const sender = shared();
     const { own, id, publish } = await sender.customer({ format: 'acme' });
     const message = await publish();
     await own.remove(id);
@@ -245,7 +256,7 @@ describe('the headers', () => {
 
 describe('a secret of a format with headers', () => {
   it('signs as the text that was imported or shown', async () => {
-    const sender = await start({ formats: { acme } });
+    const sender = shared();
     const imported = [`whsec_${randomBytes(32).toString('hex')}`, randomUUID(), ' pass wörd\n', '', 'x'.repeat(1_024)];
 
     for (const given of [...imported, undefined]) {
@@ -260,7 +271,7 @@ describe('a secret of a format with headers', () => {
   });
 
   it('keeps signing until its overlap ends or is revoked', async () => {
-    const sender = await start({ formats: { acme } });
+    const sender = shared();
     const { own, id, receiver, publish } = await sender.customer({ format: 'acme', secret: 'first' });
     const signer = async (...secrets: string[]) => {
       await publish();
@@ -358,7 +369,7 @@ describe('the format of an endpoint', () => {
   });
 
   it('is refused if it is unknown, or has headers beside schemes', async () => {
-    const sender = await start({ formats: { acme } });
+    const sender = shared();
 
     await expect(sender.customer({ format: 'acne' })).rejects.toMatchObject({
       field: 'format',
@@ -408,7 +419,7 @@ it.each([
   ['order.Partly Refunded', /"order\.Partly Refunded" is not; the nearest is "order\.refunded"/],
   [undefined, /undefined is not/],
 ])('publish names the unknown type %s', async (type, message) => {
-  const sender = await start({});
+  const sender = shared();
 
   const published = sender.app
     .get(DataSource)
@@ -428,9 +439,10 @@ it.each(['disabled', 'enabled', 'active', 'status'])('create warns once that it 
 
 describe('a secret that a format sends as a header', () => {
   const token = { headers: ({ secret }: { secret: string }) => ({ 'X-Token': secret }) };
+  const withToken = useSharedSender({ formats: { token, acme }, defaultFormat: 'token' });
 
   it('arrives with its umlauts, as fetch sends them', async () => {
-    const sender = await start({ formats: { token }, defaultFormat: 'token' });
+    const sender = withToken();
     const { receiver, publish } = await sender.customer({ secret: 'Schlüssel für alle' });
 
     await fetch(receiver.url, { method: 'POST', headers: { 'X-Token': 'Schlüssel für alle' } });
@@ -443,7 +455,7 @@ describe('a secret that a format sends as a header', () => {
   it.each(['5 € a month', 'ключ', 'two\nlines', '🔑'])(
     'is refused on entry if it is %j, unless it only signs',
     async (secret) => {
-      const sender = await start({ formats: { token, acme }, defaultFormat: 'token' });
+      const sender = withToken();
       const { own, id, receiver } = await sender.customer();
       const refusal = { field: 'secret', message: expect.stringContaining('sent in a header') };
 

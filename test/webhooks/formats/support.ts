@@ -37,6 +37,12 @@ export function useFormats() {
   };
 }
 
+/** One application with its own database for all tests of a block. Each customer is a new tenant, so nothing is emptied. */
+export function useSharedSender(endpoints: EndpointOptions): () => SenderApp {
+  const { database, keep, share } = useApp({ database: 'shared' });
+  return share(async () => keep(await SenderApp.start(database.url, { webhooks: { endpoints } })));
+}
+
 /** Publishes a message of the type `order.paid`, and returns its id. */
 export async function publishMessage(
   sender: SenderApp,

@@ -1,5 +1,5 @@
 import { EntitySchema, MikroORM } from '@mikro-orm/postgresql';
-import { DeliveryRecorder } from 'nest-deliveries';
+import { deliveryEvent, DeliveryRecorder } from 'nest-deliveries';
 import { DataSource, Repository } from 'typeorm';
 import { Propagation, runInTransaction } from 'typeorm-transactional';
 import { startWith } from '../../../handlers/clients';
@@ -10,6 +10,7 @@ import { controlSendTimeout } from '../../../support/waits';
 import { clientNames, note, outcomeOf, paid, runnerOf, undo, Undone, useNotes } from './support';
 
 const fixture = useNotes();
+const orderShipped = deliveryEvent('order_shipped');
 const inTransaction = () =>
   fixture.database.query(
     "SELECT query FROM pg_stat_activity WHERE datname = current_database() AND state LIKE 'idle in%' AND application_name NOT LIKE 'nest-deliveries%'",
@@ -28,9 +29,11 @@ const besideFailingListener = (recorder: DeliveryRecorder, work: (tx: any) => un
 
 describe.each(clientNames)('with %s', (name) => {
   const run = runnerOf(name);
+  const ordered = handlerOf(orderShipped, { name: 'ordered', orderingKey: () => 'key' });
+  const shared = fixture.share(() => fixture.client(name, [ordered], { workers: 0 }));
 
   it('rejects if a failing listener would undo an event or a write of its caller', async () => {
-    const recorder = await fixture.client(name);
+    const recorder = shared();
     for (const work of [(tx: any) => recorder.record(tx, paid), (tx: any) => run(tx, note('order'))]) {
       await expect(besideFailingListener(recorder, work)).rejects.toThrow(/undone alone.*recorder\.outside/);
     }
@@ -38,7 +41,7 @@ describe.each(clientNames)('with %s', (name) => {
   });
 
   it('rejects and says why if a failed statement was caught, awaited or not', async () => {
-    const recorder = await fixture.client(name);
+    const recorder = shared();
     for (const awaits of [true, false]) {
       const order = recorder.transaction(async (tx) => {
         await run(tx, note('order'));
@@ -51,7 +54,7 @@ describe.each(clientNames)('with %s', (name) => {
   });
 
   it('undoes all of a joined call that fails, and nothing else', async () => {
-    const recorder = await fixture.client(name);
+    const recorder = shared();
     await recorder.transaction(async (tx) => {
       const failing = (work: () => unknown) =>
         expect(recorder.transaction(() => run(tx, note('undone')).then(work))).rejects.toBeDefined();
@@ -73,13 +76,12 @@ describe.each(clientNames)('with %s', (name) => {
   });
 
   it('commits the statements and events whose await was forgotten', async () => {
-    const ordered = handlerOf(orderPaid, { name: 'ordered', orderingKey: () => 'key' });
-    const recorder = await fixture.client(name, [ordered], { workers: 0 });
+    const recorder = shared();
     let forgotten!: Promise<unknown>;
     await recorder.transaction(async (tx) => {
       forgotten = outcomeOf(
         run(tx, note('a'))
-          .then(() => recorder.record(tx, paid))
+          .then(() => recorder.record(tx, orderShipped()))
           .then(() => run(tx, note('b'))),
       );
     });
