@@ -7,6 +7,7 @@ import { until } from '../support/until';
 import { readers, receiptTo, statuses, useMail } from './support/harness';
 import { from } from './support/kinds';
 import { startProvider, throughNestMail, type Answer } from './support/provider';
+import { isLongRun } from '../support/long-run';
 
 const credentials = { accessKeyId: 'id', secretAccessKey: 'secret' };
 const providers = {
@@ -98,22 +99,23 @@ describe('in an application', () => {
     expect(await mail.everythingKept()).not.toContain('CANARY');
   });
 
-  it('a 401 pauses the channel; with the key repaired, all 1,000 waiting emails go out', async () => {
+  it('a 401 pauses the channel; with the key repaired, all waiting emails go out', async () => {
+    const count = isLongRun ? 1_000 : 150;
     const provider = mail.keep(await startProvider());
     provider.script.answer = () => resend(401, 'CANARY');
     const transport = await throughNestMail(providers.resend(provider.url));
     const { app, send } = await mail.start(undefined, { logAttempts: 'all', email: { transport } });
     const health = async () => (await app.module.get(EmailHealthIndicator).check()).email;
-    await send(...readers(1_000));
+    await send(...readers(count));
     expect(await mail.paused()).toBe('login_rejected');
     const requests = Math.max(20, provider.requests.length) + 3;
     await until('single messages were tried', () => provider.requests.length >= requests);
     expect(provider.requests.length).toBeLessThan(60);
-    expect(statuses(await mail.rows())).toEqual({ pending: 1_000 });
+    expect(statuses(await mail.rows())).toEqual({ pending: count });
     expect(await health()).toEqual({ status: 'degraded', relay: 'rejects the login (401)' });
     provider.script.answer = () => undefined;
-    expect(statuses(await mail.ended(120_000))).toEqual({ succeeded: 1_000 });
-    expect(provider.accepted).toHaveLength(1_000);
+    expect(statuses(await mail.ended(120_000))).toEqual({ succeeded: count });
+    expect(provider.accepted).toHaveLength(count);
     expect(await health()).toEqual({ status: 'up', relay: 'up' });
     expect(await mail.everythingKept()).not.toContain('CANARY');
   });

@@ -10,11 +10,17 @@ import { from } from './support/kinds';
 import { expectedCopies, mixes, mixLetters } from './support/mixes';
 import { startRelay, type TestRelay } from './support/relay';
 import { letter, nodemailers, smtpWays } from './support/transports';
+import { isLongRun } from '../support/long-run';
 
 const deferral = '450 4.1.2 Recipient address rejected: Domain not found';
 const refusal = '550 5.1.1 User unknown';
 
-describe.each(Object.entries(smtpWays))('%s', (name, way) => {
+/** CI has each version of nodemailer once. */
+const ways = Object.entries(smtpWays).filter(
+  ([name]) => isLongRun || !['nodemailer 8 with kinds', 'nodemailer 11'].includes(name),
+);
+
+describe.each(ways)('%s', (name, way) => {
   const mail = useMail();
 
   it('gives each recipient one copy in every mix, also in another process and after an operator’s retry', async () => {

@@ -4,7 +4,7 @@ import { addEndpoint, type Customer, visit } from './support/journeys';
 import { PortalStage } from './support/portal-stage';
 import { answering } from './support/visitor';
 import { describeInBrowser } from '../admin/browser/support/browser';
-import { isLongRun } from '../support/long-run';
+import { isLongRun, longOnly } from '../support/long-run';
 
 const order = (tenant: string, number: number) =>
   ({ tenant, type: 'order.paid', subject: `ord_${number}`, data: { orderId: `ord_${number}`, total: 1 } }) as const;
@@ -64,7 +64,7 @@ describeInBrowser('a customer in the portal', () => {
   });
 
   it.each([
-    ['with scripts', {}],
+    ...longOnly<[string, object]>(['with scripts', {}]),
     ['on a phone without scripts', { viewport: { width: 390, height: 844 }, javaScriptEnabled: false }],
   ])('learns why an endpoint fails, repairs it, and gets everything that was missed: %s', async (_, browser) => {
     await stage.asCustomer(browser, async (customer) => {

@@ -8,7 +8,7 @@ import { seriousFindings } from './support/axe';
 import { describeInBrowser, TestBrowser } from './support/browser';
 import { startDashboardApp, type DashboardApp } from './support/dashboard-app';
 import { furnish } from './support/furnish';
-import { isLongRun } from '../../support/long-run';
+import { firstInCi, isLongRun } from '../../support/long-run';
 
 const folder = join(__dirname, 'screenshots');
 
@@ -68,7 +68,9 @@ describeInBrowser('how the pages look', () => {
           await page.goto(app.url + address);
           const overflow = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth');
           if (overflow > 0) findings.push(`${name}, ${width}: ${overflow} px wider than the screen`);
-          const found = isLooked ? await seriousFindings(page) : [];
+          // The pages share their styles, so CI has axe check only the first few on the desktop.
+          const isChecked = isLooked && (width === '390' || firstInCi(Object.keys(pages), 5).includes(name));
+          const found = isChecked ? await seriousFindings(page) : [];
           findings.push(...found.map((finding) => `${name}, ${width}, ${scheme}: ${finding}`));
           const path = join(folder, `${name}-${state}-${width}-${scheme}.png`);
           if (isPictured) await page.screenshot({ path, fullPage: true });

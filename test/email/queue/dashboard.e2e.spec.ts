@@ -11,6 +11,7 @@ import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { ada, queueImports, refusal, reset } from './support';
+import { isLongRun, longOnly } from '../../support/long-run';
 
 const fixture = useApp({ database: 'shared' });
 const search = `search?q=${encodeURIComponent(ada)}`;
@@ -103,17 +104,14 @@ describeInBrowser('queued emails in the dashboard', () => {
   it('lead from the search to a failed email on each screen', async () => {
     const browser = fixture.keep(await TestBrowser.launch());
     const folder = join(__dirname, '../../admin/browser/screenshots');
-    for (const [width, colorScheme] of [
-      [1280, 'light'],
-      [390, 'dark'],
-    ] as const) {
+    for (const [width, colorScheme] of [...longOnly([1280, 'light']), [390, 'dark']] as const) {
       const context = await browser.context({ viewport: { width, height: 800 }, colorScheme });
       await context.addCookies([{ name: 'operator', value: 'grace', url: new URL(root).origin }]);
       const page = await browser.page(context);
       const look = async (name: string) => {
         expect(await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth')).toBe(0);
         expect(await seriousFindings(page)).toEqual([]);
-        if (!process.env.TEST_LONG && !process.env.SHOTS) return;
+        if (!isLongRun && !process.env.SHOTS) return;
         mkdirSync(folder, { recursive: true });
         await page.screenshot({ path: join(folder, `${name}-${width}.png`), fullPage: true });
       };

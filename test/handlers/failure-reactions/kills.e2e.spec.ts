@@ -6,6 +6,7 @@ import { sendAll } from '../jobs/support';
 import { useApplications } from '../subscriptions/support';
 import { handlerOf, increment } from '../support';
 import { exportAsked, exporter, exportFailed } from './support';
+import { longOnly } from '../../support/long-run';
 
 const fixture = useApplications();
 
@@ -21,7 +22,7 @@ function startWorker(subscribe: boolean): ChildProcess {
 
 const kill = (child: ChildProcess): Promise<unknown> => (child.kill('SIGKILL'), once(child, 'close'));
 
-it.each([false, true])(
+it.each([false, ...longOnly(true)])(
   'reacts once through kills before and after the commit of the failure (subscribe: %s)',
   async (subscribe) => {
     await fixture.database.query('CREATE TABLE counter AS SELECT 0 AS value');

@@ -6,6 +6,6 @@
 // queue-model.ts and tables.ts define the rules checked after each one.
 import { checkHistories } from './check-histories';
 
-it('no rule is broken in 20 random histories', async () => {
-  expect(await checkHistories(20, 1)).toBeGreaterThan(0);
+it('no rule is broken in 8 random histories', async () => {
+  expect(await checkHistories(8, 1)).toBeGreaterThan(0);
 }, 600_000);

@@ -5,6 +5,7 @@ import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { type Customer, SenderApp } from '../support/sender-app';
 import { inTransaction, messageOf, nameOf, namesAt, publish, reject } from './shop';
+import { isLongRun } from '../../support/long-run';
 
 const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
@@ -17,6 +18,9 @@ beforeAll(async () => {
 
 beforeEach(async () => (shop = await sender.customer({ ordered: true })));
 afterEach(() => sender.webhooks.forget(shop.tenant), 60_000);
+
+/** More than the 1,000 keys that one scan looks at. */
+const subjectCount = isLongRun ? 10_000 : 1_200;
 
 const publishToEach = (subjects: number, number: number) =>
   inTransaction(sender, (tx) =>
@@ -41,24 +45,24 @@ async function othersGetTheirs(): Promise<void> {
   }
 }
 
-it('other customers get their messages while an endpoint with 10,000 subjects hangs', async () => {
+it(`other customers get their messages while an endpoint with ${subjectCount} subjects hangs`, async () => {
   const answers = gate();
   shop.receiver.answer(() => answers.passed.then(() => 204));
-  await publishToEach(10_000, 1);
+  await publishToEach(subjectCount, 1);
   await until('its requests hang', () => shop.receiver.arrivals.length > 0);
   await othersGetTheirs();
   expect(shop.receiver.arrivals.length).toBeLessThan(100);
   answers.open();
 }, 180_000);
 
-it('workers stop reading 10,000 blocked subjects, and each goes on when it is skipped', async () => {
+it(`workers stop reading ${subjectCount} blocked subjects, and each goes on when it is skipped`, async () => {
   await sender.operations.pause({ channel: 'webhooks' }, { actor: 'ada' });
-  const firsts = await publishToEach(10_000, 1);
+  const firsts = await publishToEach(subjectCount, 1);
   await database.query(
     `UPDATE deliveries.deliveries SET status = 'failed', attempts = 1, last_error = '500', settled_at = now() WHERE tenant = $1`,
     [shop.tenant],
   );
-  await publishToEach(10_000, 2);
+  await publishToEach(subjectCount, 2);
   await sender.operations.resume({ channel: 'webhooks' }, { actor: 'ada' });
   await nothingToScan();
   await othersGetTheirs();
