@@ -6,6 +6,7 @@ import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testi
 import { received, WebhookInbox, WebhookStorage } from 'nest-deliveries/webhooks';
 import { Registry } from 'prom-client';
 import { Webhook } from 'svix';
+import { WorkerDatabase } from '../../../libs/queue/src';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 import { startTcpProxy } from '../../support/tcp-proxy';
 import { until } from '../../support/until';
@@ -262,4 +263,22 @@ it('names a paused handler with its senders, as the list of receivers does', asy
   const paused = await app.get(DeliveryOperations).pause({ channel: 'handlers', lane: 'credits' }, { actor: 'ada' });
   fixture.onCleanup(() => fixture.database.truncate('deliveries.delivery_pauses'));
   expect(paused.receiverName).toBe('credits (from stripe)');
+});
+
+it("does not blame the application's pool if the workers' pool has no connection to load a message", async () => {
+  const options = { ...byHand, poolSize: 1, sendTimeout: '20s', lease: '30s', retry: ['1h'] } as const;
+  const { app, inbox } = await start([handlerOf(received('orders'), { name: 'history' })], options);
+  await inbox.store(order('1'));
+  const workers = app.get(WorkerDatabase);
+  const query = workers.query.bind(workers);
+  // A transaction takes the only connection just before the message is loaded.
+  jest.spyOn(workers, 'query').mockImplementation((...args) => {
+    if (args[0] !== 'webhooks_inbox_message') return query(...args);
+    return workers.transaction(() => query(...args), { deadline: 20_000, signal: new AbortController().signal });
+  });
+
+  expect(await app.get(DeliveriesTester).drain()).toMatchObject([{ error: 'WorkerPoolTimeoutError' }]);
+  const log = [...fixture.warnings, ...fixture.errors];
+  expect(log.join()).toMatch(/workers' pool.*poolSize/);
+  expect(log.join()).not.toContain("application's pool");
 });

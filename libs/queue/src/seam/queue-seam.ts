@@ -8,6 +8,7 @@ import {
   type FunctionCall,
   type Transaction,
 } from '../database/transaction/caller-transaction';
+import { isPoolTimeoutError } from '../database/clients/errors';
 import { OwnDatabase } from '../database/connections/own-database';
 import { WorkerDatabase } from '../database/connections/worker-database';
 import { readEmailProgressSql, storeEmailProgressSql } from '../upkeep/change/email-progress.sql';
@@ -27,6 +28,15 @@ import { Queue } from '../database/queue';
 import { AttemptObserver } from '../workers/attempt/attempt-observer';
 import { DeliveryWorkers } from '../workers/worker/delivery-workers';
 import { type RuntimeHandler, RuntimeChannel } from './runtime-channel';
+
+/** Replaces the timeout of the workers' pool, because handlers take the driver's error for one of the application's. */
+class WorkerPoolTimeoutError extends Error {
+  override readonly name = 'WorkerPoolTimeoutError';
+
+  constructor() {
+    super("The workers' pool had no free connection in time. Check whether PostgreSQL is slow, or raise poolSize.");
+  }
+}
 
 /**
  * The internal API through which the package's other libraries reach the queue's tables, connections and channels. It
@@ -87,7 +97,9 @@ export class QueueSeam {
    * @param name name of the prepared statement, different for each text
    */
   queryForSend<Row extends object>(name: string, text: string, values: unknown[]): Promise<Row[]> {
-    return this.workerDatabase.query(name, text, values);
+    return this.workerDatabase.query<Row>(name, text, values).catch((error: unknown) => {
+      throw isPoolTimeoutError(error) ? new WorkerPoolTimeoutError() : error;
+    });
   }
 
   /**
