@@ -101,9 +101,9 @@ describe('a transport that is probed every 20 seconds', () => {
     const queryForSend = jest.fn().mockResolvedValue([]);
     const early = new EarlyFailures({ queryForSend } as never, unused, []);
     const settings = { name: 'module', channels: ['email'], probeIntervalMs: 20_000, replyTimeoutMs: 10_000 } as const;
-    const breaker = new TransportBreaker(undefined, store as never, obstacles as never, early, settings);
+    const breaker = new TransportBreaker(undefined, store as never, obstacles as never, early, unused, settings);
     const refuse = (id: number, refused?: 'login') =>
-      breaker.sendGuarded({ id: `${id}`, to: `ada@${id}.example`, remaining: () => 0 }, () =>
+      breaker.sendGuarded({ id: `${id}`, number: 1, to: `ada@${id}.example`, remaining: () => 0 }, () =>
         Promise.resolve({ ...resultOf({ outcome: failed(550), suspicion: { signature: '550' } }), refused }),
       );
     return { store, breaker, refuse, early, lookBacksMs: () => queryForSend.mock.calls.map((call) => call[2][2]) };

@@ -18,6 +18,8 @@ const maxRememberedEntries = 10_000;
 export interface EmailAttempt {
   /** The id of the delivery. */
   readonly id: string;
+  /** The number of the attempt, from 1. */
+  readonly number: number;
   readonly to: string;
   /** Returns the time left for the attempt, in ms. */
   remaining(): number;

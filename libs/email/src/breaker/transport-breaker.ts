@@ -3,6 +3,7 @@ import { ProbedPause, type Trouble } from '../../../queue/src';
 import { minuteMs, withTimeout } from '../../../utils/src';
 import { pauseReasons } from './earlier-pauses';
 import type { EarlyFailures } from './early-failures';
+import type { IsolatedRefusals } from './isolated-refusals';
 import { type Outage, OutageWatch } from './outages';
 import { RefusalClassifier, type EmailAttempt } from './refusal-classifier';
 import { RefusedTrials } from './refused-trials';
@@ -44,6 +45,13 @@ interface BreakerSettings {
   readonly replyTimeoutMs: number;
 }
 
+/** Whether a refusal of the account or the sender came after the transport had seen the recipient or the message. */
+function mayDependOnEmail(result: TransportResult): boolean {
+  if (result.refused !== 'account' && result.refused !== 'sender') return false;
+  const { stage = 'request' } = verdictOf(result);
+  return stage === 'request' || stage === 'recipient' || stage === 'message';
+}
+
 /**
  * The circuit breaker of one transport. It pauses the transport in all replicas while its relay or provider refuses the
  * login or the account, and resumes it afterwards.
@@ -76,6 +84,7 @@ export class TransportBreaker {
     private readonly pauseStore: TransportPause,
     private readonly obstacles: Obstacles,
     private readonly earlyFailures: EarlyFailures,
+    private readonly isolatedRefusals: IsolatedRefusals,
     private readonly settings: BreakerSettings,
   ) {
     const key = pauseStore.isOnlyTransport() ? 'email:relay' : `email:relay:${settings.name}`;
@@ -217,9 +226,14 @@ export class TransportBreaker {
   private async sendAndClassify(email: EmailAttempt, send: () => Promise<TransportResult>): Promise<TransportResult> {
     const { result, verdict } = await this.classifier.sendAndClassify(email, () => this.outages.observe(email, send));
     if (result.outcome.type === 'failed') this.earlyFailures.recordFailure(email.id, this.settings.name);
-    if (verdict === 'own' || !('kind' in result.outcome)) return result;
-    if (verdict === 'again') return { outcome: postponed(0) };
+    if (!('kind' in result.outcome)) return result;
     const { kind } = result.outcome;
+    const { lastSuccessAt } = this.classifier;
+    if (mayDependOnEmail(result) && (await this.isolatedRefusals.isIsolated(email, kind, lastSuccessAt))) {
+      return { outcome: retry(kind) };
+    }
+    if (verdict === 'own') return result;
+    if (verdict === 'again') return { outcome: postponed(0) };
     if (this.pause.isStopped) return { outcome: retry(kind) };
     if (verdict === 'suspected') return { outcome: await this.reportSuspectedRefusal(kind) };
     const maxPauseMs = verdictOf(result).suspicion?.isCorroborated ? Infinity : maxInferredPauseMs;

@@ -6,6 +6,7 @@ import { optionsToken, pausedChannelsToken, queueToken } from '../tokens';
 import type { TransportName } from '../transport';
 import { retryEarlierPauses } from './earlier-pauses';
 import { EarlyFailures } from './early-failures';
+import { IsolatedRefusals } from './isolated-refusals';
 import { TransportBreaker } from './transport-breaker';
 import { TransportPause } from './transport-pause';
 
@@ -57,6 +58,7 @@ export class TransportBreakers implements BeforeApplicationShutdown {
     const pause = new TransportPause(name, queue.pauses, queue.seam, transports.isSingle);
     const probedRelay = name === 'module' ? transports.relay : undefined;
     const settings = { name, channels, probeIntervalMs: options.probeInterval, replyTimeoutMs: options.timeout };
-    return new TransportBreaker(probedRelay, pause, queue.obstacles, this.earlyFailures, settings);
+    const isolated = new IsolatedRefusals(queue.seam, channels, transports.isSingle, options.probeInterval);
+    return new TransportBreaker(probedRelay, pause, queue.obstacles, this.earlyFailures, isolated, settings);
   }
 }

@@ -119,7 +119,7 @@ export class Dispatcher {
     const acquired = await slots.acquire(placeInQueue(attempt), attachmentBytes, halfAttemptMs);
     if (!acquired) return postponeWithoutSlot();
 
-    const emailAttempt = { id: delivery.id, to, remaining: () => attempt.remaining() };
+    const emailAttempt = { id: delivery.id, number: attempt.number, to, remaining: () => attempt.remaining() };
     let mustReleaseSlot = true;
     let overdueOutcome: Promise<Outcome> | undefined;
     try {
