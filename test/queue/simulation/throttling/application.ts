@@ -1,8 +1,8 @@
 import { callbackify } from 'node:util';
-import { type DynamicModule, type INestApplicationContext, Module } from '@nestjs/common';
+import { type DynamicModule, type INestApplicationContext, Module, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { TypeOrmModule } from '@nestjs/typeorm';
-import { DeliveriesModule, deliveryEvent } from 'nest-deliveries';
+import { DeliveriesModule, deliveryEvent, DeliveryHandler, retry } from 'nest-deliveries';
 import { EmailHandler, EmailModule, nodemailerTransport } from 'nest-deliveries/email';
 import { eventType, WebhookKeyring, WebhooksModule } from 'nest-deliveries/webhooks';
 import type { Server } from '../driver/server';
@@ -17,6 +17,7 @@ interface Letter {
 }
 
 export const announced = deliveryEvent<Letter>('announced');
+export const changed = deliveryEvent<number>('changed');
 export const linkAsked = deliveryEvent<Letter>('link_asked');
 
 /** The first is the type of a crowd. */
@@ -45,6 +46,16 @@ class Emails {
   }
 }
 
+function handlerCalling(api: LimitedReceiver): Type {
+  class Sync {
+    @DeliveryHandler(changed, { name: api.plan.name })
+    async sync(id: number) {
+      return (await api.call(id)) === undefined ? undefined : retry(429);
+    }
+  }
+  return Sync;
+}
+
 const smtpError = (command: string, response: string) => ({ command, response, responseCode: parseInt(response) });
 
 /** The properties of the errors that nodemailer and the clients of providers throw. */
@@ -54,7 +65,9 @@ const errors = {
   recipient: smtpError('RCPT TO', '450 4.7.1 Too many messages for this recipient, slow down.'),
   unworded: smtpError('DATA', '421 4.3.0 Temporary System Problem. Try again later.'),
   provider: { statusCode: 429 },
+  forbidding: { statusCode: 403 },
   endpoint: {},
+  api: {},
 };
 
 async function sendMail(receiver: LimitedReceiver, { subject }: { subject: string }): Promise<object> {
@@ -101,8 +114,13 @@ export function startApplication(
 ): Promise<INestApplicationContext> {
   const { host, port, user: username } = server.address;
   const endpoints = receivers.filter((receiver) => receiver.plan.kind === 'endpoint');
-  const transports = receivers.filter((receiver) => receiver.plan.kind !== 'endpoint');
-  const channels = plan.retry && { webhooks: { retry: plan.retry } };
+  const apis = receivers.filter((receiver) => receiver.plan.kind === 'api');
+  const transports = receivers.filter((receiver) => !endpoints.includes(receiver) && !apis.includes(receiver));
+  const channels = {
+    ...(endpoints.length > 0 && { webhooks: { retry: plan.retry, ...plan.givesUp } }),
+    ...(apis.length > 0 && { handlers: { ...plan.givesUp } }),
+    ...(transports.length > 0 && { 'email.handlers': { ...plan.givesUp } }),
+  };
 
   @Module({
     imports: [
@@ -111,7 +129,7 @@ export function startApplication(
       ...webhooksModules(endpoints),
       ...emailModules(plan, transports),
     ],
-    providers: transports.length > 0 ? [Emails] : [],
+    providers: [...(transports.length > 0 ? [Emails] : []), ...apis.map(handlerCalling)],
   })
   class AppModule {}
 

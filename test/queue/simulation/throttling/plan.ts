@@ -18,15 +18,18 @@ export interface ThrottlingPlan {
   readonly emailsPerSecond?: number;
   /** The retry delays of webhooks. */
   readonly retry?: readonly number[];
+  /** Lets the deliveries of all channels fail within the run. */
+  readonly givesUp?: { readonly maxAge?: number; readonly maxAttempts?: number };
 }
 
 export interface ReceiverPlan {
   readonly name: string;
   /**
    * `relay` refuses the message with 454, `login` the login, and `recipient` the `RCPT TO`. `unworded` refuses the
-   * message with a 421 that names no rate. The others answer 429.
+   * message with a 421 that names no rate. `forbidding` is a provider that answers 403. The others answer 429; `api` is
+   * called by a handler.
    */
-  readonly kind: 'endpoint' | 'provider' | 'relay' | 'login' | 'recipient' | 'unworded';
+  readonly kind: 'endpoint' | 'provider' | 'relay' | 'login' | 'recipient' | 'unworded' | 'forbidding' | 'api';
   /** The number of messages that are recorded at the start. */
   readonly backlog: number;
   /** Further messages, which are recorded one by one at these times. */
@@ -88,5 +91,7 @@ export interface ThrottlingReport {
   readonly handlerRuns: number;
   /** The number of deliveries by status and counted attempts, such as `succeeded 1`. */
   readonly deliveries: Record<string, number>;
+  /** The age of each failed delivery when it failed, in ascending order. */
+  readonly failedAfterMs: number[];
   readonly logs: string[];
 }

@@ -19,3 +19,7 @@ export const backlogs = {
 } satisfies Record<string, Omit<ReceiverPlan, 'name' | 'kind'>>;
 
 export type BacklogName = keyof typeof backlogs;
+
+/** The times of `count` messages that are recorded at intervals, starting after the first interval. */
+export const every = (intervalMs: number, count: number): number[] =>
+  Array.from({ length: count }, (_, index) => (index + 1) * intervalMs);

@@ -5,12 +5,15 @@ import { DataSource } from 'typeorm';
 import type { Network } from '../driver/network';
 import { outside, type Owner, world } from '../driver/world';
 import { answerWebhooksWith } from '../stage/receivers';
-import { announced, eventTypes, handlerRuns, linkAsked, startApplication } from './application';
+import { announced, changed, eventTypes, handlerRuns, linkAsked, startApplication } from './application';
 import type { ReceiverPlan, ThrottlingPlan, ThrottlingReport } from './plan';
 import { LimitedReceiver } from './receiver';
 
 const expectedLogs = /enableShutdownHooks|data source with the default name|testMode/;
 const deliveriesSql = `SELECT status || ' ' || attempts AS state, count(*)::integer FROM deliveries.deliveries GROUP BY 1`;
+const failuresSql = `
+SELECT (extract(epoch FROM settled_at - created_at) * 1000)::integer AS ms
+  FROM deliveries.deliveries WHERE status = 'failed' ORDER BY 1`;
 
 interface Process {
   readonly owner: Owner;
@@ -26,8 +29,8 @@ export async function play(plan: ThrottlingPlan, network: Network, database: str
     const headers = seconds && receiver.plan.sendsRetryAfter ? { 'retry-after': String(seconds) } : undefined;
     return { status: seconds ? 429 : 204, headers: headers ?? {} };
   });
-  const runSql = (text: string) =>
-    new Promise<{ state: string; count: number }[]>((resolve) =>
+  const runSql = <Row = { state: string; count: number }>(text: string) =>
+    new Promise<Row[]>((resolve) =>
       world.schedule(world.now, outside, async () => resolve((await network.control.query(text)).rows)),
     );
 
@@ -66,6 +69,7 @@ export async function play(plan: ThrottlingPlan, network: Network, database: str
     statements,
     handlerRuns: handlerRuns.count,
     deliveries: Object.fromEntries((await runSql(deliveriesSql)).map(({ state, count }) => [state, count])),
+    failedAfterMs: (await runSql<{ ms: number }>(failuresSql)).map(({ ms }) => ms),
     logs,
   };
 }
@@ -74,6 +78,10 @@ export async function play(plan: ThrottlingPlan, network: Network, database: str
 async function record(app: INestApplicationContext, receiver: LimitedReceiver, ids: readonly number[]): Promise<void> {
   const { name, kind, subjects, variety = 1 } = receiver.plan;
   receiver.noteRecorded(ids);
+  if (kind === 'api') {
+    await app.get(DeliveryRecorder).emit(ids.map((id) => changed(id)));
+    return;
+  }
   if (kind !== 'endpoint') {
     await app
       .get(DeliveryRecorder)

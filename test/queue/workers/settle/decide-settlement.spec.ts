@@ -118,8 +118,12 @@ test('Retry-After holds a lane, for an hour at most', () => {
   ]);
 });
 
-test('a 429 without Retry-After holds the lane for the backoff, other responses don’t', () => {
-  expect(decideSettlement(retry(429), 2, ages, limits, 1)).toMatchObject({ dueIn: 20_000, holdLaneFor: 20_000 });
+test('a 429 without Retry-After holds the lane for the first retry delay, other responses don’t', () => {
+  expect(decideSettlement(retry(429), 2, ages, limits, 1)).toMatchObject({ dueIn: 20_000, holdLaneFor: 10_000 });
+  const upTo = (attempt: number, delays: number[]) =>
+    Reflect.get(decideSettlement(retry(429), attempt, ages, { ...limits, retry: delays }, 0.5), 'holdLaneUpTo');
+  expect([1, 2, 3].map((attempt) => upTo(attempt, [5_000, 600_000, 7_200_000]))).toEqual([300_000, 600_000, 3_600_000]);
+  expect(upTo(1, [1_000])).toBe(1_100);
   expect(decideSettlement(retry(429, { retryAfter: 5 }), 2, ages, limits, 1)).toMatchObject({ holdLaneFor: 5 });
   expect(decideSettlement(retry(503), 2, ages, limits, 1)).not.toHaveProperty('holdLaneFor');
   const last = decideSettlement(retry(429), 3, ages, { ...limits, maxAttempts: 3 }, 0);

@@ -132,6 +132,31 @@ ON CONFLICT (channel, lane) DO UPDATE
     OR (l.reason = 'timeouts' AND excluded.reason = 'retry_after')`,
 );
 
+/**
+ * Fits a hold whose receiver has named no delay to the age of the outage. The hold grows quickly, because its end
+ * releases a burst of requests. The next probe comes much sooner, so that a short outage causes only a short wait.
+ *
+ * It is separate from {@link holdLaneSql}, which must also work without rights on `delivery_receivers`. It finds the
+ * row as {@link endHoldSql} does.
+ *
+ * $1 channel · $2 lane · $3 the shortest time until the next probe, in ms · $4 the longest hold, in ms
+ */
+export const fitHoldSql = (schema: string): string => `
+INSERT INTO ${schema}.delivery_lanes AS l (channel, lane, reason, held_since, held_until, turn_at)
+SELECT h.channel, h.lane, h.reason, h.held_since,
+       now() + least(outage.age * 4, $4::float8 * interval '1 ms'),
+       now() + greatest(outage.age / 3, $3::float8 * interval '1 ms')
+  FROM (${holdOfLaneSql(schema, '$1', '$2')}) h
+ CROSS JOIN LATERAL (
+    SELECT now() - r.failing_since AS age
+      FROM ${schema}.delivery_receivers r WHERE r.channel = $1 AND r.lane = $2 OFFSET 0) outage
+ WHERE outage.age IS NOT NULL AND h.held_until > now()
+ON CONFLICT (channel, lane) DO UPDATE
+   SET held_until = greatest(l.held_until, excluded.held_until),
+       turn_at = least(l.turn_at, excluded.turn_at),
+       look_at = least(l.look_at, excluded.turn_at)
+ WHERE l.held_until > clock_timestamp()`;
+
 /** The assignments that end the hold `l`. */
 const holdEndsNow = 'held_until = least(l.held_until, clock_timestamp()), look_at = clock_timestamp()';
 

@@ -4,7 +4,7 @@ import { WorkerDatabase } from '../../database/connections/worker-database';
 import { handlersChannel } from '../../core/delivery/handler-rows';
 import { Queue } from '../../database/queue';
 import { WakeUps } from '../../database/wake-up/wake-ups';
-import { endHoldSql, holdLaneSql, rateHoldsSql } from './lane-holds.sql';
+import { endHoldSql, fitHoldSql, holdLaneSql, rateHoldsSql } from './lane-holds.sql';
 
 /** When a channel probes the receivers of its held lanes, and which deliveries it sends despite a hold. */
 export interface Probing {
@@ -90,6 +90,7 @@ export class LaneHolds {
    * @param durationMs how long the hold lasts from now
    * @param firstProbeDelayMs the time until a first delivery may be sent to find out whether the receiver is back
    * @param failedDeliveryId the delivery whose attempt has caused the hold
+   * @param growsUpToMs if set, the hold and its probes follow the age of the receiver's outage, up to this duration
    */
   hold(
     { channel, lane }: Lane,
@@ -97,6 +98,7 @@ export class LaneHolds {
     durationMs: number,
     firstProbeDelayMs: number,
     failedDeliveryId?: string,
+    growsUpToMs?: number,
   ): void {
     const endsAt = performance.now() + durationMs;
     const laneWrites = [...this.pendingWrites].filter(
@@ -118,9 +120,12 @@ export class LaneHolds {
       reason,
       deliveryId: failedDeliveryId ?? null,
     });
-    const stored = Promise.all(otherWrites).then(() =>
-      this.database.query('deliveries_hold_lane', holdLaneSql.text(this.queue.schema), values),
-    );
+    const stored = Promise.all(otherWrites).then(async () => {
+      const { schema } = this.queue;
+      await this.database.query('deliveries_hold_lane', holdLaneSql.text(schema), values);
+      if (growsUpToMs === undefined) return;
+      await this.database.query('deliveries_fit_hold', fitHoldSql(schema), [channel, lane, durationMs, growsUpToMs]);
+    });
     // If the write fails, the receiver's next answer causes another one. The outage is logged elsewhere.
     this.trackWrite({ channel, hold: { lane, reason, endsAt }, done: stored.then(ignore, ignore) });
   }

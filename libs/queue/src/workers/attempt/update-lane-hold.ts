@@ -36,7 +36,10 @@ export function updateLaneHold(
   if (succeeded) {
     if (inHeldLane && !settlement.attempt) holds.end(lane);
   } else if (settlement.holdLaneFor !== undefined) {
-    holds.hold(lane, 'retry_after', settlement.holdLaneFor, probeInMs, delivery.id);
+    // If probes let the hold grow, it would never end, and refused deliveries could keep all others waiting.
+    const { holdLaneUpTo } = settlement;
+    const growsUpToMs = inHeldLane && holdLaneUpTo !== undefined ? 0 : holdLaneUpTo;
+    holds.hold(lane, 'retry_after', settlement.holdLaneFor, probeInMs, delivery.id, growsUpToMs);
   } else if (isSilent) {
     holds.hold(lane, 'timeouts', maxHoldMs, probeInMs, delivery.id);
   } else if (inHeldLane && times && !hasHung && !settlement.attempt.error.startsWith('timeout') && !stopping) {

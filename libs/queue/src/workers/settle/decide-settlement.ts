@@ -1,5 +1,5 @@
 import { milliseconds } from '../../../../options/src';
-import { hourMs } from '../../../../utils/src';
+import { hourMs, minuteMs } from '../../../../utils/src';
 import type { Outcome, RetryAfter } from '../../core/delivery/outcome';
 import { copyDeferredKind } from '../../core/delivery/queued-emails';
 import type { AttemptOutcome, DeliveryStatus } from '../../core/delivery/delivery';
@@ -50,10 +50,14 @@ export type Settlement =
 interface LaneHoldRequest {
   /** How long to hold the lane because the receiver asked for a pause, in ms. */
   readonly holdLaneFor?: number;
+  /** Set if the receiver has named no delay. The hold then grows with the age of its outage, up to this many ms. */
+  readonly holdLaneUpTo?: number;
 }
 
 /** The longest time for which a lane is held after an attempt. */
 export const maxHoldMs = hourMs;
+/** How long a hold after a 429 without `Retry-After` can grow, unless the refused delivery itself waits longer. */
+const maxGrownHoldMs = 5 * minuteMs;
 
 /**
  * The share of `maxAge` in which the copies of a sent email are retried. The rest is for a late claim, which would
@@ -112,16 +116,18 @@ function decideRetry(
   random: number,
 ): Settlement {
   const requestedDelayMs = retryAfterMs(retryAfter, ages.now) ?? 0;
-  // 429 Too Many Requests (RFC 6585, section 4) may come without a Retry-After. The backoff then takes its place.
+  // 429 Too Many Requests (RFC 6585, section 4) may come without a Retry-After. The first retry delay then takes its
+  // place, because the backoff of one delivery says nothing about the others.
   const isBareRateLimit = requestedDelayMs === 0 && kind === '429';
-  if (ages.untilPlanned !== undefined) {
-    const pauseMs = isBareRateLimit ? backoff(1, limits.retry, random) : requestedDelayMs;
-    return afterExtraAttempt(kind, pauseMs, ages.untilPlanned);
-  }
+  const pauseMs = isBareRateLimit ? backoff(1, limits.retry, random) : requestedDelayMs;
+  if (ages.untilPlanned !== undefined) return afterExtraAttempt(kind, pauseMs, ages.untilPlanned);
 
   const dueIn = Math.max(backoff(attempt, limits.retry, random), requestedDelayMs, ages.busyFor ?? 0);
-  const holdMs = isBareRateLimit ? dueIn : requestedDelayMs;
-  const hold = holdMs > 0 ? { holdLaneFor: Math.min(holdMs, maxHoldMs) } : {};
+  const grownHoldMs = Math.max(dueIn, Math.min(backoff(Infinity, limits.retry, 1), maxGrownHoldMs));
+  const hold = {
+    ...(pauseMs > 0 && { holdLaneFor: Math.min(pauseMs, dueIn, maxHoldMs) }),
+    ...(isBareRateLimit && { holdLaneUpTo: Math.min(grownHoldMs, maxHoldMs) }),
+  };
   const isOutOfAttempts =
     attempt >= (limits.maxAttempts ?? Infinity) || (isDelayList(limits.retry) && attempt > limits.retry.length);
   const isOnlyForCopies = kind === copyDeferredKind;

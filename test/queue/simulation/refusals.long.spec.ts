@@ -1,0 +1,64 @@
+import { type Simulator, useSimulator } from './simulator';
+import { linkWaits } from './throttling/figures';
+import type { ReceiverPlan, ThrottlingPlan } from './throttling/plan';
+import { every } from './throttling/plans';
+
+const today = useSimulator();
+/** The last release in which one message's 429 or 403 held up the others. */
+const released = useSimulator('1.6.0');
+
+type Receiver = Omit<ReceiverPlan, 'name'>;
+const closed = { type: 'closed' } as const;
+const minutes = 60;
+jest.setTimeout(1_200_000);
+
+/** Plays an hour on both versions, and prints the figures. */
+async function compare(receiver: Receiver, others: Partial<ThrottlingPlan> = {}) {
+  const plan = { name: 'only', ...receiver };
+  const play = async (simulator: Simulator) => {
+    const report = await simulator.playThrottling({
+      receivers: [plan],
+      maxMs: minutes * 60_000,
+      processes: 1,
+      ...others,
+    });
+    const calls = report.calls.only!;
+    return {
+      refusalsPerMinute: calls.filter(({ isAccepted }) => !isAccepted).length / minutes,
+      delayedLinks: linkWaits(calls, plan).filter((waitMs) => waitMs > 1_500).length,
+      failedAfterMs: report.failedAfterMs,
+      deliveries: report.deliveries,
+    };
+  };
+  const figures = { now: await play(today), before: await play(released) };
+  process.stderr.write(`${expect.getState().currentTestName}: ${JSON.stringify(figures)}\n`);
+  return figures;
+}
+
+describe.each(['endpoint', 'api', 'forbidding'] as const)('a receiver that refuses for an hour (%s)', (kind) => {
+  it.each([
+    ['a backlog', { backlog: 300 }],
+    ['a message every minute', { backlog: 1, inputAtMs: every(60_000, minutes - 1) }],
+  ])('gets few requests for %s, and no message fails', async (_, traffic) => {
+    const { now, before } = await compare({ kind, limit: closed, ...traffic });
+
+    expect(now.refusalsPerMinute).toBeLessThanOrEqual(6);
+    expect([now.failedAfterMs, before.failedAfterMs]).toEqual([[], []]);
+  });
+});
+
+it('a provider that answers 403 to one email for an hour delays at most the first link', async () => {
+  const crowd = { shares: 'mailbox', count: 1, limit: closed } as const;
+  const linksAtMs = every(30_000, 2 * minutes - 1);
+  const { now, before } = await compare({ kind: 'forbidding', backlog: 0, crowd, linksAtMs }, { processes: 2 });
+
+  expect(now.delayedLinks).toBeLessThanOrEqual(1);
+  expect(now.refusalsPerMinute).toBeLessThan(1);
+  expect([now.failedAfterMs, before.failedAfterMs]).toEqual([[], []]);
+});
+
+it.each(['endpoint', 'api'] as const)('with few attempts, no message fails earlier (%s)', async (kind) => {
+  const { now, before } = await compare({ kind, backlog: 20, limit: closed }, { givesUp: { maxAttempts: 4 } });
+
+  expect(now.failedAfterMs.filter((ageMs, index) => ageMs < (before.failedAfterMs[index] ?? Infinity))).toEqual([]);
+});
