@@ -92,26 +92,27 @@ it("names the closed port in doctor's summary if only one email handler meets it
   expect(await doctorLater()).toEqual(doctorNames('ECONNREFUSED'));
 });
 
-it.each([['421', refusal(421)]])(
-  'logs when an outage with %s begins and ends, and at most once a minute if it flaps',
-  async (code, fields) => {
-    let isDown = true;
-    const answer = (_mail: unknown, done: (error: unknown, receipt: object) => void) =>
-      done(isDown ? Object.assign(new Error('MARKER'), fields) : null, {});
-    const { send, warnings, notices } = await start([], mailerWith({ name: 'api', version: '1', send: answer }));
+it.each([
+  ['503', { statusCode: 503 }],
+  ['ENOTFOUND', { code: 'ENOTFOUND' }],
+  ['421', refusal(421)],
+])('logs when an outage with %s begins and ends, and at most once a minute if it flaps', async (code, fields) => {
+  let isDown = true;
+  const answer = (_mail: unknown, done: (error: unknown, receipt: object) => void) =>
+    done(isDown ? Object.assign(new Error('MARKER'), fields) : null, {});
+  const { send, warnings, notices } = await start([], mailerWith({ name: 'api', version: '1', send: answer }));
 
-    await send(10);
-    expect([warnings, notices]).toEqual([[expect.stringContaining(code)], []]);
-    for (isDown of [false, true, false, true]) await send(1);
-    expect(warnings).toHaveLength(1);
-    expect(notices).toEqual([expect.stringMatching(/^The email provider accepts emails again, after \d/)]);
+  await send(10);
+  expect([warnings, notices]).toEqual([[expect.stringContaining(code)], []]);
+  for (isDown of [false, true, false, true]) await send(1);
+  expect(warnings).toHaveLength(1);
+  expect(notices).toEqual([expect.stringMatching(/^The email provider accepts emails again, after \d/)]);
 
-    skippedMs += 60_000;
-    await send(1);
-    expect(warnings).toHaveLength(2);
-    expect(warnings.join()).not.toMatch(/MARKER|ada@/);
-  },
-);
+  skippedMs += 60_000;
+  await send(1);
+  expect(warnings).toHaveLength(2);
+  expect(warnings.join()).not.toMatch(/MARKER|ada@/);
+});
 
 it('logs no outage for a full mailbox', async () => {
   const imports = queueImports(() => Promise.reject(refusal(452)));

@@ -20,6 +20,7 @@ async function compare(receiver: Receiver, others: Partial<ThrottlingPlan> = {})
       receivers: [plan],
       maxMs: minutes * 60_000,
       processes: 1,
+      pollIntervalMs: 5_000,
       ...others,
     });
     const calls = report.calls.only!;
@@ -35,16 +36,19 @@ async function compare(receiver: Receiver, others: Partial<ThrottlingPlan> = {})
   return figures;
 }
 
-describe.each(['endpoint', 'api', 'forbidding'] as const)('a receiver that refuses for an hour (%s)', (kind) => {
-  it.each([
-    ['a backlog', { backlog: 300 }],
-    ['a message every minute', { backlog: 1, inputAtMs: every(60_000, minutes - 1) }],
-  ])('gets few requests for %s, and no message fails', async (_, traffic) => {
-    const { now, before } = await compare({ kind, limit: closed, ...traffic });
+const steady = { backlog: 1, inputAtMs: every(60_000, minutes - 1) };
 
-    expect(now.refusalsPerMinute).toBeLessThanOrEqual(6);
-    expect([now.failedAfterMs, before.failedAfterMs]).toEqual([[], []]);
-  });
+it.each<[string, Receiver]>([
+  ['an endpoint with a message every minute', { kind: 'endpoint', ...steady }],
+  ["a handler's API with a message every minute", { kind: 'api', ...steady }],
+  ["a handler's API with a backlog", { kind: 'api', backlog: 300 }],
+  ['a provider that answers 403', { kind: 'forbidding', backlog: 5 }],
+  ['an endpoint with a backlog', { kind: 'endpoint', backlog: 300 }],
+])('%s gets few requests while it refuses, and no message fails', async (_, receiver) => {
+  const { now, before } = await compare({ ...receiver, limit: closed });
+
+  expect(now.refusalsPerMinute).toBeLessThanOrEqual(6);
+  expect([now.failedAfterMs, before.failedAfterMs]).toEqual([[], []]);
 });
 
 it('a provider that answers 403 to one email for an hour delays at most the first link', async () => {

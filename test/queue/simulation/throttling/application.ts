@@ -125,7 +125,7 @@ export function startApplication(
   @Module({
     imports: [
       TypeOrmModule.forRoot({ type: 'postgres', host, port, username, database, installExtensions: false }),
-      DeliveriesModule.forRoot({ metrics: false, logAttempts: 'none', channels }),
+      DeliveriesModule.forRoot({ metrics: false, logAttempts: 'none', pollInterval: plan.pollIntervalMs, channels }),
       ...webhooksModules(endpoints),
       ...emailModules(plan, transports),
     ],

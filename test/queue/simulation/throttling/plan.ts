@@ -12,6 +12,8 @@ export interface ThrottlingPlan {
   readonly endsAtShare?: number;
   /** Default: 3. */
   readonly processes?: number;
+  /** The option `pollInterval`. Polls take most of the time of a long run. */
+  readonly pollIntervalMs?: number;
   /** False takes away the table of rates, so that each refusal is an ordinary retry. */
   readonly learns?: boolean;
   /** The option `perSecond` of `EmailModule`. */
@@ -19,7 +21,7 @@ export interface ThrottlingPlan {
   /** The retry delays of webhooks. */
   readonly retry?: readonly number[];
   /** Lets the deliveries of all channels fail within the run. */
-  readonly givesUp?: { readonly maxAge?: number; readonly maxAttempts?: number };
+  readonly givesUp?: { readonly maxAttempts: number };
 }
 
 export interface ReceiverPlan {

@@ -196,7 +196,7 @@ describe('a Retry-After', () => {
     await until('the end of the hold is stored', async () => (await app.operations.pauses()).length === 0);
   });
 
-  test('holds a lane for an hour at most; a 429 without it holds for the backoff; the longest hold applies', async () => {
+  test('holds a lane for an hour at most; a 429 without it for a retry delay; the longest hold applies', async () => {
     const channel = hooks({ workers: 1, concurrency: 1, retry: { first: '30s', max: '30s' } });
     channel.on('day', () => retry(503, { retryAfter: 86_000_000 }));
     channel.on('minute', () => retry(503, { retryAfter: 60_000 }));
