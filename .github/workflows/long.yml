@@ -1,4 +1,5 @@
-# Load, crash and mutation tests, and other versions of clients and peers. They take too long for every push.
+# Load, crash and mutation tests, further seeds, older releases, and other versions of clients and peers. They take too
+# long for every push.
 name: Long tests
 
 on:

@@ -1,18 +1,20 @@
+import { rarePolls } from '../../support/deliveries-app';
 import { record, useApp } from '../../support/fixture';
 import { startTestReceiver } from '../../support/receiver';
 import { handlerOf, orderPaid } from '../../handlers/support';
 
-const fixture = useApp();
+const fixture = useApp({ database: 'shared' });
+const crm = fixture.share(async () => fixture.keep(await startTestReceiver()));
+const handler = handlerOf(orderPaid, { name: 'crm' }, async ({ orderId }) => {
+  await fetch(crm().url, { method: 'POST', body: orderId });
+});
+const app = fixture.share(() => fixture.start([handler], rarePolls));
 
-it('posts a paid order to the CRM', async () => {
-  const crm = fixture.keep(await startTestReceiver());
-  const handler = handlerOf(orderPaid, { name: 'crm' }, async ({ orderId }) => {
-    await fetch(crm.url, { method: 'POST', body: orderId });
-  });
-  const app = await fixture.start([handler]);
+afterEach(() => fixture.database.truncate('deliveries.deliveries'));
 
-  await record(app, orderPaid({ orderId: '1' }));
+it.each(['1', '2'])('posts the paid order %s to the CRM', async (orderId) => {
+  await record(app(), orderPaid({ orderId }));
 
   expect(await fixture.ended()).toMatchObject([{ lane: 'crm', status: 'succeeded', attempts: 1 }]);
-  expect(crm.arrivals.map(({ body }) => body.toString())).toEqual(['1']);
+  expect(crm().arrivals.filter(({ body }) => body.toString() === orderId)).toHaveLength(1);
 });
