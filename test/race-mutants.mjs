@@ -195,7 +195,7 @@ export const mutants = [
   {
     rule: 'A worker claims no more than it can start',
     file: 'libs/queue/src/workers/worker/channel-worker.ts',
-    test: 'test/queue/workers/worker/slots.spec.ts',
+    test: 'test/queue/workers/worker/slots.slow.spec.ts',
     changes: [['this.channel.concurrency - this.slots.size - this.reservedSlots', 'this.channel.concurrency']],
   },
   {

@@ -1,4 +1,4 @@
-# Run by alerts.spec.ts: promtool test rules alert-rules.test.yml
+# Run by alerts.slow.spec.ts: promtool test rules alert-rules.test.yml
 rule_files: [../../docs/observability/alert-rules.yml]
 evaluation_interval: 1m
 tests:
