@@ -36,7 +36,7 @@ it('gives advice that can be followed for a refused address, and says what a rep
   await emails.sendMail(reset);
   await fixture.ended();
   await until('the advice appears', async () =>
-    JSON.stringify(await operations.situation()).includes('send a new email from there'),
+    JSON.stringify(await operations.situation()).includes('send a new one from the application'),
   );
   const preview = await command(
     'replay',
