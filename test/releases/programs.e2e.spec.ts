@@ -218,8 +218,9 @@ describe.each(runGroups.map((same) => [same.join(' and '), same.at(-1)!] as cons
       await fetch(`${origin}/accounts`, { method: 'POST', body: new URLSearchParams({ handle: 'ada' }) });
     }
     await untilDelivered(application);
+    const expected = { missing: [404, expect.anything()], shown: [200, expect.stringContaining(channel)] };
     expect(await get(`${origin}/admin/deliveries`, `Basic ${btoa('ada:correct horse')}`)).toEqual(
-      waitsForRequest ? [404, expect.anything()] : [200, expect.stringContaining(channel)],
+      waitsForRequest ? expected.missing : expected.shown,
     );
     expect(await application.stop('SIGTERM')).toMatchObject({ code: 0, stderr: '' });
     expect(await start(`docs/${first}/cli.js`, ['list', '--status', 'succeeded', '--json']).ended).toMatchObject({
