@@ -8,6 +8,7 @@ const esmOnly = [
   'postgres',
   'promise-breaker',
   ...(process.env.TEST_LONG || process.env.TEST_NEWEST ? ['@mikro-orm', 'drizzle-orm-1', 'kysely', 'svix'] : []),
+  ...(process.env.TEST_NEWEST ? ['@fastify/middie', 'path-to-regexp'] : []),
 ];
 
 const common = {

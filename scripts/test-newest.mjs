@@ -16,6 +16,7 @@ const packages = [
   ['nodemailer', '@nestjs-modules/mailer', '@nestjs/mail'],
   ['standardwebhooks', 'svix', 'stripe', 'twilio', '@octokit/webhooks-methods', 'jose'],
   ['undici', 'handlebars'],
+  ['common', 'core', 'testing', 'platform-express', 'platform-fastify'].map((name) => `@nestjs/${name}`),
 ].flat();
 
 const specs = [
@@ -25,7 +26,7 @@ const specs = [
   'test/(email|backchannel-logout|outbound-http)/',
   'test/webhooks/(vectors|receive|outbox.slow|inbox/recipes)',
   'test/docs/(webhook-portal|customer-guide)',
-  'test/package/side-effects/',
+  'test/package/(private-members|side-effects/)',
 ];
 
 const copy = resolve('.data/newest');

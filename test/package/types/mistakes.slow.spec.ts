@@ -18,7 +18,7 @@ const mistakes = [
   ["transactional: 'yes'", 'transactional'],
   ['notBefore: new Date()', 'notBefore'],
   ["batchSize: '100'", 'batchSize'],
-  ["batchSize: 100, batchRetries: 'yes'", 'batchRetries'],
+  ["batchRetries: 'yes', batchSize: 100", 'batchRetries'],
   ['latestOnly: true', 'latestOnly'],
   ['perSecond: { max: 5 }', 'perSecond'],
 ] as const;
