@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Logger } from '@nestjs/common';
 import { type AroundHandler, failed, retry, skipped } from 'nest-deliveries';
+import { Claimer } from '../../../libs/queue/src/workers/claim/claimer';
 import { Lease } from '../../../libs/queue/src/workers/send/call-lease';
 import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
@@ -198,22 +199,32 @@ describe('a shared retry', () => {
     expect(calls).toEqual([[0], [1, 2]]);
   });
 
-  it('rests after two failures without using an attempt, while a new event goes ahead', async () => {
-    const statesAtNewEvent: string[] = [];
-    const { provider, calls } = withBatchRetries({ batchSize: 10, retry: ['1h', '1h'] }, async (payloads) => {
-      if (has(payloads, 5)) {
-        statesAtNewEvent.push(...(await fixture.rows()).map(({ attempts, last_error }) => `${attempts} ${last_error}`));
-      }
-      return calls.length <= 2 ? retry(500) : undefined;
-    });
-    await recordRetries(provider, 6);
-    await database.query(`UPDATE deliveries.deliveries SET attempts = 0, last_error = NULL WHERE payload->>'n' = '5'`);
-    await fixture.start([provider]);
+  it.each(['together', 'one by one after an error'])(
+    'rests after two failures, deferred %s, while a new event goes ahead',
+    async (how) => {
+      const deferRetries = jest.spyOn(Claimer.prototype, 'deferRetries');
+      fixture.onCleanup(() => deferRetries.mockRestore());
+      if (how !== 'together') deferRetries.mockRejectedValue(new Error('refused'));
+      const statesAtNewEvent: string[] = [];
+      const { provider, calls } = withBatchRetries({ batchSize: 10, retry: ['1h', '1h'] }, async (payloads) => {
+        if (has(payloads, 5)) {
+          statesAtNewEvent.push(
+            ...(await fixture.rows()).map(({ attempts, last_error }) => `${attempts} ${last_error}`),
+          );
+        }
+        return calls.length <= 2 ? retry(500) : undefined;
+      });
+      await recordRetries(provider, 6);
+      await database.query(
+        `UPDATE deliveries.deliveries SET attempts = 0, last_error = NULL WHERE payload->>'n' = '5'`,
+      );
+      await fixture.start([provider]);
 
-    await fixture.reach(4);
-    expect(calls.flat()).toEqual([0, 1, 5, 2, 3, 4]);
-    expect(statesAtNewEvent.slice(2, 5)).toEqual(['1 503', '1 503', '1 503']);
-  });
+      await fixture.reach(4);
+      expect(calls.flat()).toEqual([0, 1, 5, 2, 3, 4]);
+      expect(statesAtNewEvent.slice(2, 5)).toEqual(['1 503', '1 503', '1 503']);
+    },
+  );
 
   it('has one number of attempt, and no delivery whose worker has crashed', async () => {
     const { provider, calls } = withBatchRetries({ batchSize: 10 });
