@@ -27,7 +27,7 @@ it.each([
   [{ batchRetries: true }, /batchRetries is only for a @DeliveryHandler with batchSize/],
   [{ batchSize: 2, batchRetries: 3 }, /batchRetries must be true or false/],
 ])('%j is refused at the start', async (options, message) => {
-  const provider = handlerOf(pageViewed, { name: 'analytics', ...options } as never);
+  const provider = handlerOf(pageViewed, { name: 'analytics', ...options });
   await expect(fixture.start([provider])).rejects.toThrow(message);
 });
 
