@@ -25,6 +25,8 @@ export interface TransactionPackage {
    * @returns the result of `work` after the commit; undefined if this package opens none
    */
   open<T>(work: (tx: TransactionHandle) => Promise<T>, options: TransactionOptions): Promise<T> | undefined;
+  /** Whether {@link open} takes its connections from a pool that the module can't see. */
+  readonly hasPool?: boolean;
   /** Returns the context in which the package hands out the scope's transaction, or undefined if it doesn't. */
   share(scope: Scope): InContext | undefined;
   /** Runs `work` without any transaction of the package. */

@@ -58,6 +58,10 @@ export class NestjsCls implements TransactionPackage {
     );
   }
 
+  get hasPool(): boolean {
+    return !this.module.queue.dataSource && this.hosts.some((host) => hostOptionsFor(storedTransaction(host)));
+  }
+
   /** Returns a wrapper that lends the scope's transaction to the `TransactionHost`s of the same client. */
   share({ tx, kept }: Scope): InContext | undefined {
     const hosts = this.module.joins ? this.hosts.filter((host) => usesClientOf(host, tx)) : [];
