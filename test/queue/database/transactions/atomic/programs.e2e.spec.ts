@@ -1,9 +1,12 @@
 // Random programs: what resolved is stored, nothing else is, and no connection stays in a transaction. TEST_SEED chooses other programs.
-import { combinations, useSearcher } from './support/searcher';
+import { combinationsWithEmails, useSearcher } from './support/searcher';
 
 const search = useSearcher();
 const count = 15;
 
-it.each(combinations)('stores all or nothing with $client in the mode $mode (seed $seed)', async (combination) => {
-  expect(await search({ ...combination, count })).toEqual({ ran: count });
-});
+it.each(combinationsWithEmails)(
+  'stores all or nothing with $client in the mode $mode (seed $seed)',
+  async (combination) => {
+    expect(await search({ ...combination, count })).toEqual({ ran: count });
+  },
+);

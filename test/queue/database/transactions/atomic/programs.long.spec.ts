@@ -1,13 +1,16 @@
 import type { Search } from './support/search.child';
-import { combinations, useSearcher } from './support/searcher';
+import { combinationsWithEmails, useSearcher } from './support/searcher';
 
 describe('10,000 random programs', () => {
   const search = useSearcher();
-  const count = Math.ceil(10_000 / combinations.length);
+  const count = Math.ceil(10_000 / combinationsWithEmails.length);
 
-  it.each(combinations)('store all or nothing with $client in the mode $mode (seed $seed)', async (combination) => {
-    expect(await search({ ...combination, count })).toEqual({ ran: count });
-  });
+  it.each(combinationsWithEmails)(
+    'store all or nothing with $client in the mode $mode (seed $seed)',
+    async (combination) => {
+      expect(await search({ ...combination, count })).toEqual({ ran: count });
+    },
+  );
 });
 
 // Each search leaves out the steps with which another fault would break the same rule.

@@ -3,12 +3,14 @@ import { NestFactory } from '@nestjs/core';
 import { ScheduleModule } from '@nestjs/schedule';
 import {
   DeliveriesModule,
+  type DeliveriesOptions,
   DeliveryChannel,
   type DeliveryEvent,
   deliveryEvent,
   DeliveryHandler,
   DeliveryRecorder,
   type Handling,
+  type RecordedEvent,
   succeeded,
 } from 'nest-deliveries';
 import type { Client } from 'pg';
@@ -27,6 +29,8 @@ export interface Application extends Setup {
   readonly runs: Runs | undefined;
   /** Runs `work` in the only attempt of a transactional handler, and rejects if its delivery fails. */
   inHandler(work: Work, timeout?: 'short'): Promise<void>;
+  sendMail(name: string, tx?: any): Promise<RecordedEvent>;
+  takeEmails(): Promise<string[]>;
   stop(): Promise<void>;
 }
 
@@ -62,6 +66,7 @@ class Handlers {
 /**
  * @param observer a connection that doesn't belong to the application
  * @param mode `join` sets no option, so it also starts on a release that doesn't have one
+ * @param standaloneCalls also adds `EmailQueue`, whose emails stay in the table
  */
 export async function startApplication(
   url: string,
@@ -70,6 +75,7 @@ export async function startApplication(
   mode: Mode,
   poolSize = 10,
   toHandlers = false,
+  standaloneCalls?: DeliveriesOptions['standaloneCalls'],
 ): Promise<Application> {
   const setup: Setup = await allClients[client](url, poolSize);
   const deliveries = DeliveriesModule.forRoot({
@@ -79,9 +85,17 @@ export async function startApplication(
     cleanUpInterval: false,
     ...setup.options,
     ...(mode === 'separate' && { nestedTransactions: mode }),
+    ...(standaloneCalls && { standaloneCalls, run: ['handlers'] }),
   });
+  // Loaded only here, because other searches run on releases without `EmailQueue`.
+  const emails: typeof import('./emails') | undefined = standaloneCalls && require('./emails');
   @Module({
-    imports: [...(setup.imports ?? []), ScheduleModule.forRoot(), deliveries],
+    imports: [
+      ...(setup.imports ?? []),
+      ScheduleModule.forRoot(),
+      deliveries,
+      ...(emails ? [emails.emailModule()] : []),
+    ],
     providers: [Notes, Handlers, ...(toHandlers ? [Runs] : [])],
   })
   class Root {}
@@ -108,6 +122,8 @@ export async function startApplication(
     recorder,
     mode,
     inHandler,
+    sendMail: (name, tx) => emails!.sendMail(nest, name, tx),
+    takeEmails: async () => (await emails?.takeEmails(observer)) ?? [],
     stop: async () => void (await nest.close().then(setup.close)),
   };
 }

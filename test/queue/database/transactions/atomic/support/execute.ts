@@ -32,6 +32,9 @@ export const taken = 'taken';
 /** An account whose handle begins with this makes the COMMIT fail. */
 export const spoiled = 'spoiled';
 
+/** An account whose handle begins with this takes 20 ms to insert. */
+export const slow = 'slow';
+
 const ignore = (): void => undefined;
 
 /** Runs a program. `calls` fills as it runs, and `ended` resolves when everything that it has started has ended. */
@@ -85,6 +88,14 @@ export function execute(app: Application, program: Program, id: string): { calls
         await nest.get(DeliveryOperations).purge(tx, 'handlers', { recipient: { name } });
       },
       spoilCommit: () => insert(`${spoiled} ${name}`),
+      sendMail: async () => {
+        const { deliveries } = await app.sendMail(name);
+        // An email that begins after a rollback resolves where `emit` rejects.
+        if (step.manner === 'later' && deliveries.length === 0) throw new Error('dropped');
+      },
+      sendMailWithTx: () => app.sendMail(name, tx),
+      sendMailOutside: () => recorder.outside(() => app.sendMail(name)),
+      slowStatement: () => insert(`${slow} ${name}`),
       pause: () => delay(2),
       linger,
       throw: () => Promise.reject(new Error('thrown')),
@@ -98,7 +109,7 @@ export function execute(app: Application, program: Program, id: string): { calls
   }
 
   function joins({ kind, manner }: Step): boolean {
-    if (manner === 'later' || ['outside', 'emitOutside', 'requiresNew'].includes(kind)) return false;
+    if (manner === 'later' || ['outside', 'emitOutside', 'sendMailOutside', 'requiresNew'].includes(kind)) return false;
     return mode === 'join' || kind !== 'nest';
   }
 

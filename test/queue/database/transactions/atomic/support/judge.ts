@@ -1,9 +1,9 @@
 // Judges a run only by which calls resolved, by the tables, and by pg_stat_activity.
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Client } from 'pg';
-import type { Call } from './execute';
+import type { Application } from './application';
+import { type Call, slow } from './execute';
 import { type Program, stepsOf } from './programs';
-import type { Runs } from './runs';
 
 export interface Violation {
   readonly rule:
@@ -21,14 +21,24 @@ export const inTransaction = `FROM pg_stat_activity WHERE datname = current_data
 
 /** Returns the name of each row of the program, and removes the rows. */
 const takeRows = `
-  WITH a AS (DELETE FROM account WHERE handle <> 'taken' RETURNING handle AS name),
+  WITH a AS (DELETE FROM account WHERE handle <> 'taken' RETURNING replace(handle, '${slow} ', '') AS name),
        e AS (DELETE FROM deliveries.events WHERE type IN ('noted', 'handled') RETURNING payload->>'name'),
        d AS (DELETE FROM deliveries.deliveries WHERE channel = 'notes' OR lane = 'runs'
              RETURNING coalesce(payload->>'name', destination) COLLATE "default")
   TABLE a UNION ALL TABLE e UNION ALL TABLE d`;
 
-/** An account, or an event and its delivery. */
-const rowsOf: Partial<Record<Call['kind'], number>> = { write: 1, record: 2, recordKeyed: 2, emit: 2, emitOutside: 2 };
+/** An account, an email, or an event and its delivery. */
+const rowsOf: Partial<Record<Call['kind'], number>> = {
+  write: 1,
+  record: 2,
+  recordKeyed: 2,
+  emit: 2,
+  emitOutside: 2,
+  sendMail: 1,
+  sendMailWithTx: 1,
+  sendMailOutside: 1,
+  slowStatement: 1,
+};
 
 const isKept = ({ result, within }: Call): boolean => result === 'resolved' && (!within || isKept(within));
 
@@ -69,13 +79,13 @@ export async function judge(
   program: Program,
   calls: readonly Call[],
   patience: number,
-  runs?: Runs,
+  app: Application,
 ): Promise<Violation | undefined> {
   const open = await findOpenTransaction(observer, patience);
   if (open) return open;
 
-  const difference = await runs?.compare(observer);
-  const stored = await removeRows(observer);
+  const difference = await app.runs?.compare(observer);
+  const stored = [...(await removeRows(observer)), ...(await app.takeEmails())];
   if (difference) return { rule: 'wrong runs', detail: difference };
   const expected = calls.filter(isKept).flatMap(({ kind, name }) => Array<string>(rowsOf[kind] ?? 0).fill(name));
   for (const name of expected) {

@@ -14,6 +14,10 @@ const actions = {
   timeOut: 1,
   recordAndPurge: 2,
   spoilCommit: 1,
+  sendMail: 5,
+  sendMailWithTx: 3,
+  sendMailOutside: 1,
+  slowStatement: 2,
 };
 const blocks = { nest: 12, outside: 3, requiresNew: 6 };
 /**
@@ -27,6 +31,9 @@ export type Manner = keyof typeof manners;
 
 /** A kind of step, or only its floating form. */
 export type LeftOut = Kind | `void ${Kind}`;
+
+/** The steps of applications that have `EmailQueue`. */
+export const mailKinds: readonly Kind[] = ['sendMail', 'sendMailWithTx', 'sendMailOutside', 'slowStatement'];
 
 export interface Step {
   readonly kind: Kind;
@@ -47,7 +54,8 @@ const inRequiresNew: readonly Kind[] = ['write', 'record', 'linger', 'throw', 't
 /** `later` is only for steps that don't use the old `tx`. */
 function mannersOf(kind: Kind): Manner[] {
   if (['pause', 'linger', 'throw'].includes(kind)) return ['await'];
-  return ['await', 'catch', 'void', ...(kind in blocks || kind.startsWith('emit') ? (['later'] as const) : [])];
+  const needsNoTx = kind in blocks || /^(emit|sendMail)(Outside)?$/.test(kind);
+  return ['await', 'catch', 'void', ...(needsNoTx ? (['later'] as const) : [])];
 }
 
 export const stepsOf = (body: readonly Step[] = []): Step[] => body.flatMap((step) => [step, ...stepsOf(step.body)]);

@@ -3,9 +3,9 @@ import fc from 'fast-check';
 import { Client } from 'pg';
 import { type Application, type Mode, startApplication } from './application';
 import { accountTable, type ClientName } from './clients';
-import { execute, spoiled, taken } from './execute';
+import { execute, slow, spoiled, taken } from './execute';
 import { describeCall, inTransaction, judge, removeRows, type Violation } from './judge';
-import { type LeftOut, print, type Program, programs, vanishing } from './programs';
+import { type LeftOut, mailKinds, print, type Program, programs, vanishing } from './programs';
 
 export interface Search {
   readonly client: ClientName;
@@ -15,6 +15,8 @@ export interface Search {
   readonly without?: readonly LeftOut[];
   /** The events go to handlers, which must run exactly for those that commit. */
   readonly toHandlers?: boolean;
+  /** Adds emails and slow statements to the programs. */
+  readonly standaloneCalls?: 'direct' | 'transaction';
   /** Ignores violations of the other rules. */
   readonly only?: Violation['rule'];
 }
@@ -35,12 +37,19 @@ const failSpoiledCommits = `
   CREATE CONSTRAINT TRIGGER refuse AFTER INSERT ON account INITIALLY DEFERRED
     FOR EACH ROW WHEN (starts_with(NEW.handle, '${spoiled}')) EXECUTE FUNCTION refuse()`;
 
+const delaySlowInserts = `
+  CREATE FUNCTION delay() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(0.02); RETURN NULL; END';
+  CREATE TRIGGER delay AFTER INSERT ON account
+    FOR EACH ROW WHEN (starts_with(NEW.handle, '${slow}')) EXECUTE FUNCTION delay()`;
+
 const url = process.argv[2]!;
 const observer = new Client(url);
 const ready = observer
   .connect()
   .then(() =>
-    observer.query(`${accountTable}; ${failSpoiledCommits}; INSERT INTO account (handle) VALUES ('${taken}')`),
+    observer.query(
+      `${accountTable}; ${failSpoiledCommits}; ${delaySlowInserts}; INSERT INTO account (handle) VALUES ('${taken}')`,
+    ),
   );
 const uncaught: Error[] = [];
 let runs = 0;
@@ -55,7 +64,7 @@ async function endsWithin(ms: number, work: Promise<unknown>): Promise<boolean> 
 async function check(app: Application, program: Program): Promise<Result['counterexample']> {
   const { calls, ended } = execute(app, program, String((runs += 1)));
   let violation: Violation | undefined = (await endsWithin(patience.hang, ended))
-    ? await judge(observer, program, calls, patience.rollback, app.runs)
+    ? await judge(observer, program, calls, patience.rollback, app)
     : { rule: 'hangs', detail: '' };
   const [error] = uncaught.splice(0);
   if (error) violation ??= { rule: 'uncaught', detail: String(error.stack) };
@@ -71,9 +80,12 @@ async function discard(app: Application): Promise<void> {
   uncaught.length = 0;
 }
 
-async function search({ client, mode, seed, count, without = [], only, toHandlers }: Search): Promise<Result> {
+async function search(asked: Search): Promise<Result> {
+  const { client, mode, seed, count, only, toHandlers, standaloneCalls } = asked;
+  const without = [...(asked.without ?? []), ...(standaloneCalls ? [] : mailKinds)];
   await ready;
-  const start = (): Promise<Application> => startApplication(url, observer, client, mode, undefined, toHandlers);
+  const start = (): Promise<Application> =>
+    startApplication(url, observer, client, mode, undefined, toHandlers, standaloneCalls);
   let app = await start();
   let counterexample: Result['counterexample'];
   let shrinkUntil = Infinity;

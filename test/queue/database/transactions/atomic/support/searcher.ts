@@ -13,6 +13,12 @@ export const combinations = (Object.keys(clients) as ClientName[])
   .flatMap((client) => (['join', 'separate'] as const).map((mode) => ({ client, mode })))
   .map((combination, index) => ({ ...combination, seed: firstSeed * 100 + index }));
 
+/** The same with emails. Each client gets both values of `standaloneCalls`, and so does each mode. */
+export const combinationsWithEmails = combinations.map((combination, index) => ({
+  ...combination,
+  standaloneCalls: (['direct', 'transaction', 'transaction', 'direct'] as const)[index % 4]!,
+}));
+
 /** Keeps a process that searches for counterexamples, in today's code or that of a release. */
 export const useSearcher = (release?: Release): ((search: Search) => Promise<Result>) => useChild('search', release);
 

@@ -1,0 +1,2 @@
+// The same tests, with more random programs.
+import './emails.slow.spec';
