@@ -10,6 +10,12 @@ export const mutants = [
     changes: [['LIMIT $slots FOR UPDATE SKIP LOCKED', 'LIMIT $slots FOR UPDATE']],
   },
   {
+    rule: 'A savepoint waits for a running sendMail',
+    file: 'libs/queue/src/database/transaction/caller-transaction.ts',
+    test: 'test/queue/database/transactions/ordinary-code/beside-the-mailer.slow.spec.ts',
+    changes: [['delaySavepoints(): void { this.call.hasBegun = true;', 'delaySavepoints(): void {']],
+  },
+  {
     rule: 'A scan stores a crash only for a row that it has leased',
     file: 'libs/queue/src/workers/claim/lanes.sql.ts',
     test: 'test/queue/races/locked-rows.spec.ts',

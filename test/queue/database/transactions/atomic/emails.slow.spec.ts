@@ -115,7 +115,8 @@ describe.each(Object.entries(clients).map(([name, open], index) => ({ name, open
 
     it.each(values)('stores the emails of random programs with their changes (standaloneCalls: %s)', async (value) => {
       const seed = Number(process.env.TEST_SEED ?? 1) * 100 + index * 2 + values.indexOf(value);
-      const property = fc.asyncProperty(programs(), async (program) => {
+      // Sequelize gives savepoints of different depths the same name, and then rolls back to the wrong one.
+      const property = fc.asyncProperty(programs(name === 'sequelize' ? 1 : 2), async (program) => {
         const calls = await run(value, program);
         expect(calls.filter((call) => !allowedCopies(value, call).includes(call.copies))).toEqual([]);
       });

@@ -28,8 +28,8 @@ function withValidSavepoints(steps: Step[], isSavepoint: boolean): Step[] {
   return isSavepoint ? [...valid, 'throw'] : valid;
 }
 
-export function programs(depth = 0): fc.Arbitrary<Step[]> {
-  const step = depth === 2 ? action : fc.oneof(action, action, action, programs(depth + 1));
+export function programs(maxDepth: number, depth = 0): fc.Arbitrary<Step[]> {
+  const step = depth === maxDepth ? action : fc.oneof(action, action, action, programs(maxDepth, depth + 1));
   return fc.array(step, { minLength: 1, maxLength: 4 }).map((steps) => withValidSavepoints(steps, depth > 0));
 }
 
