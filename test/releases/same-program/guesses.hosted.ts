@@ -195,7 +195,11 @@ export async function start([, url]: string[]): Promise<Hosted> {
 
   async function answer(name: ProgramName): Promise<object> {
     await client.query('DELETE FROM deliveries.deliveries');
-    return await programs[name].run().finally(closeAll);
+    try {
+      return await programs[name].run();
+    } finally {
+      await closeAll();
+    }
   }
   return { answer, stop: () => client.end() };
 }

@@ -18,8 +18,6 @@ const behindLine = 'acme: Acme is behind: N deliveries wait, the first has been 
 
 /** The cases whose readings differ on purpose. */
 const intended: Partial<Record<CaseName, Differences>> = {
-  // A rollback must not end a process whose mail service isn't awaited. The email isn't sent in either release.
-  'an awaited email whose transaction has ended': { 'after a rollback': ['TransactionRequiredError', 'resolved'] },
   'ten requests that fill the pool of Prisma, and send emails': { 'all finish': [false, true] },
   // Operators tell emails without a group apart by their template.
   'what a test sees of queued emails': {

@@ -52,7 +52,7 @@ const clients = {
 };
 
 /** Runs a program, and adds to each call whether its change has committed, and how often its email is stored. */
-async function run(value: Value, program: Step[]) {
+async function runProgram(value: Value, program: Step[]) {
   const calls = await execute(apps[value], client, program);
   const emails = await takeEmails(observer);
   const { rows: notes } = await observer.query('DELETE FROM notes RETURNING name');
@@ -87,19 +87,20 @@ describe.each(Object.entries(clients).map(([name, open], index) => ({ name, open
       ],
       ['had failed', ['swallowed error', 'await mail'], [rejected]],
     ])('follows the manual if the transaction %s', async (_, program, allowed) => {
-      const [call] = await run('direct', program);
+      const [call] = await runProgram('direct', program);
 
       expect(allowed).toContain(`${call!.outcome} ${call!.copies}`);
     });
 
     it('follows the manual if the transaction had ended', async () => {
+      const refusal = expect.any(TransactionRequiredError);
       for (const commits of [true, false]) {
         let kept: unknown;
         await outcomeOf(client.transaction(async (tx) => ((kept = tx), commits || undo())));
 
         const outcome = await outcomeOf(sendMail(apps.direct, 'late', kept));
 
-        expect(outcome).toEqual(isPrisma ? 'resolved' : expect.any(TransactionRequiredError));
+        expect(outcome).toEqual(isPrisma ? 'resolved' : refusal);
         expect(await takeEmails(observer)).toEqual(isPrisma && commits ? ['late'] : []);
       }
     });
@@ -117,7 +118,7 @@ describe.each(Object.entries(clients).map(([name, open], index) => ({ name, open
       const seed = Number(process.env.TEST_SEED ?? 1) * 100 + index * 2 + values.indexOf(value);
       // Sequelize gives savepoints of different depths the same name, and then rolls back to the wrong one.
       const property = fc.asyncProperty(programs(name === 'sequelize' ? 1 : 2), async (program) => {
-        const calls = await run(value, program);
+        const calls = await runProgram(value, program);
         expect(calls.filter((call) => !allowedCopies(value, call).includes(call.copies))).toEqual([]);
       });
 
