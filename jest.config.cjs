@@ -4,6 +4,12 @@ const { findLongSpecs } = require('./test/support/long-specs.cjs');
 // TypeScript and these packages into CommonJS instead, so the tests run on every supported Node.
 const esmOnly = [
   '@nestjs',
+  '@prisma/orm-[a-z-]+',
+  '@ark',
+  'arkregex',
+  'arktype',
+  'uniku',
+  '@noble',
   'jose',
   'postgres',
   'promise-breaker',

@@ -10,7 +10,7 @@ import { chooseNewest } from './choose-newest.cjs';
 /** A package gives way to those before it if their peer ranges disagree. */
 const packages = [
   ['pg', 'pg-cursor', 'pg-query-stream', 'postgres', 'typeorm', 'drizzle-orm', 'knex', 'kysely', 'sequelize'],
-  ['@prisma/client', '@prisma/adapter-pg', '@mikro-orm/core', '@mikro-orm/postgresql'],
+  ['@prisma/client', '@prisma/adapter-pg', '@prisma/orm-postgres', '@mikro-orm/core', '@mikro-orm/postgresql'],
   ['typeorm-transactional', '@nestjs-cls/transactional', 'nestjs-cls'],
   ['drizzle-orm', 'prisma', 'typeorm'].map((client) => `@nestjs-cls/transactional-adapter-${client}`),
   ['nodemailer', '@nestjs-modules/mailer', '@nestjs/mail'],

@@ -4,7 +4,8 @@ import { startApp, testPace } from '../support/deliveries-app';
 import type { Type } from '@nestjs/common';
 
 /** Runs a statement through the client that opened the transaction. */
-export const runIn = (tx: any, text: string) => openTransaction(tx).query(text, []);
+export const runIn = (tx: any, text: string, columns?: string[]) =>
+  openTransaction(tx).query(text, [], undefined, columns);
 
 /** An application without TypeORM's module. */
 export const startWith = (url: string, providers: Type[], options: DeliveriesOptions) =>

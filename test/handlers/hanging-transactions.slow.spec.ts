@@ -112,7 +112,7 @@ it.each(Object.entries(openers(require)))(
   },
 );
 
-it.each(['drizzle', 'drizzleOnPostgresJs', 'postgresJs', 'prisma'] as const)(
+it.each(['drizzle', 'drizzleOnPostgresJs', 'postgresJs', 'prisma', 'prisma8'] as const)(
   'a nested transaction of %s that outlives the rollback writes nothing',
   async (name) => {
     const client = fixture.keep(await openers(require)[name](fixture.database.url));

@@ -36,6 +36,7 @@ it('installs the peers, and leads to a handler', () => {
 
 it.each([
   ['@prisma/client', 'Prisma'],
+  ['@prisma/orm-postgres', 'Prisma'],
   ['drizzle-orm', 'Drizzle'],
   ['@mikro-orm/core', 'MikroORM'],
   ['kysely', 'Kysely'],

@@ -144,13 +144,16 @@ describe.each(Object.keys(clients))('%s', (name) => {
           if (hasWritten) await write(tx);
           call = webhooks.publish(tx, sale({ key })).then(
             () => [1],
-            (error) => (error instanceof TransactionRequiredError ? [] : error),
+            (error) => {
+              if (!(error instanceof TransactionRequiredError)) return error;
+              return client.dropsLateResults && error.message.includes('is unknown') ? undefined : [];
+            },
           );
           for (let count = 0; count < statements; count += 1) await openTransaction(tx).query('SELECT 1 AS one', []);
         });
         const rows = await stored(key);
         expect([[], [1]]).toContainEqual(rows);
-        expect([key, rows]).toEqual([key, client.forgetsLateStatements ? rows : await call]);
+        expect([key, rows]).toEqual([key, client.forgetsLateStatements ? rows : ((await call) ?? rows)]);
       }
     }
   });

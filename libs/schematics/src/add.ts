@@ -15,7 +15,7 @@ interface AddOptions {
 /** The database clients that `nest add` detects by their packages. The first one that is installed counts. */
 const databaseClients: readonly { readonly packages: RegExp; readonly name: string }[] = [
   { packages: /^@nestjs\/typeorm$/, name: 'TypeORM' },
-  { packages: /^@prisma\/client$/, name: 'Prisma' },
+  { packages: /^@prisma\/(client|orm-postgres)$/, name: 'Prisma' },
   { packages: /^drizzle-orm$/, name: 'Drizzle' },
   { packages: /^@mikro-orm\//, name: 'MikroORM' },
   { packages: /^kysely$/, name: 'Kysely' },

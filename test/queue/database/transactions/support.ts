@@ -27,6 +27,7 @@ const runners = {
   knex: (tx, text) => tx.raw(text),
   sequelize: (transaction, text) => transaction.sequelize.query(text, { transaction }),
   mikroOrm: (tx, text) => tx.execute(text),
+  prisma8: (tx, text) => tx.execute(tx.raw.sql([text]).affectedCount().build()),
   other: (tx, text) => tx.query(text, []),
 } satisfies Record<string, (tx: any, text: string) => unknown>;
 

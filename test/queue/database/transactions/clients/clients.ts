@@ -1,6 +1,7 @@
 import 'reflect-metadata';
 import type { Clients, OpenClient } from './contract';
 import { openPrisma } from './prisma';
+import { openPrisma8 } from './prisma-8';
 
 type Name =
   | 'pg'
@@ -12,7 +13,8 @@ type Name =
   | 'kysely'
   | 'knex'
   | 'sequelize'
-  | 'mikroOrm';
+  | 'mikroOrm'
+  | 'prisma8';
 
 /**
  * Opens each client on a pool of one connection. Packages are loaded when needed.
@@ -187,6 +189,18 @@ export const openers = (
       nested: (em, work) => em.transactional(work),
       outside: [[orm.em.fork(), /em\.transactional/]],
       close: () => orm.close(true),
+    };
+  },
+
+  async prisma8(url: string): Promise<OpenClient> {
+    const db = openPrisma8(url);
+    return {
+      transaction: (work) => db.transaction(work),
+      nested: (tx, work) => tx.transaction(work),
+      runsLateStatementsOutside: true,
+      dropsLateResults: true,
+      outside: [[db, /db\.transaction/]],
+      close: () => db.close(),
     };
   },
 });

@@ -14,6 +14,8 @@ export interface OpenClient {
   readonly runsLateStatementsOutside?: boolean;
   /** A statement that comes after the end of its transaction may never settle. */
   readonly forgetsLateStatements?: boolean;
+  /** A call may reject although it has written, if the commit doesn't wait for it. */
+  readonly dropsLateResults?: boolean;
   /** What is not in a transaction and must be refused, with a part of the advice. */
   readonly outside: readonly (readonly [handle: unknown, advice: RegExp])[];
   close(): Promise<unknown>;

@@ -7,6 +7,7 @@ import { ClsModule } from 'nestjs-cls';
 import { Pool } from 'pg';
 import { DataSource, EntitySchema, Repository } from 'typeorm';
 import { openPrisma } from '../../clients/prisma';
+import { openPrisma8 } from '../../clients/prisma-8';
 
 export const accountTable = 'CREATE TABLE account (id uuid DEFAULT gen_random_uuid(), handle text PRIMARY KEY)';
 
@@ -226,6 +227,16 @@ export const clients = {
       ),
       adapter,
       db,
+    );
+  },
+  'Prisma 8'(url, max) {
+    const db = openPrisma8(url, max);
+    const insert: Setup['insert'] = (tx, handle) => tx.orm.public.Account.create({ handle });
+    return inOption(
+      url,
+      (run) => db.transaction(run),
+      insert,
+      () => db.close(),
     );
   },
 } satisfies Record<string, Open>;
