@@ -65,7 +65,7 @@ export const goals = {
   ordered_import: count(5, 1, "Time for 3,000 ordered events: in recorder.transaction / in TypeORM's transaction"),
   situation_time: count(undefined, 200, 'Median ms to read the situation beside 50,000 retries'),
   situation_time_ordered: count(undefined, 200, 'The same with an ordering key for each retry'),
-  idle_statements: count(180, 75, 'Statements a minute of an idle process with five channels'),
+  idle_statements: count(110, 75, 'Statements a minute of an idle process with five channels'),
   whole_way_vs_pgboss: aimAt(1.1, 'CPU time per order and webhook, until it has arrived: pg-boss / ours'),
   whole_way_vs_graphile: aimAt(1.5, 'CPU time per order and webhook, until it has arrived: graphile-worker / ours'),
   publish_many: aimAt(10, 'CPU time of PostgreSQL per message: published one by one / 1,000 in a call'),

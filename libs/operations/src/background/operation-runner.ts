@@ -106,7 +106,7 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
   /** Runs all steps that are due, and schedules the next pass of the loop. */
   private async runDueSteps(): Promise<void> {
     try {
-      // This check costs one statement, and a step three. Most passes find no operation.
+      // This check costs one round trip, and a step at least three. Most passes find no operation.
       let next = await this.msUntilNextStep();
       if (next !== null) {
         while (!this.loop.isStopped && (await this.step()) !== undefined);
@@ -129,9 +129,7 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
 
   /** Returns the time until the next step of an operation or replay, in ms. Returns null if none is running. */
   private async msUntilNextStep(): Promise<number | null> {
-    const rows = await this.reports.readWithDueReport((run) =>
-      run<{ ms: number | null }>(nextStepDelaySql(this.queue.schema)),
-    );
+    const rows = await this.reports.readWithDueReport<{ ms: number | null }>(nextStepDelaySql(this.queue.schema));
     return onlyRow(rows).ms;
   }
 

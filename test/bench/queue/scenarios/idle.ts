@@ -10,16 +10,17 @@ export interface Idle {
   readonly kind: 'idle';
   /** Further channels or queues. */
   readonly emptyQueues: number;
-  readonly seconds: number;
+  /** A whole number, because some timers fire once a minute. */
+  readonly minutes: number;
 }
 
 /**
- * In ms. The first clean-up runs within 30 seconds, and the next after ten minutes, so half a minute with it would
- * count it twenty times. A pool of `pg` closes its connections ten seconds later.
+ * In ms. The first clean-up runs within 30 seconds, and the next after ten minutes, so a minute with it would count it
+ * ten times. A pool of `pg` closes its connections ten seconds later.
  */
 const afterStart = 42_000;
 
-export async function idle({ contender, url, query }: Setting, { emptyQueues, seconds }: Idle): Promise<Figures> {
+export async function idle({ contender, url, query }: Setting, { emptyQueues, minutes }: Idle): Promise<Figures> {
   const statements = await countStatements();
   const shop = await contender.shop!(
     url,
@@ -35,16 +36,15 @@ export async function idle({ contender, url, query }: Setting, { emptyQueues, se
     return new Map(rows.map(({ pid }) => [pid, cpuOf(pid)]));
   };
   const before = { backends: await backends(), statements: statements.count(), node: process.cpuUsage() };
-  await sleep(seconds * 1_000);
+  await sleep(minutes * 60_000);
   const { user, system } = process.cpuUsage(before.node);
   const count = statements.count() - before.statements;
   const after = await backends();
   const postgres = [...after].reduce((sum, [pid, ms]) => sum + ms - (before.backends.get(pid) ?? 0), 0);
   await shop.stop();
-  const perMinute = 60 / seconds;
   return {
-    statements: count * perMinute,
-    'CPU of both': ((user + system) / 1_000 + postgres) * perMinute,
+    statements: count / minutes,
+    'CPU of both': ((user + system) / 1_000 + postgres) / minutes,
     connections: after.size,
   };
 }

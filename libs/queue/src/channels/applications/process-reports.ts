@@ -161,18 +161,18 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
    * Runs the read of a regular poll. A report that is due shares its transaction, so that reports alone don't wake an
    * idle database.
    */
-  async readWithDueReport<T>(read: (run: WorkerStatement) => Promise<T>): Promise<T> {
-    let result: [T] | undefined;
+  async readWithDueReport<Row extends object>(statement: string): Promise<Row[]> {
+    let rows: Row[] | undefined;
     const age = performance.now() - this.reportedAt;
     const isDue = age >= reportIntervalMs || age + this.queue.options.pollInterval >= overdueFactor * this.intervalMs;
     if (isDue) {
       this.pollReportCount += 1;
       const extraWork = async (run: WorkerStatement): Promise<void> => {
-        result = [await read(run)];
+        rows = await run<Row>(statement);
       };
       await this.queueReport({ findsMismatches: this.pollReportCount % 2 === 0, extraWork });
     }
-    return result ? result[0] : this.database.read(read);
+    return rows ?? this.database.poll<Row>(statement);
   }
 
   /**

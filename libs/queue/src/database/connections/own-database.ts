@@ -1,5 +1,5 @@
 import type { OnApplicationShutdown } from '@nestjs/common';
-import type { PoolClient, PoolConfig, QueryConfig } from 'pg';
+import type { PoolClient, PoolConfig, QueryConfig, QueryResult } from 'pg';
 import { DatabaseUnreachableError, RequestTimeoutError } from '../../core/errors';
 import { isError, propertyOf } from '../../core/thrown/thrown';
 import { isOfPasswordFunction, passwordProblemOf } from './missing-password';
@@ -32,6 +32,9 @@ const indexSettings: Settings = {
   jit: 'off',
 };
 
+/** The settings of read-only transactions. */
+const readSettings: Settings = { transaction_read_only: 'on', ...indexSettings };
+
 /**
  * Returns the setting that limits the pauses of a transaction with a timeout. If this process is frozen or cut off,
  * others wait for its locks, such as those of ordering keys.
@@ -46,6 +49,10 @@ const idleSettings = (timeoutMs: number): Settings =>
 export const disableIdleTimeoutSql = (client: object): string =>
   `CASE WHEN pg_backend_pid() = ${Number(propertyOf(client, 'processID')) || 0}
         THEN set_config('idle_session_timeout', '0', false) END`;
+
+/** Returns the SQL columns that apply these settings and a statement timeout to a transaction. */
+const settingsSql = (client: PoolClient, settings: Settings, timeoutMs: number): string =>
+  `${localSettings({ ...settings, statement_timeout: String(timeoutMs) })}, ${disableIdleTimeoutSql(client)}`;
 
 /**
  * The connection pool for everything that the module reads and writes apart from sending: operations, metrics, health
@@ -80,13 +87,30 @@ export class OwnDatabase implements OnApplicationShutdown {
   }
 
   /**
+   * Like {@link rows}, but in one round trip instead of three, for polls. The whole transaction is sent as one text, so
+   * the statement can't have parameters.
+   */
+  async poll<Row extends object>(statement: string): Promise<Row[]> {
+    const queryMs = readTimeoutMs + clientTimeoutMarginMs + this.wakeUpTimeMs;
+    const send = async (client: PoolClient): Promise<Row[]> => {
+      const settings = settingsSql(client, readSettings, readTimeoutMs);
+      const text = `BEGIN ISOLATION LEVEL READ COMMITTED; SELECT ${settings}; ${statement}; COMMIT`;
+      const results = (await client.query({ text, query_timeout: queryMs } as QueryConfig)) as unknown as QueryResult[];
+      return results.at(-2)!.rows as Row[];
+    };
+    return this.pool.use(send, true).catch((error: unknown) => {
+      throw explainFirstError(error, { serverMs: readTimeoutMs, queryMs, connectMs: this.connectTimeoutMs });
+    });
+  }
+
+  /**
    * Runs statements in a read-only transaction, with settings for reads that follow an index.
    *
    * @param timeout of each statement, in ms
    * @throws RequestTimeoutError; DatabaseUnreachableError if there is no response at all
    */
   read<T>(work: (run: WorkerStatement) => Promise<T>, timeout = readTimeoutMs): Promise<T> {
-    return this.run({ transaction_read_only: 'on', ...indexSettings }, timeout, work);
+    return this.run(readSettings, timeout, work);
   }
 
   /**
@@ -116,19 +140,11 @@ export class OwnDatabase implements OnApplicationShutdown {
   /** Runs `work` in a transaction with these settings and a statement timeout in ms, and commits or rolls back. */
   private async run<T>(settings: Settings, timeout: number, work: (run: WorkerStatement) => Promise<T>): Promise<T> {
     const clientTimeoutMs = timeout > 0 ? timeout + clientTimeoutMarginMs : undefined;
-    const select = (client: PoolClient): string =>
-      `${localSettings({ ...settings, statement_timeout: String(timeout) })}, ${disableIdleTimeoutSql(client)}`;
+    const select = (client: PoolClient): string => settingsSql(client, settings, timeout);
     // A pooler accepts a connection at once, and lets its first statement wait for the server.
     const beginTimeoutMs = clientTimeoutMs && clientTimeoutMs + this.wakeUpTimeMs;
     const client = await this.pool.begin({ select, timeout: beginTimeoutMs }).catch((error: unknown) => {
-      const password = passwordProblemOf(error);
-      // The application may catch the error of its own function by its class.
-      if (password && isOfPasswordFunction(error)) throw error;
-      if (password) throw new Error(obstacleInWords(password), { cause: error });
-      const tls = tlsProblemOf(error);
-      // The driver's message names no setting. The error keeps its class and its code.
-      if (tls && isError(error)) error.message = `${error.message}. ${obstacleInWords(tls)}`;
-      throw explainTimeout(error, { serverMs: timeout, queryMs: beginTimeoutMs, connectMs: this.connectTimeoutMs });
+      throw explainFirstError(error, { serverMs: timeout, queryMs: beginTimeoutMs, connectMs: this.connectTimeoutMs });
     });
     let isReusable = true;
     const run: WorkerStatement = async <Row extends object>(text: string, values: unknown[] = []): Promise<Row[]> => {
@@ -160,6 +176,18 @@ interface TimeLimits {
   readonly serverMs: number;
   readonly queryMs: number | undefined;
   readonly connectMs: number;
+}
+
+/** Explains an error of a transaction's first round trip, which may have had to open the connection. */
+function explainFirstError(error: unknown, limits: TimeLimits): unknown {
+  const password = passwordProblemOf(error);
+  // The application may catch the error of its own function by its class.
+  if (password && isOfPasswordFunction(error)) return error;
+  if (password) return new Error(obstacleInWords(password), { cause: error });
+  const tls = tlsProblemOf(error);
+  // The driver's message names no setting. The error keeps its class and its code.
+  if (tls && isError(error)) error.message = `${error.message}. ${obstacleInWords(tls)}`;
+  return explainTimeout(error, limits);
 }
 
 /** Replaces a timeout with an error that says what to do, and returns any other error as it is. */
