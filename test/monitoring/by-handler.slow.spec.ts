@@ -13,6 +13,7 @@ import {
 } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { Gauge, Registry } from 'prom-client';
+import { channelsWithHandlers } from '../../libs/monitoring/src/backlog.sql';
 import { handlerGaugesSql } from '../../libs/monitoring/src/handler-gauges.sql';
 import { overdueSql } from '../../libs/monitoring/src/overdue.sql';
 import { OwnDatabase } from '../../libs/queue/src';
@@ -294,8 +295,8 @@ it('counts the backlog of handlers from indexes alone', async () => {
   const explain = `EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) ${handlerGaugesSql('deliveries')}`;
   const own = app.module.get(OwnDatabase);
   // The first run also reads the catalogs.
-  await own.rows(explain, []);
-  const [row] = await own.rows<any>(explain, []);
+  await own.rows(explain, [channelsWithHandlers]);
+  const [row] = await own.rows<any>(explain, [channelsWithHandlers]);
   const [{ Plan: plan }] = row['QUERY PLAN'];
   // The table alone has 459 pages.
   expect(plan['Shared Hit Blocks'] + plan['Shared Read Blocks']).toBeLessThan(400);

@@ -21,6 +21,9 @@ export const maxCountedDeliveries = 1_000_000;
  */
 export const maxExaminedHeads = 50_000;
 
+/** How long before the end of its wait a postponed delivery with an ordering key is seen, as an SQL interval. */
+export const postponedLookAhead = '30 min';
+
 /** Repeats a SELECT that ends in a WHERE clause for each range of an index, and joins the copies with UNION ALL. */
 const unionOverRanges = (ranges: readonly string[], select: string): string =>
   ranges.map((range) => `${select} AND ${range}`).join(' UNION ALL ');
@@ -45,9 +48,9 @@ const orderedDeliveriesSql = (schema: string, channel: string, columns: string, 
  * @param within how far to look ahead, as an interval. Delayed deliveries are in the same index, and there may be
  *   millions
  */
-export const postponedInKeysSql = (schema: string, channel: string, within = '30 min'): string => `
-        SELECT d.channel, d.ordering_key, d.destination, d.due_at FROM (
-          SELECT d.channel, d.ordering_key, d.destination, d.due_at, d.waiting_since, d.last_error
+export const postponedInKeysSql = (schema: string, channel: string, within = postponedLookAhead): string => `
+        SELECT d.channel, d.ordering_key, d.lane, d.destination, d.due_at FROM (
+          SELECT d.channel, d.ordering_key, d.lane, d.destination, d.due_at, d.waiting_since, d.last_error
             FROM ${schema}.deliveries d
            WHERE ${isHandlerChannelSql(channel)} AND d.channel = ${channel} AND ${awaitsItsTime}
              AND d.due_at > now() AND d.due_at <= now() + interval '${within}'
@@ -55,49 +58,45 @@ export const postponedInKeysSql = (schema: string, channel: string, within = '30
          WHERE d.ordering_key IS NOT NULL AND ${isPostponed}`;
 
 /**
- * A query for the ordering keys of a channel in which a delivery has failed, is retried or is postponed, which counts
- * like a retry. `is_due` says that its retry is due. Only retries have a `destination`, because the failures are read
- * from an index.
+ * A query for the retries of a channel, with or without an ordering key, and for the postponed deliveries that have
+ * one, which count like retries.
  *
  * @param channel SQL expression
- * @param retries a condition on the retries `d` that count
  */
-export const blockedKeysSql = (schema: string, channel: string, retries = 'true'): string => `
-    SELECT ordering_key, min(destination) AS destination, bool_and(is_due) AS is_due,
-           bool_or(is_latest_only) AS is_latest_only FROM (
-      (SELECT ordering_key, NULL AS destination, false AS is_due, false AS is_latest_only
+export const retriedOrPostponedSql = (schema: string, channel: string): string => `
+  (SELECT d.channel, d.ordering_key, d.lane, d.destination, d.due_at FROM ${schema}.deliveries d
+    WHERE d.status = 'pending' AND d.channel = ${channel} AND d.last_error IS NOT NULL LIMIT ${maxExaminedHeads})
+   UNION ALL ${postponedInKeysSql(schema, channel)}`;
+
+/**
+ * A query for the number of waiting deliveries that are not due, in the keys of a channel that are blocked as in
+ * `isBlocked`. It finds the heads, and then counts their keys in one pass. A head whose retry is due doesn't count.
+ */
+const blockedSql = (schema: string, channel: string): string => `
+  WITH head AS MATERIALIZED (
+    SELECT ordering_key, bool_and(is_due) AS is_due FROM (
+      (SELECT ordering_key, false AS is_due
          FROM (${orderedDeliveriesSql(schema, channel, 'd.ordering_key, d.status', unfinished('d'))}
                LIMIT ${maxCountedDeliveries}) d
         WHERE status <> 'pending' LIMIT ${maxExaminedHeads})
        UNION ALL
-      SELECT ordering_key, destination, due_at <= now(), ${isLatestOnly('d')} FROM (
-        (SELECT d.channel, d.ordering_key, d.destination, d.due_at FROM ${schema}.deliveries d
-          WHERE d.status = 'pending' AND d.channel = ${channel} AND d.last_error IS NOT NULL LIMIT ${maxExaminedHeads})
-         UNION ALL ${postponedInKeysSql(schema, channel)}) d
-       WHERE ordering_key IS NOT NULL AND ${retries}) d
-     GROUP BY ordering_key`;
-
-/**
- * A query for the number of waiting deliveries that are not due, in the keys of a channel that are blocked as in
- * `isBlocked`. It finds the heads, and then counts their keys in one pass. Nothing waits behind a `latestOnly`
- * delivery, so it reads only the retries of those.
- *
- * @param channel SQL expression
- * @param retries a condition on the retries `d` that count
- */
-export function blockedSql(schema: string, channel: string, retries = 'true'): string {
-  return `
-  WITH head AS MATERIALIZED (
-    SELECT ordering_key, is_due, is_latest_only FROM (${blockedKeysSql(schema, channel, retries)}) k)
-  SELECT (count(*) + (SELECT coalesce(sum(is_latest_only::integer - is_due::integer), 0) FROM head))::integer AS count
+      SELECT ordering_key, due_at <= now() FROM (${retriedOrPostponedSql(schema, channel)}) d
+       WHERE ordering_key IS NOT NULL AND NOT ${isLatestOnly('d')}) d
+     GROUP BY ordering_key)
+  SELECT count(*) - (SELECT count(*) FROM head WHERE is_due)
     FROM (${orderedDeliveriesSql(schema, channel, 'd.ordering_key', `${pendingIndexes.ordered.where} AND ${isWaiting}`)}
           LIMIT ${maxCountedDeliveries}) d
    WHERE EXISTS (SELECT FROM head) AND ${hasKeyOf('SELECT ordering_key FROM head')}`;
-}
+
+/** A query with one row for each `latestOnly` delivery in the workload of a channel, which is an SQL expression. */
+export const latestOnlyWorkloadSql = (schema: string, channel: string): string => `
+  SELECT FROM (${dueLatestOnlySql(schema, channel)}) d
+   WHERE ${isHandlerChannelSql(channel)} LIMIT ${maxCountedDeliveries}`;
 
 /**
  * A query for the workload of a channel, which the metrics call due: deliveries whose time has come, also running and
- * paused ones, without blocked ones and those of lanes on hold. The README compares it with the state `due`.
+ * paused ones, without blocked ones and those of lanes on hold. The README compares it with the state `due`. The
+ * chart's samples use this instead of `backlogSql`, because it skips most of what is scheduled.
  *
  * @param channel SQL expression
  */
@@ -111,12 +110,11 @@ export function workloadSql(schema: string, channel: string): string {
     return `${select} ${index === pendingIndexes.inLane ? `AND NOT ${inHeldHandler(schema, channel)}` : ''}
             LIMIT ${maxCountedDeliveries}`;
   });
-  const latest = `SELECT FROM (${dueLatestOnlySql(schema, channel)}) d
-                   WHERE ${isHandlerChannelSql(channel)} LIMIT ${maxCountedDeliveries}`;
+  const latest = latestOnlyWorkloadSql(schema, channel);
   const anyKey = `SELECT true FROM ${schema}.deliveries d
                    WHERE ${pendingIndexes.ordered.where} AND d.channel = ${channel}`;
   const blocked = `CASE WHEN (${unionOverRanges(keys, anyKey)} LIMIT 1)
-                        THEN (${blockedSql(schema, channel, `NOT ${isLatestOnly('d')}`)}) ELSE 0 END`;
+                        THEN (${blockedSql(schema, channel)}) ELSE 0 END`;
   return `SELECT greatest(0, count(*) - ${blocked}) FROM (${due} UNION ALL (${latest})) d`;
 }
 

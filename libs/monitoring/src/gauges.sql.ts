@@ -3,7 +3,7 @@ import { receiverGaugesSql } from './receivers.sql';
 import { failingSendersSql, senderTroubleSql } from './senders.sql';
 
 /** SQL expression: all rows of a query as one JSON array. */
-const jsonArraySql = (query: string): string => `(SELECT coalesce(jsonb_agg(each), '[]') FROM (${query}) each)`;
+export const jsonArraySql = (query: string): string => `(SELECT coalesce(jsonb_agg(each), '[]') FROM (${query}) each)`;
 
 /**
  * A query for the gauges about failing receivers and inbox senders. It returns one row, with a JSON array for each. The

@@ -1,4 +1,4 @@
-import type { HandlerCount } from './handler-gauges.sql';
+import type { HandlerCount } from './handler-counts';
 import { histogram, type MetricDefinition, type MetricsSource } from './metric';
 import { needsAttention } from './queue-counter';
 

@@ -1,5 +1,7 @@
 // What the libraries above this one use. Applications import from `nest-deliveries`.
-export { blockedSql, hasKeyOf, maxCountedDeliveries, postponedInKeysSql } from './due.sql';
+export { type Backlog, Backlogs } from './backlog';
+export { backlogsSql, channelsWithHandlers, defaultLateAfterMs, minBacklog } from './backlog.sql';
+export { hasKeyOf, maxCountedDeliveries, postponedInKeysSql } from './due.sql';
 export {
   causeOf,
   type ErrorCause,
@@ -19,6 +21,7 @@ export { type PendingCount, QueueCounter } from './queue-counter';
 export { type Part, readInBulk, readInSteps } from './reading';
 export { delayBounds } from './receiver-tally';
 export {
+  firstDeadlineSql,
   waitingInOrderSql,
   isDown,
   isDownOrRelayIs,

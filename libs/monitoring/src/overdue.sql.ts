@@ -73,52 +73,53 @@ const plannedHandlersSql = (schema: string, channel: string): string => `planned
  * SQL condition: neither the settings of the lane's handler nor a rate limit explain the wait since `dueAt`. It checks
  * the age first, so a healthy queue never reads those.
  */
-const isUnplanned = (schema: string, dueAt: string, lane: string): string =>
+const isUnplanned = (schema: string, channel: string, dueAt: string, lane: string): string =>
   `(${dueAt} > now() - interval '10 s'
-    OR (${lane} NOT IN (SELECT name FROM planned) AND NOT ${schema}.is_paced($1, ${lane})))`;
+    OR (${lane} NOT IN (SELECT name FROM planned) AND NOT ${schema}.is_paced(${channel}, ${lane})))`;
 
 /**
  * A query for how long the longest-waiting delivery has been due without being claimed, in seconds, or null. This
  * measures the workers, not the receivers. It ignores deliveries that wait for a retry, for an earlier delivery of
  * their key, for a paused lane, or for a lane whose receiver is busy with another delivery. It also ignores a handler
  * that works as planned, such as at its rate limit, and emails and endpoints that are paced. For a lane on hold, it
- * counts from when workers should have checked the lane again. Just after a hold, it counts from the hold's end. $1
- * channel
+ * counts from when workers should have checked the lane again. Just after a hold, it counts from the hold's end.
+ *
+ * @param channel SQL expression
  */
-export const overdueSql = (schema: string): string => `
-WITH RECURSIVE ${lanesAndHeadsSql(schema, '$1')}, ${plannedHandlersSql(schema, '$1')}
+export const overdueSql = (schema: string, channel = '$1'): string => `
+WITH RECURSIVE ${lanesAndHeadsSql(schema, channel)}, ${plannedHandlersSql(schema, channel)}
 SELECT extract(epoch FROM clock_timestamp() - least(
   (SELECT longest.due_at FROM (
      SELECT d.due_at FROM ${schema}.deliveries d
-      WHERE d.channel = $1 AND ${pendingIndexes.plain.where} AND d.due_at <= now() AND ${unclaimed}
+      WHERE d.channel = ${channel} AND ${pendingIndexes.plain.where} AND d.due_at <= now() AND ${unclaimed}
       ORDER BY d.due_at LIMIT 1) longest
-    WHERE ${isUnplanned(schema, 'longest.due_at', "''")}),
+    WHERE ${isUnplanned(schema, channel, 'longest.due_at', "''")}),
   (SELECT min(greatest(longest.due_at,
                        (SELECT h.held_until FROM ${schema}.delivery_lanes h
-                         WHERE h.channel = $1 AND h.lane = lanes.lane)))
+                         WHERE h.channel = ${channel} AND h.lane = lanes.lane)))
      FROM lanes CROSS JOIN LATERAL (
        SELECT d.due_at FROM ${schema}.deliveries d
-        WHERE d.channel = $1 AND ${inLane} AND d.tenant = lanes.tenant AND d.lane = lanes.lane
+        WHERE d.channel = ${channel} AND ${inLane} AND d.tenant = lanes.tenant AND d.lane = lanes.lane
           AND d.due_at <= now() AND ${unclaimed}
         ORDER BY d.due_at LIMIT 1) longest
-    WHERE NOT ${lanePaused(schema, '$1', 'lanes.lane')} AND NOT ${laneHeld(schema, '$1', 'lanes.lane')}
-      AND ${isUnplanned(schema, 'longest.due_at', 'lanes.lane')} AND lanes.lane NOT IN (
+    WHERE NOT ${lanePaused(schema, channel, 'lanes.lane')} AND NOT ${laneHeld(schema, channel, 'lanes.lane')}
+      AND ${isUnplanned(schema, channel, 'longest.due_at', 'lanes.lane')} AND lanes.lane NOT IN (
         SELECT busy.lane FROM lanes busy WHERE EXISTS (
           SELECT FROM (
             SELECT ${unclaimed} AS unclaimed FROM ${schema}.deliveries d
-             WHERE d.channel = $1 AND ${inLane} AND d.tenant = busy.tenant AND d.lane = busy.lane
+             WHERE d.channel = ${channel} AND ${inLane} AND d.tenant = busy.tenant AND d.lane = busy.lane
              ORDER BY d.due_at LIMIT ${maxSearchedPerLane}) first
            WHERE NOT first.unclaimed))),
   (SELECT min(h.look_at) FROM ${schema}.delivery_lanes h
-    WHERE h.channel = $1 AND h.look_at <= now() AND NOT ${lanePaused(schema, '$1', 'h.lane')}
+    WHERE h.channel = ${channel} AND h.look_at <= now() AND NOT ${lanePaused(schema, channel, 'h.lane')}
       AND (EXISTS (SELECT FROM ${schema}.deliveries d
-                    WHERE d.channel = $1 AND ${pendingIndexes.parked.where} AND d.lane = h.lane)
+                    WHERE d.channel = ${channel} AND ${pendingIndexes.parked.where} AND d.lane = h.lane)
            OR ${isHandlerChannelSql('h.channel')} AND EXISTS (
              SELECT FROM ${schema}.deliveries d
-              WHERE d.channel = $1 AND ${inLane} AND ${inTenantsOfHandler('h.lane')}
+              WHERE d.channel = ${channel} AND ${inLane} AND ${inTenantsOfHandler('h.lane')}
                 AND d.due_at <= now() AND ${unclaimed}))),
   (SELECT min(heads.due_at) FROM heads
     WHERE heads.status = 'pending' AND heads.due_at <= now() AND heads.unclaimed
-      AND NOT ${lanePaused(schema, '$1', 'heads.lane')} AND NOT ${laneHeld(schema, '$1', 'heads.lane')}
-      AND ${isUnplanned(schema, 'heads.due_at', 'heads.lane')})
+      AND NOT ${lanePaused(schema, channel, 'heads.lane')} AND NOT ${laneHeld(schema, channel, 'heads.lane')}
+      AND ${isUnplanned(schema, channel, 'heads.due_at', 'heads.lane')})
 ))::float8 AS overdue`;

@@ -5,7 +5,6 @@ import {
   codeOf,
   everyChannel,
   handlersChannel,
-  inEachIndex,
   isPauseInForce,
   isOutage,
   Loop,
@@ -15,37 +14,39 @@ import {
   RequestTimeoutError,
   type WorkerStatement,
 } from '../../queue/src';
-import { workloadSql } from './due.sql';
+import { type Backlog, Backlogs } from './backlog';
+import { backlogSql } from './backlog.sql';
+import { latestOnlyWorkloadSql } from './due.sql';
 import { gaugesSql } from './gauges.sql';
-import { type HandlerCount, handlerGaugesSql } from './handler-gauges.sql';
+import { type HandlerCount, readHandlerCounts } from './handler-counts';
 import { overdueSql } from './overdue.sql';
 import { type QueueIdentity, readQueueIdentity } from './queue-identity';
 import { type Part, readInBulk, readInSteps } from './reading';
 import { mayReadSenders, type SenderTrouble } from './senders.sql';
 import { type StuckCount, type StuckRow, stuckSql } from './stuck.sql';
 
-/**
- * Counts the pending deliveries of a channel, the age of the oldest one in seconds, and the pauses. The age is negative
- * if all deliveries are scheduled for later.
- *
- * It uses index-only scans of the indexes on pending rows: about 200 ms for a million rows, and twice that before a
- * vacuum. A scan of the table takes 800 ms.
- *
- * $1 channel
- */
-export const pendingSql = (schema: string): string => `
-SELECT count(*)::float8 AS pending, extract(epoch FROM clock_timestamp() - min(waiting_since))::float8 AS oldest,
+/** A query for the {@link CountRow} of a channel, which is an SQL expression. */
+const channelCountSql = (schema: string, channel: string): string => `
+WITH total AS MATERIALIZED (${backlogSql(schema, channel)})
+SELECT total.backlog,
+       (${overdueSql(schema, channel)}) AS overdue,
+       (SELECT count(*)::float8 FROM (${latestOnlyWorkloadSql(schema, channel)}) d
+         WHERE (total.backlog->>'hasLatestOnly')::boolean) AS "dueLatestOnly",
        (SELECT count(*)::float8 FROM ${schema}.delivery_pauses p
-         WHERE p.channel IN ($1, '${everyChannel}') AND p.lane = '' AND ${isPauseInForce}) AS pauses,
+         WHERE p.channel IN (${channel}, '${everyChannel}') AND p.lane = '' AND ${isPauseInForce}) AS pauses,
        (SELECT count(*)::float8
           FROM (SELECT p.lane FROM ${schema}.delivery_pauses p
-                 WHERE p.channel = $1 AND p.lane <> '' AND ${isPauseInForce}
+                 WHERE p.channel = ${channel} AND p.lane <> '' AND ${isPauseInForce}
                  UNION
                 SELECT l.lane FROM ${schema}.delivery_lanes l
-                 WHERE l.channel = $1 AND l.held_until > now() AND l.reason <> 'postponed') paused) AS lanes
-  FROM (${inEachIndex(
-    ({ where }) => `SELECT d.waiting_since FROM ${schema}.deliveries d WHERE ${where} AND d.channel = $1`,
-  )}) waiting`;
+                 WHERE l.channel = ${channel} AND l.held_until > now() AND l.reason <> 'postponed') paused) AS lanes
+  FROM total`;
+
+/** A query for the {@link CountRow} of each of several channels. $1 channels */
+const channelCountsSql = (schema: string): string => `
+SELECT counts.*
+  FROM unnest($1::text[]) AS given (name)
+ CROSS JOIN LATERAL (${channelCountSql(schema, 'given.name')}) counts`;
 
 /**
  * A query for the age of the oldest transaction in this database that may hold back vacuum, including prepared
@@ -154,6 +155,12 @@ export class QueueCounter implements BeforeApplicationShutdown {
    */
   stuck: StuckCount = { channels: [], rows: undefined };
   /**
+   * The backlogs of the last count, from which the gauge of the first line takes its numbers too.
+   *
+   * @internal
+   */
+  backlogs: Backlogs = new Backlogs();
+  /**
    * The gauges of each handler from the last count. The list is empty if the query failed.
    *
    * @internal
@@ -190,9 +197,7 @@ export class QueueCounter implements BeforeApplicationShutdown {
     private readonly channels: ChannelRegistry,
     private readonly queue: Queue,
   ) {
-    const { schema } = queue;
-    this.channelCountSql = `SELECT * FROM (${pendingSql(schema)}) counted CROSS JOIN (${overdueSql(schema)}) late
- CROSS JOIN (SELECT (${workloadSql(schema, '$1')})::float8 AS due) due`;
+    this.channelCountSql = channelCountSql(queue.schema, '$1');
   }
 
   /**
@@ -245,20 +250,24 @@ export class QueueCounter implements BeforeApplicationShutdown {
   private async countAll(): Promise<void> {
     if (this.loop.isStopped) return;
     const known = this.channels.names();
-    const found: CountResults = { counts: new Map() };
+    const found: CountResults = { counts: new Map(), backlogs: new Backlogs() };
     await readInSteps(this.database, this.countSteps(known, found), countTimeoutMs).catch((error: unknown) => {
       found.failed = error;
     });
     if (this.loop.isStopped) return;
-    const { counts, server, gauges, stuck, handlers = [], failed } = found;
+    const { counts, backlogs, server, gauges, stuck, handlers = [], failed } = found;
     this.counts.clear();
-    for (const [channel, count] of counts) this.counts.set(channel, count);
+    for (const channel of known) if (counts.has(channel)) this.counts.set(channel, counts.get(channel)!);
     this.oldestTransaction = server?.age;
+    this.backlogs = backlogs;
     this.handlers = handlers;
     if (handlers.length > 0) this.onHandlers?.();
     this.stuck = { channels: channelsWithPending(counts), rows: stuck };
     this.receivers = new Map(
-      gauges?.channels.map(({ channel, ...count }) => [channel, { ...count, ...sumStuck(channel, stuck ?? []) }]),
+      gauges?.channels.map(({ channel, failingLanes, ...count }) => {
+        const waiting = failingLanes.reduce((sum, lane) => sum + (backlogs.ofLane(channel, lane)?.waiting ?? 0), 0);
+        return [channel, { ...count, waiting, ...sumStuck(channel, stuck ?? []) }];
+      }),
     );
     this.troubles = gauges && {
       senders: gauges.senders,
@@ -277,7 +286,10 @@ export class QueueCounter implements BeforeApplicationShutdown {
   private countSteps(channels: readonly string[], found: CountResults): Part[] {
     const { schema } = this.queue;
     const channelStep = (channel: string): Part => ({
-      read: async (run) => this.loop.isStopped || found.counts.set(channel, await this.countChannel(run, channel)),
+      read: async (run) => {
+        if (this.loop.isStopped || found.counts.has(channel)) return;
+        addCounts(found, await run<CountRow>(this.channelCountSql, [channel]));
+      },
       onError: (error) => {
         // After an outage, don't try the remaining channels.
         if (isDatabaseDown(error)) throw error;
@@ -293,6 +305,11 @@ export class QueueCounter implements BeforeApplicationShutdown {
     const forMetrics = (read: Part['read']): Part[] => (this.hasMetrics ? [detailStep(read)] : []);
     return [
       ...forMetrics((run) => this.refreshIdentity(run)),
+      // Channels that were empty share a statement. The others get one each, so that a timeout leaves out only one.
+      detailStep(async (run) => {
+        const empty = channels.filter((channel) => this.counts.get(channel)?.pending === 0);
+        if (empty.length > 1) addCounts(found, await run<CountRow>(channelCountsSql(schema), [empty]));
+      }),
       ...channels.map(channelStep),
       detailStep(async (run) => {
         const [server] = await run<ServerRow>(oldestTransactionSql(schema), [`${schema}.webhook_senders`]);
@@ -305,7 +322,7 @@ export class QueueCounter implements BeforeApplicationShutdown {
           busyChannels.length === 0 ? [] : await readInBulk<StuckRow>(run, stuckSql(schema), [busyChannels]);
       }),
       ...forMetrics(async (run) => {
-        if (found.server?.hasHandlers) found.handlers = await run<HandlerCount>(handlerGaugesSql(schema));
+        if (found.server?.hasHandlers) found.handlers = await readHandlerCounts(run, schema, found.backlogs);
       }),
     ];
   }
@@ -315,20 +332,6 @@ export class QueueCounter implements BeforeApplicationShutdown {
     if (performance.now() - this.identityReadAt < identityRefreshMs) return;
     this.identity = await readQueueIdentity(run, this.queue.schema);
     this.identityReadAt = performance.now();
-  }
-
-  /** Counts the pending, due and overdue deliveries of one channel, and its pauses. */
-  private async countChannel(run: WorkerStatement, channel: string): Promise<PendingCount> {
-    const [row] = await run<CountRow>(this.channelCountSql, [channel]);
-    const { pending, oldest, overdue, pauses, lanes, due } = row!;
-    return {
-      pending,
-      oldest: Math.max(0, oldest ?? 0),
-      overdue: Math.max(0, overdue ?? 0),
-      paused: pauses > 0,
-      pausedLanes: lanes,
-      due,
-    };
   }
 
   /**
@@ -356,6 +359,22 @@ export class QueueCounter implements BeforeApplicationShutdown {
   }
 }
 
+/** Adds the counts of some channels to the results. */
+function addCounts(found: CountResults, rows: readonly CountRow[]): void {
+  for (const { backlog, overdue, pauses, lanes, dueLatestOnly } of rows) {
+    const overdueSeconds = Math.max(0, overdue ?? 0);
+    found.backlogs.add([{ ...backlog, overdueSeconds }]);
+    found.counts.set(backlog.channel, {
+      pending: backlog.pending,
+      oldest: backlog.ageSeconds,
+      overdue: overdueSeconds,
+      paused: pauses > 0,
+      pausedLanes: lanes,
+      due: Math.max(0, backlog.dueWithoutLatestOnly + dueLatestOnly),
+    });
+  }
+}
+
 /** Returns the names of the channels that have pending deliveries. */
 const channelsWithPending = (counts: CountResults['counts']): string[] =>
   [...counts].filter(([, { pending }]) => pending > 0).map(([channel]) => channel);
@@ -375,6 +394,7 @@ function sumStuck(channel: string, all: readonly StuckRow[]): Pick<ReceiverCount
 /** The results that the steps of one count have read so far. */
 interface CountResults {
   readonly counts: Map<string, PendingCount>;
+  readonly backlogs: Backlogs;
   server?: ServerRow | undefined;
   gauges?: GaugesRow | undefined;
   stuck?: readonly StuckRow[];
@@ -391,17 +411,19 @@ interface ServerRow {
 
 /** The row of {@link gaugesSql}: the receivers of each channel, and the failing inbox senders. */
 interface GaugesRow extends Required<Pick<Troubles, 'senders' | 'areSendersFine'>> {
-  readonly channels: readonly (Omit<ReceiverCount, 'stuck' | 'blocked'> & { readonly channel: string })[];
+  readonly channels: readonly (Omit<ReceiverCount, 'waiting' | 'stuck' | 'blocked'> & {
+    readonly channel: string;
+    readonly failingLanes: readonly string[];
+  })[];
 }
 
-/** The row with one channel's counts. `oldest` and `overdue` are in seconds, and `lanes` counts paused lanes. */
+/** The row with one channel's counts. `overdue` is in seconds, and `lanes` counts paused lanes. */
 interface CountRow {
-  readonly pending: number;
-  readonly oldest: number | null;
+  readonly backlog: Backlog;
   readonly overdue: number | null;
   readonly pauses: number;
   readonly lanes: number;
-  readonly due: number;
+  readonly dueLatestOnly: number;
 }
 
 /** Whether an error shows that the database is down. A timeout doesn't, since other channels may still be countable. */

@@ -12,7 +12,7 @@ export interface Part {
  *
  * @param timeout the time limit of each statement, in ms
  * @param shortenedTimeout replaces `timeout` once a statement has timed out, since one locked table can hold up many
- *   steps
+ *   steps. A step without `onError` still gets the whole time
  */
 export async function readInSteps(
   database: OwnDatabase,
@@ -23,13 +23,17 @@ export async function readInSteps(
   const remaining = [...parts];
   let limit = timeout;
   while (remaining.length > 0) {
+    const isRequired = remaining[0]!.onError === undefined;
     try {
-      await database.read(async (run) => {
-        for (let part = remaining[0]; part; part = remaining[0]) {
-          await part.read(run);
-          remaining.shift();
-        }
-      }, limit);
+      await database.read(
+        async (run) => {
+          for (let part = remaining[0]; part; part = remaining[0]) {
+            await part.read(run);
+            remaining.shift();
+          }
+        },
+        isRequired ? timeout : limit,
+      );
     } catch (error) {
       const onError = remaining.shift()?.onError;
       if (!onError) throw error;

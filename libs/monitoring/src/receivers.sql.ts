@@ -28,6 +28,11 @@ export const waitingInOrderSql = (schema: string, channelsQuery: string, and = '
        LIMIT ${maxCountedDeliveries}) d
    GROUP BY c.channel, d.lane`;
 
+/** A query for the first deadline among the pending deliveries of the receiver `r`. */
+export const firstDeadlineSql = (schema: string): string => `
+  SELECT min(d.deadline) FROM ${schema}.deliveries d
+   WHERE d.status = 'pending' AND d.deadline IS NOT NULL AND d.channel = r.channel AND d.lane = r.lane`;
+
 /**
  * A subquery that adds each receiver's backlog to its row: the number `waiting`, the `oldest`, the `next` attempt
  * without a key, and the first `deadline`.
@@ -37,9 +42,7 @@ export const waitingInOrderSql = (schema: string, channelsQuery: string, and = '
 export const withWaiting = (schema: string, receivers: string): string => `(
   WITH in_order AS MATERIALIZED (${waitingInOrderSql(schema, `SELECT DISTINCT channel FROM ${receivers}`)})
   SELECT r.*, (w.waiting + coalesce(o.waiting, 0))::integer AS waiting, least(w.oldest, o.oldest) AS oldest, w.next,
-         (SELECT min(d.deadline) FROM ${schema}.deliveries d
-           WHERE d.status = 'pending' AND d.deadline IS NOT NULL
-             AND d.channel = r.channel AND d.lane = r.lane) AS deadline
+         (${firstDeadlineSql(schema)}) AS deadline
     FROM ${receivers} r
     LEFT JOIN in_order o ON o.channel = r.channel AND o.lane = r.lane
    CROSS JOIN LATERAL (
@@ -81,11 +84,11 @@ WITH failing AS MATERIALIZED (
    WHERE ${isDownOrRelayIs(schema)} AND r.failing_since > now() - interval '1 day' AND r.channel = ANY ($1::text[])
      AND NOT ${isPaused(schema, 'r')}
 )
-SELECT channel.name AS channel, ${receiverCount} AS failing, coalesce(sum(r.waiting), 0)::float8 AS waiting,
+SELECT channel.name AS channel, ${receiverCount} AS failing, array_remove(array_agg(r.lane), NULL) AS "failingLanes",
        coalesce(extract(epoch FROM now() - min(r.failing_since)), 0)::float8 AS longest,
        (SELECT ${receiverCount} FROM ${schema}.delivery_receivers r
          WHERE r.channel = channel.name
            AND greatest(r.last_success_at, r.last_failure_at) > now() - interval '1 hour') AS active
   FROM unnest($1::text[]) AS channel (name)
-  LEFT JOIN ${withWaiting(schema, 'failing')} r ON r.channel = channel.name
+  LEFT JOIN failing r ON r.channel = channel.name
  GROUP BY channel.name`;

@@ -238,6 +238,7 @@ export {
   incomingOf,
   incomingOfSql,
   inKeysOfHandler,
+  inLatestOnlyKeys,
   inTenantsOf,
   inTenantsOfHandler,
   isIncoming,

@@ -8,7 +8,7 @@ import { countRoundTrips } from '../../webhooks/support/round-trips';
 // 1.0.0, which had no gauge of the situation, took 9 and 21.
 it.each([
   [1, 9],
-  [5, 13],
+  [5, 9],
 ])('the gauges of %i idle channels take %i statements, twice a minute', async (length, statements) => {
   const database = await createTestDatabase();
   const proxy = await countRoundTrips(database.url);

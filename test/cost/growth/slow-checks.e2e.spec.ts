@@ -2,6 +2,7 @@ import { QueueCounter } from 'nest-deliveries';
 import { Client } from 'pg';
 import { Registry } from 'prom-client';
 import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { OwnDatabase, RequestTimeoutError } from '../../../libs/queue/src';
 import { ServedPage } from '../../admin/support/pages';
 import { type DashboardApp, startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import { useApp } from '../../support/fixture';
@@ -58,4 +59,30 @@ it('a scrape lacks the gauges that are unknown, until they can be read again', a
   const whole = await scrape();
   expect(whole).toContain('deliveries_stuck{channel="parcels"} 5');
   expect(whole).toContain('deliveries_checks_omitted 0');
+});
+
+it('if the count of the backlog takes too long, a rough one still gives the numbers', async () => {
+  await addBallast(database, { lane: `'acme'`, tenant: `'acme'` }, 0, 12);
+  await addBallast(database, { lane: `'acme'`, tenant: `'acme'`, ordering_key: `'k'`, ordinal: 'n' }, 1, 4);
+  await database.query(
+    `INSERT INTO deliveries.delivery_pauses (channel, lane, reason, since) VALUES ('parcels', 'acme', 'operator', now())`,
+  );
+  const own = app.nest.get(OwnDatabase);
+  const read = own.read.bind(own);
+  const isExactCount = (text: string): boolean => text.includes('OVER (PARTITION BY d.ordering_key)');
+  const timeout = (): Promise<never> => Promise.reject(new RequestTimeoutError(3_000));
+  jest
+    .spyOn(own, 'read')
+    .mockImplementation((work) =>
+      read((run) => work((text, values) => (isExactCount(text) ? timeout() : run(text, values)))),
+    );
+
+  const { channels, ...facts } = await app.nest.get(QueueState).load();
+
+  expect(channels.find(({ channel }) => channel === 'parcels')).toMatchObject({ waiting: 20, due: 15 });
+  expect(facts).toMatchObject({
+    omitted: ['blocked keys'],
+    pauses: [{ lane: 'acme', waiting: 15 }],
+    waiting: [{ key: '', waiting: 5 }],
+  });
 });

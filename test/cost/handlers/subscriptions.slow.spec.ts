@@ -63,7 +63,7 @@ describe.each([
   });
 });
 
-it('reports add three statements in two minutes to the polls for operations', async () => {
+it('24 polls for operations and their two reports take 31 round trips', async () => {
   const app = await fixture.start('worker', [crm], { ...subscribe, workers: 0 });
   const runner = app.module.get(OperationRunner);
   // The test polls instead of the timer.
@@ -79,7 +79,8 @@ it('reports add three statements in two minutes to the polls for operations', as
     }
   });
   expect(sent.filter((text) => text.includes('report_process'))).toHaveLength(2);
-  expect(sent.length - 24 * plain.length).toBe(3);
+  expect(plain).toHaveLength(1);
+  expect(sent).toHaveLength(31);
 });
 
 it('an idle subscriber looks for incoming deliveries in the statement of its poll', async () => {

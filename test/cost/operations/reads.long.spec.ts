@@ -142,7 +142,7 @@ it('says what is true for two receivers among 2,000', async () => {
   expect(situation.further[0]).toMatchObject({ receiver: { name: 'hooli' }, waiting: 672 });
 });
 
-it('finds out who fails from the deliveries that wait for these receivers alone', async () => {
+it('finds out who fails without reading the deliveries of other receivers', async () => {
   const pages = async (): Promise<number> =>
     (await workOf(database, () => app.module.get(OwnDatabase).rows(failingSql('deliveries')))).buffers;
   const withBoth = await pages();

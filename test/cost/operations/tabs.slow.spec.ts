@@ -113,7 +113,7 @@ describe('the search for handlers that lag', () => {
 
   async function pagesOfSearch(expected: string[]): Promise<number> {
     const runs = await watch(async () => expect(await lagging()).toEqual(expected));
-    const searches = runs.filter(({ statement }) => statement.includes('lagging AS'));
+    const searches = runs.filter(({ statement }) => statement.includes('), late AS'));
     expect(searches).toHaveLength(1);
     return totalOf(searches);
   }

@@ -1,6 +1,7 @@
 import { type DeliveryEvent, type DeliveryHandlerOptions, type Duration, postponed, retry } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
-import { handlerGaugesSql } from '../../../libs/monitoring/src/handler-gauges.sql';
+import { Backlogs } from '../../../libs/monitoring/src/backlog';
+import { readHandlerCounts } from '../../../libs/monitoring/src/handler-counts';
 import { workloadSql } from '../../../libs/monitoring/src/due.sql';
 import { overdueSql } from '../../../libs/monitoring/src/overdue.sql';
 import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
@@ -118,11 +119,16 @@ describe('postponed deliveries', () => {
     await work([asked({ n: -1 })], '2s');
     await work([], '10m');
 
+    const handlers = await readHandlerCounts(
+      fixture.database.query.bind(fixture.database),
+      'deliveries',
+      new Backlogs(),
+    );
     const first = async (text: string, values?: unknown[]) => (await fixture.database.query(text, values))[0];
     expect({
       findings: await findings(),
       channel: await first(`SELECT (${workloadSql('deliveries', `'handlers'::text`)})::integer AS due`),
-      handler: await first(`SELECT due FROM (${handlerGaugesSql('deliveries')}) h WHERE handler = 'render'`),
+      handler: { due: handlers.find((count) => count.handler === 'render')?.due },
       workers: await first(overdueSql('deliveries'), ['handlers']),
     }).toEqual({ findings: [], channel: { due: 0 }, handler: { due: 0 }, workers: { overdue: null } });
 

@@ -1,12 +1,13 @@
 import { OwnDatabase } from '../../../libs/queue/src/database/connections/own-database';
-import { pendingSql } from '../../../libs/monitoring/src/queue-counter';
+import { backlogSql } from '../../../libs/monitoring/src/backlog.sql';
 import type { DeliveriesApp } from '../../support/deliveries-app';
 import type { TestDatabase } from '../../support/test-database';
 import { vacuum } from '../../support/vacuum';
 
-/** The indexes of deliveries that a count uses. */
+/** The indexes of deliveries that a count uses. That of errors leads to the retries that block ordering keys. */
 export const countedIndexes = [
   'deliveries_due_idx',
+  'deliveries_erred_idx',
   'deliveries_lanes_idx',
   'deliveries_parked_idx',
   'deliveries_unfinished_idx',
@@ -33,6 +34,7 @@ export async function fillPending(database: TestDatabase, rows: number): Promise
 interface PlanNode {
   readonly 'Node Type': string;
   readonly 'Index Name'?: string;
+  readonly 'Actual Loops': number;
   readonly 'Shared Hit Blocks': number;
   readonly 'Shared Read Blocks': number;
   readonly Plans?: readonly PlanNode[];
@@ -43,7 +45,7 @@ export async function planOfCount(
   app: DeliveriesApp,
   channel: string,
 ): Promise<{ indexes: string[]; types: string[]; buffers: number; ms: number }> {
-  const text = pendingSql('deliveries').replaceAll('$1', `'${channel}'`);
+  const text = backlogSql('deliveries', `'${channel}'::text`);
   const [rows] = await app.module
     .get(OwnDatabase)
     .rows<{ 'QUERY PLAN': [{ Plan: PlanNode; 'Execution Time': number }] }>(
@@ -54,7 +56,7 @@ export async function planOfCount(
   const [{ Plan: root, 'Execution Time': ms }] = rows!['QUERY PLAN'];
   const nodes: PlanNode[] = [];
   const visit = (node: PlanNode): void => {
-    nodes.push(node);
+    if (node['Actual Loops'] > 0) nodes.push(node);
     node.Plans?.forEach(visit);
   };
   visit(root);

@@ -86,8 +86,8 @@ export class SituationGauge implements MetricDefinition, OnModuleInit, BeforeApp
    * rule watches for that.
    */
   private async refresh(): Promise<void> {
-    const { isComplete, stuck, troubles } = this.counter;
-    const facts = isComplete ? await this.state.load({ stuck, troubles }).catch(() => undefined) : undefined;
+    const { isComplete, backlogs, stuck, troubles } = this.counter;
+    const facts = isComplete ? await this.state.load({ backlogs, stuck, troubles }).catch(() => undefined) : undefined;
     const situation = facts && judge(facts);
     this.omittedCount = facts?.omitted.length;
     this.findings = situation ? [situation, ...situation.further] : [];

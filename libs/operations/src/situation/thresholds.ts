@@ -1,16 +1,9 @@
-import type { HandlerPlan } from '../../../monitoring/src';
-import { minuteMs } from '../../../utils/src';
+import { defaultLateAfterMs, type HandlerPlan, minBacklog } from '../../../monitoring/src';
 
 // The thresholds on which the statements of `facts/` and the rules of `rules/` must agree.
 
-/**
- * How long work may wait before it is late, unless its handler sets `lateAfter`. This is longer than a deployment or a
- * short import.
- */
-export const defaultLateAfterMs = 30 * minuteMs;
-
-/** The minimum number of due deliveries for a receiver to count as behind. */
-export const minBacklog = 10;
+// The count of the backlog applies these two.
+export { defaultLateAfterMs, minBacklog };
 
 /** The number of receivers with the same problem from which they share one finding. */
 export const manyReceivers = 5;

@@ -78,44 +78,51 @@ SELECT c.channel, w.*, e.*
 const canHoldApplicationWork = (grouping: HandlerGrouping, index: object): boolean =>
   grouping !== 'none' || index === pendingIndexes.plain || index === pendingIndexes.ordered;
 
-/**
- * Counts the deliveries that wait for each handler, and returns the rows as the JSON text `counts`. A failing
- * `latestOnly` key has waited since its first failure.
- *
- * $1 channels
- */
-export function waitingCountsSql(schema: string, grouping: HandlerGrouping): string {
-  const maxCounted = grouping === 'destination' ? maxCountedByDestination : maxCountedDeliveries;
-  const counted = inEachIndex((index) => {
-    const key = index === pendingIndexes.plain && grouping !== 'destination' ? `''` : handlerKeyColumn(grouping);
-    const orderingKey = index === pendingIndexes.ordered ? 'd.ordering_key' : 'NULL::text';
-    return `
-      SELECT ${key} AS key,
-             d.waiting_since,
-             ${orderingKey} AS ordering_key,
-             true AS counts
+/** Selects the waiting deliveries of the channel `c` with their destinations, each as a count of one. */
+const waitingByDestinationSql = (schema: string): string =>
+  inEachIndex(
+    ({ where }) => `
+      SELECT d.destination, 1, d.waiting_since, d.ordering_key, d.waiting_since, (${isOld})::integer
         FROM ${schema}.deliveries d
-       WHERE ${canHoldApplicationWork(grouping, index)}
-         AND ${index.where}
+       WHERE ${where}
          AND d.channel = c.channel
          AND ${isWaiting}
-       LIMIT ${maxCounted}`;
-  });
-  const failingKeys = `SELECT ${handlerKeyColumn(grouping)}, s.since, d.ordering_key, false
+       LIMIT ${maxCountedByDestination}`,
+  );
+
+/** Selects the lanes of the channel `c` in which deliveries wait, as they have been counted. */
+const waitingByLaneSql = `
+  SELECT *
+    FROM json_to_recordset(c.lanes)
+      AS l (lane text COLLATE "C", waiting integer, oldest timestamptz, "firstKey" text COLLATE "C",
+            newest timestamptz, old integer)
+   WHERE l.waiting > 0`;
+
+/**
+ * Adds up the deliveries that wait for each handler, and returns the rows as the JSON text `counts`. A failing
+ * `latestOnly` key has waited since its first failure.
+ *
+ * $1 the `Backlog` of each channel, as JSON
+ */
+export function waitingCountsSql(schema: string, grouping: HandlerGrouping): string {
+  const counted = grouping === 'destination' ? waitingByDestinationSql(schema) : waitingByLaneSql;
+  const failingKeys = `
+    SELECT ${handlerKeyColumn(grouping)}, 0, s.since, d.ordering_key, s.since,
+           (s.since <= now() - ${defaultLateInterval})::integer
     ${fromFailingKeys(schema, 'c.channel')}`;
   const ownOnly = grouping === 'none' ? `WHERE key = ''` : '';
   return `
 SELECT jsonb_agg(w)::text AS counts
-  FROM unnest($1::text[]) AS c (channel)
+  FROM json_to_recordset($1::text::json) AS c (channel text, lanes json)
  CROSS JOIN LATERAL (
    SELECT c.channel,
           key,
-          (count(*) FILTER (WHERE counts))::integer AS waiting,
-          min(waiting_since) AS since,
-          min(ordering_key) AS first_key,
-          max(waiting_since) AS newest,
-          count(*) FILTER (WHERE ${isOld}) AS old
-     FROM (${counted} UNION ALL ${failingKeys}) d
+          sum(waiting) AS waiting,
+          min(since) AS since,
+          min(first_key) AS first_key,
+          max(newest) AS newest,
+          sum(old) AS old
+     FROM (${counted} UNION ALL ${failingKeys}) d (key, waiting, since, first_key, newest, old)
     ${ownOnly}
     GROUP BY key) w`;
 }

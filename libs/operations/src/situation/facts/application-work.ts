@@ -1,7 +1,8 @@
+import type { Backlogs } from '../../../../monitoring/src';
 import { handlerNameOf, hasHandlers, hasLanePerHandler, preparedOf, type WorkerStatement } from '../../../../queue/src';
 import { secondMs } from '../../../../utils/src';
 import { lateAfterMs } from '../thresholds';
-import type { ChannelFacts, LostWork, WaitingWork, Work } from './facts';
+import type { ChannelFacts, Facts, LostWork, WaitingWork, Work } from './facts';
 import { type HandlerGrouping, lostWorkSql, waitingCountsSql, waitingWorkSql } from './application-work.sql';
 
 // Reads the application's work: the deliveries of its handlers, and those that a channel sends without a lane.
@@ -29,21 +30,28 @@ export function readLostWork(
  * Reads the pending deliveries of each handler, and of each channel without lanes.
  *
  * @param run runs the statement that follows an index and stops early
- * @param runCount runs the statement that counts all pending deliveries
+ * @param runCount runs the statement that counts emails by their destinations
  */
 export async function readWaitingWork(
   run: WorkerStatement,
   runCount: WorkerStatement,
   schema: string,
-  channels: readonly ChannelFacts[],
-  now: Date,
+  { channels, now }: Pick<Facts, 'channels' | 'now'>,
+  backlogs: Backlogs,
 ): Promise<WaitingWork[]> {
   const hasOldWork = ({ oldest, hasStreaks, plans }: ChannelFacts): boolean =>
     hasStreaks || now.getTime() - (oldest ?? now).getTime() > Math.min(examineAfterMs, ...plans.map(lateAfterMs));
   const withOldWork = channels.filter(hasOldWork).map(({ channel }) => preparedOf(channel));
   const examined = channels.filter(({ channel, pending }) => pending > 0 && withOldWork.includes(preparedOf(channel)));
   const works = await readByGrouping(examined, async (grouping, names) => {
-    const [row] = await runCount<{ counts: string | null }>(waitingCountsSql(schema, grouping), [names]);
+    const counted = names.map((channel) => {
+      const { lanes } = backlogs.ofChannel(channel)!;
+      return { channel, lanes: lanes.filter(({ lane }) => grouping !== 'none' || lane === '') };
+    });
+    const runSum = grouping === 'destination' ? runCount : run;
+    const [row] = await runSum<{ counts: string | null }>(waitingCountsSql(schema, grouping), [
+      JSON.stringify(counted),
+    ]);
     return row?.counts ? run<WaitingWork>(waitingWorkSql(schema, grouping), [row.counts]) : [];
   });
   return works.map((work) => {

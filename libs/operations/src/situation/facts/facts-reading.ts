@@ -1,5 +1,9 @@
 import {
+  type Backlog,
+  Backlogs,
+  backlogsSql,
   causeOf,
+  maxCountedDeliveries,
   overdueSql,
   type Part,
   type QueueCounter,
@@ -26,11 +30,11 @@ import { minuteMs, secondMs } from '../../../../utils/src';
 import { readPauses } from '../../change/pauses';
 import { overdueTicksSql } from '../../schedule/schedules.sql';
 import { earliest } from '../lists';
-import { manyReceivers } from '../thresholds';
+import type { ReceiverKey } from '../situation';
+import { manyReceivers, minBacklog } from '../thresholds';
 import { leftoverRetriesSql } from './leftover-retries.sql';
 import type { ChannelFacts, Facts, FailingFacts, LaggingFacts, MinuteFacts } from './facts';
 import {
-  blockedInChannelsSql,
   dyingProcessesSql,
   emailsWithoutMailerSql,
   failingSql,
@@ -42,7 +46,6 @@ import {
   receiverActivitySql,
   recoveredSql,
   runnersSql,
-  waitingInLanesSql,
   withoutHooksSql,
 } from './facts.sql';
 import { loopsSql } from './loops.sql';
@@ -50,6 +53,7 @@ import { lostWebhooksSql, webhooksChannel } from './lost-webhooks.sql';
 import { readLostWork, readWaitingWork } from './application-work';
 import { replaysSql } from './application-work.sql';
 import { errorPlacesSql } from './error-places.sql';
+import { addLaneCounts, channelCountsOf, type LaneCounts } from './backlog-counts';
 import { laggingSql } from './lagging.sql';
 import { pacedSql } from './paced.sql';
 
@@ -66,14 +70,14 @@ const reducedTimeoutMs = 1_000;
 /** The lease that is assumed for a channel that this process doesn't have. */
 const assumedLeaseMs = 60_000;
 
-/** The stuck deliveries and troubles that the metrics' counter has just read, so that they aren't read twice. */
-export type CounterResults = Pick<QueueCounter, 'stuck' | 'troubles'>;
+/** What the metrics' counter has just read, so that it isn't read twice. */
+export type CounterResults = Pick<QueueCounter, 'backlogs' | 'stuck' | 'troubles'>;
 
 type Writable<T> = { -readonly [Key in keyof T]: T[Key] };
 
 /** The facts that come from the tables alone. */
 export interface StoredFacts extends Writable<Omit<Facts, 'channels' | 'stuck' | 'obstacles' | 'omitted'>> {
-  channels: (Writable<ChannelFacts> & ChannelRow)[];
+  channels: (Writable<ChannelFacts> & ChannelRow & { dueSince: Date | null })[];
   stuck: StuckRow[];
   omitted: string[];
 }
@@ -87,6 +91,8 @@ export class FactsReading {
   private overview!: OverviewRow;
   /** Whether so many deliveries are pending that they are counted in bulk. */
   private hasLargeBacklog = false;
+  /** The counts of the channels that have pending deliveries. */
+  private readonly backlogs = new Backlogs();
   /** The facts that have been read so far. Each check fills in its part. */
   private readonly facts: StoredFacts = {
     now: new Date(),
@@ -126,7 +132,13 @@ export class FactsReading {
 
   /** Reads the counts, runs all checks, and returns the facts. */
   async read(database: OwnDatabase): Promise<StoredFacts> {
-    const parts: Part[] = [{ read: (run) => this.readCounts(run) }, ...this.checks()];
+    const parts: Part[] = [
+      { read: (run) => this.readOverview(run) },
+      this.check('blocked keys', (run) => this.countBacklogs(run, { isRough: false })),
+      // No check can do without the counts. If they took too long, a rough count may still end in time.
+      { read: (run) => this.countBacklogs(run, { isRough: true }) },
+      ...this.checks(),
+    ];
     await readInSteps(database, parts, statementTimeoutMs, reducedTimeoutMs);
     return this.facts;
   }
@@ -147,7 +159,7 @@ export class FactsReading {
         if (hasFailedWebhooks) facts.lostWebhooks = await run(lostWebhooksSql(schema));
       }),
       this.check('late work', async (run) => {
-        facts.waiting = await readWaitingWork(run, this.backlogRunner(run), schema, facts.channels, facts.now);
+        facts.waiting = await readWaitingWork(run, this.backlogRunner(run), schema, facts, this.backlogs);
       }),
       this.check('overdue ticks', async (run) => {
         const { hasDueTicks, mayReadProcesses } = this.overview;
@@ -193,7 +205,6 @@ export class FactsReading {
           facts.replays = await run(replaysSql(schema), [earliest(queues.map(({ since }) => since))]);
         }
       }),
-      this.check('blocked keys', (run) => this.subtractBlocked(run)),
       this.optionalCheck(stuckCheckName, (run) => this.readStuck(run)),
       this.optionalCheck('places of errors', (run) => this.readErrorPlaces(run)),
       this.check('cancelled emails', async (run) => {
@@ -231,20 +242,20 @@ export class FactsReading {
     return this.hasLargeBacklog ? (text, values = []) => readInBulk(run, text, values) : run;
   }
 
-  /** Reads the counts of each channel, the last hour and the pauses, on which all checks depend. */
-  private async readCounts(run: WorkerStatement): Promise<void> {
+  /** Reads the channels, the last hour and the pauses, on which all checks depend. */
+  private async readOverview(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
     const localChannels = this.registry.all();
     const values = [localChannels.map(({ name }) => name), `${schema}.webhook_senders`];
-    let allRows = await run<OverviewRow & ChannelRow>(overviewSql(schema, bulkReadThreshold), values);
+    const allRows = await run<OverviewRow & ChannelRow>(overviewSql(schema, bulkReadThreshold), values);
     this.hasLargeBacklog = allRows[0]!.isLarge;
-    if (this.hasLargeBacklog) allRows = await readInBulk(run, overviewSql(schema), values);
     const rows = allRows.filter(({ channel }) => channel);
     this.overview = allRows[0]!;
     const minutes = this.counterResults ? [] : await run<MinuteRow>(lastHourSql(schema), [channelNames(rows)]);
     facts.now = this.overview.at;
     facts.channels = rows.map((row) => ({
       ...row,
+      ...channelCountsOf(undefined, row.nextLaneCheck),
       limits: localChannels.find(({ name }) => name === row.channel),
       overdue: 0,
       isSending: true,
@@ -257,17 +268,47 @@ export class FactsReading {
     facts.ownPauses = await run(selfPausesSql(schema));
   }
 
+  /** Counts the pending deliveries of the channels that neither this reading nor the metrics' counter has counted. */
+  private async countBacklogs(run: WorkerStatement, { isRough }: { isRough: boolean }): Promise<void> {
+    const { backlogs } = this;
+    const channels = this.facts.channels.filter(
+      ({ channel, hasPending }) => hasPending && !backlogs.ofChannel(channel),
+    );
+    backlogs.add(channels.flatMap(({ channel }) => this.counterResults?.backlogs.ofChannel(channel) ?? []));
+    const uncounted = channelNames(channels).filter((channel) => !backlogs.ofChannel(channel));
+    if (uncounted.length > 0) {
+      const text = backlogsSql(this.schema, { limit: maxCountedDeliveries, isRough });
+      const [row] = await this.backlogRunner(run)<{ backlogs: Backlog[] }>(text, [uncounted]);
+      backlogs.add(row!.backlogs);
+    }
+    for (const row of this.facts.channels) {
+      Object.assign(row, channelCountsOf(backlogs.ofChannel(row.channel), row.nextLaneCheck));
+    }
+  }
+
+  /** Adds to each of these receivers what waits for it. */
+  private withCounts<Row extends ReceiverKey>(
+    run: WorkerStatement,
+    rows: readonly Row[],
+  ): Promise<(Row & LaneCounts)[]> {
+    return addLaneCounts(this.backlogRunner(run), this.schema, this.backlogs, rows);
+  }
+
   /**
    * Reads how long each channel has kept a due delivery waiting, and whether it is sending. That reads the first
    * delivery of each lane, which is only worth it if something may be late.
    */
   private async readOverdue(run: WorkerStatement): Promise<void> {
+    const readSeconds = async (channel: string): Promise<number> => {
+      const [late] = await run<{ overdue: number | null }>(overdueSql(this.schema), [channel]);
+      return Math.max(0, late!.overdue ?? 0);
+    };
     const mayBeLate = this.facts.channels.filter(({ dueSince }) => this.ageMs(dueSince) > overdueAfterMs);
     for (const counts of mayBeLate) {
-      const [late] = await run<{ overdue: number | null }>(overdueSql(this.schema), [counts.channel]);
+      const seconds = this.backlogs.ofChannel(counts.channel)?.overdueSeconds ?? (await readSeconds(counts.channel));
       const windowMs = Math.max(overdueAfterMs, counts.limits?.lease ?? assumedLeaseMs);
       const [activity] = await run<{ sending: boolean }>(isSendingSql(this.schema), [counts.channel, windowMs]);
-      counts.overdue = Math.max(0, late!.overdue ?? 0) * secondMs;
+      counts.overdue = seconds * secondMs;
       counts.isSending = activity!.sending;
     }
   }
@@ -275,8 +316,9 @@ export class FactsReading {
   /** Reads the receivers that are down or refuse messages. Where many are down, it also reads how the others do. */
   private async readFailing(run: WorkerStatement): Promise<void> {
     const { facts, schema } = this;
-    const rows = await this.backlogRunner(run)<FailingRow>(failingSql(schema));
-    const receivers = rows.map((row) => ({
+    const rows = await this.withCounts(run, await run<FailingRow>(failingSql(schema)));
+    const largestFirst = rows.toSorted((a, b) => b.waiting - a.waiting);
+    const receivers = largestFirst.map((row) => ({
       ...row,
       cause: causeOf(row.error ?? '', this.registry.getDescriber(row.channel)?.disabledErrors),
     }));
@@ -301,15 +343,12 @@ export class FactsReading {
 
   /** Counts the deliveries that wait in paused lanes. */
   private async readPaused(run: WorkerStatement): Promise<void> {
-    const { facts, schema } = this;
+    const { facts } = this;
     const lanes = facts.pauses
       .filter(({ lane, reason }) => lane !== null && !isHold(reason))
       .slice(0, maxCountedPausedLanes);
     if (lanes.length === 0) return;
-    const rows = await this.backlogRunner(run)<PausedLaneRow>(waitingInLanesSql(schema), [
-      channelNames(lanes),
-      lanes.map(({ lane }) => lane),
-    ]);
+    const rows = await this.withCounts(run, lanes);
     facts.pauses = facts.pauses.map((pause) => {
       const row = rows.find(({ channel, lane }) => channel === pause.channel && lane === pause.lane);
       return { ...pause, waiting: row?.waiting ?? 0 };
@@ -324,10 +363,12 @@ export class FactsReading {
       return this.ageMs(oldest) > minuteMs && withoutLane?.waiting !== waiting;
     };
     for (const { channel } of facts.channels.filter(mayLag)) {
-      facts.lagging = [
-        ...facts.lagging,
-        ...(await this.backlogRunner(run)<LaggingFacts>(laggingSql(schema), [channel])),
-      ];
+      const lanes = this.backlogs.ofChannel(channel)!.lanes.filter(({ pending }) => pending >= minBacklog);
+      if (lanes.length === 0) continue;
+      const values = [channel, JSON.stringify(lanes)];
+      const rows = await this.backlogRunner(run)<Omit<LaggingFacts, 'waiting'>>(laggingSql(schema), values);
+      const counted = await this.withCounts(run, rows);
+      facts.lagging = [...facts.lagging, ...rows.map((row, index) => ({ ...row, waiting: counted[index]!.waiting }))];
     }
   }
 
@@ -338,14 +379,6 @@ export class FactsReading {
     const receivers = [...facts.lagging, ...withoutLane];
     if (receivers.length === 0) return;
     facts.paced = await run(pacedSql(schema), [channelNames(receivers), receivers.map(({ lane }) => lane)]);
-  }
-
-  /** Subtracts the deliveries that wait in blocked ordering keys from each channel's `due`, which included them. */
-  private async subtractBlocked(run: WorkerStatement): Promise<void> {
-    const channels = this.facts.channels.filter(({ hasOrdered }) => hasOrdered);
-    if (channels.length === 0) return;
-    const rows = await readInBulk<{ count: number }>(run, blockedInChannelsSql(this.schema), [channelNames(channels)]);
-    for (const [index, channel] of channels.entries()) channel.due = Math.max(0, channel.due - rows[index]!.count);
   }
 
   /** Reads the stuck deliveries of the channels that may have some, unless the counter has just read them. */
@@ -404,11 +437,11 @@ interface OverviewRow {
 /** The columns of `overviewSql` that describe one channel. */
 interface ChannelRow extends Pick<
   ChannelFacts,
-  'channel' | 'pending' | 'waiting' | 'oldest' | 'failed' | 'failedLately' | 'isEmpty' | 'hasStreaks' | 'plans'
+  'channel' | 'failed' | 'failedLately' | 'isEmpty' | 'hasStreaks' | 'plans'
 > {
-  due: number;
-  readonly dueSince: Date | null;
-  readonly hasOrdered: boolean;
+  readonly hasPending: boolean;
+  /** The earliest time at which workers should check a held lane again. */
+  readonly nextLaneCheck: Date | null;
 }
 
 /** A row of `lastHourSql`: the counts of one channel in one minute. */
@@ -417,7 +450,7 @@ interface MinuteRow extends MinuteFacts {
 }
 
 /** A row of `failingSql`: a receiver that is down, or has begun to fail. */
-interface FailingRow extends Omit<FailingFacts, 'cause'> {
+interface FailingRow extends Omit<FailingFacts, 'cause' | keyof LaneCounts> {
   readonly isDown: boolean;
 }
 
@@ -426,11 +459,4 @@ interface ReceiverActivityRow {
   readonly channel: string;
   readonly known: number;
   readonly successes: readonly number[] | null;
-}
-
-/** A row of `waitingInLanesSql`: the number of deliveries that wait in one paused lane. */
-interface PausedLaneRow {
-  readonly channel: string;
-  readonly lane: string;
-  readonly waiting: number;
 }

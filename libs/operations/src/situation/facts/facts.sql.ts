@@ -1,50 +1,26 @@
 import {
-  blockedSql,
+  channelsWithHandlers,
+  firstDeadlineSql,
   handlerPlansSql,
   failsAtRelay,
   isDownOrRelayIs,
   isFaultOf,
   mayReadSenders,
-  maxCountedDeliveries,
   relayDownSinceSql,
   withWaiting,
 } from '../../../../monitoring/src';
-import {
-  emailHandlersChannel,
-  handlerChannels,
-  incomingOf,
-  inEachIndex,
-  inHeldHandler,
-  isOwnPause,
-  isWaiting,
-  mayReadProcesses,
-  pendingIndexes,
-} from '../../../../queue/src';
+import { emailHandlersChannel, inEachIndex, isOwnPause, mayReadProcesses } from '../../../../queue/src';
 import { pausesSql } from '../../change/pauses';
-import { allChannelsSql, tenantOfLaneSql } from '../../find/pairs.sql';
+import { allChannelsSql, tenantOfLaneSql, waitingSql } from '../../find/pairs.sql';
 import { hasDueTicks } from '../../schedule/schedules.sql';
 
 /** An SQL array of the channels of handlers and their incoming channels. */
-const handlerChannelsArray = `'{${[...handlerChannels, ...handlerChannels.map(incomingOf)].join()}}'`;
+const handlerChannelsArray = `'{${channelsWithHandlers.join()}}'`;
 
 /** An SQL aggregate that counts those of the failed deliveries `d` that failed in the last day. */
 const failedInLastDayCount = `(count(*) FILTER (WHERE d.settled_at >= now() - interval '1 day'))::integer`;
 
-// In the next three fragments, `channel` is a row of `allChannelsSql`.
-
-/** Selects the pending deliveries of `channel` for counting, with the times since which they wait and are due. */
-const pendingRowsSql = (schema: string): string =>
-  inEachIndex(
-    ({ where, dueSince }) => `
-      SELECT d.waiting_since,
-             CASE WHEN ${where === pendingIndexes.inLane.where ? inHeldHandler(schema, 'channel.name') : 'false'}
-                  THEN NULL ELSE ${dueSince} END AS due_since,
-             ${where === pendingIndexes.ordered.where} AS is_ordered
-        FROM ${schema}.deliveries d
-       WHERE ${where}
-         AND d.channel = channel.name
-       LIMIT ${maxCountedDeliveries}`,
-  );
+// In the next two fragments, `channel` is a row of `allChannelsSql`.
 
 /** Selects the earliest time at which workers should check a held lane of `channel` again. */
 const nextLaneCheckSql = (schema: string): string =>
@@ -54,37 +30,25 @@ const nextLaneCheckSql = (schema: string): string =>
 const channelHandlerPlansSql = (schema: string): string => `
   SELECT coalesce(jsonb_agg(h), '[]')
     FROM (${handlerPlansSql(schema, 'channel.name')}) h
-   WHERE p.pending > 0
+   WHERE p.has_pending
      AND channel.name = ANY (${handlerChannelsArray})`;
 
 /**
- * Counts the pending and failed deliveries of the given channels and of all channels that have some. `waiting` leaves
- * out what is scheduled for later. `due` counts all whose time has come, also the running and the blocked ones.
+ * Lists the given channels and all that have deliveries, and counts their failed deliveries.
  *
  * $1 channels of this process
  */
 const channelsSql = (schema: string): string => `
 WITH RECURSIVE ${allChannelsSql(schema)}
 SELECT channel.name AS channel,
-       p.pending,
-       p.waiting,
-       p.oldest,
-       p.due,
-       p.due_since AS "dueSince",
-       p.has_ordered AS "hasOrdered",
+       p.has_pending AS "hasPending",
+       (${nextLaneCheckSql(schema)}) AS "nextLaneCheck",
        failed.*,
-       p.pending > 0 AND EXISTS (SELECT FROM ${schema}.failure_streaks(channel.name, 1)) AS "hasStreaks",
+       p.has_pending AND EXISTS (SELECT FROM ${schema}.failure_streaks(channel.name, 1)) AS "hasStreaks",
        (${channelHandlerPlansSql(schema)}) AS plans,
-       p.pending = 0 AND channel.name NOT IN (SELECT channel FROM ended WHERE channel IS NOT NULL) AS "isEmpty"
+       NOT p.has_pending AND channel.name NOT IN (SELECT channel FROM ended WHERE channel IS NOT NULL) AS "isEmpty"
   FROM channel
- CROSS JOIN LATERAL (
-   SELECT count(*)::integer AS pending,
-          count(*) FILTER (WHERE ${isWaiting})::integer AS waiting,
-          min(waiting_since) FILTER (WHERE ${isWaiting}) AS oldest,
-          count(*) FILTER (WHERE due_since <= now())::integer AS due,
-          bool_or(is_ordered AND ${isWaiting}) IS TRUE AS has_ordered,
-          least(min(due_since) FILTER (WHERE due_since <= now()), (${nextLaneCheckSql(schema)})) AS due_since
-     FROM (${pendingRowsSql(schema)}) d) p
+ CROSS JOIN LATERAL (SELECT EXISTS (${waitingSql(schema, '', 'channel.name')}) AS has_pending OFFSET 0) p
  CROSS JOIN LATERAL (
    SELECT count(*)::integer AS failed,
           ${failedInLastDayCount} AS "failedLately"
@@ -99,16 +63,16 @@ function hasAtLeastPending(schema: string, count: number): string {
 }
 
 /**
- * Selects the counts of each channel. Each row also has the same flags, which say what else there is to read. Without
+ * Selects a row for each channel. Each row also has the same flags, which say what else there is to read. Without
  * channels, one row has only those flags.
  *
  * $1 channels of this process · $2 the table of senders
  *
- * @param bulkReadThreshold the number of pending deliveries from which it sets `isLarge` and leaves out the channels
+ * @param bulkReadThreshold the number of pending deliveries from which it sets `isLarge`
  */
-export const overviewSql = (schema: string, bulkReadThreshold?: number): string => `
+export const overviewSql = (schema: string, bulkReadThreshold: number): string => `
 WITH backlog AS MATERIALIZED (
-  SELECT ${bulkReadThreshold === undefined ? 'false' : hasAtLeastPending(schema, bulkReadThreshold)} AS is_large)
+  SELECT ${hasAtLeastPending(schema, bulkReadThreshold)} AS is_large)
 SELECT c.*,
        backlog.is_large AS "isLarge",
        statement_timestamp() AS at,
@@ -118,7 +82,7 @@ SELECT c.*,
        ${mayReadProcesses(schema)} AS "mayReadProcesses",
        ${mayReadSenders('$2')} AS "mayReadSenders"
   FROM backlog
-  LEFT JOIN (${channelsSql(schema)} WHERE NOT (SELECT is_large FROM backlog)) c ON true
+  LEFT JOIN (${channelsSql(schema)}) c ON true
  ORDER BY c.channel`;
 
 /** Counts the emails that were cancelled in the last day, because the application had no mailer or sender. */
@@ -129,12 +93,6 @@ SELECT count(*)::integer
    AND d.channel = '${emailHandlersChannel}'
    AND d.last_error = 'no_mailer'
    AND coalesce(d.settled_at, d.created_at) >= now() - interval '1 day'`;
-
-/** Counts the deliveries that wait in blocked ordering keys, with one row for each channel in order. $1 channels */
-export const blockedInChannelsSql = (schema: string): string => `
-SELECT (${blockedSql(schema, 'c.name')})
-  FROM unnest($1::text[]) WITH ORDINALITY AS c (name, nth)
- ORDER BY c.nth`;
 
 /**
  * Selects whether a channel is sending: a delivery is in flight, or has recently ended or been retried. In each index,
@@ -172,10 +130,7 @@ SELECT ${ended('succeeded')}
  */
 const reportDelayMargin = `interval '1 s'`;
 
-/**
- * Selects the receivers that are down, or have begun to fail in a way that won't end by itself, with what waits for
- * them. It reads only the rows of these receivers, and the ordered deliveries of their channels.
- */
+/** Selects the receivers that are down, or have begun to fail in a way that won't end by itself, the earliest first. */
 export const failingSql = (schema: string): string => `
 WITH failing AS MATERIALIZED (
   SELECT *
@@ -193,14 +148,11 @@ SELECT ${isDownOrRelayIs(schema)} AS "isDown",
        r.errors_differ AS "errorsDiffer",
        coalesce(r.last_retry_at < r.failing_since, true) AS refuses,
        r.failures,
-       r.waiting,
-       r.oldest,
-       r.next,
-       r.deadline,
+       (${firstDeadlineSql(schema)}) AS deadline,
        f.failed,
        f.lately AS "failedLately",
        r.last_success_at IS NOT NULL AS "hasWorked"
-  FROM ${withWaiting(schema, 'failing')} r
+  FROM failing r
  CROSS JOIN LATERAL (
    SELECT count(*)::integer AS failed,
           ${failedInLastDayCount} AS lately
@@ -209,7 +161,7 @@ SELECT ${isDownOrRelayIs(schema)} AS "isDown",
       AND d.channel = r.channel
       AND d.lane = r.lane
       AND d.settled_at >= r.failing_since - ${reportDelayMargin}) f
- ORDER BY waiting DESC, r.failing_since`;
+ ORDER BY r.failing_since`;
 
 /**
  * Selects receivers whose last attempt failed, although they aren't down yet. Two are enough to tell whether another
@@ -299,14 +251,14 @@ SELECT p.channel, p.reason, p.since, p.problem, p.advice
  WHERE ${isOwnPause(schema)}
  ORDER BY p.channel, p.reason`;
 
-/** Counts the deliveries that wait in each of the given paused lanes. $1 channels · $2 lanes */
+/** Counts the deliveries that wait in each of the given lanes. $1 channels · $2 lanes */
 export const waitingInLanesSql = (schema: string): string => `
-WITH paused AS MATERIALIZED (
+WITH given AS MATERIALIZED (
   SELECT p.*,
          ${tenantOfLaneSql(schema, 'p.channel', 'p.lane')} AS tenant
     FROM unnest($1::text[], $2::text[]) AS p (channel, lane)
 )
-SELECT r.channel, r.lane, r.waiting FROM ${withWaiting(schema, 'paused')} r`;
+SELECT r.channel, r.lane, r.waiting, r.oldest, r.next FROM ${withWaiting(schema, 'given')} r`;
 
 /** An SQL aggregate of the last success of each working receiver `r`, in ms since 1970 and newest first. */
 const lastSuccesses = `array_agg(date_part('epoch', r.last_success_at) * 1000 ORDER BY r.last_success_at DESC)

@@ -1,11 +1,4 @@
-import {
-  hasKeyOf,
-  waitingInOrderSql,
-  isDown,
-  maxCountedDeliveries,
-  postponedInKeysSql,
-  withWaiting,
-} from '../../../../monitoring/src';
+import { hasKeyOf, waitingInOrderSql, isDown, postponedInKeysSql } from '../../../../monitoring/src';
 import {
   awaitsItsTime,
   inHeldHandler,
@@ -14,7 +7,6 @@ import {
   isHandlerChannelSql,
   pendingIndexes,
 } from '../../../../queue/src';
-import { tenantOfLaneSql } from '../../find/pairs.sql';
 import { minBacklog } from '../thresholds';
 
 /** An SQL aggregate for the number of attempts in the counts `c`. */
@@ -34,49 +26,41 @@ export const averageMsSql = (schema: string, channel: string, lane: string): str
   `(SELECT ${averageAttemptMs} ${fromRecentCounts(schema, channel, lane)})`;
 
 // The next three fragments return lanes of the channel $1, with how many deliveries could be sent, and since when.
+// `counted` has the rows of `LaneBacklog`.
 
 /** The SQL condition that the hold `h` has another reason than a rate limit or a postponement. */
 const isFaultHold = `h.reason <> 'postponed'`;
 
 /** Counts the due deliveries of each lane, except those of handlers that are on hold because of a fault. */
 const dueInLanes = (schema: string): string => `
-  SELECT d.lane, count(*) AS due, min(d.due_at) AS since
-    FROM (SELECT d.lane, d.due_at
-            FROM ${schema}.deliveries d
-           WHERE ${pendingIndexes.inLane.where}
-             AND d.channel = $1
-             AND d.due_at <= now()
-             AND NOT ${inHeldHandler(schema, '$1', isFaultHold)}
-           LIMIT ${maxCountedDeliveries}) d
-   GROUP BY d.lane`;
+  SELECT d.lane, d.unparked AS due, d."unparkedSince" AS since
+    FROM counted d
+   WHERE d.unparked > 0
+     AND NOT ${inHeldHandler(schema, '$1', isFaultHold)}`;
 
 /** Counts the deliveries that are parked in each lane that waits for its rate limit. */
 const parkedForRate = (schema: string): string => `
-  SELECT l.lane, p.due, p.since
-    FROM ${schema}.delivery_lanes l
-   CROSS JOIN LATERAL (
-     SELECT count(*) AS due, min(d.waiting_since) AS since
-       FROM ${schema}.deliveries d
-      WHERE ${pendingIndexes.parked.where}
-        AND d.channel = l.channel
-        AND d.lane = l.lane
-        AND ${isWaiting}) p
-   WHERE l.channel = $1
-     AND l.reason = 'postponed'`;
+  SELECT d.lane, d.parked, d."parkedSince"
+    FROM counted d
+   WHERE d.parked > 0
+     AND (SELECT l.reason FROM ${schema}.delivery_lanes l WHERE l.channel = $1 AND l.lane = d.lane) = 'postponed'`;
 
 /** The SQL interval after a failure in a lane during which its new ordered deliveries may be waiting behind a retry. */
 const retryWindow = `interval '1 hour'`;
 
 /**
- * Returns the SQL condition that the delivery `d` waits, and that its handler has not just failed. Such handlers are
- * left out in the end anyway, but skipping them here spares the search for postponed keys during an outage.
+ * Returns the SQL condition that the handler of `d` has not just failed. Such handlers are left out in the end anyway,
+ * but skipping them here spares the search for postponed keys during an outage.
  */
-const mayLag = (schema: string): string => `${isWaiting} AND d.lane <> ALL (ARRAY (
+const hasNotJustFailed = (schema: string): string => `d.lane <> ALL (ARRAY (
   SELECT f.lane
     FROM ${schema}.delivery_receivers f
    WHERE ${isHandlerChannelSql('$1')}
      AND f.channel = $1
      AND f.last_failure_at >= now() - ${retryWindow}))`;
+
+/** Returns the SQL condition that the delivery `d` waits, and that its handler has not just failed. */
+const mayLag = (schema: string): string => `${isWaiting} AND ${hasNotJustFailed(schema)}`;
 
 /** The number of waiting ordered deliveries below which their rows are read one by one to find the postponed keys. */
 const directLookupLimit = 1_000;
@@ -108,17 +92,26 @@ const postponedKeys = (schema: string): string => `
     FROM (${postponedInKeysSql(schema, '$1', '3650 days')}) postponed
    WHERE (SELECT count(*) FROM few) = ${directLookupLimit}`;
 
-/**
- * Returns the SQL condition that the delivery `d` may lag, and its ordering key is not postponed. `CASE` keeps
- * PostgreSQL from looking for the keys unless a delivery may lag.
- */
-const isNotPostponed = (schema: string): string =>
-  `CASE WHEN ${mayLag(schema)} THEN NOT ${hasKeyOf(postponedKeys(schema))} END`;
+/** Counts the ordered deliveries that may lag, by lane. They are only read again if some keys are postponed. */
+function orderedInLanes(schema: string): string {
+  const channel = 'SELECT $1::text AS channel WHERE EXISTS (SELECT FROM postponed_key)';
+  const isNotPostponed = `${hasNotJustFailed(schema)} AND NOT ${hasKeyOf('SELECT ordering_key FROM postponed_key')}`;
+  return `
+  WITH in_order AS MATERIALIZED (
+    SELECT d.lane, d.ordered AS waiting, d."orderedSince" AS oldest
+      FROM counted d
+     WHERE d.ordered > 0
+       AND ${hasNotJustFailed(schema)}
+  ), postponed_key AS MATERIALIZED (SELECT * FROM (${postponedKeys(schema)}) k WHERE EXISTS (SELECT FROM in_order))
+  SELECT * FROM in_order WHERE NOT EXISTS (SELECT FROM postponed_key)
+   UNION ALL
+  SELECT o.lane, o.waiting, o.oldest FROM (${waitingInOrderSql(schema, channel, isNotPostponed)}) o`;
+}
 
 /** Counts the ordered deliveries of each lane that has had no failure that they could be waiting behind. */
 const orderedWithoutFailure = (schema: string): string => `
   SELECT o.lane, o.waiting, o.oldest
-    FROM (${waitingInOrderSql(schema, 'SELECT $1::text AS channel', isNotPostponed(schema))}) o
+    FROM (${orderedInLanes(schema)}) o
    WHERE o.lane <> ''
      AND NOT EXISTS (
        SELECT FROM ${schema}.delivery_receivers f
@@ -131,10 +124,15 @@ const orderedWithoutFailure = (schema: string): string => `
  * whose receiver is not down. That includes lanes that wait for a rate limit. Ordered deliveries count only if nothing
  * has failed that they could be waiting for, and their key is not postponed.
  *
- * $1 channel
+ * $1 channel · $2 the lanes of its `Backlog`, as JSON
  */
 export const laggingSql = (schema: string): string => `
-WITH due AS (
+WITH counted AS MATERIALIZED (
+  SELECT *
+    FROM json_to_recordset($2::text::json)
+      AS d (lane text COLLATE "C", unparked integer, "unparkedSince" timestamptz, parked integer,
+            "parkedSince" timestamptz, ordered integer, "orderedSince" timestamptz)
+), due AS (
   ${dueInLanes(schema)}
    UNION ALL
   ${parkedForRate(schema)}
@@ -153,12 +151,10 @@ WITH due AS (
      AND min(since) < now() - interval '1 minute'
    ORDER BY sum(due) DESC
    LIMIT 20
-), lagging AS MATERIALIZED (
-  SELECT $1::text AS channel, late.*, ${tenantOfLaneSql(schema, '$1', 'late.lane')} AS tenant FROM late
 )
-SELECT r.channel, r.lane, r.since, r.waiting, recent.*
-  FROM ${withWaiting(schema, 'lagging')} r
+SELECT $1::text AS channel, r.lane, r.since, recent.*
+  FROM late r
  CROSS JOIN LATERAL (
    SELECT ${averageAttemptMs} AS "averageMs",
           coalesce(${attemptCount}, 0)::float8 AS attempts
-     ${fromRecentCounts(schema, 'r.channel', 'r.lane')}) recent`;
+     ${fromRecentCounts(schema, '$1', 'r.lane')}) recent`;

@@ -167,18 +167,25 @@ export const inKeysOfHandler = (handler: string, option: KeyOption): string =>
   `d.ordering_key >= '${keyPrefix(option)}' || ${handler} || '/'
    AND d.ordering_key < '${keyPrefix(option)}' || ${handler} || '0'`;
 
+/** The first text after all `latestOnly` keys. The semicolon is the character after the colon. */
+const afterLatestOnlyKeys = latestOnlyPrefix.replace(':', ';');
+
+/** SQL condition: the ordering key of `d` has the prefix of `latestOnly`, which other channels may use as they like. */
+const hasLatestOnlyPrefix = `d.ordering_key >= '${latestOnlyPrefix}' AND d.ordering_key < '${afterLatestOnlyKeys}'`;
+
+/** SQL condition: the ordering key of the delivery `d` is from `latestOnly`. It is one range in the index of keys. */
+export const inLatestOnlyKeys = (channel: string): string =>
+  `${hasLatestOnlyPrefix} AND ${isHandlerChannelSql(channel)}`;
+
 /**
  * SQL conditions that together find the deliveries `d` whose ordering keys are not from `latestOnly`. Each is one range
  * in the index of keys.
  */
 export function besideLatestOnly(channel: string): string[] {
-  const from = `'${latestOnlyPrefix}'`;
-  // The semicolon is the character after the colon, so this is the first text after all keys with the prefix.
-  const to = `'${latestOnlyPrefix.replace(':', ';')}'`;
   return [
-    `d.ordering_key < ${from}`,
-    `d.ordering_key >= ${from} AND d.ordering_key < ${to} AND NOT ${isHandlerChannelSql(channel)}`,
-    `d.ordering_key >= ${to}`,
+    `d.ordering_key < '${latestOnlyPrefix}'`,
+    `${hasLatestOnlyPrefix} AND NOT ${isHandlerChannelSql(channel)}`,
+    `d.ordering_key >= '${afterLatestOnlyKeys}'`,
   ];
 }
 

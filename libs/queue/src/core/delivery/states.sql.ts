@@ -78,7 +78,7 @@ const { unparked, parked } = laneConditions('d');
  *
  * `where` repeats the predicate of the index, so that the planner can use it, and `order` is its order. `dueSince` is
  * null unless the delivery is due. The index of keys has no due time, so it includes what is blocked or waits for a
- * retry; see `blockedSql`.
+ * retry; see `backlogSql`.
  */
 export const pendingIndexes = {
   plain: {
