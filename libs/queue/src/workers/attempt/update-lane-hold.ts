@@ -36,9 +36,11 @@ export function updateLaneHold(
   if (succeeded) {
     if (inHeldLane && !settlement.attempt) holds.end(lane);
   } else if (settlement.holdLaneFor !== undefined) {
-    // If probes let the hold grow, it would never end, and refused deliveries could keep all others waiting.
+    // A probe extends the hold by its own backoff at most. Otherwise, the hold of a refused backlog would never end, and
+    // the deliveries behind it would never be tried.
     const { holdLaneUpTo } = settlement;
-    const growsUpToMs = inHeldLane && holdLaneUpTo !== undefined ? 0 : holdLaneUpTo;
+    const probeBackoffMs = inHeldLane && settlement.status === 'pending' ? settlement.dueIn : Infinity;
+    const growsUpToMs = holdLaneUpTo && Math.min(holdLaneUpTo, probeBackoffMs);
     holds.hold(lane, 'retry_after', settlement.holdLaneFor, probeInMs, delivery.id, growsUpToMs);
   } else if (isSilent) {
     holds.hold(lane, 'timeouts', maxHoldMs, probeInMs, delivery.id);
