@@ -3,10 +3,11 @@ import { combinationsWithEmails, useSearcher } from './support/searcher';
 
 const search = useSearcher();
 const count = 15;
-
-it.each(combinationsWithEmails)(
-  'stores all or nothing with $client in the mode $mode (seed $seed)',
-  async (combination) => {
-    expect(await search({ ...combination, count })).toEqual({ ran: count });
-  },
+// The long run has the mode `separate` with every client.
+const chosen = combinationsWithEmails.filter(
+  ({ client, mode }) => mode === 'join' || client === 'TypeORM' || client === 'typeorm-transactional',
 );
+
+it.each(chosen)('stores all or nothing with $client in the mode $mode (seed $seed)', async (combination) => {
+  expect(await search({ ...combination, count })).toEqual({ ran: count });
+});
