@@ -8,7 +8,6 @@ import { gate, until } from '../../support/until';
 import { runIn, startWith } from '../clients';
 import { useHandlers } from '../support';
 import { batchHandler, createViewsTable, insertViews, views } from './support';
-import { firstInCi } from '../../support/long-run';
 
 const fixture = useHandlers();
 const { database } = fixture;
@@ -18,7 +17,7 @@ afterEach(() => database.query('DELETE FROM views'));
 
 const stored = async () => (await database.query<{ n: number }>('SELECT n FROM views ORDER BY n')).map(({ n }) => n);
 
-it.each([...firstInCi(Object.entries(openers(require)), 3), ['no client', undefined] as const])(
+it.each([...Object.entries(openers(require)), ['no client', undefined] as const])(
   'writes each row once with %s, although the first call throws',
   async (_, open) => {
     const client = open && fixture.keep(await open(database.url));

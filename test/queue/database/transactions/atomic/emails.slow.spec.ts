@@ -13,6 +13,7 @@ import type { OpenClient } from '../clients/contract';
 import { outcomeOf, undo } from '../support';
 import { current, execute, type MailCall, programs, type Step } from './support/email-programs';
 import { emailModule, sendMail, takeEmails } from './support/emails';
+import { isLongRun } from '../../../../support/long-run';
 
 const fixture = useApp({ database: 'shared' });
 const values = ['direct', 'transaction'] as const;
@@ -124,7 +125,7 @@ describe.each(Object.entries(clients).map(([name, open], index) => ({ name, open
 
       await fc.assert(property, {
         seed,
-        numRuns: process.env.TEST_LONG ? 200 : 5,
+        numRuns: isLongRun ? 200 : 5,
         unbiased: true,
         includeErrorInReport: true,
       });

@@ -1,2 +1,0 @@
-// The same tests, with more random programs.
-import './emails.slow.spec';
