@@ -73,14 +73,19 @@ describe.each(Object.entries(clients).map(([name, open], index) => ({ name, open
     const isTypeOrm = name === 'typeorm';
     const isPrisma = name === 'prisma';
     const afterCommit = isTypeOrm || isPrisma ? [stored] : [stored, rejected];
+    // These clients can keep the transaction's id from the call, so that its fate is unknown.
+    const afterRollback = ['sequelize', 'prisma8'].includes(name) ? [dropped, rejected] : [dropped];
+    // Prisma 8 withholds the result of a statement that the commit overtakes.
+    const mayRejectStored = name === 'prisma8';
+    if (mayRejectStored) afterCommit.push('rejected 1');
 
     it.each<[string, Step[], string[]]>([
       ['commits after the call', ['await mail'], [stored]],
       ['rolls back after the call', ['await mail', 'throw'], [undone]],
       ['commits during the call', ['void mail'], afterCommit],
       ['commits late during the call', ['void mail', 'quick'], afterCommit],
-      ['fails during the call', ['void mail', 'swallowed error'], [dropped]],
-      ['rolls back during the call', ['void mail', 'throw'], name === 'sequelize' ? [dropped, rejected] : [dropped]],
+      ['fails during the call', ['void mail', 'swallowed error'], afterRollback],
+      ['rolls back during the call', ['void mail', 'throw'], afterRollback],
       [
         'undoes a savepoint during the call',
         [['void mail', 'swallowed error', 'throw']],
@@ -110,7 +115,7 @@ describe.each(Object.entries(clients).map(([name, open], index) => ({ name, open
     function allowedCopies(value: Value, call: MailCall & { isCommitted: boolean }): number[] {
       if (call.kind === 'mail without tx' && value === 'direct') return [1];
       if (call.kind !== 'void mail' || isTypeOrm) return [Number(call.isCommitted)];
-      if (call.outcome === 'rejected') return [0];
+      if (call.outcome === 'rejected') return mayRejectStored && call.isCommitted ? [0, 1] : [0];
       const isException = call.isCommitted ? call.isOverlapped : isPrisma && call.isLast;
       return isException ? [0, 1] : [Number(call.isCommitted)];
     }
