@@ -120,12 +120,13 @@ export class LaneHolds {
       reason,
       deliveryId: failedDeliveryId ?? null,
     });
-    const stored = Promise.all(otherWrites).then(async () => {
+    const store = async (): Promise<void> => {
       const { schema } = this.queue;
       await this.database.query('deliveries_hold_lane', holdLaneSql.text(schema), values);
       if (growsUpToMs === undefined) return;
       await this.database.query('deliveries_fit_hold', fitHoldSql(schema), [channel, lane, durationMs, growsUpToMs]);
-    });
+    };
+    const stored = Promise.all(otherWrites).then(store);
     // If the write fails, the receiver's next answer causes another one. The outage is logged elsewhere.
     this.trackWrite({ channel, hold: { lane, reason, endsAt }, done: stored.then(ignore, ignore) });
   }
