@@ -67,9 +67,9 @@ afterEach(async () => {
   await database.query('DELETE FROM deliveries.deliveries');
 });
 
-async function expectRun(steps: number[]) {
-  await fixture.reach(steps.length, 'succeeded');
-  expect(ran).toEqual(steps);
+async function stepsAfter(successes: number) {
+  await fixture.reach(successes, 'succeeded');
+  return ran;
 }
 
 const untilNextHasExpired = () =>
@@ -90,12 +90,12 @@ describe('the methods and the API', () => {
     });
 
     expect(await response.json()).toEqual({ was: 'failed', wasInFlight: false, restartedBehind: 3 });
-    await expectRun([1, 2, 3]);
+    expect(await stepsAfter(3)).toEqual([1, 2, 3]);
   });
 
   it('run the others after a bulk cancel with restartAgeBehind', async () => {
     await operations.begin('cancel', { ids: ids.slice(0, 2) }, { actor, startIn: 0, restartAgeBehind: true });
-    await expectRun([2, 3]);
+    expect(await stepsAfter(2)).toEqual([2, 3]);
   });
 
   it('count those that would expire, without those that are cancelled too', async () => {
@@ -117,7 +117,7 @@ describe('the dashboard', () => {
 
     await page.click('Cancel it, and restart their age');
 
-    await expectRun([1, 2, 3]);
+    expect(await stepsAfter(3)).toEqual([1, 2, 3]);
   });
 
   it('asks before it retries all', async () => {
@@ -127,13 +127,14 @@ describe('the dashboard', () => {
 
     await question.click('As fast as possible');
 
-    await expectRun([0, 1, 2, 3]);
+    expect(await stepsAfter(4)).toEqual([0, 1, 2, 3]);
   });
 
   it('keeps their age if the operator declines', async () => {
     const question = await (await failedList()).click('As fast as possible');
     await question.click('As fast as possible', { restartAgeBehind: '' });
     await untilNextHasExpired();
+    expect(ran).toEqual([0]);
   });
 
   it.each(['Cancel', 'Send now'])('asks after "%s" on selected deliveries', async (label) => {
@@ -160,7 +161,7 @@ describe('the command, without the classes of the application', () => {
       stdout: 'Cancelled: it was failed. Restarted the age of 3 deliveries behind it.\n',
       stderr: '',
     });
-    await expectRun([1, 2, 3]);
+    expect(await stepsAfter(3)).toEqual([1, 2, 3]);
   });
 
   it('says after a plain cancel how to free the key', async () => {
@@ -171,7 +172,7 @@ describe('the command, without the classes of the application', () => {
     const words = /with: (retry .*)$/m.exec(stderr)![1]!.match(/'.*?'|\S+/g)!;
     await run(...words.map((word) => word.replaceAll("'", '')));
 
-    await expectRun([1, 2, 3]);
+    expect(await stepsAfter(3)).toEqual([1, 2, 3]);
   });
 
   it("says that it doesn't know the maxAge of a channel", async () => {

@@ -161,7 +161,7 @@ it('reads a file at the call, so the caller may delete it at once', async () => 
 
 it('fails the delivery of a bad address, and commits the transaction', async () => {
   const { emails, recorder, sent, operations } = await fixture.start();
-  const typos = ['ada', 'ada lovelace@example.com', `${ada}, bob@example.com`, '', null, undefined, 7, { email: ada }];
+  const typos = ['ada', 'ada lovelace@example.com', `${ada}, bob@example.com`, '', null, undefined, 7, { mail: ada }];
   await recorder.transaction(async () => {
     for (const to of typos) await emails.sendMail({ ...reset, to });
   });
