@@ -1,4 +1,3 @@
-import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { type Attempt, type Delivery, type Outcome, postponed, retry } from 'nest-deliveries';
@@ -174,7 +173,10 @@ export class Dispatcher {
  * undefined.
  */
 async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
-  const cleanup = new AbortController();
-  const aborted = once(signal, 'abort', { signal: cleanup.signal }).then(() => sleep(0, undefined));
-  return Promise.race([work, aborted]).finally(() => cleanup.abort());
+  let onAbort!: () => void;
+  const aborted = new Promise<undefined>((resolve) => {
+    onAbort = () => resolve(sleep(0, undefined));
+  });
+  signal.addEventListener('abort', onAbort);
+  return Promise.race([work, aborted]).finally(() => signal.removeEventListener('abort', onAbort));
 }

@@ -44,8 +44,11 @@ function loadAddressParser(): (text: string) => ParsedAddress[] {
   }
 }
 
+/** The loaded parser. Each `require` would resolve its path again. */
+let addressParser: ((text: string) => ParsedAddress[]) | undefined;
+
 /** Parses a list of addresses as nodemailer does. */
-const parseAddresses = (text: string): ParsedAddress[] => loadAddressParser()(text);
+const parseAddresses = (text: string): ParsedAddress[] => (addressParser ??= loadAddressParser())(text);
 
 /** Replaces each group of addresses with its members. */
 const flattenGroups = (parsed: readonly ParsedAddress[]): ParsedAddress[] =>

@@ -60,10 +60,13 @@ interface MimeTypes {
   detectExtension(contentType: string): string;
 }
 
+/** The loaded functions. Each `require` would resolve their path again. */
+let loadedMimeTypes: MimeTypes | undefined;
+
 /** Loads those functions from nodemailer, which is an optional dependency. */
 function loadMimeTypes(): MimeTypes {
   try {
-    return require('nodemailer/lib/mime-funcs') as MimeTypes;
+    return (loadedMimeTypes ??= require('nodemailer/lib/mime-funcs') as MimeTypes);
   } catch (cause) {
     throw missingNodemailerError(cause);
   }

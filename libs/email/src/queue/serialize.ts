@@ -1,5 +1,5 @@
 import { promisify, types } from 'node:util';
-import { constants, deflateRaw, deflateRawSync, inflateRaw } from 'node:zlib';
+import { constants, deflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib';
 import { InvalidEmailError } from '../errors';
 import type { MailerOptions } from '../transport';
 import { namesLocalFile, withFileContent } from './local-files';
@@ -34,6 +34,8 @@ const bytesPerValue = 4;
 const maxDepth = 200;
 /** Up to this size, compressing blocks the event loop for about a millisecond, and isn't worth a thread. */
 const maxSyncCompressionBytes = 64 * 1_024;
+/** The same limit for the result of unpacking, which is faster. */
+const maxSyncUnpackedBytes = 256 * 1_024;
 
 /** Matches the paths of the options that hold the data of an attachment. `path` and `href` can be `data:` URLs. */
 const attachmentDataPattern = /^attachments(?:\[\d+\])?\.(?:content|raw|path|href)$/;
@@ -73,12 +75,26 @@ export async function compress(serialized: Buffer): Promise<Buffer> {
  * @throws a RangeError with the code `ERR_BUFFER_TOO_LARGE` if they have more than `maxOutputLength` bytes
  */
 export async function deserialize(compressed: Buffer, maxOutputLength?: number): Promise<MailerOptions> {
-  const chunkSize = Math.max(constants.Z_DEFAULT_CHUNK, compressed.length);
-  const bytes = await promisify(inflateRaw)(compressed, { chunkSize, ...(maxOutputLength && { maxOutputLength }) });
+  const bytes = await unpack(compressed, maxOutputLength);
   if (bytes[0] !== formatVersion) throw new RangeError('A newer release has queued this email, in a newer format.');
   const jsonEnd = headerBytes + bytes.readUInt32BE(1);
   const encoded = JSON.parse(bytes.toString('utf8', headerBytes, jsonEnd)) as Encoded;
   return decode(encoded, bytes.subarray(jsonEnd)) as MailerOptions;
+}
+
+/** Unpacks a small email at once, and a large one in a thread. Only trying tells them apart. */
+async function unpack(compressed: Buffer, maxOutputLength: number | undefined): Promise<Buffer> {
+  if (compressed.length <= maxSyncCompressionBytes) {
+    try {
+      return inflateRawSync(compressed, {
+        maxOutputLength: Math.min(maxSyncUnpackedBytes, maxOutputLength ?? Infinity),
+      });
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ERR_BUFFER_TOO_LARGE') throw error;
+    }
+  }
+  const chunkSize = Math.max(constants.Z_DEFAULT_CHUNK, compressed.length);
+  return await promisify(inflateRaw)(compressed, { chunkSize, ...(maxOutputLength && { maxOutputLength }) });
 }
 
 /** Restores one value. */

@@ -9,10 +9,14 @@ export const envelopeRecipients = ({ to, cc = [], bcc = [] }: Message): [string,
   ...[...cc, ...bcc].map(encodedAddress),
 ];
 
+/** The media types of nodemailer, once they are loaded. Each `require` would resolve their path again. */
+let mimeTypes: { detectMimeType(name: string): string } | undefined;
+
 /** Guesses a file's media type from its extension. Returns an empty string if nodemailer isn't installed. */
 function detectMediaType(name: string): string {
   try {
-    return (require('nodemailer/lib/mime-funcs') as { detectMimeType(name: string): string }).detectMimeType(name);
+    mimeTypes ??= require('nodemailer/lib/mime-funcs') as NonNullable<typeof mimeTypes>;
+    return mimeTypes.detectMimeType(name);
   } catch {
     return '';
   }
