@@ -107,17 +107,19 @@ export class EmailQueue {
       if (!settings.allowsAddressLists && hasAddressList([mail.to, mail.cc, mail.bcc])) this.warnOfAddressList();
       const address = firstAddress(mail.to, mail.cc, mail.bcc, mail['envelope']?.to);
       const toHash = address === undefined ? null : settings.keys.digestsOf(address)[0]!;
+      const seal = async (eventId: string): Promise<string> =>
+        settings.keys.seal(eventId, await compress(serialized)).toString('base64');
       const insert = async (joined: CallerTransaction, eventId: string): Promise<boolean> =>
-        settings.store.insert(joined, eventId, await compress(serialized));
+        settings.store.insert(joined, eventId, await seal(eventId));
       const event = queuedEmailEvent({ data, group, toHash, ...(group === null && templateOf(mail)) });
-      if (dedupeKey === null) return { tx, event, insert };
+      if (dedupeKey === null) return { tx, event, insert, seal };
       return {
         tx,
         event,
         insert,
         keyed: async (eventId) => ({
           keyDigests: settings.keys.dedupeDigestsOf(dedupeKey),
-          sealed: settings.keys.seal(eventId, await compress(serialized)).toString('base64'),
+          sealed: await seal(eventId),
         }),
       };
     });

@@ -49,9 +49,8 @@ export class EmailStore {
     );
   }
 
-  /** Encrypts a compressed email and inserts it in its event's transaction. Returns false if it is already stored. */
-  async insert(tx: CallerTransaction, eventId: string, compressed: Buffer): Promise<boolean> {
-    const sealed = this.keys.seal(eventId, compressed).toString('base64');
+  /** Inserts an encrypted email, given in base64, in its event's transaction. Returns false if it is already stored. */
+  async insert(tx: CallerTransaction, eventId: string, sealed: string): Promise<boolean> {
     return (await tx.query(this.insertStatement, [tx.token, eventId, sealed])).length > 0;
   }
 

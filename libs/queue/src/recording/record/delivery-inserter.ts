@@ -28,6 +28,7 @@ import {
   insertOrderedValues,
   survivingEvents,
   deleteDeliveries,
+  insertsWithEmail,
   insertsWithStory,
 } from './insert.sql';
 import { insertKeyedEmail, type KeyedEmail, keyedEmailValues, type KeyHolder } from './keyed-email.sql';
@@ -73,6 +74,8 @@ export class DeliveryInserter {
   private readonly inserts: Record<StoryCall['of'] | 'plain', Inserts>;
   /** The variants of {@link inserts} that also enter the caller's transaction, which saves a round trip. */
   private readonly shortcuts: typeof this.inserts;
+  /** The variants of {@link inserts} that also write the body of a queued email. */
+  private readonly emailInserts: typeof this.inserts;
   /** The statement that assigns ordinals to the held-back deliveries of a batch, and inserts them. */
   private readonly insertOrdered: GuardedStatement;
   /** The statement that inserts the deliveries whose dedupe key is unused. */
@@ -101,6 +104,11 @@ export class DeliveryInserter {
       plain: enteringInserts(schema),
       record_subject: enteringInserts(schema, 'record_subject'),
       record_story: enteringInserts(schema, 'record_story'),
+    };
+    this.emailInserts = {
+      plain: insertsWithEmail(schema),
+      record_subject: insertsWithEmail(schema, 'record_subject'),
+      record_story: insertsWithEmail(schema, 'record_story'),
     };
     this.insertOrdered = insertOrdered(schema);
     this.insertDeduped = insertDeduped(schema);
@@ -188,6 +196,22 @@ export class DeliveryInserter {
       ({ draft, recorded }) => recorded.state === 'duplicate' && hasHandlerDedupeKey(draft),
     );
     if (repeats.length > 0) await tx.query(this.recordRepeats, repeatValues(tx.token, repeats));
+  }
+
+  /**
+   * Inserts a queued email with its event and deliveries, none of which has a key.
+   *
+   * @param sealed the encrypted email, in base64
+   */
+  async insertEmail(
+    tx: CallerTransaction,
+    event: NewEvent,
+    deliveries: NewDelivery[],
+    story: StoryCall | undefined,
+    sealed: string,
+  ): Promise<void> {
+    const { statement, values } = buildInsert(this.emailInserts, tx.token, [event], deliveries, story);
+    await tx.query(statement, [...values, event.id, sealed]);
   }
 
   /**

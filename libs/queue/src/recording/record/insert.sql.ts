@@ -1,6 +1,6 @@
-import { guardedCall, GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
+import { answerStatement, guardedCall, GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
 import { prepared } from '../../database/connections/host-connection';
-import { numberParameters, orderValues } from '../../database/connections/named-sql';
+import { numberParameters, orderValues, placeholders } from '../../database/connections/named-sql';
 import { isHandlerChannelSql } from '../../core/delivery/handler-rows';
 import { toArrayLiteral } from '../../core/delivery/row';
 import { takeOrdinalsSql } from '../../channels/order/ordinals.sql';
@@ -164,6 +164,24 @@ export function insertsWithStory(schema: string, storyFunction: StoryCall['of'])
   const sql = `${insertOneSql(schema)} RETURNING ${storySql(schema, storyFunction, `''`)}`;
   const text = numberParameters([...recordOneParameters, ...storyParameters[storyFunction]], sql);
   return { one: Object.assign(one, { cheaper: prepared('deliveries_insert_subject', text) }), many };
+}
+
+/**
+ * Builds the inserts that also write the body of a queued email. Their last two values are the id of its event, and the
+ * encrypted email in base64.
+ */
+export function insertsWithEmail(schema: string, storyFunction?: StoryCall['of']): Inserts {
+  const build = (name: string, parameters: readonly string[]): GuardedStatement => {
+    const call = `${schema}.${name}($token, ${placeholders(parameters)})`;
+    const sql = `WITH stored AS (
+  INSERT INTO ${schema}.queued_emails (event_id, sealed)
+  SELECT $emailEventId::text::uuid, decode($sealed::text, 'base64') WHERE ${isOpen('$token')}
+) SELECT ${storyFunction ? storySql(schema, storyFunction, call) : call} AS answer`;
+    const ofStory = storyFunction ? storyParameters[storyFunction] : [];
+    const text = numberParameters(['token', ...parameters, ...ofStory, 'emailEventId', 'sealed'], sql);
+    return answerStatement('deliveries_record_email', text);
+  };
+  return { one: build('record_one', recordOneParameters), many: build('record_many', recordManyParameters) };
 }
 
 /**

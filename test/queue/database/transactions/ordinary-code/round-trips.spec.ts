@@ -12,8 +12,8 @@ const calls = {
 };
 
 it.each([
-  ['TypeORM', { emit: 1, 'emit with a key': 4, sendMail: 4 }],
-  ['Prisma', { emit: 1, 'emit with a key': 5, sendMail: 5 }],
+  ['TypeORM', { emit: 1, 'emit with a key': 4, sendMail: 1 }],
+  ['Prisma', { emit: 1, 'emit with a key': 5, sendMail: 4 }],
 ] as const)('counts the round trips of the calls that commit by themselves, on %s', async (stack, expected) => {
   const providers = [handlerOf(orderPaid, { name: 'crm', orderingKey: () => 'one' }, async () => undefined)];
   const shop = await fixture.start(stack, { run: [], max: 1, providers });
@@ -30,4 +30,33 @@ it.each([
   }
 
   expect(counts).toEqual(expected);
+});
+
+it("queues an email in TypeORM's transaction with one round trip", async () => {
+  const { dataSource, queue } = await fixture.start('TypeORM', { run: [] });
+
+  await dataSource.transaction(async (tx) => {
+    await queue.sendMail(letterTo('ada'), { tx });
+    const query = jest.spyOn(await tx.queryRunner!.connect(), 'query');
+
+    await queue.sendMail(letterTo('bob'), { tx });
+    await queue.sendMail(letterTo('eve'), { tx, group: 'newsletter' });
+
+    expect(query).toHaveBeenCalledTimes(2);
+  });
+});
+
+it("opens a transaction for an email that needs a setting of TypeORM's transactions", async () => {
+  const { dataSource, queue } = await fixture.start('TypeORM', { run: [] });
+  const alter = (change: string) => fixture.database.query(`ALTER TABLE deliveries.queued_emails ${change}`);
+  await alter(`ADD CONSTRAINT tenant CHECK (current_setting('app.tenant')::integer = 7) NOT VALID`);
+  fixture.onCleanup(() => alter('DROP CONSTRAINT tenant'));
+  dataSource.subscribers.push({
+    afterTransactionStart: ({ queryRunner }) => queryRunner.query('SET LOCAL app.tenant = 7'),
+  });
+
+  // The setting is unknown at first, and then empty.
+  for (const name of ['ada', 'bob']) await queue.sendMail(letterTo(name));
+
+  expect(await Promise.all(['deliveries.deliveries', 'deliveries.queued_emails'].map(fixture.count))).toEqual([2, 2]);
 });
