@@ -1,0 +1,40 @@
+import { randomBytes } from 'node:crypto';
+import { EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
+import { createTransport } from 'nodemailer';
+import { keys, queueImports } from '../email/queue/support';
+import { startRelay } from '../email/support/relay';
+import { grantsOf } from '../support/documented-grants';
+import { useApp } from '../support/fixture';
+import { until } from '../support/until';
+import { checkout } from './support/checkout';
+import { useRelease } from './support/release-process';
+
+const fixture = useApp();
+const { database } = fixture;
+const startInOld = useRelease('1.6.0');
+
+it('queues emails with the rights of 1.6.0, and a worker of 1.6.0 sends them', async () => {
+  const role = `application_${randomBytes(4).toString('hex')}`;
+  await database.query(`CREATE ROLE ${role} LOGIN PASSWORD 'test'`);
+  fixture.onCleanup(() => database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
+  for (const grant of grantsOf('rights', 'application', role, checkout('1.6.0'))) await database.query(grant);
+  await database.query('CREATE TABLE resets (account int PRIMARY KEY, token_hash text, reactions int DEFAULT 0)');
+  await database.query(`GRANT ALL ON resets TO ${role}`);
+  const url = Object.assign(new URL(database.url), { username: role, password: 'test' }).href;
+
+  const relay = fixture.keep(await startRelay());
+  await startInOld('links.hosted.ts', [url, String(relay.port), keys('a')]);
+  const transport = nodemailerTransport(createTransport(`smtp://127.0.0.1:${relay.port}`));
+  const imports = queueImports(undefined, { transport, from: 'a@shop.example' as never });
+  const { module, recorder } = await fixture.startAt(url, [], { migrate: false, run: [], imports });
+  const emails = module.get(EmailQueue);
+  const queued = async (where: string) => (await fixture.rows(`lane = 'email-queue' AND ${where}`)).length;
+
+  const send = (account: number) =>
+    emails.sendMail({ to: `user-${account}@private.example`, text: 'Hello.' }, { data: { account } });
+  await send(1);
+  await recorder.transaction(() => send(2));
+
+  await until('both are sent', async () => (await queued(`status = 'succeeded'`)) === 2);
+  expect([...relay.mailboxes.values()].map((copies) => copies.length)).toEqual([1, 1]);
+});
