@@ -84,6 +84,15 @@ describe('an address in the form { email, name }', () => {
     expect(await recorder.transaction((tx) => emails.forget(tx, ada))).toBe(1);
   });
 
+  it("reaches an SDK without the other fields of a user's row", async () => {
+    const { emails, sent } = await fixture.start();
+
+    await emails.sendMail({ ...reset, cc: { ...to, passwordHash: 'secret' } });
+
+    expect(await outcomes()).toEqual(['succeeded']);
+    expect(sent.map(({ cc }) => cc)).toEqual([to]);
+  });
+
   it.each([false, true])('is not lost in silence by nodemailer, which skips it (wrapped: %s)', async (isWrapped) => {
     const transporter = smtpTo(fixture.keep(await startRelay()));
     const transport = nodemailerTransport(isWrapped ? { sendMail: (mail) => transporter.sendMail(mail) } : transporter);

@@ -135,7 +135,7 @@ export function checkAddresses(
   }
 }
 
-/** Checks an `{ email, name }` like a `{ name, address }`, and keeps the original object unless it needs cleaning. */
+/** Checks an `{ email, name }` like a `{ name, address }`, and leaves out other fields, such as a user's. */
 function checkEmailField(
   original: { readonly email: unknown; readonly name?: unknown },
   path: string,
@@ -146,7 +146,7 @@ function checkEmailField(
   // SendGrid's SDK would turn an empty copy into an invalid recipient.
   if (checked.addresses.length === 0) return isFirstRecipient(path) ? checked : dropped;
   const { name, address } = checked.value as Sender;
-  return { ...checked, value: checked.value === mailbox ? original : { ...original, name, email: address } };
+  return { ...checked, value: { email: address, ...(name !== undefined && { name }) } };
 }
 
 const isFirstRecipient = (path: string): boolean => /^to(?:\[0\])*$/.test(path);
