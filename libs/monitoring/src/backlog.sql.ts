@@ -96,6 +96,12 @@ const commonCounts = `
          min(d.waiting_since) AS oldest,
          max(d.waiting_since) FILTER (WHERE ${isWaiting}) AS newest`;
 
+/**
+ * The grouping for deliveries whose index isn't ordered by lane. A planner that underestimates a backlog would sort all
+ * of it. The type `xid` can only be hashed, which rules that plan out.
+ */
+const hashedLane = `d.lane, '0'::xid`;
+
 /** Counts the deliveries in one of the indexes without ordering keys. */
 const unorderedPartSql = (scope: Scope, kind: 'plain' | 'inLane' | 'parked'): string => `
   SELECT d.lane, '${kind}' AS kind, ${commonCounts},
@@ -108,7 +114,7 @@ const unorderedPartSql = (scope: Scope, kind: 'plain' | 'inLane' | 'parked'): st
     FROM (SELECT ${laneOf(scope, kind === 'plain' ? `''` : 'd.lane')} AS lane, d.waiting_since, d.due_at
             ${fromChannel(scope, pendingIndexes[kind].where)}
            LIMIT ${scope.limit ?? 'ALL'}) d
-   GROUP BY d.lane`;
+   GROUP BY ${kind === 'inLane' ? hashedLane : 'd.lane'}`;
 
 /** The aggregates for deliveries with an ordering key. Their index has no due time, so all that wait count as due. */
 const orderedCounts = `${commonCounts},
@@ -124,7 +130,7 @@ const latestOnlyPartSql = (scope: Scope): string => `
             ${fromChannel(scope, pendingIndexes.ordered.where)}
              AND ${inLatestOnlyKeys(scope.channel)}
            LIMIT ${scope.limit ?? 'ALL'}) d
-   GROUP BY d.lane`;
+   GROUP BY ${hashedLane}`;
 
 /**
  * Counts the deliveries of all other ordering keys. Their index also has the failed deliveries, so the same pass finds
@@ -146,7 +152,7 @@ function orderedPartSql(scope: Scope): string {
          array_agg(d.ordering_key) FILTER (WHERE d.has_failure AND ${hasRetry}) AS failed_keys
     FROM (${besideLatestOnly(scope.channel).map(inRange).join(' UNION ALL ')}) d
    WHERE NOT d.has_ended
-   GROUP BY d.lane`;
+   GROUP BY ${hashedLane}`;
 }
 
 /**
