@@ -283,6 +283,7 @@ it('notices that all workers are gone, even if everything waits for a receiver t
   await until('all wait for the next probe', async () => (await count(database, 'parked')) === 12);
   await restart({ run: [] });
   await letPass('10 minutes');
+  await database.query(`UPDATE deliveries.delivery_counts SET at = at - interval '10 minutes'`);
   await database.query(`UPDATE deliveries.delivery_lanes SET look_at = now() - interval '5 minutes'`);
   const { line, situation } = await after(0);
   await restart();
