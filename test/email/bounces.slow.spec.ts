@@ -66,7 +66,8 @@ it('with the guide’s recipes for an SDK and for bounces, a signed bounce reach
   expect(bounced).toMatchObject({ delivery_id: sent!.id });
   expect(answers).toEqual([]);
   // Each attempt has the whole email, and the same idempotency key.
-  const request = [expect.objectContaining(extras), { idempotencyKey: expect.stringContaining(sent!.id) }];
+  const attachments = [{ filename: 'invoice.pdf', content: btoa('%PDF') }];
+  const request = [expect.objectContaining({ ...extras, attachments }), { idempotencyKey: expect.stringContaining(sent!.id) }];
   expect(send.mock.calls).toEqual([request, request, request]);
 
   const unknown = { type: 'email.bounced', data: { email_id: 'sent by another program' } };
