@@ -87,7 +87,7 @@ describe('eight replicas in a backlog', () => {
 
 describe('ten replicas, and a process that only records', () => {
   it('claim each commit about once, and go on when the quickest stops', async () => {
-    const survivor = 9;
+    const survivor = 8;
     const stopAtMs = 2_520;
     const report = await play({
       workers: 10,
@@ -95,7 +95,9 @@ describe('ten replicas, and a process that only records', () => {
       withoutPolls: true,
       durationMs: 3_000,
       lanes: [{ name: 'shop', customer: 'acme', takesMs: 0, bursts: [...stream(50, 50, 0), ...stream(3, 50, 2_700)] }],
-      steps: range(survivor).map((worker) => ({ atMs: stopAtMs, action: 'stop', worker })),
+      steps: range(10)
+        .filter((worker) => worker !== survivor)
+        .map((worker) => ({ atMs: stopAtMs, action: 'stop', worker })),
     });
     expect(report.lanes.shop).toMatchObject({ ended: 53, attempts: 53 });
     // The survivor had lost the last commits to the others, so it was resting when they stopped.
