@@ -67,7 +67,10 @@ it('with the guide’s recipes for an SDK and for bounces, a signed bounce reach
   expect(answers).toEqual([]);
   // Each attempt has the whole email, and the same idempotency key.
   const attachments = [{ filename: 'invoice.pdf', content: btoa('%PDF') }];
-  const request = [expect.objectContaining({ ...extras, attachments }), { idempotencyKey: expect.stringContaining(sent!.id) }];
+  const request = [
+    expect.objectContaining({ ...extras, attachments }),
+    { idempotencyKey: expect.stringContaining(sent!.id) },
+  ];
   expect(send.mock.calls).toEqual([request, request, request]);
 
   const unknown = { type: 'email.bounced', data: { email_id: 'sent by another program' } };
