@@ -22,9 +22,9 @@ const packages = [
 const specs = [
   'test/queue/database/transactions/',
   'test/handlers/(clients|transaction-packages)',
-  'test/webhooks/publish-clients',
+  'test/webhooks/endpoints/publish/publish-clients',
   'test/(email|backchannel-logout|outbound-http)/',
-  'test/webhooks/(vectors|receive|outbox.slow|inbox/recipes)',
+  'test/webhooks/(core/vectors|receiving/receive|outbox/outbox.slow|receiving/inbox/recipes)',
   'test/docs/(webhook-portal|customer-guide)',
   'test/package/(private-members|side-effects/)',
 ];

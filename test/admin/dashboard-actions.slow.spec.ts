@@ -2,7 +2,7 @@ import { DeliveryStateError, RequestTimeoutError } from 'nest-deliveries';
 import { SentForms } from '../../libs/admin/src/dashboard/sent-forms';
 import { isReturnAddress } from '../../libs/admin/src/dashboard/view/links';
 import { noticeCookie, readNotice } from '../../libs/admin/src/dashboard/view/notice-cookie';
-import { QueueState } from '../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../libs/operations/src/judging/situation/queue-state';
 import { type DashboardApp, startDashboardApp } from './browser/support/dashboard-app';
 import { useApp } from '../support/fixture';
 import { flushReports } from '../support/reports';

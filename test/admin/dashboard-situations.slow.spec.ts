@@ -1,4 +1,4 @@
-import { QueueState } from '../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../libs/operations/src/judging/situation/queue-state';
 import { type BusinessApp, startBusinessApp } from './browser/support/business-app';
 import { useApp } from '../support/fixture';
 import { flushReports } from '../support/reports';

@@ -1,7 +1,7 @@
 import { DeliveryDrainer, retry, succeeded } from 'nest-deliveries';
 import { EmailHealthIndicator } from 'nest-deliveries/email';
 import { overdueSql } from '../../libs/monitoring/src/overdue.sql';
-import { firstLine, plainLine } from '../../libs/operations/src/situation/text/first-line';
+import { firstLine, plainLine } from '../../libs/operations/src/judging/situation/text/first-line';
 import type { DeliveriesApp } from '../support/deliveries-app';
 import { until } from '../support/until';
 import { readers, statuses, useMail } from './support/harness';

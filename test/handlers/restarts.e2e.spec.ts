@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { record } from '../support/fixture';
 import { spawnTs } from '../support/ts-child';
 import { until } from '../support/until';
-import { useReplays } from '../operations/replay/support';
+import { useReplays } from '../operations/changing/replay/support';
 import { handlerOf, orderPaid, orders } from './support';
 
 const fixture = useReplays();

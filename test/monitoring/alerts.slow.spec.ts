@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Situation } from 'nest-deliveries';
-import { firstLine, plainLine } from '../../libs/operations/src/situation/text/first-line';
+import { firstLine, plainLine } from '../../libs/operations/src/judging/situation/text/first-line';
 import { findProgram, isMissing } from '../support/find-program';
 
 const docs = join(__dirname, '../../docs');

@@ -12,7 +12,7 @@ import {
 } from 'nest-deliveries';
 import { Registry } from 'prom-client';
 import { handlerMetrics } from '../../libs/monitoring/src/handler-metrics';
-import { situationKinds } from '../../libs/operations/src/situation/situation';
+import { situationKinds } from '../../libs/operations/src/judging/situation/situation';
 import { OwnDatabase } from '../../libs/queue/src/database/connections/own-database';
 import { enqueue, enqueueOne } from '../queue/faults/support/enqueue';
 import { useApp } from '../support/fixture';

@@ -1,11 +1,11 @@
 import { randomUUID } from 'node:crypto';
 import { DeliveryDrainer, type DeliveryOperations } from 'nest-deliveries';
-import { dyingProcessesSql } from '../../libs/operations/src/situation/facts/facts.sql';
-import { QueueState } from '../../libs/operations/src/situation/queue-state';
+import { dyingProcessesSql } from '../../libs/operations/src/judging/situation/facts/facts.sql';
+import { QueueState } from '../../libs/operations/src/judging/situation/queue-state';
 import { insertDeliveries } from '../admin/support/table';
 import type { DeliveriesApp } from '../support/deliveries-app';
 import { useApp } from '../support/fixture';
-import { Partners } from './partners';
+import { Partners } from './support/partners';
 
 // The tests share their tables, so they keep their deliveries apart by channel.
 const { database, start } = useApp({ database: 'shared' });

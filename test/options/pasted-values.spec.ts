@@ -3,7 +3,7 @@ import { WebhookKeyring, WebhookSigningKey } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
 import { signingKeyFor } from '../../libs/backchannel-logout/src/signing-keys';
 import { resolveOptions } from '../../libs/deliveries/src/deliveries.options';
-import { StandardSecret } from '../../libs/webhooks/src/sign/standard';
+import { StandardSecret } from '../../libs/webhooks/src/core/sign/standard';
 
 const read = (options: object) => resolveOptions(options);
 

@@ -2,7 +2,7 @@ import { WebhookKeyring } from 'nest-deliveries/webhooks';
 import { range } from '../queue/workers/turns/support/holds';
 import { createTestDatabase } from '../support/test-database';
 import { until } from '../support/until';
-import { acme, bodiesAt, hmac } from '../webhooks/formats/support';
+import { acme, bodiesAt, hmac } from '../webhooks/endpoints/formats/support';
 import { SenderApp } from '../webhooks/support/sender-app';
 import { channels, storageKeys } from './support/endpoints.hosted';
 import { useRelease } from './support/release-process';

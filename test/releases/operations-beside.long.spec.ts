@@ -1,5 +1,5 @@
-import { OperationRunner } from '../../libs/operations/src/background/operation-runner';
-import { ReplaySteps } from '../../libs/operations/src/replay/replay-steps';
+import { OperationRunner } from '../../libs/operations/src/changing/background/operation-runner';
+import { ReplaySteps } from '../../libs/operations/src/changing/replay/replay-steps';
 import { useApplications } from '../handlers/subscriptions/support';
 import { handlerOf, orderPaid, orders } from '../handlers/support';
 import { record } from '../support/fixture';

@@ -11,8 +11,8 @@ import {
   ProcessReports,
   Queue,
 } from '../../queue/src';
-import { OperationRunner } from './background/operation-runner';
-import { QueueWatch } from './situation/facts/queue-watch';
+import { OperationRunner } from './changing/background/operation-runner';
+import { QueueWatch } from './judging/situation/facts/queue-watch';
 
 const drainOptions = {
   /**

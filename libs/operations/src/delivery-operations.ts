@@ -19,43 +19,55 @@ import {
   type Transaction,
   type Unsubscribed,
 } from '../../queue/src';
-import { type AuditFilter, type AuditPage, AuditTrail } from './change/audit';
-import type { CappedCount, DeliveryDetail, DeliveryPage } from './find/views';
-import { readActor, type DeliveryConditions, recipientJson } from './find/conditions';
-import { deleteChannelDeliveriesSql, forgetChannelSql, outboxPrefix } from './change/delete-channel.sql';
-import { type DeliveryFilter, DeliveryFinder } from './find/delivery-finder';
-import { type CancelledDelivery, OneDelivery, purge, type RetriedDelivery } from './change/one-delivery';
-import { Descriptions } from './describe/descriptions';
+import { type AuditFilter, type AuditPage, AuditTrail } from './reading/audit/audit';
+import type { CappedCount, DeliveryDetail, DeliveryPage } from './core/views';
+import { readActor, type DeliveryConditions, recipientJson } from './core/conditions';
+import { deleteChannelDeliveriesSql, forgetChannelSql, outboxPrefix } from './changing/immediate/delete-channel.sql';
+import { type DeliveryFilter, DeliveryFinder } from './reading/list/delivery-finder';
+import { type CancelledDelivery, OneDelivery, purge, type RetriedDelivery } from './changing/immediate/one-delivery';
+import { Descriptions } from './reading/describe/descriptions';
 import { DeprecatedOperations } from './deprecated/deprecated-operations';
-import { type FailureFilter, type FailureGroup, Failures } from './failures/failures';
-import type { HandlerFilter, HandlerView } from './handlers/handler';
-import { HandlerTable } from './handlers/handler-table';
-import { Operations } from './background/operations';
-import type { BeginOptions, Operation, OperationFilter, OperationKind, OperationPreview } from './background/operation';
-import { onlyRow } from './only-row';
-import { ChannelList, type ChannelState } from './overview/channel-list';
-import { type Chart, type ChartOptions, Charts } from './overview/chart';
-import { ReceiverList } from './overview/receiver-list';
-import type { ReceiverFilter, ReceiverHealth, SendNowTarget, SentNow } from './overview/receivers';
-import { Search, type SearchHit, type SearchOptions } from './find/search';
-import { HandlerList, type ListedHandler } from './processes/handler-list';
-import type { ProcessView } from './processes/process';
-import { Processes } from './processes/processes';
-import type { EventProgress } from './progress/event-progress';
-import { ProgressReader } from './progress/progress-reader';
-import type { Replay, ReplayOptions, ReplayPreview, ReplayRequest } from './replay/replay';
-import { Replays } from './replay/replays';
-import type { ExtraRun, ScheduleView } from './schedule/schedule';
-import { Schedules } from './schedule/schedules';
-import { Stories } from './story/stories';
-import type { Story } from './story/story';
-import { SendNow } from './change/send-now';
-import { QueueState } from './situation/queue-state';
-import { Situations } from './situation/situations';
-import type { Situation } from './situation/situation';
-import { type PauseOptions, type PauseResult, Pauses, type PauseTarget, type PauseView } from './change/pauses';
-import type { JobStatus, WaitOptions } from './wait/job-status';
-import { Waits } from './wait/waits';
+import { type FailureFilter, type FailureGroup, Failures } from './reading/failures/failures';
+import type { HandlerFilter, HandlerView } from './judging/handlers/handler';
+import { HandlerTable } from './judging/handlers/handler-table';
+import { Operations } from './changing/background/operations';
+import type {
+  BeginOptions,
+  Operation,
+  OperationFilter,
+  OperationKind,
+  OperationPreview,
+} from './changing/background/operation';
+import { onlyRow } from './core/only-row';
+import { ChannelList, type ChannelState } from './judging/overview/channel-list';
+import { type Chart, type ChartOptions, Charts } from './judging/overview/chart';
+import { ReceiverList } from './judging/overview/receiver-list';
+import type { ReceiverFilter, ReceiverHealth, SendNowTarget, SentNow } from './judging/overview/receivers';
+import { Search, type SearchHit, type SearchOptions } from './reading/search/search';
+import { HandlerList, type ListedHandler } from './reading/processes/handler-list';
+import type { ProcessView } from './reading/processes/process';
+import { Processes } from './reading/processes/processes';
+import type { EventProgress } from './reading/progress/event-progress';
+import { ProgressReader } from './reading/progress/progress-reader';
+import type { Replay, ReplayOptions, ReplayPreview, ReplayRequest } from './changing/replay/replay';
+import { Replays } from './changing/background/replays';
+import type { ExtraRun, ScheduleView } from './reading/schedule/schedule';
+import { Schedules } from './reading/schedule/schedules';
+import { Stories } from './reading/story/stories';
+import type { Story } from './reading/story/story';
+import { SendNow } from './changing/immediate/send-now';
+import { QueueState } from './judging/situation/queue-state';
+import { Situations } from './judging/situation/situations';
+import type { Situation } from './judging/situation/situation';
+import {
+  type PauseOptions,
+  type PauseResult,
+  Pauses,
+  type PauseTarget,
+  type PauseView,
+} from './changing/immediate/pauses';
+import type { JobStatus, WaitOptions } from './reading/wait/job-status';
+import { Waits } from './reading/wait/waits';
 
 /** The number of deliveries that `deleteChannel` deletes per transaction. */
 const deleteBatchSize = 1_000;

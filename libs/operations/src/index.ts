@@ -1,7 +1,7 @@
 // What the libraries above this one use. Applications import from `nest-deliveries`.
 import { keepNames } from '../../options/src';
 
-export { type AuditEvent, type AuditFilter, type AuditPage } from './change/audit';
+export { type AuditEvent, type AuditFilter, type AuditPage } from './reading/audit/audit';
 export {
   type BeginOptions,
   type GivenUp,
@@ -12,26 +12,26 @@ export {
   operationKinds,
   type OperationPreview,
   type OperationStatus,
-} from './background/operation';
-export { ChannelList, type ChannelState } from './overview/channel-list';
-export { type Chart, type ChartBucket, type ChartOptions, type Outage } from './overview/chart';
+} from './changing/background/operation';
+export { ChannelList, type ChannelState } from './judging/overview/channel-list';
+export { type Chart, type ChartBucket, type ChartOptions, type Outage } from './judging/overview/chart';
 export { DeliveryOperations } from './delivery-operations';
-export { emailEventTitle } from './describe/email-events';
-export { explainEmailError } from './describe/email-errors';
-export { EmailRecipientReader, type EmailRecipients } from './describe/email-recipients';
-export type { MessageDelivery, MessageView } from './describe/messages';
-export { type MessageField, searchLimit } from './find/message-search';
-export { Doctor } from './doctor/doctor';
-export type { Finding } from './doctor/finding';
-export { type FailureFilter, type FailureGroup, Failures } from './failures/failures';
-export { optionalDelay } from './background/delay';
-export { groupsText } from './background/preview-text';
-export { isFilteredError, wasFiltered, type WithOutcome } from './describe/filtered';
-export { hasSucceeded, resultsText } from './background/results';
-export { triedReceivers } from './overview/receivers';
-export type { EventProgress } from './progress/event-progress';
-export type { JobStatus, WaitOptions } from './wait/job-status';
-export { withoutPayload } from './find/hide-payload';
+export { emailEventTitle } from './reading/describe/email-events';
+export { explainEmailError } from './reading/describe/email-errors';
+export { EmailRecipientReader, type EmailRecipients } from './reading/describe/email-recipients';
+export type { MessageDelivery, MessageView } from './core/messages';
+export { type MessageField, searchLimit } from './reading/search/message-search';
+export { Doctor } from './judging/doctor/doctor';
+export type { Finding } from './judging/doctor/finding';
+export { type FailureFilter, type FailureGroup, Failures } from './reading/failures/failures';
+export { optionalDelay } from './changing/background/delay';
+export { groupsText } from './changing/background/preview-text';
+export { isFilteredError, wasFiltered, type WithOutcome } from './reading/describe/filtered';
+export { hasSucceeded, resultsText } from './changing/background/results';
+export { triedReceivers } from './judging/overview/receivers';
+export type { EventProgress } from './reading/progress/event-progress';
+export type { JobStatus, WaitOptions } from './reading/wait/job-status';
+export { withoutPayload } from './core/hide-payload';
 export {
   conditionNames,
   conditionTexts,
@@ -45,20 +45,20 @@ export {
   refuseUnknownKeys,
   selectsHandlers,
   selectedStates,
-} from './find/conditions';
-export type { Hindrance } from './find/hindrances.sql';
-export type { CountedState, StateCounts } from './find/state-counts';
-export { handlerOf } from './find/views';
-export { read } from './find/read';
-export { expiryWarning, type WaitingBehind } from './find/behind';
-export { type DeliveryFilter, DeliveryFinder } from './find/delivery-finder';
-export { asSkipped, type CancelledDelivery, type RetriedDelivery } from './change/one-delivery';
-export { type PauseOptions, type PauseResult, type PauseTarget, type PauseView } from './change/pauses';
-export type { ReceiverFilter, ReceiverHealth, SendNowTarget, SentNow } from './overview/receivers';
-export { type SearchHit, type SearchOptions } from './find/search';
-export type { HandlerFilter, HandlerSettings, HandlerView } from './handlers/handler';
-export { activeFirst, problemsOfHandler } from './handlers/handler-health';
-export { handledEventTypes, HandlerTable } from './handlers/handler-table';
+} from './core/conditions';
+export type { Hindrance } from './reading/list/hindrances.sql';
+export type { CountedState, StateCounts } from './reading/list/state-counts';
+export { handlerOf } from './core/views';
+export { read } from './core/read';
+export { expiryWarning, type WaitingBehind } from './reading/list/behind';
+export { type DeliveryFilter, DeliveryFinder } from './reading/list/delivery-finder';
+export { asSkipped, type CancelledDelivery, type RetriedDelivery } from './changing/immediate/one-delivery';
+export { type PauseOptions, type PauseResult, type PauseTarget, type PauseView } from './changing/immediate/pauses';
+export type { ReceiverFilter, ReceiverHealth, SendNowTarget, SentNow } from './judging/overview/receivers';
+export { type SearchHit, type SearchOptions } from './reading/search/search';
+export type { HandlerFilter, HandlerSettings, HandlerView } from './judging/handlers/handler';
+export { activeFirst, problemsOfHandler } from './judging/handlers/handler-health';
+export { handledEventTypes, HandlerTable } from './judging/handlers/handler-table';
 export {
   eitherDayText,
   eventText,
@@ -67,14 +67,14 @@ export {
   rateText,
   settingText,
   timingTexts,
-} from './handlers/handler-text';
-export { type DeliveryRow, Descriptions } from './describe/descriptions';
-export { HandlerList, lacksLane, type ListedHandler } from './processes/handler-list';
-export { type ProcessView, unsubscribedText, processWorkload } from './processes/process';
+} from './judging/handlers/handler-text';
+export { type DeliveryRow, Descriptions } from './reading/describe/descriptions';
+export { HandlerList, lacksLane, type ListedHandler } from './reading/processes/handler-list';
+export { type ProcessView, unsubscribedText, processWorkload } from './reading/processes/process';
 export type { Unsubscribed } from '../../queue/src';
-export type { Replay, ReplayOptions, ReplayPreview, ReplayRequest, ReplaySkips } from './replay/replay';
-export { eventsText, previewText, replayText, whyNoReplay } from './replay/replay-text';
-export type { Story, StoryEntry } from './story/story';
+export type { Replay, ReplayOptions, ReplayPreview, ReplayRequest, ReplaySkips } from './changing/replay/replay';
+export { eventsText, previewText, replayText, whyNoReplay } from './changing/replay/replay-text';
+export type { Story, StoryEntry } from './reading/story/story';
 export {
   countsLabel,
   statusCountLabels,
@@ -85,9 +85,9 @@ export {
   addsToSearchResults,
   recipientLabels,
   unlistedDeliveriesText,
-} from './story/story-words';
+} from './reading/story/story-words';
 export { causeOf, type ErrorCause, errorCauses, errorInWords, type Failure, readFailure } from '../../monitoring/src';
-export { checksOmitted } from './situation/rules/finding';
+export { checksOmitted } from './judging/situation/rules/finding';
 export {
   databaseTrouble,
   explain,
@@ -96,7 +96,7 @@ export {
   type Line,
   pendingText,
   plainLine,
-} from './situation/text/first-line';
+} from './judging/situation/text/first-line';
 export {
   type Backlog,
   type Receiver,
@@ -105,7 +105,7 @@ export {
   type SituationAction,
   type SituationKind,
   situationKinds,
-} from './situation/situation';
+} from './judging/situation/situation';
 export type {
   AttemptView,
   BlockerView,
@@ -114,8 +114,8 @@ export type {
   DeliveryPage,
   DeliverySummary,
   EventView,
-} from './find/views';
-export { ReceiverNames } from './situation/facts/receiver-names';
+} from './core/views';
+export { ReceiverNames } from './reading/describe/receiver-names';
 export { operationsProviders } from './providers';
 export type {
   BulkCount,
@@ -132,4 +132,4 @@ export type {
 export { DeliveryDrainer, type DrainerOptions, type DrainerReport } from './delivery-drainer';
 
 keepNames(module.exports as object);
-export type { ExtraRun, ScheduleView } from './schedule/schedule';
+export type { ExtraRun, ScheduleView } from './reading/schedule/schedule';

@@ -10,16 +10,16 @@ export {
 } from './webhooks.options';
 
 // Sign and verify
-export { WebhookSigningKey, type SignedMessage } from './sign/signing-key';
-export { WebhookSignature, type SignedHeaders } from './sign/signing-key';
+export { WebhookSigningKey, type SignedMessage } from './core/sign/signing-key';
+export { WebhookSignature, type SignedHeaders } from './core/sign/signing-key';
 export {
   StandardPrivateKey,
   StandardPublicKey,
   StandardSecret,
   type StandardSigner,
   type StandardVerifier,
-} from './sign/standard';
-export { signStandard, verifyStandard, type StandardMessage } from './sign/standard';
+} from './core/sign/standard';
+export { signStandard, verifyStandard, type StandardMessage } from './core/sign/standard';
 
 // Send to your own destinations
 export { WebhookOutboxes } from './outbox/webhook-outboxes';
@@ -28,17 +28,17 @@ export type { Enqueued } from './outbox/webhook-outbox';
 export { WebhookConfig, type WebhookConfigOptions } from './outbox/webhook-config';
 export { WebhookDestination } from './outbox/webhook-config';
 export type { Dispatched } from './outbox/webhook-outbox';
-export type { WebhookScheme } from './send/post-webhook';
+export type { WebhookScheme } from './core/send/post-webhook';
 
 // Send to your customers' endpoints
-export { Webhooks } from './webhooks';
-export { eventType, type Catalog, type EventType, type Message } from './catalog/event-type';
-export type { JsonSchema, StandardSchema } from './catalog/event-type';
-export type { CatalogEntry } from './catalog/read-catalog';
-export type { TenantApiOptions } from './api/api-options';
-export type { OpenApiWebhooks } from './catalog/open-api';
-export type { Published } from './message/message-store';
-export { TenantWebhooks } from './tenant/tenant-webhooks';
+export { Webhooks } from './endpoints/tenant/webhooks';
+export { eventType, type Catalog, type EventType, type Message } from './endpoints/catalog/event-type';
+export type { JsonSchema, StandardSchema } from './endpoints/catalog/event-type';
+export type { CatalogEntry } from './endpoints/catalog/read-catalog';
+export type { TenantApiOptions } from './endpoints/api/api-options';
+export type { OpenApiWebhooks } from './endpoints/catalog/open-api';
+export type { Published } from './endpoints/publish/message-store';
+export { TenantWebhooks } from './endpoints/tenant/tenant-webhooks';
 export type {
   CreatedEndpoint,
   DisabledReason,
@@ -47,14 +47,14 @@ export type {
   EndpointSummary,
   NewEndpoint,
   WebhookEndpoint,
-} from './endpoint/endpoint-views';
-export type { EndpointCondition, EndpointLabel, RejectedType } from './endpoint/condition';
-export type { AttemptFigures, EndpointStatistics, StatisticsPeriod } from './message/attempt-statistics';
-export type { Recovery, RecoveryOptions } from './tenant/recoveries';
-export type { Repeatable } from './endpoint/endpoint-views';
-export { csvFile } from './api/csv-file';
-export type { EndpointScheme } from './endpoint/secrets';
-export type { ShownSecrets } from './endpoint/secrets';
+} from './endpoints/endpoint/endpoint-views';
+export type { EndpointCondition, EndpointLabel, RejectedType } from './endpoints/endpoint/condition';
+export type { AttemptFigures, EndpointStatistics, StatisticsPeriod } from './endpoints/log/attempt-statistics';
+export type { Recovery, RecoveryOptions } from './endpoints/tenant/recoveries';
+export type { Repeatable } from './endpoints/endpoint/endpoint-views';
+export { csvFile } from './endpoints/api/csv-file';
+export type { EndpointScheme } from './endpoints/endpoint/secrets';
+export type { ShownSecrets } from './endpoints/endpoint/secrets';
 export type {
   AttemptReason,
   EndpointAttempt,
@@ -71,27 +71,36 @@ export type {
   TlsProblem,
   WebhookAttempt,
   WebhookPage,
-} from './message/message-views';
-export { EndpointDescriber } from './operators/endpoint-describer';
-export { EndpointChannel } from './endpoint.channel';
-export type { LegacyHeaders, LegacySignature } from './endpoint/endpoint-requests';
-export type { WebhookFormat } from './format/webhook-format';
+} from './endpoints/message/message-views';
+export { EndpointDescriber } from './endpoints/operators/endpoint-describer';
+export { EndpointChannel } from './endpoints/attempt/endpoint.channel';
+export type { LegacyHeaders, LegacySignature } from './endpoints/attempt/endpoint-requests';
+export type { WebhookFormat } from './endpoints/format/webhook-format';
 
 // Receive
-export { Received, VerifyWebhook, WebhookGuard } from './receive/verify-webhook';
-export { WebhookReceivers } from './receive/webhook-receivers';
-export { WebhookReceipts } from './receive/webhook-receipts';
-export { WebhookVerifier, type ReceivedMessage, type WebhookVerifierOptions } from './receive/webhook-verifier';
-export type { ReceivedScheme } from './receive/webhook-verifier';
-export type { RoutedRequest, UnverifiedRequest, VerifiedRequest, VerifyRequest } from './receive/custom-scheme';
-export { WebhookInbox, type StoredMessage } from './inbox/webhook-inbox';
-export type { InboxMessage } from './inbox/inbox-message';
-export { received, type ReceivedOptions } from './inbox/received';
+export { Received, VerifyWebhook, WebhookGuard } from './receiving/verify/verify-webhook';
+export { WebhookReceivers } from './receiving/verify/webhook-receivers';
+export { WebhookReceipts } from './receiving/verify/webhook-receipts';
+export {
+  WebhookVerifier,
+  type ReceivedMessage,
+  type WebhookVerifierOptions,
+} from './receiving/verify/webhook-verifier';
+export type { ReceivedScheme } from './receiving/verify/webhook-verifier';
+export type {
+  RoutedRequest,
+  UnverifiedRequest,
+  VerifiedRequest,
+  VerifyRequest,
+} from './receiving/verify/custom-scheme';
+export { WebhookInbox, type StoredMessage } from './receiving/inbox/webhook-inbox';
+export type { InboxMessage } from './receiving/inbox/inbox-message';
+export { received, type ReceivedOptions } from './receiving/inbox/received';
 
 // Store
-export { WebhookKeyring, SealBrokenError, type Sealed } from './seal/keyring';
-export { WebhookStorageKey } from './seal/keyring';
-export { WebhookStorage, type StorageKeyUse } from './webhook-storage';
+export { WebhookKeyring, SealBrokenError, type Sealed } from './core/seal/keyring';
+export { WebhookStorageKey } from './core/seal/keyring';
+export { WebhookStorage, type StorageKeyUse } from './storage-keys/webhook-storage';
 
 // Errors
 export {
@@ -112,10 +121,10 @@ export {
   WebhookNotFoundError,
   WebhookSignatureError,
   WebhookStateError,
-} from './errors';
+} from './core/errors';
 
 // Deprecated
-export type { MessagesOf, TenantMessage } from './deprecated/tenant-messages';
+export type { MessagesOf, TenantMessage } from './endpoints/deprecated/tenant-messages';
 export {
   testKind,
   WebhookEndpoints,
@@ -123,6 +132,6 @@ export {
   type EndpointRegistration,
   type FailedRange,
   type RegisteredEndpoint,
-} from './deprecated/webhook-endpoints';
+} from './endpoints/deprecated/webhook-endpoints';
 
 keepNames(module.exports as object);

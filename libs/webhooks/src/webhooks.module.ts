@@ -21,14 +21,14 @@ import {
 import { DeliveryHandlers } from '../../handlers/src';
 import { DeliveriesLifecycleModule, QueueSeam } from '../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
-import { endpointHttp } from './send/endpoint-http';
-import { tenantApiMetadata } from './api/api-parts';
-import { WebhookEndpoints } from './deprecated/webhook-endpoints';
+import { endpointHttp } from './endpoints/attempt/endpoint-http';
+import { tenantApiMetadata } from './endpoints/api/api-parts';
+import { WebhookEndpoints } from './endpoints/deprecated/webhook-endpoints';
 import { endpointProviders } from './endpoint-providers';
-import { WebhookConfigurationError } from './errors';
-import { InboxConsumers } from './inbox/inbox-consumers';
-import { InboxRoutes } from './inbox/inbox-routes';
-import { InboxParts, WebhookInbox } from './inbox/webhook-inbox';
+import { WebhookConfigurationError } from './core/errors';
+import { InboxConsumers } from './receiving/inbox/inbox-consumers';
+import { InboxRoutes } from './receiving/inbox/inbox-routes';
+import { InboxParts, WebhookInbox } from './receiving/inbox/webhook-inbox';
 import {
   cleanerToken,
   handlersToken,
@@ -38,14 +38,14 @@ import {
   operationsToken,
   optionsToken,
   recorderToken,
-} from './tokens';
+} from './core/tokens';
 import { WebhookOutboxes } from './outbox/webhook-outboxes';
-import { routeSources, WebhookGuard } from './receive/verify-webhook';
-import { WebhookReceipts } from './receive/webhook-receipts';
-import { WebhookReceivers } from './receive/webhook-receivers';
-import { WebhookKeyring } from './seal/keyring';
-import { WebhookStorage } from './webhook-storage';
-import { Webhooks } from './webhooks';
+import { routeSources, WebhookGuard } from './receiving/verify/verify-webhook';
+import { WebhookReceipts } from './receiving/verify/webhook-receipts';
+import { WebhookReceivers } from './receiving/verify/webhook-receivers';
+import { WebhookKeyring } from './core/seal/keyring';
+import { WebhookStorage } from './storage-keys/webhook-storage';
+import { Webhooks } from './endpoints/tenant/webhooks';
 import {
   type EarlyOptions,
   type EndpointOptions,

@@ -20,16 +20,16 @@ import {
   secretLike,
 } from '../../options/src';
 import { dayMs } from '../../utils/src';
-import { type ResolvedTenantApi, tenantApi, type TenantApiOptions } from './api/api-options';
-import type { Catalog } from './catalog/event-type';
-import type { MessagesOf } from './deprecated/tenant-messages';
-import { WebhookConfigurationError } from './errors';
-import { formatsRule } from './format/format-options';
+import { type ResolvedTenantApi, tenantApi, type TenantApiOptions } from './endpoints/api/api-options';
+import type { Catalog } from './endpoints/catalog/event-type';
+import type { MessagesOf } from './endpoints/deprecated/tenant-messages';
+import { WebhookConfigurationError } from './core/errors';
+import { formatsRule } from './endpoints/format/format-options';
 import { outboxOptions, type WebhookHttpOptions, webhookHttpOptions } from './outbox/webhook-outboxes';
-import { verifierOptions, type WebhookVerifierOptions } from './receive/webhook-verifier';
-import { WebhookKeyring } from './seal/keyring';
-import type { LegacyHeaders } from './endpoint/endpoint-requests';
-import { optionsToken } from './tokens';
+import { verifierOptions, type WebhookVerifierOptions } from './receiving/verify/webhook-verifier';
+import { WebhookKeyring } from './core/seal/keyring';
+import type { LegacyHeaders } from './endpoints/attempt/endpoint-requests';
+import { optionsToken } from './core/tokens';
 
 /** A namespace that is opened at startup. */
 export interface OutboxOptions extends Given<typeof outboxOptions> {}

@@ -1,8 +1,8 @@
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Frame, Page } from 'playwright-core';
-import { booked, posted, synced } from '../../operations/failures/support/crm';
-import { times, useFailures } from '../../operations/failures/support/fixture';
+import { booked, posted, synced } from '../../operations/reading/failures/support/crm';
+import { times, useFailures } from '../../operations/reading/failures/support/fixture';
 import { post } from '../../handlers/inbox-app';
 import { until } from '../../support/until';
 import { PortalStage } from '../../webhook-portal/support/portal-stage';

@@ -1,7 +1,7 @@
 import { type INestApplication, Module } from '@nestjs/common';
 import { DeliveriesModule, deliveryEvent, DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
-import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { AttemptObserver } from '../../../libs/queue/src';
 import { handlerOf } from '../../handlers/support';
 import { useApp } from '../../support/fixture';

@@ -2,7 +2,7 @@ import { DeliveryOperations } from 'nest-deliveries';
 import { received } from 'nest-deliveries/webhooks';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Client } from 'pg';
-import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { startInboxApp } from '../../handlers/inbox-app';
 import { handlerOf, orderPaid, orders, useHandlers } from '../../handlers/support';
 import { record } from '../../support/fixture';

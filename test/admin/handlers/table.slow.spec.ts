@@ -1,7 +1,7 @@
 import { type INestApplication, Module } from '@nestjs/common';
 import { DeliveriesModule, DeliveryOperations, type HandlerView } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
-import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { ServedPage, textOf } from '../support/pages';

@@ -1,5 +1,5 @@
 import { type Delivery, DeliveryChannel, type DeliveryEvent, failed } from 'nest-deliveries';
-import { OperationRunner } from '../../../libs/operations/src/background/operation-runner';
+import { OperationRunner } from '../../../libs/operations/src/changing/background/operation-runner';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { until } from '../../support/until';
 import { ServedPage, textOf } from '../support/pages';

@@ -1,7 +1,7 @@
 import type { INestApplication } from '@nestjs/common';
 import { type DeliveryEvent, DeliveryOperations } from 'nest-deliveries';
 import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
-import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { handlerOf } from '../../handlers/support';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { record, useApp } from '../../support/fixture';

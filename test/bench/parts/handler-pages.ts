@@ -1,5 +1,5 @@
 import { DeliveryOperations } from 'nest-deliveries';
-import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { serveBench, type ServedBench } from '../admin/application';
 import { withClient } from '../admin/fill';
 import { benchHandlers, fillHandlers, handlerCount, reportWorker } from '../admin/fill-handlers';

@@ -1,7 +1,7 @@
 import { QueueCounter } from 'nest-deliveries';
 import { Client } from 'pg';
 import { Registry } from 'prom-client';
-import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { OwnDatabase, RequestTimeoutError } from '../../../libs/queue/src';
 import { ServedPage } from '../../admin/support/pages';
 import { type DashboardApp, startDashboardApp } from '../../admin/browser/support/dashboard-app';

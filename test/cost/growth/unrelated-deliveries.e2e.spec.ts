@@ -6,7 +6,7 @@ import type { DeliveriesApp } from '../../support/deliveries-app';
 import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { vacuum } from '../../support/vacuum';
-import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { addBallast, type Columns, inKeysOf, ofHandler, retrying } from './support/ballast';
 import { type Run, totalOf, watchPages } from './support/reads';
 

@@ -1,7 +1,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { migrationScript, migrationSteps } from 'nest-deliveries/migrations';
 import { Client } from 'pg';
-import { OperationRunner } from '../../../libs/operations/src/background/operation-runner';
+import { OperationRunner } from '../../../libs/operations/src/changing/background/operation-runner';
 import { checkBacklogSql } from '../../../libs/queue/src/upkeep/incoming/backlog.sql';
 import { transactionSettingsSql } from '../../../libs/queue/src/database/connections/worker-settings';
 import {

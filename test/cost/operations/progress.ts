@@ -1,6 +1,6 @@
 import { DeliveryChannel, type DeliveryEvent, deliveryEvent, draftsFrom, succeeded } from 'nest-deliveries';
 import { workOf } from '../../admin/support/work';
-import { importAsked, useImports } from '../../operations/progress/support';
+import { importAsked, useImports } from '../../operations/reading/progress/support';
 
 const announced = deliveryEvent<{ recipients: number }>('announced');
 

@@ -1,14 +1,14 @@
 import type { DeliveryOperations } from 'nest-deliveries';
 import { OwnDatabase } from '../../../libs/queue/src/database/connections/own-database';
-import { failingSql } from '../../../libs/operations/src/situation/facts/facts.sql';
-import { firstLine, plainLine } from '../../../libs/operations/src/situation/text/first-line';
-import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { failingSql } from '../../../libs/operations/src/judging/situation/facts/facts.sql';
+import { firstLine, plainLine } from '../../../libs/operations/src/judging/situation/text/first-line';
+import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { quiet } from '../../admin/support/table';
 import { workOf } from '../../admin/support/work';
 import type { DeliveriesApp } from '../../support/deliveries-app';
 import { useApp } from '../../support/fixture';
 import { vacuum } from '../../support/vacuum';
-import { Partners } from '../../operations/partners';
+import { Partners } from '../../operations/support/partners';
 
 const fixture = useApp({ database: 'shared' });
 const { database } = fixture;

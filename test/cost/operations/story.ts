@@ -2,7 +2,7 @@ import { Logger } from '@nestjs/common';
 import { ServedPage } from '../../admin/support/pages';
 import { createTestDatabase, stopAutovacuum, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
-import { type Shop, startShop } from '../../operations/story/shop';
+import { type Shop, startShop } from '../../operations/reading/story/shop';
 
 /**
  * Adds orders with four deliveries each, all newer than the rest. Each has a subject, an account and a cause. $1 to $2:

@@ -1,7 +1,7 @@
 import type { INestApplication } from '@nestjs/common';
 import { type DeliveryConditions, DeliveryOperations } from 'nest-deliveries';
 import { DeliveryFinder } from '../../../libs/operations/src';
-import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { ServedPage } from '../../admin/support/pages';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { useApp } from '../../support/fixture';

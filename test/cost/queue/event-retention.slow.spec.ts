@@ -1,7 +1,7 @@
 import { Logger } from '@nestjs/common';
 import { DeliveriesOptionsError, deliveryEvent, type Duration, failed, optionDefaults } from 'nest-deliveries';
 import { Client } from 'pg';
-import { queueSql } from '../../../libs/operations/src/replay/replay.sql';
+import { queueSql } from '../../../libs/operations/src/changing/replay/replay.sql';
 import { Letters } from '../../queue/support/letters';
 import { handlerOf, orderPaid, orders } from '../../handlers/support';
 import { report, subscribe, useApplications } from '../../handlers/subscriptions/support';

@@ -8,7 +8,7 @@ import { record } from '../../support/fixture';
 import type { TestDatabase } from '../../support/test-database';
 import { spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
-import { by, changes } from '../../operations/replay/support';
+import { by, changes } from '../../operations/changing/replay/support';
 
 type Database = Pick<TestDatabase, 'url' | 'query' | 'drop'>;
 

@@ -3,7 +3,7 @@ import { EmailQueue } from 'nest-deliveries/email';
 import { WebhookInbox, WebhookOutboxes, WebhookReceipts } from 'nest-deliveries/webhooks';
 import { NewEmails } from '../../../libs/email/src/channel/new-emails';
 import { emailHandlersChannel, QueueSeam } from '../../../libs/queue/src';
-import { WaitingTypes } from '../../../libs/webhooks/src/endpoint/waiting-types';
+import { WaitingTypes } from '../../../libs/webhooks/src/endpoints/attempt/waiting-types';
 import { until } from '../../support/until';
 import { type Calls, listLength } from './round';
 import { broke, followed, imported, paid, Parcels, viewed } from './shop';

@@ -16,8 +16,9 @@ const maxPagesPerScan = 6;
 /** Code on the operators' connections whose job is to count what waits, to search texts or to list all receivers. */
 const surveyingCallers = [
   /^monitoring\/(reading|queue-counter)$/,
-  /^operations\/(situation|overview|handlers)\//,
-  /^operations\/(find\/(search|recipient-shapes)|describe\/receiver-finder|replay\/replay-(planner|steps))$/,
+  /^operations\/judging\/(situation|overview|handlers)\//,
+  /^operations\/reading\/(search\/search|list\/recipient-shapes|describe\/receiver-(finder|names))$/,
+  /^operations\/changing\/replay\/replay-(planner|steps)$/,
   /^queue\/channels\/applications\/mismatches$/,
 ];
 
@@ -36,7 +37,7 @@ const surveyingStatements = {
 
 /** The two bulk steps that end the holds of the deliveries that they retry or restore. */
 const readsAllHolds = ({ callers, step }: StepRead): boolean =>
-  callers.includes('operations/background/operation-runner') && step.includes('delivery_lanes');
+  callers.includes('operations/changing/background/operation-runner') && step.includes('delivery_lanes');
 
 const isSurvey = ({ callers, statement }: StepRead): boolean =>
   callers.some((file) => surveyingCallers.some((pattern) => pattern.test(file))) ||

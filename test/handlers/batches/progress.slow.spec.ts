@@ -1,6 +1,6 @@
 // The events that a batch records may belong to any of its deliveries, and so to any of their imports.
 import { type DeliveryOperations } from 'nest-deliveries';
-import { importAsked, pictureFound, type Row, rowRead, useImports } from '../../operations/progress/support';
+import { importAsked, pictureFound, type Row, rowRead, useImports } from '../../operations/reading/progress/support';
 import { noWorkers, sendAll } from '../jobs/support';
 import { handlerOf } from '../support';
 

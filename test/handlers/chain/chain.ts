@@ -5,7 +5,7 @@ import { jetstream } from '@nats-io/jetstream';
 import { connect } from '@nats-io/transport-node';
 import fc from 'fast-check';
 import { WebhookKeyring, Webhooks } from 'nest-deliveries/webhooks';
-import { OperationRunner } from '../../../libs/operations/src/background/operation-runner';
+import { OperationRunner } from '../../../libs/operations/src/changing/background/operation-runner';
 import { natsBus } from '../../brokers/support/buses';
 import { natsProgram, password } from '../../brokers/support/servers';
 import { discardAll, startPgBouncer } from '../../queue/database/pooler/pgbouncer';

@@ -11,7 +11,7 @@ import {
   retry,
 } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
-import { Waits } from '../../../libs/operations/src/wait/waits';
+import { Waits } from '../../../libs/operations/src/reading/wait/waits';
 import { startRelay } from '../../email/support/relay';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { gate, until } from '../../support/until';

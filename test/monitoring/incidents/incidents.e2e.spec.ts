@@ -2,7 +2,7 @@ import { Logger } from '@nestjs/common';
 import { firstLine, type Severity } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
 import { plainLine } from '../../../libs/operations/src';
-import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { findProgram, isMissing } from '../../support/find-program';
 import { until } from '../../support/until';
 import { rulesOfRelease, todaysRules } from '../support/promtool';
@@ -11,7 +11,7 @@ import { fetchOnce, Stage } from './stage';
 import { isLongRun } from '../../support/long-run';
 
 // Incidents with alerts last 14 minutes, in which the shop sells 24 orders. That is expensive, so independent incidents
-// share a test. The rules behind the lines have tables in test/operations/situation/rules.
+// share a test. The rules behind the lines have tables in test/operations/judging/situation/rules.
 
 const stage = new Stage();
 const promtool = findProgram('promtool');

@@ -4,7 +4,7 @@ import { DeliveriesHealthIndicator, QueueCounter } from 'nest-deliveries';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { WebhookInbox } from 'nest-deliveries/webhooks';
 import { Registry } from 'prom-client';
-import { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { ProcessReports } from '../../../libs/queue/src/channels/applications/process-reports';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { type Servers, shopOf } from './shop';

@@ -71,11 +71,11 @@ const forAll = [
   'admin/guards',
   'admin/open-api',
   'monitoring/health',
-  'webhooks/api-authentication',
+  'tenant/api-authentication',
   'generated-handler',
 ];
 /** These need NestJS 10.2. */
-const forLast = ['admin/admin-api', 'inbox/hosts', 'inbox/http', 'webhooks/receive', 'webhook-portal/forms'];
+const forLast = ['admin/admin-api', 'inbox/hosts', 'inbox/http', 'receiving/receive', 'webhook-portal/forms'];
 
 const commandLine = `
   const { CommandFactory } = require('nest-commander');

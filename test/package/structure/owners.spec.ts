@@ -60,8 +60,8 @@ test('the paths of today import no more from deprecated code than this', () => {
     'queue/src/seam/runtime-channels.ts: DeprecatedRuntimeChannels',
     'testing/src/deliveries-tester.ts: DeprecatedTester',
     'webhooks/src/endpoint-providers.ts: deprecatedProviders',
-    'webhooks/src/endpoint.channel.ts: DeprecatedEndpointChannel',
-    'webhooks/src/endpoint.channel.ts: TenantMessages',
+    'webhooks/src/endpoints/attempt/endpoint.channel.ts: DeprecatedEndpointChannel',
+    'webhooks/src/endpoints/attempt/endpoint.channel.ts: TenantMessages',
     'webhooks/src/webhooks.module.ts: WebhookEndpoints',
     'webhooks/src/webhooks.options.ts: MessagesOf',
   ]);

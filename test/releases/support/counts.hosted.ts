@@ -13,7 +13,7 @@ import {
   succeeded,
 } from 'nest-deliveries';
 import { Registry } from 'prom-client';
-import type { QueueState } from '../../../libs/operations/src/situation/queue-state';
+import type { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { samplesOf } from '../../monitoring/support/samples';
 import type { Hosted } from './host.child';
 

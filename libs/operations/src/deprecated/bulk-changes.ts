@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { ChannelRegistry, InvalidRequestError, OwnDatabase, Queue, WakeUps } from '../../../queue/src';
 import { dayMs } from '../../../utils/src';
-import { type BatchChange, type BatchResult, changeSql, type Statement } from '../background/change.sql';
+import { type BatchChange, type BatchResult, changeSql, type Statement } from '../changing/background/change.sql';
 import {
   readActor,
   checkLimit,
@@ -14,12 +14,12 @@ import {
   refuseUnknownKeys,
   requireConditions,
   formatCursor,
-} from '../find/conditions';
-import { DeliveryFinder } from '../find/delivery-finder';
-import { matchingSql } from '../find/list.sql';
-import type { Selection } from '../find/selection';
-import { onlyRow } from '../only-row';
-import { QueueState } from '../situation/queue-state';
+} from '../core/conditions';
+import { DeliveryFinder } from '../reading/list/delivery-finder';
+import { matchingSql } from '../reading/list/list.sql';
+import type { Selection } from '../reading/list/selection';
+import { onlyRow } from '../core/only-row';
+import { QueueState } from '../judging/situation/queue-state';
 import type { BulkCount, BulkOperation, BulkReport, BulkRetryOptions } from './types';
 
 const maxDeliveriesPerCall = 10_000;

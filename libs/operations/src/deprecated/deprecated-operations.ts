@@ -1,5 +1,5 @@
 import { Inject } from '@nestjs/common';
-import type { DeliveryConditions } from '../find/conditions';
+import type { DeliveryConditions } from '../core/conditions';
 import { BulkChanges } from './bulk-changes';
 import { Statistics } from './statistics';
 import type {

@@ -2,12 +2,12 @@ import { Injectable } from '@nestjs/common';
 import { milliseconds } from '../../../options/src';
 import { ChannelRegistry, inEachIndex, InvalidRequestError, isInFlight, OwnDatabase, Queue } from '../../../queue/src';
 import { dayMs, minuteMs } from '../../../utils/src';
-import { Pauses } from '../change/pauses';
-import { refuseUnknownKeys } from '../find/conditions';
-import { shownChannelSql } from '../find/incoming.sql';
-import { allChannelsSql, endedPairsSql } from '../find/pairs.sql';
-import type { CappedCount } from '../find/views';
-import { onlyRow } from '../only-row';
+import { Pauses } from '../changing/immediate/pauses';
+import { refuseUnknownKeys } from '../core/conditions';
+import { shownChannelSql } from '../core/sql/incoming.sql';
+import { allChannelsSql, endedPairsSql } from '../core/sql/pairs.sql';
+import type { CappedCount } from '../core/views';
+import { onlyRow } from '../core/only-row';
 import type { ChannelThroughput, QueueStats, Throughput, ThroughputOptions } from './types';
 
 /** The cap of a channel's counts of pending and of failed deliveries in `stats`. */

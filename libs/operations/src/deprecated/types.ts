@@ -1,6 +1,6 @@
 import type { Duration } from '../../../options/src';
-import type { PauseView } from '../change/pauses';
-import type { CappedCount } from '../find/views';
+import type { PauseView } from '../changing/immediate/pauses';
+import type { CappedCount } from '../core/views';
 
 /**
  * The kind of change that `countMatching` counts for.

@@ -8,9 +8,9 @@ import {
   skipped,
 } from 'nest-deliveries';
 import { OutboundHttp } from 'nest-deliveries/outbound-http';
-import { type Message, openMessage, SealBrokenError, type WebhookKeyring } from '../seal/keyring';
-import { postWebhook, signedHeaders, type SigningKeys, webhookOutcome } from '../send/post-webhook';
-import { messageIdOf } from '../sign/values';
+import { type Message, openMessage, SealBrokenError, type WebhookKeyring } from '../core/seal/keyring';
+import { postWebhook, signedHeaders, type SigningKeys, webhookOutcome } from '../core/send/post-webhook';
+import { messageIdOf } from '../core/sign/values';
 import { WebhookConfig } from './webhook-config';
 
 /** Sends the events of one namespace to its destination. */

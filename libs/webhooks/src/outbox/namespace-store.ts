@@ -8,9 +8,9 @@ import {
   type QueueSeam,
 } from '../../../queue/src';
 import { v7 as uuidv7 } from 'uuid';
-import { SealBrokenError, type Sealed, type WebhookKeyring } from '../seal/keyring';
-import { WebhookConfigurationError } from '../errors';
-import type { WebhookSigningKey } from '../sign/signing-key';
+import { SealBrokenError, type Sealed, type WebhookKeyring } from '../core/seal/keyring';
+import { WebhookConfigurationError } from '../core/errors';
+import type { WebhookSigningKey } from '../core/sign/signing-key';
 import type { WebhookConfig } from './webhook-config';
 
 /** Creates a namespace unless it exists. $1 namespace · $2 control record */

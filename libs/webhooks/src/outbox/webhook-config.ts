@@ -1,10 +1,10 @@
 import { X509Certificate } from 'node:crypto';
 import { checkDestination } from 'nest-deliveries/outbound-http';
 import { byDefault, count, duration, type Given, like, OptionPath, required, secretLike } from '../../../options/src';
-import { WebhookConfigurationError } from '../errors';
-import { checkNamespace, Redacted } from '../sign/values';
-import { type WebhookScheme, webhookSchemes } from '../send/post-webhook';
-import { isSigner, type StandardSigner } from '../sign/standard';
+import { WebhookConfigurationError } from '../core/errors';
+import { checkNamespace, Redacted } from '../core/sign/values';
+import { type WebhookScheme, webhookSchemes } from '../core/send/post-webhook';
+import { isSigner, type StandardSigner } from '../core/sign/standard';
 
 /** The destination of a namespace. It can't be changed later. */
 export class WebhookDestination extends Redacted {

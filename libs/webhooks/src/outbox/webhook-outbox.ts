@@ -20,10 +20,18 @@ import {
   WebhookInputError,
   WebhookNotFoundError,
   WebhookStateError,
-} from '../errors';
-import { checkBody, checkEventKey, checkKind, checkWorker, deliveryIdOf, messageIdOf, Redacted } from '../sign/values';
-import { openMessage, sealMessage, type WebhookKeyring } from '../seal/keyring';
-import type { WebhookSigningKey } from '../sign/signing-key';
+} from '../core/errors';
+import {
+  checkBody,
+  checkEventKey,
+  checkKind,
+  checkWorker,
+  deliveryIdOf,
+  messageIdOf,
+  Redacted,
+} from '../core/sign/values';
+import { openMessage, sealMessage, type WebhookKeyring } from '../core/seal/keyring';
+import type { WebhookSigningKey } from '../core/sign/signing-key';
 import type { NamespaceStore } from './namespace-store';
 import type { WebhookConfig } from './webhook-config';
 import type { NamespaceChannel } from './namespace-channel';

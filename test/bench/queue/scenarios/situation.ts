@@ -1,5 +1,5 @@
 import { DeliveryOperations } from 'nest-deliveries';
-import { QueueState } from '../../../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../../../libs/operations/src/judging/situation/queue-state';
 import { type Figures, medianOf } from '../../part';
 import { monotonic } from '../contender';
 import { startApplication } from '../ours/application';

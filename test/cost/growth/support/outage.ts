@@ -1,4 +1,4 @@
-import { QueueState } from '../../../../libs/operations/src/situation/queue-state';
+import { QueueState } from '../../../../libs/operations/src/judging/situation/queue-state';
 import { handlerOf, orderPaid } from '../../../handlers/support';
 import { startDeliveriesApp } from '../../../support/deliveries-app';
 import { createTestDatabase } from '../../../support/test-database';

@@ -1,5 +1,5 @@
 import { createServer } from 'node:net';
-import { neededRights } from '../../../../libs/operations/src/doctor/rights';
+import { neededRights } from '../../../../libs/operations/src/judging/doctor/rights';
 import { runCommand } from '../../../commands/support';
 import { enqueue } from '../../faults/support/enqueue';
 import { scriptedChannel } from '../../faults/support/scripted-channel';

@@ -1,6 +1,6 @@
 import { DeliveriesHealthIndicator } from 'nest-deliveries';
 import { DatabaseError } from 'pg';
-import { Doctor } from '../../../../libs/operations/src/doctor/doctor';
+import { Doctor } from '../../../../libs/operations/src/judging/doctor/doctor';
 import { runCommand } from '../../../commands/support';
 import { useApp } from '../../../support/fixture';
 import { until } from '../../../support/until';

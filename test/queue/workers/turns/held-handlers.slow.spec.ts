@@ -2,7 +2,7 @@ import { deliveryEvent, type DeliveryHandlerOptions, gaveUp, postponed, retry } 
 import { Claimer } from '../../../../libs/queue/src/workers/claim/claimer';
 import { workloadSql } from '../../../../libs/monitoring/src/due.sql';
 import { overdueSql } from '../../../../libs/monitoring/src/overdue.sql';
-import { hindrancesSql } from '../../../../libs/operations/src/find/hindrances.sql';
+import { hindrancesSql } from '../../../../libs/operations/src/reading/list/hindrances.sql';
 import { handlerOf, useHandlers } from '../../../handlers/support';
 import type { DeliveriesApp, TestOptions } from '../../../support/deliveries-app';
 import { record } from '../../../support/fixture';

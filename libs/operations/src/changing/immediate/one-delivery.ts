@@ -1,0 +1,282 @@
+import { Injectable } from '@nestjs/common';
+import { v7 as uuidv7 } from 'uuid';
+import {
+  cancelLocked,
+  ChannelRegistry,
+  DeliveryNotFoundError,
+  DeliveryStateError,
+  type DeliveryStatus,
+  eraseSql,
+  GuardedStatement,
+  headSql,
+  lockedColumns,
+  isLatestOnly,
+  isOpen,
+  OwnDatabase,
+  Queue,
+  restartAgeBehindSql,
+  retryLocked,
+  retryRefusal,
+  skippedError,
+  WakeUps,
+  type WorkerStatement,
+} from '../../../../queue/src';
+import { readActor, isUuid, optionalFlag } from '../../core/conditions';
+import { settingByChannelJson } from '../background/change.sql';
+import { operationsOfDeliverySql } from '../background/operation.sql';
+import { onlyRow } from '../../core/only-row';
+import { auditEntriesSql } from '../../core/sql/audit.sql';
+import { RevivableChannels } from '../../reading/channels/revivable-channels';
+import { type DeliveryDetail, parseDetailTimes, eventColumns, runColumns, summaryColumns } from '../../core/views';
+
+/**
+ * Builds the statement that retries or cancels one delivery. It waits for the row's lock and checks the locked version,
+ * so that only one of several concurrent changes succeeds. It returns no row if the delivery doesn't exist, and a
+ * `refusal` if nothing was changed.
+ *
+ * $1 id · $2 actor · $3 id for the event
+ */
+const changeOneDeliverySql = (
+  schema: string,
+  kind: 'cancel' | 'retry',
+  refusal: string,
+  change: string,
+  more = '',
+): string => `
+WITH target AS MATERIALIZED (
+  SELECT ${lockedColumns}, d.deadline FROM ${schema}.deliveries d WHERE d.id = $1 FOR UPDATE
+), judged AS MATERIALIZED (
+  SELECT d.*, ${refusal} AS refusal FROM target d
+), locked AS (SELECT * FROM judged WHERE refusal IS NULL), ${change}, ${auditEntriesSql(schema, kind, '$2', '$3')}
+SELECT d.channel, d.status, d.claim_token IS NOT NULL AS in_flight, d.refusal, d.ordering_key, changed.due_at${more}
+  FROM judged d LEFT JOIN changed ON true`;
+
+const restartedBehindColumn = ', (SELECT count(*)::integer FROM behind) AS restarted_behind';
+
+/**
+ * Cancels one pending or failed delivery, with an audit entry.
+ *
+ * $1 id · $2 actor · $3 id for the event · $4 the lease of each channel · $5 a new last error, or null
+ */
+export function cancelSql(schema: string, { restartAgeBehind = false } = {}): string {
+  const refusal = `CASE WHEN d.status NOT IN ('pending', 'failed') THEN 'ended' END`;
+  const cancel = cancelLocked(schema, '$4::jsonb', '$5::text');
+  if (!restartAgeBehind) return changeOneDeliverySql(schema, 'cancel', refusal, cancel);
+  const change = `${cancel}, ${restartAgeBehindSql(schema, 'true', '')}`;
+  return changeOneDeliverySql(schema, 'cancel', refusal, change, restartedBehindColumn);
+}
+
+/**
+ * Retries one failed or cancelled delivery, with an audit entry.
+ *
+ * $1 id · $2 actor · $3 id for the event · $4 channels whose cancelled deliveries can be retried · $5 whether to
+ * restart the age of the deliveries behind it
+ */
+export function retrySql(schema: string): string {
+  const change = retryLocked(schema, { isNamed: true, behind: '$5::boolean' });
+  return changeOneDeliverySql(schema, 'retry', retryRefusal('$4::text[]'), change, restartedBehindColumn);
+}
+
+/** The key of the internal option of `cancel` that marks a delivery as skipped by its receiver. */
+const skippedOptionKey = Symbol('skips');
+
+/** An option of `cancel` for the package's libraries. It records that the receiver skipped the delivery. */
+export const asSkipped = { [skippedOptionKey]: true };
+
+/**
+ * A delivery with its attempts, event and operations, in one snapshot. `blockedBy` is the first unfinished delivery of
+ * its key, unless that is the delivery itself. $1 id
+ */
+export const showSql = (schema: string): string => `
+SELECT ${summaryColumns}, ${runColumns}, d.payload, d.output, d.recipient, d.crashes,
+       d.lease_expires_at AS "leaseExpiresAt",
+       (SELECT coalesce(json_agg(json_strip_nulls(to_json(a)) ORDER BY a.number), '[]')
+          FROM (SELECT a.number, a.started_at AS "startedAt", a.ended_at AS "endedAt", a.outcome, a.error,
+                       a.error_class AS "errorClass", a.place, a.details->>'message' AS message,
+                       a.details->>'stack' AS stack, a.details->'statusCode' AS "statusCode"
+                  FROM ${schema}.delivery_attempts a WHERE a.delivery_id = d.id) a) AS "attemptRows",
+       (SELECT to_json(e) FROM (SELECT ${eventColumns} FROM ${schema}.events e WHERE e.id = d.event_id) e) AS event,
+       (SELECT coalesce(json_agg(e ORDER BY e."occurredAt"), '[]')
+          FROM (SELECT ${eventColumns} FROM ${schema}.events e WHERE e.delivery_id = d.id
+                 UNION ALL
+                SELECT ${eventColumns} FROM ${schema}.events e
+                 WHERE e.id IN (${operationsOfDeliverySql(schema, 'd.id')})) e) AS operations,
+       (SELECT to_json(b)
+          FROM (${headSql(
+            schema,
+            `h.id, h.status, h.claim_token IS NOT NULL AS "inFlight", h.attempts, h.last_error AS "lastError",
+             h.due_at AS "dueAt"`,
+          )}) b
+         WHERE d.status = 'pending') AS "blockedBy"
+  FROM ${schema}.deliveries d
+ WHERE d.id = $1`;
+
+/** Finds out why no delivery has an id: clean-up abandoned its ordering key, or the id belongs to an event. $1 id */
+export const wasAbandonedSql = (schema: string): string => `
+SELECT EXISTS (
+  SELECT FROM ${schema}.events e WHERE e.delivery_id = $1 AND e.type = 'deliveries_abandoned') AS abandoned,
+       EXISTS (SELECT FROM ${schema}.events e WHERE e.id = $1) AS "isEvent",
+       (SELECT d.id FROM ${schema}.events e JOIN ${schema}.deliveries d ON d.id = e.delivery_ids[1]
+         WHERE e.id = $1 AND cardinality(e.delivery_ids) = 1) AS "onlyDelivery"`;
+
+/** Result of a retry. */
+export interface RetriedDelivery {
+  /**
+   * When it will be sent: now, or, if an earlier attempt was cancelled in flight, when that attempt can no longer reach
+   * the receiver.
+   */
+  readonly dueAt: Date;
+  /** Number of deliveries behind it in its ordering key whose age was restarted. */
+  readonly restartedBehind: number;
+}
+
+/** Result of a cancel. */
+export interface CancelledDelivery {
+  readonly was: DeliveryStatus;
+  /** Whether it was being sent. The attempt may still reach the receiver, but its outcome is dropped. */
+  readonly wasInFlight: boolean;
+  /** With `restartAgeBehind`, the number of deliveries behind it in its ordering key whose age was restarted. */
+  readonly restartedBehind?: number;
+}
+
+/** The timeout for changing one delivery, which another session may have locked. */
+const changeTimeoutMs = 10_000;
+
+/** Retries, cancels and reads a single delivery. */
+@Injectable()
+export class OneDelivery {
+  constructor(
+    private readonly channels: ChannelRegistry,
+    private readonly revivable: RevivableChannels,
+    private readonly database: OwnDatabase,
+    private readonly wakeUps: WakeUps,
+    private readonly queue: Queue,
+  ) {}
+
+  async retry(id: string, options: { actor: string; restartAgeBehind?: boolean }): Promise<RetriedDelivery> {
+    const actor = readActor(options);
+    const behind = optionalFlag(options.restartAgeBehind, 'restartAgeBehind');
+    const values = [id, actor, uuidv7(), await this.revivable.names(), behind];
+    // No timeout: there may be a million deliveries behind it.
+    const row = await this.change('retry', id, retrySql(this.queue.schema), values, behind ? 0 : changeTimeoutMs);
+    this.wakeUps.changed(row.channel);
+    return { dueAt: row.due_at, restartedBehind: row.restarted_behind };
+  }
+
+  async cancel(id: string, options: { actor: string; restartAgeBehind?: boolean }): Promise<CancelledDelivery> {
+    const actor = readActor(options);
+    const restartAgeBehind = optionalFlag(options.restartAgeBehind, 'restartAgeBehind');
+    const leases = settingByChannelJson(this.channels.all(), 'lease');
+    const values = [id, actor, uuidv7(), leases, skippedOptionKey in options ? skippedError : null];
+    const text = cancelSql(this.queue.schema, { restartAgeBehind });
+    const row = await this.change('cancel', id, text, values, restartAgeBehind ? 0 : changeTimeoutMs);
+    if (row.ordering_key !== null) this.wakeUps.changed(row.channel);
+    return {
+      was: row.status,
+      wasInFlight: row.in_flight,
+      ...(restartAgeBehind && { restartedBehind: row.restarted_behind }),
+    };
+  }
+
+  async show(id: string): Promise<DeliveryDetail> {
+    if (!isUuid(id)) throw new DeliveryNotFoundError(String(id), false);
+    return this.database.read(async (run) => {
+      const [row] = await run<DeliveryDetail>(showSql(this.queue.schema), [id]);
+      return row ? parseDetailTimes(row) : this.throwNotFound(run, id);
+    });
+  }
+
+  /**
+   * Runs the statement that retries or cancels a delivery, and throws if it is missing or in the wrong state.
+   *
+   * @param timeoutMs 0 for no timeout
+   */
+  private async change(
+    kind: 'retry' | 'cancel',
+    id: string,
+    text: string,
+    values: unknown[],
+    timeoutMs: number,
+  ): Promise<ChangedRow> {
+    if (!isUuid(id)) throw new DeliveryNotFoundError(String(id), false);
+    const row = await this.database.transaction(
+      async (run) => (await run<ChangedRow>(text, values))[0] ?? this.throwNotFound(run, id),
+      timeoutMs,
+    );
+    if (row.refusal === null) return row;
+    throw new DeliveryStateError(id, kind, row.status, row.in_flight, refusalMessages[row.refusal]);
+  }
+
+  /**
+   * Throws a `DeliveryNotFoundError` that explains why the id is unknown. It runs a separate statement, in order to see
+   * the commit of a clean-up that the first statement had to wait for.
+   */
+  private async throwNotFound(run: WorkerStatement, id: string): Promise<never> {
+    const rows = await run<UnknownIdRow>(wasAbandonedSql(this.queue.schema), [id]);
+    const { abandoned, isEvent, onlyDelivery } = onlyRow(rows);
+    const advice = onlyDelivery
+      ? `To see its only delivery, run "npx nest-deliveries show ${onlyDelivery}".`
+      : `To find its deliveries, run "npx nest-deliveries search ${id}".`;
+    throw new DeliveryNotFoundError(
+      id,
+      abandoned,
+      undefined,
+      isEvent ? `This is the id of an event. ${advice}` : undefined,
+    );
+  }
+}
+
+/** The error message for each reason why a delivery can't be retried or cancelled. */
+const refusalMessages = {
+  ended: 'Only pending and failed deliveries can be cancelled.',
+  not_ended_badly: 'Only failed and cancelled deliveries can be retried. Pending ones are sent automatically.',
+  cancelled_in_order:
+    'It has an ordering key, and later deliveries may already have been sent. Record it again if it is still needed.',
+  cancelled_for_good: 'Its channel is unknown or has revivesCancelled: false. Record it again instead.',
+  past_deadline: 'Its deadline has passed. Record it again with a later one.',
+} as const;
+
+/** What is known about an id that no delivery has. */
+interface UnknownIdRow {
+  readonly abandoned: boolean;
+  readonly isEvent: boolean;
+  readonly onlyDelivery: string | null;
+}
+
+/** The result of retrying or cancelling one delivery. `status` and `in_flight` are from before the change. */
+interface ChangedRow {
+  readonly ordering_key: string | null;
+  readonly channel: string;
+  readonly status: DeliveryStatus;
+  readonly in_flight: boolean;
+  readonly refusal: keyof typeof refusalMessages | null;
+  readonly due_at: Date;
+  readonly restarted_behind: number;
+}
+
+/**
+ * Deletes a person's deliveries of a channel in the caller's transaction. Deletes nothing if one of them has an
+ * ordering key, because that would change the sequence of the key.
+ *
+ * Rows are locked in order of id, so that two purges of the same person can't deadlock. Claims, settles and clean-up
+ * skip the locked rows. The outcome of an attempt in flight is dropped, because its token is gone.
+ *
+ * The ids are sorted as text, which gives the same order. Otherwise, statistics that call the table empty make the
+ * planner read the whole primary key to save the sort.
+ *
+ * $2 channel · $3 JSON that the recipient must contain
+ */
+export const purge = (schema: string): GuardedStatement =>
+  new GuardedStatement(
+    `found AS MATERIALIZED (
+  SELECT d.id, d.ordering_key IS NOT NULL AND NOT ${isLatestOnly('d')} AS is_ordered
+    FROM ${schema}.deliveries d
+   WHERE d.channel = $2::text AND d.recipient @> $3::text::jsonb AND ${isOpen()}
+   ORDER BY d.id::text COLLATE "C"
+     FOR UPDATE
+), ${eraseSql(schema, 'SELECT id FROM found WHERE NOT EXISTS (SELECT FROM found WHERE found.is_ordered)')}`,
+    {
+      rows: `SELECT (SELECT count(*) FROM erased)::integer AS erased,
+                    (SELECT count(*) FROM found WHERE is_ordered)::integer AS ordered`,
+    },
+  );

@@ -1,0 +1,165 @@
+import { NamedSql } from '../../../../queue/src';
+import { isPayloadErased } from './event-range';
+
+/**
+ * The maximum number of deliveries that a replay queues per step. A step adds none while more than this many are
+ * waiting, so at most twice as many wait.
+ */
+export const maxDeliveriesPerStep = 500;
+
+/** The SQL columns of a `Replay`, from the row `r`. */
+const replayColumns = `r.id, r.channel, r.handler, r.since AS "from", r.until, r.subject, r.again, r.actor,
+       CASE WHEN r.ended_at IS NULL THEN 'running' WHEN r.stopped_by IS NULL THEN 'done' ELSE 'stopped' END AS status,
+       r.expected, r.capped, r.queued, r.skipped,
+       r.ended_at IS NULL AND r.waiting > ${maxDeliveriesPerStep}
+         AND r.moved_at < now() - interval '10 s' AS stalled,
+       r.started_at AS "startedAt", r.ended_at AS "endedAt", r.stopped_by AS "stoppedBy"`;
+
+/** Lists replays: running ones first, then the newest. $1 id and $2 handler, which may be null · $3 maximum number */
+export const replaysSql = (schema: string): string => `
+SELECT ${replayColumns} FROM ${schema}.delivery_replays r
+ WHERE ($1::uuid IS NULL OR r.id = $1) AND ($2::text IS NULL OR r.handler = $2)
+ ORDER BY r.ended_at IS NOT NULL, r.id DESC
+ LIMIT $3`;
+
+/** Stores a replay, and its entry in the audit trail under the same id. `$eventId` is set if it replays one event. */
+export const beginSql = new NamedSql(
+  [
+    'id',
+    'channel',
+    'handler',
+    'destinations',
+    'from',
+    'until',
+    'subject',
+    'again',
+    'afterId',
+    'beforeId',
+    'actor',
+    'expected',
+    'capped',
+    'gapMs',
+    'skipped',
+    'eventId',
+  ],
+  (schema) => `
+WITH
+r AS (
+  INSERT INTO ${schema}.delivery_replays
+         (id, channel, handler, destinations, since, until, subject, again, after_id, before_id,
+          actor, expected, capped, gap_ms, skipped)
+  VALUES ($id, $channel, $handler, $destinations, $from, $until, $subject, $again, $afterId, $beforeId,
+          $actor, $expected, $capped, $gapMs, $skipped)
+  RETURNING *
+),
+remembered AS (
+  INSERT INTO ${schema}.events (id, type, payload, actor, audit, occurred_at)
+  SELECT id, 'events_replayed',
+         jsonb_strip_nulls(jsonb_build_object(
+           'channel', channel, 'handler', handler, 'events', expected, 'from', since, 'until', until,
+           'subject', subject, 'again', again, 'eventId', $eventId::uuid)),
+         actor, true, started_at
+    FROM r
+)
+SELECT ${replayColumns} FROM r`,
+);
+
+/**
+ * Stops a replay, with an audit entry. It waits for a step that is under way. $1 replay · $2 actor · $3 id for the
+ * event
+ */
+export const stopSql = (schema: string): string => `
+WITH stopped AS (
+  UPDATE ${schema}.delivery_replays
+     SET stopped_by = $2,
+         ended_at = clock_timestamp(),
+         latest = '{}'
+   WHERE id = $1
+     AND ended_at IS NULL
+  RETURNING *
+)
+INSERT INTO ${schema}.events (id, type, payload, actor, audit, occurred_at)
+SELECT $3, 'replay_stopped', jsonb_build_object('channel', channel, 'handler', handler, 'replay', id, 'events', queued),
+       $2, true, ended_at
+  FROM stopped`;
+
+/**
+ * Locks the replay that is due longest, and counts its waiting deliveries. Those that the handler has scheduled for
+ * later don't count as waiting.
+ */
+export const lockDueReplaySql = (schema: string): string => `
+SELECT r.id, r.channel, r.handler, r.destinations, r.since AS "from", r.until, r.subject, r.again, r.skipped,
+       r.after_id AS "afterId", r.before_id AS "beforeId", r.gap_ms AS gap,
+       (SELECT count(*) FILTER (WHERE d.status = 'pending' AND (d.attempts > 0 OR d.due_at <= now()))
+          FROM ${schema}.deliveries d WHERE d.id = ANY (r.latest))::integer AS waiting
+  FROM ${schema}.delivery_replays r
+ WHERE r.ended_at IS NULL AND r.next_at <= clock_timestamp()
+ ORDER BY r.next_at
+ LIMIT 1
+   FOR UPDATE OF r SKIP LOCKED`;
+
+/**
+ * Postpones a replay's next step. The longer the handler has made no progress, the longer the delay.
+ *
+ * $1 replay · $2 waiting deliveries · $3 minimum delay in ms
+ */
+export const postponeReplaySql = (schema: string): string => `
+UPDATE ${schema}.delivery_replays r
+   SET waiting = $2,
+       moved_at = CASE r.waiting WHEN $2 THEN r.moved_at ELSE clock_timestamp() END,
+       next_at = clock_timestamp() + greatest(
+         $3::float8 * interval '1 ms',
+         CASE r.waiting WHEN $2 THEN least((now() - r.moved_at) / 4, interval '5 s') END)
+ WHERE r.id = $1`;
+
+/**
+ * Locks the events of a replay's step, and returns how many it got. It skips locked ones, so that it can't deadlock
+ * with a purge or with clean-up. $1 events
+ */
+export const lockEventsSql = (schema: string): string => `
+SELECT count(*)::integer AS locked
+  FROM (SELECT FROM ${schema}.events e
+         WHERE e.id = ANY ($1::uuid[])
+           AND NOT ${isPayloadErased}
+           FOR UPDATE SKIP LOCKED) free`;
+
+/**
+ * Inserts incoming deliveries, as the trigger `fan_out` does for subscribers. Payloads don't leave PostgreSQL.
+ *
+ * $1 events · $2 ids for their deliveries · $3 incoming channel · $4 handler · $5 destinations by type
+ */
+export const queueSql = (schema: string): string => `
+WITH given AS MATERIALIZED (
+  SELECT n.event_id, n.id, ${schema}.next_incoming_ordinal() AS ordinal
+    FROM unnest($1::uuid[], $2::uuid[]) AS n (event_id, id)
+), listed AS (
+  UPDATE ${schema}.events e
+     SET delivery_ids = e.delivery_ids || given.id
+    FROM given
+   WHERE e.id = ANY (ARRAY[given.event_id])
+  RETURNING given.*, e.type, coalesce(e.empty_payload, e.payload) AS payload
+)
+INSERT INTO ${schema}.deliveries
+       (id, event_id, channel, destination, lane, tenant, ordering_key, ordinal, payload, due_at, waiting_since,
+        created_at)
+SELECT id, event_id, $3, $5::jsonb->>type, $4::text, $4::text, $4::text, ordinal, payload, now(), now(), now()
+  FROM listed`;
+
+/**
+ * Stores a replay's position and counts after a step, and schedules its next step or ends it.
+ *
+ * $1 replay · $2 new deliveries · $3 all skips · $4 the last event that was read; null if none is left
+ */
+export const advanceSql = (schema: string): string => `
+UPDATE ${schema}.delivery_replays r
+   SET queued = r.queued + cardinality($2::uuid[]),
+       skipped = $3,
+       after_id = coalesce($4::uuid, r.after_id),
+       waiting = 0,
+       latest = CASE WHEN $4 IS NULL THEN '{}'
+                     WHEN $2 = '{}' THEN r.latest
+                     ELSE ($2 || r.latest)[:${2 * maxDeliveriesPerStep}] END,
+       moved_at = clock_timestamp(),
+       next_at = now() + cardinality($2) * r.gap_ms * interval '1 ms',
+       ended_at = CASE WHEN $4 IS NULL THEN clock_timestamp() END
+ WHERE r.id = $1`;

@@ -1,0 +1,29 @@
+import { shownChannelSql } from './incoming.sql';
+
+/** The event type of the audit entry for each kind of change, and the SQL key-value pairs of its payload. */
+const auditEntryFormats = {
+  cancel: { type: 'delivery_cancelled', payloadPairs: `'was', was, 'inFlight', in_flight` },
+  retry: {
+    type: 'delivery_retried',
+    payloadPairs: `'restartedBehind', (SELECT count(*) FROM behind b
+                                        WHERE b.channel = changed.channel AND b.ordering_key = changed.ordering_key)`,
+  },
+} as const;
+
+/**
+ * Returns the CTE `remembered`, which inserts an audit entry for each delivery in the CTE `changed`. `actor` and
+ * `event` (the entry's id) are SQL expressions, and `more` appends key-value pairs to the payload.
+ */
+export const auditEntriesSql = (
+  schema: string,
+  kind: keyof typeof auditEntryFormats,
+  actor: string,
+  event: string,
+  more = '',
+): string => `remembered AS (
+  INSERT INTO ${schema}.events (id, type, payload, actor, delivery_id, audit, occurred_at)
+  SELECT ${event}, '${auditEntryFormats[kind].type}',
+         jsonb_build_object('channel', ${shownChannelSql('channel')}, ${auditEntryFormats[kind].payloadPairs}${more}),
+         ${actor}, id, true, clock_timestamp()
+    FROM changed
+)`;

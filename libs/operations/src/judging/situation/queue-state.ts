@@ -1,0 +1,95 @@
+import { Injectable } from '@nestjs/common';
+import { ChannelRegistry, Obstacles, OwnDatabase, Queue } from '../../../../queue/src';
+import { Cached } from '../../core/cached';
+import type { HandlerFacts } from '../handlers/handler-health';
+import type { ReceiverHealth } from '../overview/receivers';
+import type { Facts } from './facts/facts';
+import { type CounterResults, FactsReading } from './facts/facts-reading';
+import { ReceiverNames } from '../../reading/describe/receiver-names';
+import { StuckReceivers } from './facts/stuck-receivers';
+import { isSameReceiver } from './rules/finding';
+import type { ReceiverKey } from './situation';
+
+/**
+ * How long the cached state is returned without a refresh. This is longer than a page takes to load its parts, but
+ * shorter than the time between two clicks.
+ */
+const cacheFreshMs = 2_000;
+/**
+ * How long the cached state is returned while it is refreshed. This is twice the refresh interval of an open page, so
+ * that such a page always gets a cached answer.
+ */
+const cacheMaxAgeMs = 10_000;
+
+/**
+ * Whether the queue is empty. A new user looks again right after the first delivery, and an empty queue is quick to
+ * read.
+ */
+const hasNoDeliveries = ({ channels }: Facts): boolean => channels.every(({ isEmpty }) => isEmpty);
+
+/** Reads the state of the whole queue, for any number of viewers at most every two seconds. */
+@Injectable()
+export class QueueState {
+  /** The cached facts about the queue that the health checks judge. */
+  private readonly facts = new Cached<Facts>(cacheFreshMs, cacheMaxAgeMs, hasNoDeliveries);
+  /** The cached lists of receivers, which cost as much as the facts and are dropped with them. */
+  readonly receivers = new Cached<ReceiverHealth[]>(cacheFreshMs, cacheMaxAgeMs);
+  /** The cached rows of the table of handlers, which are dropped with the facts. */
+  readonly handlers = new Cached<HandlerFacts[]>(cacheFreshMs, cacheMaxAgeMs);
+
+  constructor(
+    private readonly database: OwnDatabase,
+    private readonly channels: ChannelRegistry,
+    private readonly obstacles: Obstacles,
+    private readonly stuck: StuckReceivers,
+    private readonly names: ReceiverNames,
+    private readonly queue: Queue,
+  ) {}
+
+  /** Drops the cached state after a change. */
+  forget(): void {
+    this.facts.forget();
+    this.receivers.forget();
+    this.handlers.forget();
+  }
+
+  /** Returns the facts about the whole queue from the cache, and reads them if necessary. */
+  read(): Promise<Facts> {
+    return this.facts.get('', () => this.load());
+  }
+
+  /**
+   * Reads the facts about the whole queue without the cache.
+   *
+   * @param counterResults what the counter of the metrics has just read, if the gauge is the caller
+   */
+  async load(counterResults?: CounterResults): Promise<Facts> {
+    const facts = await new FactsReading(this.queue.schema, this.channels, counterResults).read(this.database);
+    const { failing, refusing, newlyFailing, leftoverRetries, recovered, lagging } = facts;
+    // The next two steps call the channels, which need separate connections, so they come after the reading.
+    const stuck = await this.stuck.summarize(facts.stuck);
+    const isRemoved = await this.names.findRemoved([
+      ...failing,
+      ...refusing,
+      ...newlyFailing,
+      ...stuck,
+      ...leftoverRetries,
+      ...recovered,
+      ...lagging,
+    ]);
+    const existing = <T extends ReceiverKey>(list: readonly T[]): T[] => list.filter((entry) => !isRemoved(entry));
+    const disabled = failing.filter(({ cause }) => cause === 'disabled');
+    return {
+      ...facts,
+      failing: failing.map((entry) => (isRemoved(entry) ? { ...entry, cause: 'disabled' } : entry)),
+      obstacles: this.obstacles.current,
+      refusing: existing(refusing),
+      newlyFailing: existing(newlyFailing),
+      // Only the owner of a disabled receiver can enable it and unblock its ordering keys.
+      stuck: existing(stuck).filter((entry) => !disabled.some((receiver) => isSameReceiver(receiver, entry))),
+      leftoverRetries: existing(leftoverRetries),
+      recovered: existing(recovered),
+      lagging: existing(lagging),
+    };
+  }
+}

@@ -1,0 +1,135 @@
+import { handlersChannel, shutdownHooksAdvice } from '../../../../../queue/src';
+import { minuteMs } from '../../../../../utils/src';
+import type { Facts, WaitingWork } from '../facts/facts';
+import { minLoopLength } from '../facts/loops.sql';
+import { earliest, sumBy } from '../lists';
+import { type Finding, type FindingText, isPaused, receiverFields } from './finding';
+import { workFields } from './handler-work';
+
+// Findings about handlers that throw nothing, but crash their process or never come to an end.
+
+/** The number of crashes of one delivery that is reported. A single crash may be a deployment that killed a process. */
+const minSuspectCrashes = 2;
+/** After this many crashes a delivery runs alone, so it has most likely caused the next one itself. */
+const crashesBeforeIsolation = 3;
+/** Crashes are over if workers have taken over all interrupted attempts, and none has crashed for this long. */
+const crashesOverAfterMs = 3 * minuteMs;
+
+/** Returns the name of the handler, or of the channel if the work has no handler. */
+const workName = ({ handler, channel }: WaitingWork): string => handler ?? channel;
+/** Joins the distinct names into an English list, such as `a, b, and c`. */
+const formatList = (names: readonly string[]): string => new Intl.ListFormat('en').format(new Set(names));
+
+/**
+ * Reports workers that keep crashing. A crash interrupts everything that its process runs, so the finding lists all
+ * those handlers until one stands out.
+ */
+export function crashFindings(facts: Facts): Finding[] {
+  const suspects = crashSuspects(facts).toSorted(likeliestCulpritFirst);
+  const minCrashes = facts.areProcessesDying ? 1 : minSuspectCrashes;
+  if (suspects.every(({ crashes }) => crashes < minCrashes)) return [];
+  const lacksHooks = (work: WaitingWork): boolean =>
+    facts.withoutHooks.some(({ channel, handler }) => channel === work.channel && handler === work.handler);
+  const culprit = findCulprit(suspects);
+  if (culprit) return [culpritFinding(culprit, lacksHooks(culprit))];
+  const onlySuspect = suspects.length === 1 ? suspects[0] : undefined;
+  return [
+    {
+      ...crashFields,
+      messages: { status: 'pending' },
+      ...(onlySuspect && workFields(onlySuspect, 'pending')),
+      since: earliest(suspects.map(({ since }) => since)),
+      waiting: sumBy(suspects, ({ waiting }) => waiting),
+      ...(suspects.some(lacksHooks) ? restartText(suspects) : crashText(suspects)),
+      actions: ['see'],
+    },
+  ];
+}
+
+/** Sorts work that has never succeeded after a crash first, and then by the number of crashes. */
+function likeliestCulpritFirst(a: WaitingWork, b: WaitingWork): number {
+  if (a.hasSurvived !== b.hasSurvived) return a.hasSurvived ? 1 : -1;
+  return b.crashes - a.crashes;
+}
+
+/**
+ * Returns the work that causes the crashes, if one of the sorted suspects stands out. Another handler's crash can also
+ * hit a delivery that waits to run alone, so the count alone proves nothing.
+ */
+function findCulprit(suspects: readonly WaitingWork[]): WaitingWork | undefined {
+  const [first, second] = suspects.filter(({ crashes }) => crashes >= crashesBeforeIsolation);
+  if (!first || first.crashes === crashesBeforeIsolation) return undefined;
+  const standsOut = !second || second.hasSurvived !== first.hasSurvived || second.crashes === crashesBeforeIsolation;
+  return standsOut ? first : undefined;
+}
+
+/** Describes crashes for which no single handler can be blamed yet. */
+const crashText = (suspects: readonly WaitingWork[]): FindingText => ({
+  problem: `Workers keep crashing while they run ${formatList(suspects.map(workName))}.`,
+  advice:
+    'Look in the log of the workers for the cause, such as a lack of memory. To find out what is at fault, ' +
+    (suspects.length === 1
+      ? 'pause it and see whether the crashes end.'
+      : 'pause these and resume them one at a time.'),
+});
+
+/**
+ * Describes interruptions of workers without shutdown hooks. The tables can't tell such a restart from a crash, and six
+ * of either fail a delivery, so both are equally severe.
+ */
+const restartText = (suspects: readonly WaitingWork[]): FindingText => ({
+  problem: `Workers without shutdown hooks were restarted, or crashed, while they ran ${formatList(suspects.map(workName))}.`,
+  advice: `${shutdownHooksAdvice} If there were no restarts, look in the log of the workers for the cause.`,
+});
+
+/**
+ * Returns the unpaused work that crashes have interrupted, or nothing if the crashes may have ended. Crashes from
+ * before an operator paused one suspect say nothing about the others.
+ */
+function crashSuspects(facts: Facts): WaitingWork[] {
+  const crashed = facts.waiting.filter(({ crashes }) => crashes > 0);
+  const pauses = facts.pauses.filter(
+    ({ channel, lane, actor }) =>
+      actor !== null && crashed.some((work) => work.channel === channel && [null, work.handler].includes(lane)),
+  );
+  const lastPausedAtMs = Math.max(0, ...pauses.map(({ since }) => since.getTime()));
+  const isStillCrashing = ({ crashedAt, isInterrupted }: WaitingWork): boolean => {
+    const recentFromMs = isInterrupted ? 0 : facts.now.getTime() - crashesOverAfterMs;
+    return crashedAt!.getTime() > Math.max(lastPausedAtMs + minuteMs, recentFromMs);
+  };
+  const suspects = crashed.filter(({ channel, handler }) => !isPaused(facts, channel, handler));
+  return suspects.some(isStillCrashing) ? suspects : [];
+}
+
+/** The fields that all findings about crashes share. */
+const crashFields = { kind: 'not_sending', severity: 'critical', harm: 'at_risk', error: 'crashed' } as const;
+
+/** Returns the finding that blames the crashes on one handler or channel. */
+const culpritFinding = (work: WaitingWork, lacksHooks: boolean): Finding => ({
+  ...crashFields,
+  ...workFields(work, 'pending'),
+  since: work.since,
+  waiting: work.waiting,
+  problem: `${workName(work)} crashes its process${lacksHooks ? ', or restarts keep interrupting it' : ''}. That also interrupts all other work.`,
+  advice:
+    (lacksHooks ? `${shutdownHooksAdvice} If there were no restarts, the crashes are real. ` : '') +
+    `Pause ${work.channel === handlersChannel ? 'it' : work.channel}, look in the log for the cause, such as a lack of memory, and resume it after the fix.`,
+  actions: ['pause', 'see'],
+});
+
+/** Reports handlers that trigger each other endlessly, unless one of them is paused. */
+export const loopFindings = (facts: Facts): Finding[] =>
+  facts.loops
+    .filter(({ handlers }) => !handlers.some((handler) => isPaused(facts, handlersChannel, handler)))
+    .map(({ handlers, type }) => ({
+      kind: 'obstacle',
+      severity: 'warning',
+      harm: 'at_risk',
+      ...receiverFields({ channel: handlersChannel, lane: handlers[0] }),
+      problem:
+        `${formatList(handlers)} ${handlers.length === 1 ? 'keeps triggering itself' : 'keep triggering each other'}. ` +
+        `For over ${minLoopLength.toLocaleString('en-US')} runs in a row, each run has recorded the event of the next (${type}).`,
+      advice: `Unless that is intended, pause ${handlers[0]}, give it a condition to stop, and resume it.`,
+      messages: { channel: handlersChannel, lane: handlers[0], status: 'pending' },
+      actions: ['pause', 'see'],
+    }));

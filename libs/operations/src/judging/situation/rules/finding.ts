@@ -1,0 +1,44 @@
+import { everyChannel, hasHandlers, isHold } from '../../../../../queue/src';
+import { secondMs } from '../../../../../utils/src';
+import type { Facts } from '../facts/facts';
+import type { ReceiverKey, Situation } from '../situation';
+
+/** One problem that a rule has found. `judge` fills in the remaining fields to make it a {@link Situation}. */
+export type Finding = Pick<Situation, 'kind' | 'severity' | 'actions'> & Partial<Situation>;
+
+/** The sentences of a finding: what is wrong, and what to do about it. */
+export type FindingText = Pick<Finding, 'problem' | 'advice'>;
+
+/** The `error` of the finding that names the checks that took too long. */
+export const checksOmitted = 'checks_omitted';
+
+/** Returns how long ago a time was, or 0 if there is no time. */
+export const ageMs = (time: Date | null, now: Date): number => now.getTime() - (time ?? now).getTime();
+
+/** Moves the start of an outage back by a second, because the first failure is written before it is reported. */
+export const justBefore = (time: Date): Date => new Date(time.getTime() - secondMs);
+
+export const isSameReceiver = (a: ReceiverKey, b: ReceiverKey): boolean => a.channel === b.channel && a.lane === b.lane;
+
+/**
+ * Whether a receiver is a handler or a whole channel. Unlike a failure of one customer's endpoint among many, its
+ * failure is never normal.
+ */
+export const isApplicationWork = ({ channel, lane }: ReceiverKey): boolean => lane === null || hasHandlers(channel);
+
+/** Returns the fields of a finding about one receiver. `Situations` adds the receiver's real name later. */
+export const receiverFields = ({ channel, lane }: ReceiverKey): Pick<Situation, 'channel' | 'receiver'> => ({
+  channel,
+  receiver: { channel, lane, name: lane ?? channel },
+});
+
+/** Returns the conditions that select the deliveries of a receiver. */
+export const receiverConditions = ({ channel, lane }: ReceiverKey): { channel: string; lane?: string } =>
+  lane === null ? { channel } : { channel, lane };
+
+/** Whether the handler, its channel or all channels are paused. A hold, which ends by itself, doesn't count. */
+export const isPaused = ({ pauses }: Facts, channel: string, handler: string | null): boolean =>
+  pauses.some(
+    (pause) =>
+      !isHold(pause.reason) && [everyChannel, channel].includes(pause.channel) && [null, handler].includes(pause.lane),
+  );

@@ -1,0 +1,55 @@
+import { hasLanePerHandler } from '../../../../../queue/src';
+import type { OverdueTick } from '../../../reading/schedule/schedules.sql';
+import type { Facts } from '../facts/facts';
+import { defaultLateAfterMs } from '../thresholds';
+import { ageMs, type Finding, receiverFields } from './finding';
+
+/** The `error` of the finding about a tick that no process has recorded. */
+export const tickOverdue = 'tick_overdue';
+
+/** The `error` of the finding about a tick that was missed by more than `maxAge`. */
+export const tickSkipped = 'tick_skipped';
+
+/**
+ * Adds warnings about the ticks (the runs of a schedule) that are overdue or were skipped. An overdue tick is late
+ * work, although it has no delivery yet. A handler that is already reported as late gets no second line.
+ */
+export function withOverdueTicks(found: readonly Finding[], { overdueTicks, now }: Facts): Finding[] {
+  const isLate = ({ since, lateAfter }: OverdueTick): boolean => ageMs(since, now) >= (lateAfter ?? defaultLateAfterMs);
+  const isReported = ({ channel, handler }: OverdueTick): boolean =>
+    found.some((finding) => finding.channel === channel && finding.handler === handler && finding.harm === 'late');
+  const overdue = overdueTicks.filter((tick) => isLate(tick) && !isReported(tick));
+  const skipped = overdueTicks.filter((tick) => tick.skippedAt !== null && !overdue.includes(tick));
+  return [...found, ...overdue.map(overdueTickFinding), ...skipped.map(skippedTickFinding)];
+}
+
+const skippedTickFinding = (tick: OverdueTick): Finding => ({
+  ...overdueTickFinding(tick),
+  since: tick.skippedAt,
+  error: tickSkipped,
+  advice: `It was missed by more than maxAge. This warning ends with the next success. To run the handler now, use "npx nest-deliveries run-now ${tick.handler}".`,
+});
+
+function overdueTickAdvice({ application, isPaused, mayBeOff }: OverdueTick): string {
+  if (isPaused) return 'It gets no ticks while it is paused. Resume it.';
+  const lead = `No worker of ${application} has recorded it.`;
+  return mayBeOff
+    ? `${lead} The live processes have its schedule off, so start the worker that has it on. If it is meant to be off everywhere, start that worker with the schedule's option disabled instead of handlers.schedules, or pause the handler.`
+    : `${lead} Check that one is running, and that its options run, workers and handlers.byName allow it.`;
+}
+
+const overdueTickFinding = (tick: OverdueTick): Finding => ({
+  kind: 'behind',
+  severity: 'warning',
+  harm: 'late',
+  channel: tick.channel,
+  handler: tick.handler,
+  since: tick.since,
+  error: tickOverdue,
+  advice: overdueTickAdvice(tick),
+  actions: [],
+  ...(hasLanePerHandler(tick.channel) && {
+    ...receiverFields({ channel: tick.channel, lane: tick.handler }),
+    actions: ['see_receiver'],
+  }),
+});

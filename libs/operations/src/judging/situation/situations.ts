@@ -1,0 +1,68 @@
+import { Injectable } from '@nestjs/common';
+import { codeOf, isUnreachable, RequestTimeoutError, shortageOf } from '../../../../queue/src';
+import { ReceiverNames } from '../../reading/describe/receiver-names';
+import { QueueState } from './queue-state';
+import { judge, situationDefaults } from './rules/judge';
+import type { Situation } from './situation';
+
+/** Provides the current situation of the queue: it judges the cached facts, and adds the names of receivers. */
+@Injectable()
+export class Situations {
+  /** When the database last responded. */
+  private lastReadAt: Date | undefined;
+  /** The situation for each reading of the facts, because several parts of a page ask about the same reading. */
+  private readonly situationByFacts = new WeakMap<object, Situation>();
+
+  constructor(
+    private readonly state: QueueState,
+    private readonly names: ReceiverNames,
+  ) {}
+
+  /** Returns the worst problem of the queue, with all others. If the database is down, the situation says so. */
+  async now(): Promise<Situation> {
+    try {
+      const facts = await this.state.read();
+      const situation = this.situationByFacts.get(facts) ?? judge(facts);
+      this.situationByFacts.set(facts, situation);
+      this.lastReadAt = situation.at;
+      return await this.withReceiverNames(situation);
+    } catch (error) {
+      if (!isDatabaseUnavailable(error)) throw error;
+      return this.databaseDownSituation(error);
+    }
+  }
+
+  private async withReceiverNames(situation: Situation): Promise<Situation> {
+    const all = [situation, ...situation.further];
+    const names = await this.names.of(all.flatMap(({ receiver }) => receiver ?? []));
+    const withName = (finding: Situation): Situation =>
+      finding.receiver ? { ...finding, receiver: names.named(finding.receiver) } : finding;
+    return { ...withName(situation), further: situation.further.map(withName) };
+  }
+
+  /** Returns the situation for a reading that has failed because the database is unreachable, overloaded or slow. */
+  private databaseDownSituation(error: unknown): Situation {
+    const cause = error instanceof RequestTimeoutError ? slowQueryText : shortageOf(error);
+    return {
+      ...situationDefaults,
+      at: new Date(),
+      isOnly: true,
+      further: [],
+      kind: 'database_down',
+      severity: 'critical',
+      since: this.lastReadAt ?? null,
+      error: shortageOf(error) ? codeOf(error) : null,
+      problem: cause?.problem ?? null,
+      advice: cause?.action ?? null,
+      actions: ['reload'],
+    };
+  }
+}
+
+/** The problem and the advice for a query that timed out, because of a lock on a table or a busy disk, for example. */
+const slowQueryText = {
+  problem: 'A query took too long.',
+  action: 'Look for locks and long queries in pg_stat_activity.',
+};
+
+const isDatabaseUnavailable = (error: unknown): boolean => isUnreachable(error) || error instanceof RequestTimeoutError;

@@ -1,0 +1,38 @@
+import { storedTenantSql, wholeEvent } from '../../../../queue/src';
+import { summaryColumns } from '../../core/views';
+
+/**
+ * The newest deliveries with a name, or whose event has it as its subject. An event's id is lower than those of its
+ * deliveries.
+ *
+ * $1 name · $2 its digest, as which the ordering key of a received message is stored · $3 before this delivery
+ */
+export function namedDeliveriesSql(schema: string, limit: number): string {
+  const newest = (where: string): string => `(
+  SELECT ${summaryColumns} FROM ${schema}.delivery_subjects s CROSS JOIN LATERAL (
+    SELECT * FROM ${schema}.deliveries d
+     WHERE d.id = ANY (CASE WHEN s.delivery_id <> '${wholeEvent}' THEN ARRAY[s.delivery_id]
+                            ELSE (SELECT e.delivery_ids FROM ${schema}.events e WHERE e.id = s.event_id) END)
+       AND d.id < $3::uuid
+     ORDER BY d.id DESC LIMIT ${limit}) d
+   WHERE ${where} AND s.event_id < $3::uuid ORDER BY s.event_id DESC LIMIT ${limit})`;
+  return `${newest('s.name = $1')} UNION ALL ${newest(`s.name = $2 AND s.kind = 'ordering_key'`)}`;
+}
+
+/**
+ * A query for the ids of the deliveries to which a handler has given this tenant.
+ *
+ * @param tenant an SQL expression
+ */
+export const tenantDeliveryIdsSql = (schema: string, tenant: string): string => `
+  SELECT d.id FROM ${schema}.delivery_subjects s CROSS JOIN LATERAL (
+    SELECT d.id FROM ${schema}.deliveries d
+     WHERE d.id = s.delivery_id AND d.tenant = ${storedTenantSql('d.lane', tenant)} LIMIT 1) d
+   WHERE s.name = ${tenant} AND s.kind = 'account'`;
+
+/** Has a row if a delivery from before migration 18 is left, which has no names. Ids begin with their time in ms. */
+export const hasUnnamedDeliverySql = (schema: string): string => `
+SELECT FROM ${schema}.deliveries d
+ WHERE d.id < (SELECT rpad(lpad(to_hex((extract(epoch FROM m.applied_at) * 1000)::bigint), 12, '0'), 32, '0')::uuid
+                 FROM ${schema}.schema_migrations m WHERE m.version = 18)
+ LIMIT 1`;

@@ -1,0 +1,55 @@
+import { type DeliveryStatus, type PendingState, stateSql, type WorkerStatement } from '../../../../queue/src';
+import type { DeliveryConditions } from '../../core/conditions';
+import type { Selection } from './selection';
+import type { CappedCount } from '../../core/views';
+
+/** The state of a pending delivery, or the status of an ended one. Every delivery is counted under exactly one. */
+export type CountedState = PendingState | Exclude<DeliveryStatus, 'pending'>;
+
+/** The number of deliveries in each state. A capped count is a lower bound, because not all candidates were checked. */
+export type StateCounts = Readonly<Record<CountedState, CappedCount>>;
+
+/** The status or pending states that one statement counts. */
+type StateGroup = Pick<DeliveryConditions, 'status' | 'state'>;
+
+/**
+ * The states that each statement of a count by state covers. Running and due deliveries are in the same index ranges,
+ * so one statement counts both.
+ */
+const stateGroups: readonly StateGroup[] = [
+  { state: ['running', 'due'] },
+  { state: 'retrying' },
+  { state: 'scheduled' },
+  { status: 'failed' },
+  { status: 'succeeded' },
+  { status: 'cancelled' },
+];
+
+/**
+ * The maximum number of rows that one statement of a count by state checks. Open pages repeat the counts every few
+ * seconds, also during an outage.
+ */
+const maxCheckedRows = 5_000;
+
+/** Builds the statement that counts a selection's deliveries by state. Rows that don't match are counted under null. */
+function countsSql(selection: Selection): string {
+  const name = selection.states ? stateSql : 'd.status';
+  return `WITH RECURSIVE ${selection.chosen}
+SELECT name, count(*)::integer AS count
+  FROM (SELECT m.* FROM chosen CROSS JOIN LATERAL (${selection.candidates(name, maxCheckedRows)}) m (name)
+         LIMIT ${maxCheckedRows}) seen
+ GROUP BY name`;
+}
+
+/** Counts the deliveries in each state, checking a limited number of rows for each. */
+export async function countStates(run: WorkerStatement, select: (part: StateGroup) => Selection): Promise<StateCounts> {
+  const counts: Record<string, CappedCount> = {};
+  for (const selection of stateGroups.map((part) => select(part))) {
+    const rows = await run<{ name: string | null; count: number }>(countsSql(selection), selection.values);
+    const capped = rows.reduce((sum, { count }) => sum + count, 0) === maxCheckedRows;
+    for (const name of selection.states ?? selection.statuses) {
+      counts[name] = { count: rows.find((row) => row.name === name)?.count ?? 0, capped };
+    }
+  }
+  return counts as StateCounts;
+}

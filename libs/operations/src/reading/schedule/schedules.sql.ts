@@ -1,0 +1,128 @@
+import {
+  channelPaused,
+  hasSchedule,
+  hasScheduleOff,
+  isSchedulePaused,
+  NamedSql,
+  recordTicksSql,
+  runsSchedule,
+  scheduleDestinationSql,
+  type WorkerStatement,
+} from '../../../../queue/src';
+import type { ScheduleView } from './schedule';
+
+/**
+ * SQL condition: the handler of the schedule `s` was removed, because newer processes of its application lack it. Those
+ * of other applications never had it, so they only count once its own has been gone for a week. A process that was
+ * killed still looks live for a while, but records no tick.
+ */
+const isRemoved = (schema: string): string => `(
+  SELECT (had.is_live IS NOT TRUE
+          OR s.next_at < now() - interval '1 minute' AND s.off_at IS NULL AND NOT ${isSchedulePaused(schema)})
+         AND EXISTS (
+           SELECT FROM ${schema}.delivery_processes p
+            WHERE p.started_at > greatest(had.started_at, s.declared_at)
+              AND (p.application = s.application OR had.is_live IS NOT TRUE AND s.next_at < now() - interval '7 days'))
+    FROM (SELECT max(p.started_at) AS started_at, bool_or(p.live_until > now() AND p.stopped_at IS NULL) AS is_live
+            FROM ${schema}.delivery_processes p
+           WHERE ${hasSchedule()}) had)`;
+
+/** An SQL condition: some live process `p` meets `condition`. */
+const anyLiveProcess = (schema: string, condition: string): string =>
+  `EXISTS (SELECT FROM ${schema}.delivery_processes p WHERE p.live_until > now() AND ${condition})`;
+
+/**
+ * An SQL condition: no live process has the schedule `s` switched on. Processes that don't run the handler count only
+ * if no process runs it.
+ */
+const noneHasItOn = (schema: string): string => `CASE WHEN ${anyLiveProcess(schema, runsSchedule)}
+  THEN NOT ${anyLiveProcess(schema, `${runsSchedule} AND NOT ${hasScheduleOff}`)}
+  ELSE NOT ${anyLiveProcess(schema, `${hasSchedule()} AND NOT ${hasScheduleOff}`)} END`;
+
+/**
+ * An SQL condition: the schedule `s` is switched off. If the processes can't tell that it is off on purpose, an
+ * operator confirms that with a pause.
+ */
+const isOff = (schema: string): string =>
+  `((s.off_at IS NOT NULL OR ${anyLiveProcess(schema, hasScheduleOff)} AND ${isSchedulePaused(schema)})
+    AND ${noneHasItOn(schema)})`;
+
+/** Selects the schedules of all applications, except those of removed handlers. */
+const schedulesSql = (schema: string): string => `
+SELECT s.channel, s.name AS handler, s.expression, s.time_zone AS "timeZone",
+       s.last_at AS "lastAt", s.next_at AS "nextAt",
+       ${isSchedulePaused(schema)} AS paused, ${isOff(schema)} AS off, s.skipped_at AS "skippedAt"
+  FROM ${schema}.stored_schedules() s
+ WHERE NOT ${isRemoved(schema)}
+ ORDER BY s.name, s.channel`;
+
+export async function readSchedules(run: WorkerStatement, schema: string): Promise<ScheduleView[]> {
+  const rows = await run<ScheduleView>(schedulesSql(schema));
+  return rows.map(({ off, skippedAt, ...row }) => ({
+    ...row,
+    ...(off && { off }),
+    ...(skippedAt && !off && { skippedAt }),
+  }));
+}
+
+/** A schedule whose next tick is due, or which has skipped one. */
+export interface OverdueTick {
+  readonly channel: string;
+  readonly handler: string;
+  readonly application: string;
+  /** The first tick that no process has recorded. */
+  readonly since: Date;
+  readonly skippedAt: Date | null;
+  /** The live processes have the schedule off, but it is not certain that they have replaced its workers. */
+  readonly mayBeOff: boolean;
+  /** The handler's `lateAfter` setting, in ms. */
+  readonly lateAfter: number | null;
+  readonly isPaused: boolean;
+}
+
+/**
+ * An SQL condition: some schedule has a due or skipped tick. It needs no rights, and shows whether `overdueTicksSql`
+ * can find anything.
+ */
+export const hasDueTicks = (schema: string): string =>
+  `EXISTS (SELECT FROM ${schema}.stored_schedules() s WHERE s.next_at < now() OR s.skipped_at IS NOT NULL)`;
+
+/** Selects the schedules that are on and have a due or skipped tick, each as an {@link OverdueTick}. */
+export const overdueTicksSql = (schema: string): string => `
+SELECT s.channel, s.name AS handler, s.application, s.next_at AS since, ${isSchedulePaused(schema)} AS "isPaused",
+       s.skipped_at AS "skippedAt",
+       ${anyLiveProcess(schema, hasScheduleOff)} AND ${noneHasItOn(schema)} AS "mayBeOff",
+       (SELECT (h.settings->>'lateAfter')::float8 FROM ${schema}.delivery_handlers h
+         WHERE h.channel = s.channel AND h.destination = ${scheduleDestinationSql('s.name')}) AS "lateAfter"
+  FROM ${schema}.stored_schedules() s
+ WHERE (s.next_at < now() OR s.skipped_at IS NOT NULL)
+   AND NOT ${isRemoved(schema)}
+   AND NOT ${isOff(schema)}
+ ORDER BY s.next_at, s.name`;
+
+/**
+ * Records an extra tick of a schedule, with an audit entry. Returns whether a live process runs the handler, and
+ * whether its channel is paused.
+ */
+export const runNowSql = new NamedSql(
+  ['channel', 'handler', 'actor', 'eventId', 'deliveryId', 'auditEventId'],
+  (schema) => `
+WITH
+tick AS (
+  SELECT s.channel, s.name, now() + s.clock_ahead AS at, $actor::text AS actor, $eventId::uuid AS event,
+         $deliveryId::uuid AS delivery
+    FROM ${schema}.stored_schedules() s
+   WHERE s.channel = $channel
+     AND s.name = $handler
+),
+${recordTicksSql(schema)},
+remembered AS (
+  INSERT INTO ${schema}.events (id, type, payload, actor, delivery_id, audit, occurred_at)
+  SELECT $auditEventId, 'handler_run_now', jsonb_build_object('channel', channel, 'handler', name), actor, delivery,
+         true, now()
+    FROM tick
+)
+SELECT EXISTS (
+         SELECT FROM tick s, ${schema}.delivery_processes p WHERE p.live_until > now() AND ${runsSchedule}) AS "isRun",
+       ${channelPaused(schema, '$channel')} AS "isChannelPaused"`,
+);

@@ -1,0 +1,118 @@
+import {
+  type DeliveryStatus,
+  deliveryStatuses,
+  emailHandlersChannel,
+  handlerChannels,
+  handlerNameOf,
+  handlersChannel,
+  isAddressSubject,
+} from '../../../../queue/src';
+import { emailChannels } from '../describe/email-errors';
+import { emailEventTitle } from '../describe/email-events';
+import type { MessageDelivery } from '../../core/messages';
+import type { SearchHit } from '../search/search';
+import type { Story, StoryEntry } from './story';
+
+/** The labels that a story (timeline) shows for the channels of this package, by their default names. */
+const channelLabels = new Map([
+  [handlersChannel, 'Handler'],
+  ['webhooks', 'Webhook'],
+  ['email', 'Email'],
+  [emailHandlersChannel, 'Email'],
+]);
+
+const uuidPattern = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i;
+
+/**
+ * Returns the labels of a delivery in a story (timeline): who gets it, and through which channel. A handler is shown by
+ * its name, without the event that it listens to.
+ */
+export function recipientLabels({ receiver, destination }: MessageDelivery): { name: string; channel: string } {
+  const { channel, lane, name } = receiver;
+  const handler = handlerChannels.includes(channel) ? (lane ?? (destination && handlerNameOf(destination))) : undefined;
+  // A UUID tells the reader of a story nothing. The delivery's own page has it.
+  const label = emailChannels.has(channel) && uuidPattern.test(destination ?? '') ? 'To an account' : destination;
+  const receiverLabel = lane === null ? (label ?? name) : name;
+  return { name: handler ?? receiverLabel, channel: channelLabels.get(channel) ?? channel };
+}
+
+/** The verb that begins each kind of timeline entry. */
+const entryVerbs: Readonly<Record<StoryEntry['kind'], string>> = {
+  received: 'Received',
+  recorded: 'Recorded',
+  published: 'Published',
+  enqueued: 'Enqueued',
+};
+
+/**
+ * Returns the parts of a timeline entry's heading, such as `Recorded`, `order_paid` and `by payments`. `note` is the
+ * entry's key or subject, unless the story is named after it.
+ */
+export function entryHeading(
+  { kind, title, label, sender, causedBy, key, subject }: StoryEntry,
+  story: Story,
+): { verb: string; title: string | null; origin: string | null; note: string | null } {
+  const cause = causedBy === null ? undefined : storyDeliveries(story).find(({ id }) => id === causedBy);
+  const by = cause ? `by ${recipientLabels(cause).name}` : causedBy && 'by a handler';
+  const note = kind === 'received' ? key : subject;
+  return {
+    verb: entryVerbs[kind],
+    title: emailEventTitle(title, label) ?? title,
+    origin: sender === null ? by : `from ${sender}`,
+    note: note === story.text || isAddressSubject(note ?? '') ? null : note,
+  };
+}
+
+/**
+ * The statuses that the deliveries of a large event have, each with words such as `1,900 pending`. Empty if they
+ * weren't counted.
+ */
+export function statusCountLabels({ counts }: StoryEntry): { status: DeliveryStatus; words: string }[] {
+  if (counts === undefined) {
+    return [];
+  }
+  return deliveryStatuses
+    .filter((status) => counts[status] > 0)
+    .map((status) => ({ status, words: `${counts[status].toLocaleString('en-GB')} ${status}` }));
+}
+
+/** The label of a timeline entry's counts by status. */
+export const countsLabel = 'All deliveries that followed from this event';
+
+/**
+ * Says how many deliveries a timeline entry neither lists nor counts, such as `3 deliveries no longer kept`. The text
+ * is empty if there are none.
+ */
+export function unlistedDeliveriesText(entry: StoryEntry): string {
+  const { deliveries, omitted, deleted } = entry;
+  const count = (number: number, more = ''): string => `${number} ${more}${number === 1 ? 'delivery' : 'deliveries'}`;
+  if (deliveries.length + omitted + deleted === 0) return 'No deliveries';
+  const isUncounted = omitted > 0 && statusCountLabels(entry).length === 0;
+  return [isUncounted && `${count(omitted, 'more ')} not shown`, deleted > 0 && `${count(deleted)} no longer kept`]
+    .filter(Boolean)
+    .join(', ');
+}
+
+/** The notice on a page of a story (timeline) that leaves out entries or deliveries. */
+export const truncatedStoryNotice = 'This story is too large to show all of it.';
+
+/** Returns all deliveries that a page of a story (timeline) lists. */
+export const storyDeliveries = ({ entries }: Story): MessageDelivery[] =>
+  entries.flatMap(({ deliveries }) => deliveries);
+
+/**
+ * Whether a story (timeline) adds anything to the results of a search. It doesn't if it has only webhooks that no
+ * handler has published, because the search shows those just as well.
+ */
+export const addsToSearchResults = ({ entries }: Story): boolean =>
+  entries.some(({ kind, causedBy }) => kind !== 'published' || causedBy !== null);
+
+/** The hits of a search that a story (timeline) neither shows nor has on its later pages. */
+export function hitsOutsideStory(story: Story, hits: readonly SearchHit[]): SearchHit[] {
+  const shownIds = new Set(storyDeliveries(story).map(({ id }) => id));
+  return hits.filter((hit) => {
+    if (hit.kind !== 'message') return true;
+    const isOlder = story.next !== null && (hit.matched === 'subject' || hit.matched === 'key');
+    return !isOlder && !hit.message.deliveries.some(({ id }) => shownIds.has(id));
+  });
+}

@@ -1,0 +1,216 @@
+import type { DeliveryConditions, DeliveryOperations, Duration } from 'nest-deliveries';
+import { causeOf, ofTenant } from '../../../../operations/src';
+import { isBehind } from '../../../../queue/src';
+import { hourMs } from '../../../../utils/src';
+import { endpointChannel, type EndpointIdentity } from '../endpoint/endpoint-store';
+import { toAttemptReason, toTlsProblem } from '../log/attempt-reason';
+import type { TimeSpan, WebhookAttempt } from '../message/message-views';
+import type { TenantTables } from '../message/tenant-tables';
+import { withInputErrors, failedDeliveryConditions } from './failed-messages';
+import type { Repeatable } from '../endpoint/endpoint-views';
+
+/** How far `recover` has come. `count` is the sum of the four other numbers. */
+export interface Recovery {
+  /**
+   * - `sending`
+   * - `done`: every message was sent. `failed` says how many of them were not accepted
+   * - `stopped`: some were not sent, because the endpoint keeps failing, an earlier message blocks them, or an operator
+   *   intervened
+   */
+  readonly state: 'sending' | 'done' | 'stopped';
+  readonly count: number;
+  readonly accepted: number;
+  /** Messages that were sent again, and not accepted. They are retried by the schedule. */
+  readonly failed: number;
+  /** Messages that weren't sent yet. After a stop, they remain waiting or failed. */
+  readonly left: number;
+  /** Messages that were cancelled in the meantime. */
+  readonly skipped: number;
+  /** Why the newest of the `failed` messages wasn't accepted. */
+  readonly lastFailure: Pick<WebhookAttempt, 'reason' | 'status' | 'tls'> | undefined;
+  readonly startedAt: Date;
+  readonly endedAt: Date | undefined;
+}
+
+/**
+ * The options of `recover`. `from` and `until` select failed messages by when they failed. Waiting ones are always
+ * sent.
+ */
+export interface RecoveryOptions extends TimeSpan, Repeatable {
+  /** How long sending takes, at most 24 hours. Default: 25 messages per second, in at most an hour. */
+  readonly spreadOver?: Duration;
+}
+
+/** The default pace of a recovery: 25 messages per second. */
+const msPerMessage = 40;
+/** The longest time over which a recovery is spread, unless the caller sets `spreadOver`. */
+const maxDefaultSpreadMs = hourMs;
+
+/** Stores the ids of the operations of an endpoint's newest recovery. $1 tenant · $2 endpoint · $3 operations */
+const saveLastRecoverySql = (schema: string): string =>
+  `UPDATE ${schema}.webhook_endpoints SET last_recovery = $3::uuid[] WHERE tenant = $1 AND id = $2`;
+
+/**
+ * Counts the results of an endpoint's last recovery. An operation only queues messages, so the query reads each of
+ * their deliveries. It returns no row from a day after the operations ended, so that pages don't pay for that forever.
+ * $1 tenant · $2 endpoint
+ */
+const recoveryProgressSql = (schema: string): string => `
+WITH whole AS MATERIALIZED (
+  SELECT array_agg(o.id) AS ids, min(o.started_at) AS started_at, bool_or(o.ended_at IS NULL) AS is_queuing,
+         max(o.ended_at) AS queued_at, bool_or(o.status = 'stopped') AS was_stopped
+    FROM ${schema}.delivery_operations o
+   WHERE o.id = ANY ((SELECT e.last_recovery FROM ${schema}.webhook_endpoints e
+                       WHERE e.tenant = $1 AND e.id = $2::uuid)::uuid[])
+  HAVING max(coalesce(o.ended_at, 'infinity')) > clock_timestamp() - interval '1 day'
+), message AS MATERIALIZED (
+  SELECT CASE WHEN d.status IS NULL THEN 'deleted'
+              WHEN d.status = 'succeeded' THEN 'accepted'
+              WHEN d.status = 'cancelled' THEN 'skipped'
+              WHEN d.status = 'failed' THEN CASE WHEN d.settled_at >= whole.started_at THEN 'failed' ELSE 'left' END
+              WHEN a.ended_at IS NOT NULL AND d.planned_at IS NULL THEN 'failed' ELSE 'left' END AS result,
+         d.*, a.error, coalesce(d.settled_at, a.ended_at) AS at
+    FROM whole
+   CROSS JOIN LATERAL (SELECT DISTINCT unnest(p.ids) AS id FROM ${schema}.delivery_operation_parts p
+                        WHERE p.operation = ANY (whole.ids)) asked
+    LEFT JOIN LATERAL (SELECT d.status, d.settled_at, d.planned_at, d.claim_token, d.channel, d.ordering_key, d.ordinal
+                         FROM ${schema}.deliveries d WHERE d.id = asked.id LIMIT 1) d ON true
+    LEFT JOIN LATERAL (SELECT a.error, a.ended_at FROM ${schema}.delivery_attempts a
+                        WHERE d.status IN ('pending', 'failed') AND a.delivery_id = asked.id
+                          AND a.ended_at >= whole.started_at
+                        ORDER BY a.number DESC LIMIT 1) a ON true
+)
+SELECT whole.started_at, whole.is_queuing, whole.was_stopped, counts.*,
+       greatest(whole.queued_at, counts.last_at) AS ended_at,
+       greatest(whole.queued_at, counts.last_at) < clock_timestamp() - interval '1 minute' AS is_idle,
+       EXISTS (SELECT FROM ${schema}.delivery_lanes l
+                WHERE l.channel = '${endpointChannel}' AND l.lane = $2::uuid::text
+                  AND l.held_until > clock_timestamp()) AS is_held,
+       EXISTS (SELECT FROM message d
+                WHERE d.result = 'left' AND d.status = 'pending' AND NOT ${isBehind(schema)}) AS can_move,
+       (SELECT m.error FROM message m
+         WHERE m.result = 'failed' AND m.error IS NOT NULL ORDER BY m.at DESC LIMIT 1) AS error
+  FROM whole CROSS JOIN (
+    SELECT count(*) FILTER (WHERE result = 'accepted')::integer AS accepted,
+           count(*) FILTER (WHERE result = 'failed')::integer AS failed,
+           count(*) FILTER (WHERE result = 'left')::integer AS left,
+           count(*) FILTER (WHERE result = 'skipped')::integer AS skipped,
+           count(*) FILTER (WHERE result = 'deleted')::integer AS deleted, max(at) AS last_at,
+           bool_or(result = 'left' AND claim_token IS NOT NULL) AS is_in_flight
+      FROM message) counts`;
+
+/** The counts and flags from which the progress of a recovery is derived. */
+interface RecoveryRow extends Pick<Recovery, 'accepted' | 'failed' | 'left' | 'skipped'> {
+  readonly deleted: number;
+  readonly started_at: Date;
+  readonly ended_at: Date;
+  readonly error: string | null;
+  readonly is_queuing: boolean;
+  readonly is_in_flight: boolean | null;
+  readonly was_stopped: boolean;
+  readonly is_held: boolean;
+  /** Whether nothing has happened for a minute, because the lane is paused or no worker runs. */
+  readonly is_idle: boolean;
+  /** Whether one of the remaining messages is pending, and no earlier one blocks it. */
+  readonly can_move: boolean;
+}
+
+/** Sends everything that an endpoint has missed, with one operation for waiting messages and one for failed ones. */
+export class Recoveries {
+  constructor(
+    private readonly tables: TenantTables,
+    private readonly operations: DeliveryOperations,
+  ) {}
+
+  /**
+   * Starts the recovery of an endpoint, and returns its progress. Starts nothing while an earlier one is sending.
+   *
+   * @throws WebhookInputError
+   */
+  async begin(endpoint: EndpointIdentity, { from, until, spreadOver }: RecoveryOptions): Promise<Recovery> {
+    const earlier = await this.progress(endpoint);
+    if (earlier?.state === 'sending') return earlier;
+    const waiting: DeliveryConditions = {
+      channel: endpointChannel,
+      lane: endpoint.id,
+      status: 'pending',
+      ...{ [ofTenant]: endpoint.tenant },
+    };
+    const failed = failedDeliveryConditions(endpoint, { ...(from && { from }), ...(until && { until }) });
+    const ids = await withInputErrors(() => this.beginOperations(waiting, failed, spreadOver));
+    if (ids.length === 0) return emptyRecovery();
+    const { schema, database } = this.tables;
+    await database.transaction((run) => run(saveLastRecoverySql(schema), [endpoint.tenant, endpoint.id, ids]), 10_000);
+    return (await this.progress(endpoint)) ?? emptyRecovery();
+  }
+
+  /** Starts one operation for the waiting deliveries and one for the failed ones, if any match. Returns their ids. */
+  private async beginOperations(
+    waiting: DeliveryConditions,
+    failed: DeliveryConditions,
+    spreadOver: Duration | undefined,
+  ): Promise<string[]> {
+    const sendWaiting = { kind: 'send', conditions: waiting } as const;
+    const retryFailed = { kind: 'retry', conditions: failed } as const;
+    const count = async ({ kind, conditions }: typeof sendWaiting | typeof retryFailed): Promise<number> =>
+      (await this.operations.preview(kind, conditions)).count;
+    let over = spreadOver;
+    if (over === undefined || over === null) {
+      const waitingCount = await count(sendWaiting);
+      const failedCount = await count(retryFailed);
+      over = Math.min(maxDefaultSpreadMs, (waitingCount + failedCount) * msPerMessage);
+    }
+    const ids: string[] = [];
+    // Waiting ones come first, because those that the second operation queues must not get an extra attempt as well.
+    for (const step of [sendWaiting, retryFailed]) {
+      // Count again, since a waiting message may have failed meanwhile.
+      if ((await count(step)) > 0) {
+        // The actor isn't the tenant's name, which would stay in the audit trail after the tenant is erased.
+        const operation = await this.operations.begin(step.kind, step.conditions, { actor: 'tenant', over });
+        ids.push(operation.id);
+      }
+    }
+    return ids;
+  }
+
+  /** Returns the progress of an endpoint's last recovery, or undefined if there was none in the last day. */
+  async progress({ id, tenant }: EndpointIdentity): Promise<Recovery | undefined> {
+    const [row] = await this.tables.database.rows<RecoveryRow>(recoveryProgressSql(this.tables.schema), [tenant, id]);
+    if (!row) return undefined;
+    const { accepted, failed, left, skipped, deleted } = row;
+    const state = recoveryState(row);
+    // Clean-up has begun to delete the deliveries, and with them the result.
+    if (deleted > 0 && state !== 'sending') return undefined;
+    return {
+      state,
+      count: accepted + failed + left + skipped + deleted,
+      accepted,
+      failed,
+      left,
+      skipped: skipped + deleted,
+      lastFailure: row.error === null ? undefined : toLastFailure(row.error),
+      startedAt: row.started_at,
+      endedAt: state === 'sending' ? undefined : row.ended_at,
+    };
+  }
+}
+
+function recoveryState(row: RecoveryRow): Recovery['state'] {
+  if (row.is_queuing || row.is_in_flight) return 'sending';
+  if (row.left === 0) return 'done';
+  return row.was_stopped || row.is_held || row.is_idle || !row.can_move ? 'stopped' : 'sending';
+}
+
+/** Converts a delivery's kind of error into the failure that tenants see. */
+function toLastFailure(error: string): Recovery['lastFailure'] {
+  if (causeOf(error) === 'answer') return { reason: 'answered', status: Number(error) };
+  const tls = toTlsProblem(error);
+  return { reason: toAttemptReason(error), status: undefined, ...(tls && { tls }) };
+}
+
+/** Returns the result of a recovery that found no messages. */
+export function emptyRecovery(): Recovery {
+  const now = new Date();
+  const counts = { count: 0, accepted: 0, failed: 0, left: 0, skipped: 0 };
+  return { state: 'done', ...counts, lastFailure: undefined, startedAt: now, endedAt: now };
+}

@@ -1,0 +1,50 @@
+import type { Handled } from 'nest-deliveries';
+import type { InboxSelection } from '../../../../handlers/src';
+import { like, OptionPath } from '../../../../options/src';
+import { WebhookConfigurationError } from '../../core/errors';
+
+/** Options of `received(…)`. */
+export interface ReceivedOptions<Payload> {
+  /**
+   * Turns the body into the handler's payload. If it throws, the delivery fails with `invalid_body`. Default: parses
+   * JSON.
+   */
+  readonly parse?: (body: Buffer) => Payload;
+}
+
+const isFunction = (value: unknown): boolean => typeof value === 'function';
+const receivedOptionRules = {
+  parse: like<InboxSelection['parse']>(isFunction, 'must be a function', 'Leave it out for JSON'),
+};
+const parseJson = (body: Buffer): unknown => JSON.parse(new TextDecoder().decode(body));
+
+/**
+ * Selects messages of the inbox for `@DeliveryHandler`.
+ *
+ * @param source a sender in the option `receive`
+ * @param kind default: all messages of the sender. For GitHub, an event such as `issues`, or one of its actions:
+ *   `issues.opened`. Between dots, `*` matches one word, `#` any number of words, and a last `>` at least one
+ * @throws WebhookConfigurationError
+ * @DeliveryHandler(received<Stripe.InvoicePaidEvent>('stripe', 'invoice.paid'), { name: 'credits' })
+ */
+export function received<Payload = unknown>(
+  source: string,
+  kind?: string,
+  given: ReceivedOptions<Payload> = {},
+): Handled<Payload> {
+  const optionPath = new OptionPath('received(…)', WebhookConfigurationError);
+  const example = "Write, for example, received('stripe', 'invoice.paid')";
+  if (typeof source !== 'string') optionPath.at('source').refuse(source, 'must be the name of a sender', example);
+  if (kind !== undefined && (typeof kind !== 'string' || kind === '')) {
+    optionPath.at('kind').refuse(kind, 'must be one kind of message, or left out for all', example);
+  }
+  if (/[^.]\*$/.test(kind ?? '')) {
+    optionPath.at('kind').refuse(kind, 'must have * as a whole word between dots', "Write, for example, 'invoice.*'");
+  }
+  const selection: InboxSelection = {
+    sender: source,
+    kind,
+    parse: optionPath.read(receivedOptionRules, given).parse ?? parseJson,
+  };
+  return selection as Handled<Payload>;
+}

@@ -1,0 +1,273 @@
+import { DeliveriesHealthIndicator, DeliveryDrainer, QueueCounter } from 'nest-deliveries';
+import { overdueSql } from '../../../../libs/monitoring/src/overdue.sql';
+import { Doctor } from '../../../../libs/operations/src';
+import { firstLine, plainLine } from '../../../../libs/operations/src/judging/situation/text/first-line';
+import { useApp } from '../../../support/fixture';
+import type { Answer } from '../../../support/receiver';
+import { until } from '../../../support/until';
+import { type Customer, idsAt, SenderApp } from '../../support/sender-app';
+import { newKeyring } from '../../support/webhooks-app';
+
+// The simulation tests how fast a throttled backlog goes: test/queue/simulation/throttling.e2e.spec.ts.
+
+const fixture = useApp();
+
+const slowDown = (seconds: number): Answer => ({ status: 429, headers: { 'retry-after': String(seconds) } });
+
+const learnedRatesSql = 'SELECT FROM deliveries.webhook_paces WHERE learned IS NOT NULL';
+const untilLearned = () =>
+  until('a rate is learned', async () => (await fixture.database.query(learnedRatesSql)).length > 0);
+
+const webhooks = { keyring: newKeyring() };
+
+async function start(workers = true): Promise<SenderApp> {
+  const deliveries = { channels: { webhooks: { retry: [3_600_000] } } };
+  return fixture.keep(await SenderApp.start(fixture.database.url, { workers, webhooks, deliveries }));
+}
+
+/** Lets the endpoint accept one message, and then gives it this answer. */
+async function acceptOneThen(customer: Customer, answer: Answer): Promise<void> {
+  await customer.publish();
+  await fixture.reach(1, 'succeeded');
+  customer.receiver.answer(() => answer);
+}
+
+/** Waits until a refusal is stored, and returns how many attempts it has counted. */
+async function attemptsAfterRefusal(): Promise<number> {
+  const refused = `status = 'pending' AND claim_token IS NULL AND due_at > created_at + interval '1 s'`;
+  const row = await until('the refusal is stored', async () => (await fixture.rows(refused))[0]);
+  return Number(row.attempts);
+}
+
+it('sends everything to an endpoint that throttles, and counts its refusals as no failures', async () => {
+  const sender = await start();
+  const { tenant, receiver, own, id } = await sender.customer();
+  let window = { second: 0, calls: 0 };
+  receiver.answer(() => {
+    const second = Math.floor(performance.now() / 1_000);
+    window = { second, calls: second === window.second ? window.calls + 1 : 1 };
+    return window.calls > 8 ? slowDown(1) : 204;
+  });
+
+  await sender.publish(tenant, 'order.paid', 24);
+
+  const ended = await fixture.ended();
+  expect(ended).toMatchObject(Array.from({ length: 24 }, () => ({ status: 'succeeded', attempts: 1 })));
+  await until('all are logged', async () => (await own.endpoint(id)).recent.accepted === 24);
+  expect(await own.endpoint(id)).toMatchObject({ condition: { label: 'working' }, recent: { failed: 0 } });
+  expect(await own.statistics(id, { period: '1h' })).toMatchObject({ accepted: 24, successRate: 1 });
+  expect((await own.attempts(id)).items).toContainEqual(expect.objectContaining({ status: 429 }));
+});
+
+it.each([
+  ['a Retry-After of a minute', 0, slowDown(60)],
+  ['a longer Retry-After', 1, slowDown(61)],
+  ['another status', 1, { status: 503, headers: { 'retry-after': '30' } }],
+])('after %s, the message has made %i attempts', async (_, attempts, answer) => {
+  const customer = await (await start()).customer();
+  await acceptOneThen(customer, answer);
+
+  await customer.publish();
+
+  expect(await attemptsAfterRefusal()).toBe(attempts);
+});
+
+it('sends the other types to an endpoint that answers 429 to one, and names that type', async () => {
+  const sender = await start();
+  const customer = await sender.customer();
+  const { tenant, receiver, own, id } = customer;
+  await acceptOneThen(customer, 204);
+  receiver.answer(({ body }) => (JSON.parse(body.toString()).type === 'order.refunded' ? slowDown(1) : 204));
+  await sender.publish(tenant, 'order.refunded', 30);
+  await untilLearned();
+
+  await sender.publish(tenant, 'order.paid', 20);
+
+  await until('all are accepted', async () => (await fixture.rows(`status = 'succeeded'`)).length === 21, 45_000);
+  const { condition } = await until('a type is named', async () => {
+    const endpoint = await own.endpoint(id);
+    return endpoint.condition.rejected.length > 0 && endpoint;
+  });
+  expect(condition).toMatchObject({ label: 'rejecting', rejected: [{ type: 'order.refunded', status: 429 }] });
+});
+
+describe('an old backlog of one type, with another type behind it, at an endpoint that throttles briefly', () => {
+  /** The endpoint refuses all but its first request, until `open` has seen a learned rate. */
+  async function oldBacklog() {
+    const sender = await start(false);
+    const { tenant, receiver, publish } = await sender.customer();
+    await sender.publish(tenant, 'order.refunded', 120);
+    await publish('order.paid');
+    await sender.tester.clock.advance('10m');
+    let calls = 0;
+    receiver.answer(() => ((calls += 1) === 1 ? 204 : 429));
+    const open = async () => {
+      await untilLearned();
+      receiver.answer(() => 204);
+    };
+    return { app: sender.app, open };
+  }
+
+  it('goes out in one drain', async () => {
+    const { app, open } = await oldBacklog();
+
+    const [drained] = await Promise.all([app.get(DeliveryDrainer).drain({ for: '2m', cleanUp: false }), open()]);
+
+    expect(drained).toMatchObject({ succeeded: 121, complete: true });
+  });
+
+  it('gives way for seconds, not for minutes', async () => {
+    const { open } = await oldBacklog();
+
+    await Promise.all([start(), open()]);
+
+    await until('some are sent', async () => (await fixture.rows(`status = 'succeeded'`)).length > 10);
+    expect(await fixture.rows(`claim_token IS NULL AND due_at > now() + interval '1 min'`)).toEqual([]);
+  });
+});
+
+describe('a 429 counts as an attempt', () => {
+  it('if the endpoint has accepted nothing', async () => {
+    const customer = await (await start()).customer();
+    customer.receiver.answer(() => slowDown(30));
+
+    await customer.publish();
+
+    expect(await attemptsAfterRefusal()).toBe(1);
+  });
+
+  it('if the endpoint has its own perSecond', async () => {
+    const customer = await (await start()).customer({ perSecond: 100 });
+    await acceptOneThen(customer, slowDown(30));
+
+    await customer.publish();
+
+    expect(await attemptsAfterRefusal()).toBe(1);
+  });
+
+  it('if the rate cannot be stored', async () => {
+    const customer = await (await start()).customer();
+    await acceptOneThen(customer, slowDown(30));
+    await fixture.database.query('ALTER TABLE deliveries.webhook_paces ADD CHECK (false) NOT VALID');
+
+    await customer.publish();
+
+    expect(await attemptsAfterRefusal()).toBe(1);
+  });
+
+  it('in the testing kit', async () => {
+    const sender = await start(false);
+    const customer = await sender.customer();
+    await customer.publish();
+    await sender.tester.drain();
+    customer.receiver.answer(() => slowDown(30));
+
+    await customer.publish();
+    await sender.tester.drain();
+
+    expect(await attemptsAfterRefusal()).toBe(1);
+  });
+});
+
+it.each([
+  ['4 minutes', 0],
+  ['6 minutes', 1],
+])('if another process has seen the last acceptance %s ago, a 429 counts as %i attempts', async (age, attempts) => {
+  const customer = await (await start()).customer();
+  customer.receiver.answer(() => slowDown(30));
+  await fixture.database.query(
+    'INSERT INTO deliveries.webhook_paces (id, next_at, accepted_at) VALUES ($1, now(), now() - $2::interval)',
+    [customer.id, age],
+  );
+
+  await customer.publish();
+
+  expect(await attemptsAfterRefusal()).toBe(attempts);
+});
+
+describe('a backlog at an endpoint that has asked to slow down', () => {
+  async function throttledBacklog(answer: Answer) {
+    const sender = await start();
+    const customer = await sender.customer();
+    await acceptOneThen(customer, answer);
+    await sender.publish(customer.tenant, 'order.refunded', 30);
+    await until('a rate is learned, and the refusals are logged', async () => {
+      const [row] = await fixture.database.query(learnedRatesSql);
+      return row && (await customer.own.endpoint(customer.id)).lastAttempt?.status === 429;
+    });
+    return { sender, customer };
+  }
+
+  it('is a note for operators, and no fault of the customer', async () => {
+    const { sender, customer } = await throttledBacklog(slowDown(1));
+    await fixture.database.query(
+      `UPDATE deliveries.deliveries
+          SET created_at = now() - interval '5 min', waiting_since = now() - interval '5 min', due_at = now() - interval '5 min'
+        WHERE status = 'pending'`,
+    );
+
+    const situation = await until('the backlog is noticed', async () => {
+      const current = await sender.operations.situation();
+      return current.kind === 'behind' && current;
+    });
+
+    expect(situation).toMatchObject({ severity: 'note', receiver: { lane: customer.id }, further: [] });
+    expect(plainLine(firstLine(situation))).toContain('It is sent as fast as its rate limit allows.');
+    const { condition } = await customer.own.endpoint(customer.id);
+    expect(condition).toMatchObject({ label: 'behind', delayedBy: 'rate_limit', rejected: [], lastFailure: undefined });
+  });
+
+  it('goes out after a repair, without waiting for the end of the pause', async () => {
+    const { sender, customer } = await throttledBacklog(slowDown(60));
+    const repaired = await sender.receiver();
+
+    await customer.own.update(customer.id, { url: repaired.url });
+
+    await until('the new receiver gets all messages', () => repaired.arrivals.length >= 30, 45_000);
+    expect(new Set(idsAt(repaired)).size).toBe(30);
+  });
+});
+
+describe('an old backlog at an endpoint with its own perSecond', () => {
+  /** Leaves the rows as a worker does between two requests. Its first free permit is this many seconds ahead. */
+  async function backlogAt(perSecond: number, permitInSeconds: number) {
+    const sender = await start(false);
+    const { tenant, id } = await sender.customer({ perSecond });
+    await sender.publish(tenant, 'order.paid', 30);
+    await fixture.database.query(
+      `UPDATE deliveries.deliveries
+          SET created_at = now() - interval '1 h', waiting_since = now() - interval '1 h', due_at = now() - interval '1 h'`,
+    );
+    await fixture.database.query(
+      `INSERT INTO deliveries.webhook_paces (id, next_at) VALUES ($1, now() + $2::float8 * interval '1 s')`,
+      [id, permitInSeconds],
+    );
+    const [row] = await fixture.database.query(overdueSql('deliveries'), ['webhooks']);
+    await sender.app.get(QueueCounter).runOnce();
+    const { deliveries: readiness } = await sender.app.get(DeliveriesHealthIndicator).readiness();
+    const problems = (await sender.app.get(Doctor).examine()).filter(({ status }) => status !== 'ok');
+    return { sender, overdueSeconds: row!.overdue, readiness, problems: JSON.stringify(problems) };
+  }
+
+  it('is not overdue while the rate is used up, and is a note for operators', async () => {
+    const { sender, overdueSeconds, readiness, problems } = await backlogAt(0.1, 60);
+
+    expect(overdueSeconds).toBeNull();
+    expect(readiness).toMatchObject({ status: 'up' });
+    expect(problems).not.toContain('has been due');
+    const situation = await sender.operations.situation();
+    expect(situation).toMatchObject({ kind: 'behind', severity: 'note', further: [] });
+    expect(plainLine(firstLine(situation))).toContain('It is sent as fast as its rate limit allows.');
+  });
+
+  it.each([
+    [1, -4],
+    [1_000, 0],
+  ])('is overdue if the workers leave a rate of %i unused', async (perSecond, permitInSeconds) => {
+    const { overdueSeconds, readiness, problems } = await backlogAt(perSecond, permitInSeconds);
+
+    expect(overdueSeconds).toBeGreaterThan(3_000);
+    expect(readiness).toMatchObject({ status: 'degraded', degraded: [expect.stringContaining('has been due')] });
+    expect(problems).toContain('has been due');
+  });
+});
