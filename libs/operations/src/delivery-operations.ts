@@ -22,7 +22,8 @@ import {
 import { type AuditFilter, type AuditPage, AuditTrail } from './reading/audit/audit';
 import type { CappedCount, DeliveryDetail, DeliveryPage } from './core/views';
 import { readActor, type DeliveryConditions, recipientJson } from './core/conditions';
-import { deleteChannelDeliveriesSql, forgetChannelSql, outboxPrefix } from './changing/immediate/delete-channel.sql';
+import { deleteChannelDeliveriesSql, forgetChannelSql } from './changing/immediate/delete-channel.sql';
+import { outboxPrefix } from './core/outbox-prefix';
 import { type DeliveryFilter, DeliveryFinder } from './reading/list/delivery-finder';
 import { type CancelledDelivery, OneDelivery, purge, type RetriedDelivery } from './changing/immediate/one-delivery';
 import { Descriptions } from './reading/describe/descriptions';
@@ -46,26 +47,21 @@ import type { ReceiverFilter, ReceiverHealth, SendNowTarget, SentNow } from './j
 import { Search, type SearchHit, type SearchOptions } from './reading/search/search';
 import { HandlerList, type ListedHandler } from './reading/processes/handler-list';
 import type { ProcessView } from './reading/processes/process';
-import { Processes } from './reading/processes/processes';
+import { Processes } from './changing/immediate/processes';
 import type { EventProgress } from './reading/progress/event-progress';
 import { ProgressReader } from './reading/progress/progress-reader';
 import type { Replay, ReplayOptions, ReplayPreview, ReplayRequest } from './changing/replay/replay';
 import { Replays } from './changing/background/replays';
 import type { ExtraRun, ScheduleView } from './reading/schedule/schedule';
-import { Schedules } from './reading/schedule/schedules';
+import { Schedules } from './changing/immediate/schedules';
 import { Stories } from './reading/story/stories';
 import type { Story } from './reading/story/story';
 import { SendNow } from './changing/immediate/send-now';
 import { QueueState } from './judging/situation/queue-state';
 import { Situations } from './judging/situation/situations';
 import type { Situation } from './judging/situation/situation';
-import {
-  type PauseOptions,
-  type PauseResult,
-  Pauses,
-  type PauseTarget,
-  type PauseView,
-} from './changing/immediate/pauses';
+import { type PauseOptions, type PauseResult, Pauses, type PauseTarget } from './changing/immediate/pauses';
+import type { PauseView } from './reading/channels/pause-list';
 import type { JobStatus, WaitOptions } from './reading/wait/job-status';
 import { Waits } from './reading/wait/waits';
 

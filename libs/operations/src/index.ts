@@ -53,7 +53,8 @@ export { read } from './core/read';
 export { expiryWarning, type WaitingBehind } from './reading/list/behind';
 export { type DeliveryFilter, DeliveryFinder } from './reading/list/delivery-finder';
 export { asSkipped, type CancelledDelivery, type RetriedDelivery } from './changing/immediate/one-delivery';
-export { type PauseOptions, type PauseResult, type PauseTarget, type PauseView } from './changing/immediate/pauses';
+export type { PauseOptions, PauseResult, PauseTarget } from './changing/immediate/pauses';
+export type { PauseView } from './reading/channels/pause-list';
 export type { ReceiverFilter, ReceiverHealth, SendNowTarget, SentNow } from './judging/overview/receivers';
 export { type SearchHit, type SearchOptions } from './reading/search/search';
 export type { HandlerFilter, HandlerSettings, HandlerView } from './judging/handlers/handler';
@@ -99,13 +100,13 @@ export {
 } from './judging/situation/text/first-line';
 export {
   type Backlog,
-  type Receiver,
   type Severity,
   type Situation,
   type SituationAction,
   type SituationKind,
   situationKinds,
 } from './judging/situation/situation';
+export type { Receiver } from './core/receiver';
 export type {
   AttemptView,
   BlockerView,

@@ -3,7 +3,7 @@ import { channelIn, deliveriesToken } from 'nest-deliveries';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { DeliveriesLogger, undiciProblem } from '../../options/src';
 import { LaneControl, QueueSeam, WakeUps } from '../../queue/src';
-import { deprecatedProviders } from './endpoints/deprecated/webhook-endpoints';
+import { deprecatedProviders } from './deprecated/webhook-endpoints';
 import { EndpointHealth } from './endpoints/endpoint/endpoint-health';
 import { endpointChannel } from './endpoints/endpoint/endpoint-store';
 import { EndpointChannel } from './endpoints/attempt/endpoint.channel';

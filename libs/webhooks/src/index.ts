@@ -132,6 +132,6 @@ export {
   type EndpointRegistration,
   type FailedRange,
   type RegisteredEndpoint,
-} from './endpoints/deprecated/webhook-endpoints';
+} from './deprecated/webhook-endpoints';
 
 keepNames(module.exports as object);

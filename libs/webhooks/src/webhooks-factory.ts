@@ -26,7 +26,8 @@ import { Recoveries } from './endpoints/tenant/recoveries';
 import { IdempotentCalls } from './endpoints/tenant/repeats';
 import { cleanerToken, httpToken, operationsToken, optionsToken, recorderToken } from './core/tokens';
 import { Webhooks } from './endpoints/tenant/webhooks';
-import { defaultDisableAfterMs, requireKeyring, type ResolvedWebhooksOptions } from './webhooks.options';
+import { requireKeyring, type ResolvedWebhooksOptions } from './webhooks.options';
+import { defaultDisableAfterMs } from './endpoints/endpoint/health';
 
 /** Creates `Webhooks`. Nest can't call that constructor itself, because the catalogue is checked asynchronously. */
 @Injectable()

@@ -23,7 +23,7 @@ import { DeliveriesLifecycleModule, QueueSeam } from '../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { endpointHttp } from './endpoints/attempt/endpoint-http';
 import { tenantApiMetadata } from './endpoints/api/api-parts';
-import { WebhookEndpoints } from './endpoints/deprecated/webhook-endpoints';
+import { WebhookEndpoints } from './deprecated/webhook-endpoints';
 import { endpointProviders } from './endpoint-providers';
 import { WebhookConfigurationError } from './core/errors';
 import { InboxConsumers } from './receiving/inbox/inbox-consumers';

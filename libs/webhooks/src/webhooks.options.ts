@@ -19,7 +19,6 @@ import {
   type Rule,
   secretLike,
 } from '../../options/src';
-import { dayMs } from '../../utils/src';
 import { type ResolvedTenantApi, tenantApi, type TenantApiOptions } from './endpoints/api/api-options';
 import type { Catalog } from './endpoints/catalog/event-type';
 import type { MessagesOf } from './endpoints/deprecated/tenant-messages';
@@ -182,12 +181,6 @@ export function readOptions(given: WebhooksOptions): ResolvedWebhooksOptions {
   }
   return read;
 }
-
-/**
- * How long an endpoint may fail before it is disabled, by default. It isn't part of `webhooksOptionDefaults.endpoints`,
- * whose value and type programs may rely on.
- */
-export const defaultDisableAfterMs = 5 * dayMs;
 
 /** Whether customers can point an endpoint at internal hosts. */
 export const reachesInternalHosts = ({ http }: ResolvedWebhooksOptions): boolean => (http?.allow?.length ?? 0) > 0;

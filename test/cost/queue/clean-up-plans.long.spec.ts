@@ -1,12 +1,7 @@
 import * as cleanUp from '../../../libs/queue/src/upkeep/clean-up/clean-up.sql';
 import type { NamedSql } from '../../../libs/queue/src/database/connections/named-sql';
-import {
-  cancelSql,
-  purge,
-  retrySql,
-  showSql,
-  wasAbandonedSql,
-} from '../../../libs/operations/src/changing/immediate/one-delivery';
+import { cancelSql, purge, retrySql } from '../../../libs/operations/src/changing/immediate/one-delivery';
+import { showSql, wasAbandonedSql } from '../../../libs/operations/src/reading/list/delivery-detail';
 import { useApp } from '../../support/fixture';
 import { days, insertRows } from '../../queue/support/ended-rows';
 

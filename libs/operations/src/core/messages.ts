@@ -1,5 +1,5 @@
 import type { DeliveryStatus } from '../../../queue/src';
-import type { Receiver } from '../judging/situation/situation';
+import type { Receiver } from './receiver';
 
 /** A message with all of its deliveries, such as a webhook at each endpoint of its customer. */
 export interface MessageView {

@@ -1,5 +1,5 @@
 import type { Duration } from '../../../options/src';
-import type { PauseView } from '../changing/immediate/pauses';
+import type { PauseView } from '../reading/channels/pause-list';
 import type { CappedCount } from '../core/views';
 
 /**

@@ -4,6 +4,7 @@ import { matchingSql } from '../../reading/list/list.sql';
 import type { Selection } from '../../reading/list/selection';
 import { isChangeableSql, type Statement } from './change.sql';
 import type { OperationKind } from './operation';
+import { operationsOfDeliverySql } from '../../core/sql/audit.sql';
 
 /** The number of delivery ids per stored part of an operation, and the most that one statement changes. */
 export const partSize = 500;
@@ -317,14 +318,3 @@ SELECT o.id, o.kind, o.conditions, o.actor, o.status, o.expected, o.ordered, o.d
    AND ($3::uuid IS NULL OR o.id IN (${operationsOfDeliverySql(schema, '$3')}))
  ORDER BY o.started_at DESC, o.id DESC
  LIMIT $4`;
-
-/**
- * Returns a subquery for the ids of the operations that changed a delivery.
- *
- * @param id an SQL expression for the delivery's id
- */
-export function operationsOfDeliverySql(schema: string, id: string): string {
-  return `
-    SELECT p.operation FROM ${schema}.delivery_operation_parts p
-     WHERE p.last_id >= ${id} AND p.first_id <= ${id} AND ${id} = ANY (p.ids[1:p.taken]) AND ${id} <> ALL (p.skipped)`;
-}

@@ -1,6 +1,6 @@
 import type { Duration } from '../../../../options/src';
 import type { DeliveryConditions } from '../../core/conditions';
-import type { Receiver } from '../../judging/situation/situation';
+import type { Receiver } from '../../core/receiver';
 import type { WaitingBehind } from '../../reading/list/behind';
 import type { CappedCount } from '../../core/views';
 

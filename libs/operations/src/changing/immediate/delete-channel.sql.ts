@@ -1,12 +1,6 @@
 import { waitingSql } from '../../core/sql/pairs.sql';
 
 /**
- * The name prefix of webhook outbox channels. They are opened at run time, so they may look like removed channels, but
- * `deleteChannel` must not delete their deliveries.
- */
-export const outboxPrefix = 'webhooks.';
-
-/**
  * Deletes deliveries of a channel, in any status, and returns their number.
  *
  * $1 channel · $2 maximum number of deliveries

@@ -8,7 +8,6 @@ import {
   type DeliveryStatus,
   eraseSql,
   GuardedStatement,
-  headSql,
   lockedColumns,
   isLatestOnly,
   isOpen,
@@ -23,11 +22,11 @@ import {
 } from '../../../../queue/src';
 import { readActor, isUuid, optionalFlag } from '../../core/conditions';
 import { settingByChannelJson } from '../background/change.sql';
-import { operationsOfDeliverySql } from '../background/operation.sql';
 import { onlyRow } from '../../core/only-row';
 import { auditEntriesSql } from '../../core/sql/audit.sql';
 import { RevivableChannels } from '../../reading/channels/revivable-channels';
-import { type DeliveryDetail, parseDetailTimes, eventColumns, runColumns, summaryColumns } from '../../core/views';
+import { type DeliveryDetail, parseDetailTimes } from '../../core/views';
+import { showSql, wasAbandonedSql, type UnknownIdRow } from '../../reading/list/delivery-detail';
 
 /**
  * Builds the statement that retries or cancels one delivery. It waits for the row's lock and checks the locked version,
@@ -82,42 +81,6 @@ const skippedOptionKey = Symbol('skips');
 
 /** An option of `cancel` for the package's libraries. It records that the receiver skipped the delivery. */
 export const asSkipped = { [skippedOptionKey]: true };
-
-/**
- * A delivery with its attempts, event and operations, in one snapshot. `blockedBy` is the first unfinished delivery of
- * its key, unless that is the delivery itself. $1 id
- */
-export const showSql = (schema: string): string => `
-SELECT ${summaryColumns}, ${runColumns}, d.payload, d.output, d.recipient, d.crashes,
-       d.lease_expires_at AS "leaseExpiresAt",
-       (SELECT coalesce(json_agg(json_strip_nulls(to_json(a)) ORDER BY a.number), '[]')
-          FROM (SELECT a.number, a.started_at AS "startedAt", a.ended_at AS "endedAt", a.outcome, a.error,
-                       a.error_class AS "errorClass", a.place, a.details->>'message' AS message,
-                       a.details->>'stack' AS stack, a.details->'statusCode' AS "statusCode"
-                  FROM ${schema}.delivery_attempts a WHERE a.delivery_id = d.id) a) AS "attemptRows",
-       (SELECT to_json(e) FROM (SELECT ${eventColumns} FROM ${schema}.events e WHERE e.id = d.event_id) e) AS event,
-       (SELECT coalesce(json_agg(e ORDER BY e."occurredAt"), '[]')
-          FROM (SELECT ${eventColumns} FROM ${schema}.events e WHERE e.delivery_id = d.id
-                 UNION ALL
-                SELECT ${eventColumns} FROM ${schema}.events e
-                 WHERE e.id IN (${operationsOfDeliverySql(schema, 'd.id')})) e) AS operations,
-       (SELECT to_json(b)
-          FROM (${headSql(
-            schema,
-            `h.id, h.status, h.claim_token IS NOT NULL AS "inFlight", h.attempts, h.last_error AS "lastError",
-             h.due_at AS "dueAt"`,
-          )}) b
-         WHERE d.status = 'pending') AS "blockedBy"
-  FROM ${schema}.deliveries d
- WHERE d.id = $1`;
-
-/** Finds out why no delivery has an id: clean-up abandoned its ordering key, or the id belongs to an event. $1 id */
-export const wasAbandonedSql = (schema: string): string => `
-SELECT EXISTS (
-  SELECT FROM ${schema}.events e WHERE e.delivery_id = $1 AND e.type = 'deliveries_abandoned') AS abandoned,
-       EXISTS (SELECT FROM ${schema}.events e WHERE e.id = $1) AS "isEvent",
-       (SELECT d.id FROM ${schema}.events e JOIN ${schema}.deliveries d ON d.id = e.delivery_ids[1]
-         WHERE e.id = $1 AND cardinality(e.delivery_ids) = 1) AS "onlyDelivery"`;
 
 /** Result of a retry. */
 export interface RetriedDelivery {
@@ -235,13 +198,6 @@ const refusalMessages = {
   cancelled_for_good: 'Its channel is unknown or has revivesCancelled: false. Record it again instead.',
   past_deadline: 'Its deadline has passed. Record it again with a later one.',
 } as const;
-
-/** What is known about an id that no delivery has. */
-interface UnknownIdRow {
-  readonly abandoned: boolean;
-  readonly isEvent: boolean;
-  readonly onlyDelivery: string | null;
-}
 
 /** The result of retrying or cancelling one delivery. `status` and `in_flight` are from before the change. */
 interface ChangedRow {

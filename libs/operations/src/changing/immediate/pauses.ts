@@ -12,7 +12,6 @@ import {
   OwnDatabase,
   Queue,
   WakeUps,
-  type WorkerStatement,
 } from '../../../../queue/src';
 import { readActor, optionalDuration, optionalInstant, optionalText, refuseUnknownKeys } from '../../core/conditions';
 import { ReceiverFinder } from '../../reading/describe/receiver-finder';
@@ -22,23 +21,13 @@ import { dayMs } from '../../../../utils/src';
 import { HandlerList } from '../../reading/processes/handler-list';
 import { describeMissedEmails } from './missed-emails';
 import type { Duration } from '../../../../options/src';
-
-/** The SQL columns that present the hold of the lane `l`, such as after a `Retry-After`, as a pause. */
-const holdAsPauseColumns = `l.channel, l.lane, l.reason, NULL::text AS actor,
-       l.held_since AS since, l.held_until AS until`;
-
-/** The pauses in force. Rows whose `until` has passed are ignored. */
-export const pausesSql = (schema: string): string => `
-SELECT channel, lane, reason, actor, since, until
-  FROM (SELECT channel, lane, reason, actor, since, until FROM ${schema}.delivery_pauses
-         UNION ALL
-        SELECT ${holdAsPauseColumns} FROM ${schema}.delivery_lanes l WHERE l.reason <> 'postponed') p
- WHERE until IS NULL OR until > now()
- ORDER BY channel, lane, reason
- LIMIT 1000`;
-
-export const readPauses = async (run: WorkerStatement, schema: string): Promise<PauseView[]> =>
-  (await run<PauseRow>(pausesSql(schema))).map(toPauseView);
+import {
+  type PauseView,
+  type PauseRow,
+  toPauseView,
+  holdAsPauseColumns,
+  readPauses,
+} from '../../reading/channels/pause-list';
 
 /**
  * Pauses a channel or a lane for an operator, replacing an earlier pause by an operator. Inserts and returns nothing if
@@ -118,13 +107,6 @@ SELECT EXISTS (
   UNION ALL SELECT FROM ${schema}.deliveries d WHERE d.status <> 'pending' AND d.channel = $1) AS found`;
 
 const maxPauseMs = 3_650 * dayMs;
-
-/** A pause as it is stored, with an empty `lane` for a whole channel. */
-interface PauseRow extends Omit<PauseView, 'lane'> {
-  readonly lane: string;
-}
-
-const toPauseView = (row: PauseRow): PauseView => ({ ...row, lane: row.lane || null });
 
 /** Pauses and resumes channels and lanes. */
 @Injectable()
@@ -220,24 +202,6 @@ function checkTarget(target: PauseTarget): { channel: string; lane: string } {
   if (lane === '') throw new InvalidRequestError('lane', 'must not be empty; leave it out for the whole channel');
   if (channel === everyChannel && lane !== null) throw new InvalidRequestError('lane', 'needs a single channel');
   return { channel, lane: lane ?? '' };
-}
-
-/** A paused channel or lane. */
-export interface PauseView {
-  /** `*` for all channels. */
-  readonly channel: string;
-  /** Null for the whole channel. */
-  readonly lane: string | null;
-  /**
-   * `operator`, `retry_after` (the receiver asked to wait), `timeouts` (it doesn't answer), `copied_database`,
-   * `paused_at_start` (the option `paused`), or a reason defined by the channel.
-   */
-  readonly reason: string;
-  /** Who paused it; null if a worker did. */
-  readonly actor: string | null;
-  readonly since: Date;
-  /** When it resumes automatically; null if it must be resumed by hand. */
-  readonly until: Date | null;
 }
 
 /** Result of `pause`. */

@@ -4,14 +4,8 @@ import { codeOf, incomingOf, OwnDatabase, Queue, WakeUps, type WorkerStatement }
 import { onlyRow } from '../../core/only-row';
 import { addSkips, judgeEvents, nextEvents, type EventRange } from './event-range';
 import type { ReplaySkips } from './replay';
-import {
-  advanceSql,
-  lockEventsSql,
-  queueSql,
-  lockDueReplaySql,
-  maxDeliveriesPerStep,
-  postponeReplaySql,
-} from './replay.sql';
+import { advanceSql, lockEventsSql, queueSql, lockDueReplaySql, postponeReplaySql } from './replay.sql';
+import { maxDeliveriesPerStep } from '../../core/replay-step-size';
 
 /** The timeout of each statement in a replay's step. */
 const stepTimeoutMs = 30_000;

@@ -1,11 +1,6 @@
 import { NamedSql } from '../../../../queue/src';
 import { isPayloadErased } from './event-range';
-
-/**
- * The maximum number of deliveries that a replay queues per step. A step adds none while more than this many are
- * waiting, so at most twice as many wait.
- */
-export const maxDeliveriesPerStep = 500;
+import { maxDeliveriesPerStep } from '../../core/replay-step-size';
 
 /** The SQL columns of a `Replay`, from the row `r`. */
 const replayColumns = `r.id, r.channel, r.handler, r.since AS "from", r.until, r.subject, r.again, r.actor,

@@ -27,3 +27,14 @@ export const auditEntriesSql = (
          ${actor}, id, true, clock_timestamp()
     FROM changed
 )`;
+
+/**
+ * Returns a subquery for the ids of the operations that changed a delivery.
+ *
+ * @param id an SQL expression for the delivery's id
+ */
+export function operationsOfDeliverySql(schema: string, id: string): string {
+  return `
+    SELECT p.operation FROM ${schema}.delivery_operation_parts p
+     WHERE p.last_id >= ${id} AND p.first_id <= ${id} AND ${id} = ANY (p.ids[1:p.taken]) AND ${id} <> ALL (p.skipped)`;
+}

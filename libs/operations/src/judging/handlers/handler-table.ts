@@ -8,7 +8,7 @@ import {
   scheduleDestination,
   type WorkerStatement,
 } from '../../../../queue/src';
-import { readPauses } from '../../changing/immediate/pauses';
+import { readPauses } from '../../reading/channels/pause-list';
 import { optionalText, refuseUnknownKeys } from '../../core/conditions';
 import { handlersSql, lacksLane, type ListedHandler } from '../../reading/processes/handler-list';
 import { readSchedules } from '../../reading/schedule/schedules.sql';

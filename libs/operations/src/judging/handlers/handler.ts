@@ -1,4 +1,4 @@
-import type { PauseView } from '../../changing/immediate/pauses';
+import type { PauseView } from '../../reading/channels/pause-list';
 import type { ScheduleView } from '../../reading/schedule/schedule';
 import type { Severity } from '../situation/situation';
 

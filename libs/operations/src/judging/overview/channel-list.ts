@@ -3,7 +3,7 @@ import { matchChoice, cleanPasted } from '../../../../options/src';
 import { ChannelRegistry, hasHandlers, OwnDatabase, preparedOf, Queue } from '../../../../queue/src';
 import { minuteMs, withTimeout } from '../../../../utils/src';
 import { Cached } from '../../core/cached';
-import type { PauseView } from '../../changing/immediate/pauses';
+import type { PauseView } from '../../reading/channels/pause-list';
 import { allChannelsSql } from '../../core/sql/pairs.sql';
 import { read } from '../../core/read';
 import type { Facts, MinuteFacts } from '../situation/facts/facts';

@@ -7,7 +7,7 @@ import { Cached } from '../../core/cached';
 import { ReceiverFinder } from '../../reading/describe/receiver-finder';
 import { optionalText, refuseUnknownKeys } from '../../core/conditions';
 import { ReceiverNames } from '../../reading/describe/receiver-names';
-import type { Receiver } from '../situation/situation';
+import type { Receiver } from '../../core/receiver';
 
 /** Options of `chart`. */
 export interface ChartOptions {

@@ -1,7 +1,7 @@
 import type { ErrorCause } from '../../../../monitoring/src';
 import { dayMs } from '../../../../utils/src';
-import type { PauseView } from '../../changing/immediate/pauses';
-import type { Receiver } from '../situation/situation';
+import type { PauseView } from '../../reading/channels/pause-list';
+import type { Receiver } from '../../core/receiver';
 
 /** The health of a receiver, from the outcomes of all processes. */
 export interface ReceiverHealth extends Receiver {

@@ -8,7 +8,7 @@ import { type CounterResults, FactsReading } from './facts/facts-reading';
 import { ReceiverNames } from '../../reading/describe/receiver-names';
 import { StuckReceivers } from './facts/stuck-receivers';
 import { isSameReceiver } from './rules/finding';
-import type { ReceiverKey } from './situation';
+import type { ReceiverKey } from '../../core/receiver';
 
 /**
  * How long the cached state is returned without a refresh. This is longer than a page takes to load its parts, but

@@ -1,5 +1,6 @@
 import type { ErrorCause } from '../../../../monitoring/src';
 import type { DeliveryConditions } from '../../core/conditions';
+import type { Receiver } from '../../core/receiver';
 
 /** What can be wrong, worst first. The last two say that nothing is. */
 export const situationKinds = [
@@ -73,18 +74,6 @@ export type SituationAction =
   | 'pause'
   /** `resume({ channel, lane })` */
   | 'resume';
-
-/** A receiver: a lane, or everything that a channel sends without a lane. */
-export interface Receiver {
-  readonly channel: string;
-  /** Null for what the channel sends without a lane. */
-  readonly lane: string | null;
-  /** The display name that the channel's `receiverNames` gives it; otherwise the lane, or the channel. */
-  readonly name: string;
-}
-
-/** Identifies a receiver. */
-export type ReceiverKey = Pick<Receiver, 'channel' | 'lane'>;
 
 /** The state of the queue, or one of its problems. */
 export interface Situation {

@@ -10,7 +10,7 @@ import {
 } from '../../../../queue/src';
 import { onlyRow } from '../../core/only-row';
 import { ReceiverNames } from './receiver-names';
-import type { Receiver } from '../../judging/situation/situation';
+import type { Receiver } from '../../core/receiver';
 
 /** The maximum number of recently active receivers whose names a search compares with its text. */
 const maxComparedReceivers = 1_000;

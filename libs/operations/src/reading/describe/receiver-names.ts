@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
 import { ChannelRegistry, codeOf, inOwnContext } from '../../../../queue/src';
 import { withTimeout } from '../../../../utils/src';
-import type { Receiver, ReceiverKey } from '../../judging/situation/situation';
+import type { Receiver, ReceiverKey } from '../../core/receiver';
 
 /** How long a channel may take to look up its receivers. After that, lanes are shown without names. */
 const lookupTimeoutMs = 1_000;

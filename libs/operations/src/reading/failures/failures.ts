@@ -10,7 +10,7 @@ import {
   refuseUnknownKeys,
 } from '../../core/conditions';
 import { ReceiverNames } from '../describe/receiver-names';
-import type { Receiver } from '../../judging/situation/situation';
+import type { Receiver } from '../../core/receiver';
 import { failuresSql } from './failures.sql';
 
 /** Selects groups of failures. */

@@ -11,7 +11,7 @@ import {
   Queue,
   storedName,
 } from '../../../../queue/src';
-import { outboxPrefix } from '../../changing/immediate/delete-channel.sql';
+import { outboxPrefix } from '../../core/outbox-prefix';
 import { type ChannelMessage, Descriptions, firstDeliveryId } from '../describe/descriptions';
 import type { MessageView } from '../../core/messages';
 import { DeliveryFinder } from '../list/delivery-finder';

@@ -7,7 +7,7 @@ import { exactMatchesFirst, type FoundReceiver, ReceiverFinder } from '../descri
 import { OneDelivery } from '../../changing/immediate/one-delivery';
 import { ChannelList } from '../../judging/overview/channel-list';
 import { ReceiverNames } from '../describe/receiver-names';
-import type { Receiver } from '../../judging/situation/situation';
+import type { Receiver } from '../../core/receiver';
 import { type DeliveryConditions, isUuid, optionalFlag, optionalText, refuseUnknownKeys } from '../../core/conditions';
 import { DeliveryFinder } from '../list/delivery-finder';
 import { readSearchText } from './search-text';

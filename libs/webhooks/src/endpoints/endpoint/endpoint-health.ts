@@ -17,7 +17,8 @@ import { endpointChannel, type EndpointIdentity } from './endpoint-store';
 import { type Health, isRepair, nextHealth, type RequestResult } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
 import { optionsToken, recorderToken } from '../../core/tokens';
-import { defaultDisableAfterMs, type ResolvedWebhooksOptions } from '../../webhooks.options';
+import type { ResolvedWebhooksOptions } from '../../webhooks.options';
+import { defaultDisableAfterMs } from './health';
 
 /** Reads the stored health of endpoints, with the database's time. $1 ids */
 export const readHealthSql = (schema: string): string => `

@@ -1,6 +1,6 @@
 import type { Backlog, Backlogs } from '../../../../../monitoring/src';
 import type { WorkerStatement } from '../../../../../queue/src';
-import type { ReceiverKey } from '../situation';
+import type { ReceiverKey } from '../../../core/receiver';
 import type { ChannelFacts, FailingFacts } from './facts';
 import { waitingInLanesSql } from './facts.sql';
 

@@ -27,10 +27,10 @@ import {
   type WorkerStatement,
 } from '../../../../../queue/src';
 import { minuteMs, secondMs } from '../../../../../utils/src';
-import { readPauses } from '../../../changing/immediate/pauses';
+import { readPauses } from '../../../reading/channels/pause-list';
 import { overdueTicksSql } from '../../../reading/schedule/schedules.sql';
 import { earliest } from '../lists';
-import type { ReceiverKey } from '../situation';
+import type { ReceiverKey } from '../../../core/receiver';
 import { manyReceivers, minBacklog } from '../thresholds';
 import { leftoverRetriesSql } from './leftover-retries.sql';
 import type { ChannelFacts, Facts, FailingFacts, LaggingFacts, MinuteFacts } from './facts';

@@ -10,7 +10,7 @@ import {
   withWaiting,
 } from '../../../../../monitoring/src';
 import { emailHandlersChannel, inEachIndex, isOwnPause, mayReadProcesses } from '../../../../../queue/src';
-import { pausesSql } from '../../../changing/immediate/pauses';
+import { pausesSql } from '../../../reading/channels/pause-list';
 import { allChannelsSql, tenantOfLaneSql, waitingSql } from '../../../core/sql/pairs.sql';
 import { hasDueTicks } from '../../../reading/schedule/schedules.sql';
 

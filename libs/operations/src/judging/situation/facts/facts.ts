@@ -1,6 +1,6 @@
 import type { ErrorCause, HandlerPlan, SenderTrouble } from '../../../../../monitoring/src';
 import type { CurrentObstacle, Mismatch } from '../../../../../queue/src';
-import type { PauseView } from '../../../changing/immediate/pauses';
+import type { PauseView } from '../../../reading/channels/pause-list';
 import type { OverdueTick } from '../../../reading/schedule/schedules.sql';
 import type { NonEmpty } from '../lists';
 

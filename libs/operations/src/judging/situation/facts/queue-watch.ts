@@ -17,7 +17,7 @@ import {
   WorkerDatabase,
 } from '../../../../../queue/src';
 import { minuteMs, withTimeout } from '../../../../../utils/src';
-import { outboxPrefix } from '../../../changing/immediate/delete-channel.sql';
+import { outboxPrefix } from '../../../core/outbox-prefix';
 import { waitingChannelsSql } from '../../../core/sql/pairs.sql';
 import { isSendingSql } from './facts.sql';
 

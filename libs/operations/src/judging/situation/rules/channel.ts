@@ -2,7 +2,7 @@ import { isRelayError } from '../../../../../monitoring/src';
 import { dayMs } from '../../../../../utils/src';
 import type { ChannelFacts, Facts, RecoveredFacts } from '../facts/facts';
 import { sumBy } from '../lists';
-import type { ReceiverKey } from '../situation';
+import type { ReceiverKey } from '../../../core/receiver';
 import { minBacklog } from '../thresholds';
 import { decryptionErrors, failingFindings, refusingFindings } from './failing-receivers';
 import { ageMs, type Finding, isSameReceiver, justBefore } from './finding';

@@ -1,7 +1,8 @@
 import { everyChannel, hasHandlers, isHold } from '../../../../../queue/src';
 import { secondMs } from '../../../../../utils/src';
 import type { Facts } from '../facts/facts';
-import type { ReceiverKey, Situation } from '../situation';
+import type { Situation } from '../situation';
+import type { ReceiverKey } from '../../../core/receiver';
 
 /** One problem that a rule has found. `judge` fills in the remaining fields to make it a {@link Situation}. */
 export type Finding = Pick<Situation, 'kind' | 'severity' | 'actions'> & Partial<Situation>;

@@ -1,6 +1,6 @@
 import { minuteMs } from '../../../../../utils/src';
 import type { Facts } from '../facts/facts';
-import type { ReceiverKey } from '../situation';
+import type { ReceiverKey } from '../../../core/receiver';
 import { minBacklog } from '../thresholds';
 import { laggingFinding } from './delayed-receivers';
 import { ageMs, type Finding, isSameReceiver } from './finding';

@@ -1,5 +1,5 @@
 import { everyChannel, isHold, pausedAsCopy, pausedByOption } from '../../../../../queue/src';
-import type { PauseView } from '../../../changing/immediate/pauses';
+import type { PauseView } from '../../../reading/channels/pause-list';
 import type { ChannelFacts, Facts } from '../facts/facts';
 import { earliest, groupBy, type NonEmpty, sumBy } from '../lists';
 import { type Finding, isSameReceiver } from './finding';

@@ -1,10 +1,11 @@
 import { type HandlerPlan, longAttemptMs } from '../../../../../monitoring/src';
 import { preparedOf, usedRate } from '../../../../../queue/src';
 import { minuteMs, secondMs } from '../../../../../utils/src';
-import { maxDeliveriesPerStep } from '../../../changing/replay/replay.sql';
+import { maxDeliveriesPerStep } from '../../../core/replay-step-size';
 import type { Facts, ReplayFacts, WaitingWork } from '../facts/facts';
 import { earliest, sumBy } from '../lists';
-import type { Backlog, ReceiverKey } from '../situation';
+import type { Backlog } from '../situation';
+import type { ReceiverKey } from '../../../core/receiver';
 import { countText, formatDuration } from '../text/line-parts';
 import { lateAfterMs, minBacklog } from '../thresholds';
 import { ageMs, type Finding, isPaused } from './finding';

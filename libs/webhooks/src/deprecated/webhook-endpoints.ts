@@ -9,24 +9,29 @@ import {
   type Transaction,
 } from 'nest-deliveries';
 import { NIL, validate } from 'uuid';
-import { ofTenant } from '../../../../operations/src';
-import { QueueSeam } from '../../../../queue/src';
-import { dayMs } from '../../../../utils/src';
-import type { Catalog } from '../catalog/event-type';
-import { testType } from '../catalog/read-catalog';
-import { endpointChannel, type EndpointIdentity, type EndpointRow, openContent } from '../endpoint/endpoint-store';
-import type { EndpointChannel } from '../attempt/endpoint.channel';
-import type { DisabledReason } from '../endpoint/endpoint-views';
-import type { EndpointScheme, ShownSecrets } from '../endpoint/secrets';
-import { WebhookInputError, WebhookNotFoundError, WebhookStateError } from '../../core/errors';
-import { WebhookKeyring } from '../../core/seal/keyring';
-import { checkTenant, checkBody, checkKind, messageIdOf } from '../../core/sign/values';
-import type { TenantParts } from '../tenant/tenant-scope';
-import { TenantWebhooks } from '../tenant/tenant-webhooks';
-import { endpointKeyringToken, optionsToken, recorderToken } from '../../core/tokens';
-import { Webhooks } from '../tenant/webhooks';
-import type { ResolvedWebhooksOptions } from '../../webhooks.options';
-import { type TenantMessage, TenantMessages } from './tenant-messages';
+import { ofTenant } from '../../../operations/src';
+import { QueueSeam } from '../../../queue/src';
+import { dayMs } from '../../../utils/src';
+import type { Catalog } from '../endpoints/catalog/event-type';
+import { testType } from '../endpoints/catalog/read-catalog';
+import {
+  endpointChannel,
+  type EndpointIdentity,
+  type EndpointRow,
+  openContent,
+} from '../endpoints/endpoint/endpoint-store';
+import type { EndpointChannel } from '../endpoints/attempt/endpoint.channel';
+import type { DisabledReason } from '../endpoints/endpoint/endpoint-views';
+import type { EndpointScheme, ShownSecrets } from '../endpoints/endpoint/secrets';
+import { WebhookInputError, WebhookNotFoundError, WebhookStateError } from '../core/errors';
+import { WebhookKeyring } from '../core/seal/keyring';
+import { checkTenant, checkBody, checkKind, messageIdOf } from '../core/sign/values';
+import type { TenantParts } from '../endpoints/tenant/tenant-scope';
+import { TenantWebhooks } from '../endpoints/tenant/tenant-webhooks';
+import { endpointKeyringToken, optionsToken, recorderToken } from '../core/tokens';
+import { Webhooks } from '../endpoints/tenant/webhooks';
+import type { ResolvedWebhooksOptions } from '../webhooks.options';
+import { type TenantMessage, TenantMessages } from '../endpoints/deprecated/tenant-messages';
 
 /** @deprecated Use the text `'webhook.test'`. */
 export const testKind = testType;

@@ -3,33 +3,12 @@ import { v7 as uuidv7 } from 'uuid';
 import { OwnDatabase, Queue, unsubscribe, type Unsubscribed } from '../../../../queue/src';
 import { readActor } from '../../core/conditions';
 import { read } from '../../core/read';
-import { HandlerList } from './handler-list';
-import type { ProcessView } from './process';
+import { HandlerList } from '../../reading/processes/handler-list';
+import type { ProcessView } from '../../reading/processes/process';
+import { processesSql } from '../../reading/processes/processes.sql';
 
-/** The maximum number of processes that are listed. A serverless host starts thousands in a day. */
-const maxProcesses = 1_000;
 /** The timeout for ending a handler's subscriptions, which includes cancelling the deliveries that have piled up. */
 const unsubscribeTimeoutMs = 120_000;
-
-/** Selects the processes that have reported, as `ProcessView`: the live ones first, then the most recently seen. */
-const processesSql = (schema: string): string => `
-SELECT p.id, p.application, p.host, p.pid, p.version, p.library_version AS "libraryVersion",
-       p.application_schema AS "applicationSchema",
-       state.status, p.started_at AS "startedAt", p.seen_at AS "seenAt", to_jsonb(p.channels) AS channels,
-       (SELECT coalesce(jsonb_agg(h ORDER BY h.name), '[]') FROM (
-          SELECT n.channel, n.name, array_remove(array_agg(n.type ORDER BY n.type), NULL) AS types,
-                 bool_or(n.subscribed) AS subscribed, bool_or(n.runs) AS runs
-            FROM jsonb_to_recordset(p.handlers)
-              AS n (channel text, name text, type text, subscribed boolean, runs boolean)
-           GROUP BY n.channel, n.name) h) AS handlers,
-       to_jsonb(ARRAY (SELECT jsonb_object_keys(p.recorded) ORDER BY 1)) AS records
-  FROM ${schema}.delivery_processes p
- CROSS JOIN LATERAL (
-    SELECT CASE WHEN p.stopped_at IS NOT NULL THEN 'stopped'
-                WHEN p.live_until > now() THEN 'live'
-                ELSE 'silent' END AS status) state
- ORDER BY CASE state.status WHEN 'live' THEN 'infinity' ELSE p.seen_at END DESC, p.application, p.started_at DESC
- LIMIT ${maxProcesses}`;
 
 /** Writes the audit event for a handler that an operator has unsubscribed. $1 id · $2 payload · $3 actor */
 const auditUnsubscribeSql = (schema: string): string => `

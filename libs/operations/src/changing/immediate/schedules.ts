@@ -5,9 +5,10 @@ import { incomingOf, OwnDatabase, Queue, WakeUps } from '../../../../queue/src';
 import { readActor, refuseUnknownKeys } from '../../core/conditions';
 import { read } from '../../core/read';
 import { onlyRow } from '../../core/only-row';
-import { HandlerList, lacksLane } from '../processes/handler-list';
-import type { ExtraRun, ScheduleView } from './schedule';
-import { readSchedules, runNowSql } from './schedules.sql';
+import { HandlerList, lacksLane } from '../../reading/processes/handler-list';
+import type { ExtraRun, ScheduleView } from '../../reading/schedule/schedule';
+import { readSchedules } from '../../reading/schedule/schedules.sql';
+import { runNowSql } from './run-now.sql';
 
 /** The statement timeout for recording an extra tick. */
 const runNowTimeoutMs = 10_000;
