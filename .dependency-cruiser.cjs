@@ -1,13 +1,13 @@
 // Which library may import which, and which folder of a library which other. Everything that isn't listed is forbidden.
 
-const folders = (from, allowed, library) => ({
+const folders = (from, allowed, library, parent = 'src') => ({
   name: `${library}/${from}`,
   comment: `${from}/ may import ${allowed.length ? allowed.map((folder) => `${folder}/`).join(', ') : 'no other folder'}.`,
   severity: 'error',
-  from: { path: `^libs/${library}/src/${from}/` },
+  from: { path: `^libs/${library}/${parent}/${from}/` },
   to: {
-    path: `^libs/${library}/src/[^/]+/`,
-    pathNot: `^libs/${library}/src/(${[from, ...allowed].join('|')})/`,
+    path: `^libs/${library}/${parent}/[^/]+/`,
+    pathNot: `^libs/${library}/${parent}/(${[from, ...allowed].join('|')})/`,
   },
 });
 
@@ -108,6 +108,43 @@ module.exports = {
       from: { path: '^libs/queue/src/database/clients/(?!packages/)' },
       to: { path: '^libs/queue/src/database/(transaction|wake-up|clients/packages)/' },
     },
+    ...layers('libs/operations/src', ['core', 'reading', 'judging', 'changing', 'deprecated']),
+    ...layers('libs/operations/src/reading', [
+      'channels',
+      'processes',
+      'schedule',
+      'describe',
+      'list',
+      'search',
+      'failures',
+      'story',
+      'progress',
+      'wait',
+      'audit',
+    ]),
+    ...layers('libs/operations/src/judging', ['situation', 'overview', 'handlers', 'doctor']),
+    ...layers('libs/operations/src/changing', ['replay', 'background', 'immediate']),
+    ...layers('libs/webhooks/src', ['core', 'endpoints', 'outbox', 'receiving', 'storage-keys', 'deprecated']),
+    // The three products don't know each other.
+    folders('outbox', ['core'], 'webhooks'),
+    folders('receiving', ['core'], 'webhooks'),
+    folders('sign', [], 'webhooks', 'src/core'),
+    folders('seal', ['sign'], 'webhooks', 'src/core'),
+    ...layers('libs/webhooks/src/endpoints', [
+      'catalog',
+      'message',
+      'publish',
+      'log',
+      'operators',
+      'format',
+      'endpoint',
+      'order',
+      'deprecated',
+      'attempt',
+      'tenant',
+      'api',
+    ]),
+    ...layers('libs/webhooks/src/receiving', ['verify', 'inbox']),
     folders('address-policy', [], 'outbound-http'),
     folders('resolve', ['address-policy'], 'outbound-http'),
     folders('options', ['resolve', 'address-policy'], 'outbound-http'),

@@ -60,10 +60,11 @@ import { SendNow } from './changing/immediate/send-now';
 import { QueueState } from './judging/situation/queue-state';
 import { Situations } from './judging/situation/situations';
 import type { Situation } from './judging/situation/situation';
-import { type PauseOptions, type PauseResult, Pauses, type PauseTarget } from './changing/immediate/pauses';
-import type { PauseView } from './reading/channels/pause-list';
+import { type PauseOptions, type PauseResult, Pauses } from './changing/immediate/pauses';
+import type { PauseTarget, PauseView } from './reading/channels/pause-list';
 import type { JobStatus, WaitOptions } from './reading/wait/job-status';
 import { Waits } from './reading/wait/waits';
+import { readDetail } from './reading/list/delivery-detail';
 
 /** The number of deliveries that `deleteChannel` deletes per transaction. */
 const deleteBatchSize = 1_000;
@@ -146,7 +147,7 @@ export class DeliveryOperations extends DeprecatedOperations {
    * @throws DeliveryNotFoundError
    */
   async show(id: string): Promise<DeliveryDetail> {
-    return this.descriptions.detail(await this.oneDelivery.show(normalizeId(id)));
+    return this.descriptions.detail(await readDetail(this.database, this.queue.schema, normalizeId(id)));
   }
 
   /**

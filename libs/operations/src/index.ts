@@ -28,7 +28,13 @@ export { optionalDelay } from './changing/background/delay';
 export { groupsText } from './changing/background/preview-text';
 export { isFilteredError, wasFiltered, type WithOutcome } from './reading/describe/filtered';
 export { hasSucceeded, resultsText } from './changing/background/results';
-export { triedReceivers } from './judging/overview/receivers';
+export {
+  triedReceivers,
+  type ReceiverFilter,
+  type ReceiverHealth,
+  type SendNowTarget,
+  type SentNow,
+} from './judging/overview/receivers';
 export type { EventProgress } from './reading/progress/event-progress';
 export type { JobStatus, WaitOptions } from './reading/wait/job-status';
 export { withoutPayload } from './core/hide-payload';
@@ -48,14 +54,22 @@ export {
 } from './core/conditions';
 export type { Hindrance } from './reading/list/hindrances.sql';
 export type { CountedState, StateCounts } from './reading/list/state-counts';
-export { handlerOf } from './core/views';
+export {
+  handlerOf,
+  type AttemptView,
+  type BlockerView,
+  type CappedCount,
+  type DeliveryDetail,
+  type DeliveryPage,
+  type DeliverySummary,
+  type EventView,
+} from './core/views';
 export { read } from './core/read';
 export { expiryWarning, type WaitingBehind } from './reading/list/behind';
 export { type DeliveryFilter, DeliveryFinder } from './reading/list/delivery-finder';
 export { asSkipped, type CancelledDelivery, type RetriedDelivery } from './changing/immediate/one-delivery';
-export type { PauseOptions, PauseResult, PauseTarget } from './changing/immediate/pauses';
-export type { PauseView } from './reading/channels/pause-list';
-export type { ReceiverFilter, ReceiverHealth, SendNowTarget, SentNow } from './judging/overview/receivers';
+export type { PauseOptions, PauseResult } from './changing/immediate/pauses';
+export type { PauseTarget, PauseView } from './reading/channels/pause-list';
 export { type SearchHit, type SearchOptions } from './reading/search/search';
 export type { HandlerFilter, HandlerSettings, HandlerView } from './judging/handlers/handler';
 export { activeFirst, problemsOfHandler } from './judging/handlers/handler-health';
@@ -107,15 +121,6 @@ export {
   situationKinds,
 } from './judging/situation/situation';
 export type { Receiver } from './core/receiver';
-export type {
-  AttemptView,
-  BlockerView,
-  CappedCount,
-  DeliveryDetail,
-  DeliveryPage,
-  DeliverySummary,
-  EventView,
-} from './core/views';
 export { ReceiverNames } from './reading/describe/receiver-names';
 export { operationsProviders } from './providers';
 export type {

@@ -39,6 +39,7 @@ import { SituationGauge } from './judging/situation/situation-gauge';
 import { Situations } from './judging/situation/situations';
 import { StuckReceivers } from './judging/situation/facts/stuck-receivers';
 import { Waits } from './reading/wait/waits';
+import { ChannelNames } from './reading/channels/channel-names';
 
 /** The Nest providers of this library. Applications can inject the `exported` ones. */
 export const operationsProviders: { readonly exported: readonly Type[]; readonly internal: readonly Provider[] } = {
@@ -48,6 +49,7 @@ export const operationsProviders: { readonly exported: readonly Type[]; readonly
     DeliveryFinder,
     Failures,
     RecipientShapes,
+    ChannelNames,
     ChannelList,
     Charts,
     ReceiverList,

@@ -10,30 +10,34 @@ export {
 } from './webhooks.options';
 
 // Sign and verify
-export { WebhookSigningKey, type SignedMessage } from './core/sign/signing-key';
-export { WebhookSignature, type SignedHeaders } from './core/sign/signing-key';
+export { WebhookSigningKey, type SignedMessage, WebhookSignature, type SignedHeaders } from './core/sign/signing-key';
 export {
   StandardPrivateKey,
   StandardPublicKey,
   StandardSecret,
   type StandardSigner,
   type StandardVerifier,
+  signStandard,
+  verifyStandard,
+  type StandardMessage,
 } from './core/sign/standard';
-export { signStandard, verifyStandard, type StandardMessage } from './core/sign/standard';
 
 // Send to your own destinations
 export { WebhookOutboxes } from './outbox/webhook-outboxes';
-export { WebhookOutbox, type FailedEvent } from './outbox/webhook-outbox';
-export type { Enqueued } from './outbox/webhook-outbox';
-export { WebhookConfig, type WebhookConfigOptions } from './outbox/webhook-config';
-export { WebhookDestination } from './outbox/webhook-config';
-export type { Dispatched } from './outbox/webhook-outbox';
+export { WebhookOutbox, type FailedEvent, type Enqueued, type Dispatched } from './outbox/webhook-outbox';
+export { WebhookConfig, type WebhookConfigOptions, WebhookDestination } from './outbox/webhook-config';
 export type { WebhookScheme } from './core/send/post-webhook';
 
 // Send to your customers' endpoints
 export { Webhooks } from './endpoints/tenant/webhooks';
-export { eventType, type Catalog, type EventType, type Message } from './endpoints/catalog/event-type';
-export type { JsonSchema, StandardSchema } from './endpoints/catalog/event-type';
+export {
+  eventType,
+  type Catalog,
+  type EventType,
+  type Message,
+  type JsonSchema,
+  type StandardSchema,
+} from './endpoints/catalog/event-type';
 export type { CatalogEntry } from './endpoints/catalog/read-catalog';
 export type { TenantApiOptions } from './endpoints/api/api-options';
 export type { OpenApiWebhooks } from './endpoints/catalog/open-api';
@@ -47,14 +51,13 @@ export type {
   EndpointSummary,
   NewEndpoint,
   WebhookEndpoint,
+  Repeatable,
 } from './endpoints/endpoint/endpoint-views';
 export type { EndpointCondition, EndpointLabel, RejectedType } from './endpoints/endpoint/condition';
 export type { AttemptFigures, EndpointStatistics, StatisticsPeriod } from './endpoints/log/attempt-statistics';
 export type { Recovery, RecoveryOptions } from './endpoints/tenant/recoveries';
-export type { Repeatable } from './endpoints/endpoint/endpoint-views';
 export { csvFile } from './endpoints/api/csv-file';
-export type { EndpointScheme } from './endpoints/endpoint/secrets';
-export type { ShownSecrets } from './endpoints/endpoint/secrets';
+export type { EndpointScheme, ShownSecrets } from './endpoints/endpoint/secrets';
 export type {
   AttemptReason,
   EndpointAttempt,
@@ -85,8 +88,8 @@ export {
   WebhookVerifier,
   type ReceivedMessage,
   type WebhookVerifierOptions,
+  type ReceivedScheme,
 } from './receiving/verify/webhook-verifier';
-export type { ReceivedScheme } from './receiving/verify/webhook-verifier';
 export type {
   RoutedRequest,
   UnverifiedRequest,
@@ -98,8 +101,7 @@ export type { InboxMessage } from './receiving/inbox/inbox-message';
 export { received, type ReceivedOptions } from './receiving/inbox/received';
 
 // Store
-export { WebhookKeyring, SealBrokenError, type Sealed } from './core/seal/keyring';
-export { WebhookStorageKey } from './core/seal/keyring';
+export { WebhookKeyring, SealBrokenError, type Sealed, WebhookStorageKey } from './core/seal/keyring';
 export { WebhookStorage, type StorageKeyUse } from './storage-keys/webhook-storage';
 
 // Errors

@@ -30,8 +30,7 @@ import type { TenantParts } from '../endpoints/tenant/tenant-scope';
 import { TenantWebhooks } from '../endpoints/tenant/tenant-webhooks';
 import { endpointKeyringToken, optionsToken, recorderToken } from '../core/tokens';
 import { Webhooks } from '../endpoints/tenant/webhooks';
-import type { ResolvedWebhooksOptions } from '../webhooks.options';
-import { type TenantMessage, TenantMessages } from '../endpoints/deprecated/tenant-messages';
+import { type TenantMessage, TenantMessages, type MessagesOf } from '../endpoints/deprecated/tenant-messages';
 
 /** @deprecated Use the text `'webhook.test'`. */
 export const testKind = testType;
@@ -280,7 +279,7 @@ export const deprecatedProviders = (channelClass: Type<EndpointChannel>): Provid
   {
     provide: TenantMessages,
     inject: [QueueSeam, endpointKeyringToken, optionsToken],
-    useFactory: (seam: QueueSeam, keyring: WebhookKeyring, { endpoints }: ResolvedWebhooksOptions) =>
+    useFactory: (seam: QueueSeam, keyring: WebhookKeyring, { endpoints }: { endpoints: { messages?: MessagesOf } }) =>
       new TenantMessages(seam, keyring, endpoints.messages),
   },
 ];

@@ -18,15 +18,12 @@ import {
   retryRefusal,
   skippedError,
   WakeUps,
-  type WorkerStatement,
 } from '../../../../queue/src';
 import { readActor, isUuid, optionalFlag } from '../../core/conditions';
 import { settingByChannelJson } from '../background/change.sql';
-import { onlyRow } from '../../core/only-row';
 import { auditEntriesSql } from '../../core/sql/audit.sql';
 import { RevivableChannels } from '../../reading/channels/revivable-channels';
-import { type DeliveryDetail, parseDetailTimes } from '../../core/views';
-import { showSql, wasAbandonedSql, type UnknownIdRow } from '../../reading/list/delivery-detail';
+import { throwNotFound } from '../../reading/list/delivery-detail';
 
 /**
  * Builds the statement that retries or cancels one delivery. It waits for the row's lock and checks the locked version,
@@ -105,7 +102,7 @@ export interface CancelledDelivery {
 /** The timeout for changing one delivery, which another session may have locked. */
 const changeTimeoutMs = 10_000;
 
-/** Retries, cancels and reads a single delivery. */
+/** Retries and cancels a single delivery. */
 @Injectable()
 export class OneDelivery {
   constructor(
@@ -141,14 +138,6 @@ export class OneDelivery {
     };
   }
 
-  async show(id: string): Promise<DeliveryDetail> {
-    if (!isUuid(id)) throw new DeliveryNotFoundError(String(id), false);
-    return this.database.read(async (run) => {
-      const [row] = await run<DeliveryDetail>(showSql(this.queue.schema), [id]);
-      return row ? parseDetailTimes(row) : this.throwNotFound(run, id);
-    });
-  }
-
   /**
    * Runs the statement that retries or cancels a delivery, and throws if it is missing or in the wrong state.
    *
@@ -163,29 +152,11 @@ export class OneDelivery {
   ): Promise<ChangedRow> {
     if (!isUuid(id)) throw new DeliveryNotFoundError(String(id), false);
     const row = await this.database.transaction(
-      async (run) => (await run<ChangedRow>(text, values))[0] ?? this.throwNotFound(run, id),
+      async (run) => (await run<ChangedRow>(text, values))[0] ?? throwNotFound(run, this.queue.schema, id),
       timeoutMs,
     );
     if (row.refusal === null) return row;
     throw new DeliveryStateError(id, kind, row.status, row.in_flight, refusalMessages[row.refusal]);
-  }
-
-  /**
-   * Throws a `DeliveryNotFoundError` that explains why the id is unknown. It runs a separate statement, in order to see
-   * the commit of a clean-up that the first statement had to wait for.
-   */
-  private async throwNotFound(run: WorkerStatement, id: string): Promise<never> {
-    const rows = await run<UnknownIdRow>(wasAbandonedSql(this.queue.schema), [id]);
-    const { abandoned, isEvent, onlyDelivery } = onlyRow(rows);
-    const advice = onlyDelivery
-      ? `To see its only delivery, run "npx nest-deliveries show ${onlyDelivery}".`
-      : `To find its deliveries, run "npx nest-deliveries search ${id}".`;
-    throw new DeliveryNotFoundError(
-      id,
-      abandoned,
-      undefined,
-      isEvent ? `This is the id of an event. ${advice}` : undefined,
-    );
   }
 }
 

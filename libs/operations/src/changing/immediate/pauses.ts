@@ -27,6 +27,7 @@ import {
   toPauseView,
   holdAsPauseColumns,
   readPauses,
+  type PauseTarget,
 } from '../../reading/channels/pause-list';
 
 /**
@@ -222,12 +223,4 @@ export interface PauseOptions {
   readonly until?: Date;
   /** Duration of the pause, up to ten years. Can't be combined with `until`. */
   readonly for?: Duration;
-}
-
-/** What to pause or resume. */
-export interface PauseTarget {
-  /** `*` for all channels, including those of other processes. */
-  readonly channel: string;
-  /** A lane, or the name of its receiver. Default: the whole channel. */
-  readonly lane?: string;
 }

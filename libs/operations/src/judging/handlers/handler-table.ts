@@ -18,6 +18,7 @@ import { defaultLateAfterMs } from '../situation/thresholds';
 import type { HandlerFilter, HandlerSettings, HandlerView } from './handler';
 import { type HandlerFacts, troubleFirst, withHealth } from './handler-health';
 import { handlerCountsSql, handlerRunsSql } from './handlers.sql';
+import type { Cached } from '../../core/cached';
 
 /** The counts of a handler that has no pending or failed deliveries. */
 const emptyCounts = {
@@ -47,12 +48,16 @@ type HandlerDeclaration = Pick<
 /** The table of all handlers: those that a process has reported, and any other with unfinished deliveries. */
 @Injectable()
 export class HandlerTable {
+  private readonly cache: Cached<HandlerFacts[]>;
+
   constructor(
     private readonly database: OwnDatabase,
-    private readonly state: QueueState,
+    state: QueueState,
     private readonly situations: Situations,
     private readonly queue: Queue,
-  ) {}
+  ) {
+    this.cache = state.createCache();
+  }
 
   /** Returns all handlers, or those that run on one event type, the ones with problems first. */
   async list(filter: HandlerFilter = {}): Promise<HandlerView[]> {
@@ -73,7 +78,7 @@ export class HandlerTable {
   /** Returns the cached rows of all handlers and of `extraHandlers`, with their current health, worst first. */
   private async read(extraHandlers: readonly HandlerKey[] = []): Promise<HandlerView[]> {
     const [handlers, situation] = await Promise.all([
-      this.state.handlers.get(extraHandlers.map(handlerMapKey).join(), () =>
+      this.cache.get(extraHandlers.map(handlerMapKey).join(), () =>
         this.database.read((run) => this.load(run, extraHandlers)),
       ),
       this.situations.now(),

@@ -1,10 +1,8 @@
 import { Injectable } from '@nestjs/common';
 import { matchChoice, cleanPasted } from '../../../../options/src';
-import { ChannelRegistry, hasHandlers, OwnDatabase, preparedOf, Queue } from '../../../../queue/src';
+import { ChannelRegistry, hasHandlers, preparedOf } from '../../../../queue/src';
 import { minuteMs, withTimeout } from '../../../../utils/src';
-import { Cached } from '../../core/cached';
 import type { PauseView } from '../../reading/channels/pause-list';
-import { allChannelsSql } from '../../core/sql/pairs.sql';
 import { read } from '../../core/read';
 import type { Facts, MinuteFacts } from '../situation/facts/facts';
 import { earliest, sumBy } from '../situation/lists';
@@ -12,6 +10,7 @@ import { QueueState } from '../situation/queue-state';
 import { channelBacklog } from '../situation/rules/handler-backlog';
 import type { Backlog } from '../situation/situation';
 import type { Chart } from './chart';
+import { ChannelNames } from '../../reading/channels/channel-names';
 
 /** The state of a channel, from a moment at most ten seconds ago. */
 export interface ChannelState {
@@ -35,36 +34,20 @@ export interface ChannelState {
   readonly backlog: Backlog | null;
 }
 
-/** How long the names of the channels in the database are cached without a refresh. A new channel is rare. */
-const namesFreshMs = minuteMs;
-/** How long the cached names of the channels are still returned while they are refreshed. */
-const namesMaxAgeMs = 10 * minuteMs;
 /** How long a page waits for the names of the channels, if it needs them only to choose its words. */
 const namesTimeoutMs = 1_000;
 
 /** Lists the channels of this application and all others that have deliveries. */
 @Injectable()
 export class ChannelList {
-  /** The statement that selects the names of all channels that have deliveries. */
-  private readonly namesSql: string;
-  /** The cached names of the channels that have deliveries in the database. */
-  private readonly storedNames = new Cached<readonly string[]>(namesFreshMs, namesMaxAgeMs);
-
   constructor(
     private readonly state: QueueState,
     private readonly registry: ChannelRegistry,
-    private readonly database: OwnDatabase,
-    { schema }: Queue,
-  ) {
-    this.namesSql = `WITH RECURSIVE ${allChannelsSql(schema)} SELECT name AS channel FROM channel`;
-  }
+    private readonly channelNames: ChannelNames,
+  ) {}
 
-  /** Returns the sorted names of this application's channels, and of all others that have deliveries. */
-  async names(): Promise<string[]> {
-    const found = await this.storedNames.get('', async () =>
-      (await this.database.rows<{ channel: string }>(this.namesSql, [[]])).map(({ channel }) => preparedOf(channel)),
-    );
-    return [...new Set([...this.registry.names(), ...found])].toSorted();
+  names(): Promise<string[]> {
+    return this.channelNames.all();
   }
 
   /**

@@ -14,11 +14,12 @@ import { allEmailHandlersSql, causeOf, maxCountedDeliveries, withWaiting } from 
 import { checkLimit, optionalFlag, optionalText, refuseUnknownKeys } from '../../core/conditions';
 import { incomingChannelSql } from '../../core/sql/incoming.sql';
 import { tenantOfLaneSql } from '../../core/sql/pairs.sql';
-import { Pauses, type PauseTarget } from '../../changing/immediate/pauses';
+import { type PauseTarget, readPauses } from '../../reading/channels/pause-list';
 import type { ReceiverFilter, ReceiverHealth } from './receivers';
 import { ReceiverFinder } from '../../reading/describe/receiver-finder';
 import { QueueState } from '../situation/queue-state';
 import { ReceiverNames } from '../../reading/describe/receiver-names';
+import type { Cached } from '../../core/cached';
 
 /** Counts the waiting and failed incoming deliveries of the receiver `r`, whose ordering key is the handler's name. */
 function incomingSql(schema: string): string {
@@ -93,15 +94,18 @@ type ReceiverQuery = [channel: string | null, lane: string | null, onlyFailing: 
 /** Reads the health of receivers, for any number of viewers at most every two seconds. */
 @Injectable()
 export class ReceiverList {
+  private readonly cache: Cached<ReceiverHealth[]>;
+
   constructor(
     private readonly database: OwnDatabase,
     private readonly names: ReceiverNames,
-    private readonly pauses: Pauses,
-    private readonly state: QueueState,
+    state: QueueState,
     private readonly finder: ReceiverFinder,
     private readonly channels: ChannelRegistry,
     private readonly queue: Queue,
-  ) {}
+  ) {
+    this.cache = state.createCache();
+  }
 
   /** Returns the health of the receivers that match the filter, the failing ones first. */
   list(filter: ReceiverFilter): Promise<ReceiverHealth[]> {
@@ -122,7 +126,7 @@ export class ReceiverList {
 
   /** Returns the receivers for a query from the cache, and loads them if necessary. */
   private read(values: ReceiverQuery): Promise<ReceiverHealth[]> {
-    return this.state.receivers.get(JSON.stringify(values), () => this.load(values));
+    return this.cache.get(JSON.stringify(values), () => this.load(values));
   }
 
   private loadRows(values: ReceiverQuery): Promise<ReceiverRow[]> {
@@ -135,7 +139,7 @@ export class ReceiverList {
   /** Reads receivers from the database, and adds their names, their pauses and the cause of their failure. */
   private async load(values: ReceiverQuery): Promise<ReceiverHealth[]> {
     const rows = await this.loadRows(values);
-    const pauses = await this.pauses.all();
+    const pauses = await this.database.read((run) => readPauses(run, this.queue.schema));
     const isRemoved = await this.names.findRemoved(rows.filter(({ failingSince }) => failingSince));
     const found = rows.map((row) => {
       const { channel, lane } = row;

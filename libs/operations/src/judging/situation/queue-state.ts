@@ -1,8 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { ChannelRegistry, Obstacles, OwnDatabase, Queue } from '../../../../queue/src';
 import { Cached } from '../../core/cached';
-import type { HandlerFacts } from '../handlers/handler-health';
-import type { ReceiverHealth } from '../overview/receivers';
 import type { Facts } from './facts/facts';
 import { type CounterResults, FactsReading } from './facts/facts-reading';
 import { ReceiverNames } from '../../reading/describe/receiver-names';
@@ -32,10 +30,7 @@ const hasNoDeliveries = ({ channels }: Facts): boolean => channels.every(({ isEm
 export class QueueState {
   /** The cached facts about the queue that the health checks judge. */
   private readonly facts = new Cached<Facts>(cacheFreshMs, cacheMaxAgeMs, hasNoDeliveries);
-  /** The cached lists of receivers, which cost as much as the facts and are dropped with them. */
-  readonly receivers = new Cached<ReceiverHealth[]>(cacheFreshMs, cacheMaxAgeMs);
-  /** The cached rows of the table of handlers, which are dropped with the facts. */
-  readonly handlers = new Cached<HandlerFacts[]>(cacheFreshMs, cacheMaxAgeMs);
+  private readonly caches: { forget(): void }[] = [this.facts];
 
   constructor(
     private readonly database: OwnDatabase,
@@ -46,11 +41,16 @@ export class QueueState {
     private readonly queue: Queue,
   ) {}
 
+  /** Creates a cache for a list that costs as much as the facts, and is dropped with them. */
+  createCache<T>(): Cached<T> {
+    const cache = new Cached<T>(cacheFreshMs, cacheMaxAgeMs);
+    this.caches.push(cache);
+    return cache;
+  }
+
   /** Drops the cached state after a change. */
   forget(): void {
-    this.facts.forget();
-    this.receivers.forget();
-    this.handlers.forget();
+    for (const cache of this.caches) cache.forget();
   }
 
   /** Returns the facts about the whole queue from the cache, and reads them if necessary. */

@@ -41,3 +41,11 @@ SELECT channel, lane, reason, actor, since, until
 
 export const readPauses = async (run: WorkerStatement, schema: string): Promise<PauseView[]> =>
   (await run<PauseRow>(pausesSql(schema))).map(toPauseView);
+
+/** What to pause or resume. */
+export interface PauseTarget {
+  /** `*` for all channels, including those of other processes. */
+  readonly channel: string;
+  /** A lane, or the name of its receiver. Default: the whole channel. */
+  readonly lane?: string;
+}

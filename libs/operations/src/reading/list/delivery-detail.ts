@@ -1,6 +1,8 @@
-import { headSql } from '../../../../queue/src';
+import { headSql, DeliveryNotFoundError, type OwnDatabase, type WorkerStatement } from '../../../../queue/src';
 import { operationsOfDeliverySql } from '../../core/sql/audit.sql';
-import { eventColumns, runColumns, summaryColumns } from '../../core/views';
+import { eventColumns, runColumns, summaryColumns, type DeliveryDetail, parseDetailTimes } from '../../core/views';
+import { isUuid } from '../../core/conditions';
+import { onlyRow } from '../../core/only-row';
 
 /**
  * A delivery with its attempts, event and operations, in one snapshot. `blockedBy` is the first unfinished delivery of
@@ -39,8 +41,35 @@ SELECT EXISTS (
          WHERE e.id = $1 AND cardinality(e.delivery_ids) = 1) AS "onlyDelivery"`;
 
 /** What is known about an id that no delivery has. */
-export interface UnknownIdRow {
+interface UnknownIdRow {
   readonly abandoned: boolean;
   readonly isEvent: boolean;
   readonly onlyDelivery: string | null;
+}
+
+/**
+ * Throws a `DeliveryNotFoundError` that explains why the id is unknown. It runs a separate statement, in order to see
+ * the commit of a clean-up that the first statement had to wait for.
+ */
+export async function throwNotFound(run: WorkerStatement, schema: string, id: string): Promise<never> {
+  const rows = await run<UnknownIdRow>(wasAbandonedSql(schema), [id]);
+  const { abandoned, isEvent, onlyDelivery } = onlyRow(rows);
+  const advice = onlyDelivery
+    ? `To see its only delivery, run "npx nest-deliveries show ${onlyDelivery}".`
+    : `To find its deliveries, run "npx nest-deliveries search ${id}".`;
+  throw new DeliveryNotFoundError(
+    id,
+    abandoned,
+    undefined,
+    isEvent ? `This is the id of an event. ${advice}` : undefined,
+  );
+}
+
+/** Reads one delivery with its attempts, its event and the operations that changed it. */
+export async function readDetail(database: OwnDatabase, schema: string, id: string): Promise<DeliveryDetail> {
+  if (!isUuid(id)) throw new DeliveryNotFoundError(String(id), false);
+  return database.read(async (run) => {
+    const [row] = await run<DeliveryDetail>(showSql(schema), [id]);
+    return row ? parseDetailTimes(row) : throwNotFound(run, schema, id);
+  });
 }

@@ -4,8 +4,6 @@ import { InvalidRequestError, OwnDatabase, Queue } from '../../../../queue/src';
 import { Descriptions } from '../describe/descriptions';
 import type { MessageView } from '../../core/messages';
 import { exactMatchesFirst, type FoundReceiver, ReceiverFinder } from '../describe/receiver-finder';
-import { OneDelivery } from '../../changing/immediate/one-delivery';
-import { ChannelList } from '../../judging/overview/channel-list';
 import { ReceiverNames } from '../describe/receiver-names';
 import type { Receiver } from '../../core/receiver';
 import { type DeliveryConditions, isUuid, optionalFlag, optionalText, refuseUnknownKeys } from '../../core/conditions';
@@ -13,6 +11,8 @@ import { DeliveryFinder } from '../list/delivery-finder';
 import { readSearchText } from './search-text';
 import { matchedField, type MessageField, MessageSearch } from './message-search';
 import { numberAsText } from '../../core/read';
+import { readDetail } from '../list/delivery-detail';
+import { ChannelNames } from '../channels/channel-names';
 
 /** One meaning of a searched text. */
 export type SearchHit = (
@@ -106,9 +106,8 @@ interface PrefixRow {
 export class Search {
   constructor(
     private readonly database: OwnDatabase,
-    private readonly channels: ChannelList,
+    private readonly channels: ChannelNames,
     private readonly finder: DeliveryFinder,
-    private readonly oneDelivery: OneDelivery,
     private readonly descriptions: Descriptions,
     private readonly messages: MessageSearch,
     private readonly receivers: ReceiverFinder,
@@ -142,7 +141,7 @@ export class Search {
     const embeddedId = id ?? parseUuid(text.replace(/^[a-z]{2,10}_|^<?([^@]{36})@.*$/i, '$1'));
     const byId = embeddedId === undefined || isNarrowed ? [] : await this.findById(embeddedId);
     if (byId.length > 0) return byId;
-    const channels = await this.channels.names();
+    const channels = await this.channels.all();
     const addressSubjects = (recipients && this.queue.queuedEmails?.subjectsOf(text)) || [];
     const { messages, next } = await this.messages.find({ text, customer, before: after }, channels, addressSubjects);
     const found = messages.map((message, at) => ({
@@ -168,7 +167,9 @@ export class Search {
     const rows = await this.database.rows<{ id: string; event: string | null }>(byIdSql(this.queue.schema), [id]);
     const delivery = rows.length === 1 ? rows[0] : rows.find(({ event }) => event === null);
     if (delivery) {
-      const { message } = await this.descriptions.detail(await this.oneDelivery.show(delivery.id));
+      const { message } = await this.descriptions.detail(
+        await readDetail(this.database, this.queue.schema, delivery.id),
+      );
       const isMessage =
         message && message.id !== delivery.id && parseUuid(message.id) === id && message.deliveries.length > 1;
       return [isMessage ? messageHit(message, 'id') : { kind: 'delivery', id: delivery.id }];

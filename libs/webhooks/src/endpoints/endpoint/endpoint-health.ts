@@ -14,11 +14,9 @@ import { BatchLoader, classNameOf, LaneControl, QueueSeam } from '../../../../qu
 import { KeyedMutex, withTimeout } from '../../../../utils/src';
 import { endpointByIdSql } from '../message/endpoint-by-id.sql';
 import { endpointChannel, type EndpointIdentity } from './endpoint-store';
-import { type Health, isRepair, nextHealth, type RequestResult } from './health';
+import { type Health, isRepair, nextHealth, type RequestResult, defaultDisableAfterMs } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
 import { optionsToken, recorderToken } from '../../core/tokens';
-import type { ResolvedWebhooksOptions } from '../../webhooks.options';
-import { defaultDisableAfterMs } from './health';
 
 /** Reads the stored health of endpoints, with the database's time. $1 ids */
 export const readHealthSql = (schema: string): string => `
@@ -73,7 +71,7 @@ export class EndpointHealth {
     private readonly seam: QueueSeam,
     @Inject(recorderToken) private readonly recorder: DeliveryRecorder,
     private readonly lanes: LaneControl,
-    @Inject(optionsToken) { endpoints }: ResolvedWebhooksOptions,
+    @Inject(optionsToken) { endpoints }: { readonly endpoints: { readonly disableAfter?: number } },
   ) {
     this.disableAfterMs = endpoints.disableAfter ?? defaultDisableAfterMs;
   }

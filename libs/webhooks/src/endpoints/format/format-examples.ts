@@ -10,7 +10,6 @@ import { callApplication, FormatError } from './format-error';
 import { Formats, type FormatTarget } from './formats';
 import { mergeHeaders } from './merge-headers';
 import { optionsToken } from '../../core/tokens';
-import type { ResolvedWebhooksOptions } from '../../webhooks.options';
 
 /** The time of all examples, in ms since 1970. */
 const exampleTime = Date.parse('2026-01-31T12:00:00.000Z');
@@ -40,7 +39,7 @@ export class FormatExamples implements OnApplicationBootstrap, OnModuleDestroy {
 
   constructor(
     private readonly formats: Formats,
-    @Inject(optionsToken) options: ResolvedWebhooksOptions,
+    @Inject(optionsToken) options: { readonly eventTypes?: Catalog },
   ) {
     this.eventTypes = options.eventTypes ?? {};
   }

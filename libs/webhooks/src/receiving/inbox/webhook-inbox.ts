@@ -26,7 +26,6 @@ import {
 import { SenderStates } from './sender-states';
 import { InboxWriteLimiter } from './inbox-write-limiter';
 import { cleanerToken, handlersToken, metricsToken, optionsToken } from '../../core/tokens';
-import type { ResolvedWebhooksOptions } from '../../webhooks.options';
 
 /** The result of {@link WebhookInbox.store}. */
 export interface StoredMessage {
@@ -49,7 +48,7 @@ export class InboxParts {
     @Inject(cleanerToken) readonly cleaner: DeliveryCleaner,
     @Inject(metricsToken) readonly metrics: DeliveriesMetrics,
     readonly receivers: WebhookReceivers,
-    @Inject(optionsToken) options: ResolvedWebhooksOptions,
+    @Inject(optionsToken) options: { readonly keyring?: WebhookKeyring },
   ) {
     this.keyring = options.keyring;
   }
