@@ -106,7 +106,13 @@ describe('a transport that is probed every 20 seconds', () => {
       breaker.sendGuarded({ id: `${id}`, number: 1, to: `ada@${id}.example`, remaining: () => 0 }, () =>
         Promise.resolve({ ...resultOf({ outcome: failed(550), suspicion: { signature: '550' } }), refused }),
       );
-    return { store, breaker, refuse, early, lookBacksMs: () => queryForSend.mock.calls.map((call) => call[2][2]) };
+    return {
+      store,
+      breaker,
+      refuse,
+      early,
+      lookBacksMs: () => queryForSend.mock.calls.map((call) => call[2].lookBackMs),
+    };
   }
 
   it('holds emails from the third refused domain on, and pauses for 2 seconds at the tenth refusal', async () => {

@@ -182,7 +182,9 @@ it('omits the gauges of a channel while they can’t be counted [OPS-7]', async 
     .mockImplementation((work) =>
       read((run) =>
         work((text, values) =>
-          values?.[0] === 'mail' ? Promise.reject(new RequestTimeoutError(5_000)) : run(text, values),
+          Array.isArray(values) && values[0] === 'mail'
+            ? Promise.reject(new RequestTimeoutError(5_000))
+            : run(text, values),
         ),
       ),
     );

@@ -87,9 +87,9 @@ it('notes whether the errors since the last success differ, and ignores refused 
 it('writes the first three failures after a second, further ones once a minute, and counts every 5 seconds', async () => {
   jest.useFakeTimers();
   const written = { receivers: [] as number[], counts: [] as number[] };
-  const run = (sql: string, values?: string[][]) => {
-    if (sql === mergeReceiversSql.text('deliveries')) written.receivers.push(performance.now() / 1_000);
-    if (sql === addCountsSql.text('deliveries') && values![1]!.includes('')) {
+  const run = (sql: unknown, values?: { lanes: string[] }) => {
+    if (sql === mergeReceiversSql) written.receivers.push(performance.now() / 1_000);
+    if (sql === addCountsSql && values!.lanes.includes('')) {
       written.counts.push(performance.now() / 1_000);
     }
     return [{ ms: minute }];
@@ -121,14 +121,15 @@ it('stores an outage from three failures and a minute on', async () => {
   watch.mockRestore();
   await database.query(
     mergeReceiversSql.text('deliveries').replace('clock_timestamp()', `'2020-01-01Z'::timestamptz`),
-    parameters,
+    mergeReceiversSql.values(parameters),
   );
   expect(await database.query('DELETE FROM deliveries.delivery_outages RETURNING lane')).toEqual([{ lane: 'outage' }]);
   await database.truncate('deliveries.delivery_receivers');
 });
 
 it('forgets the oldest reports while the tables are missing', async () => {
-  const reports = new ReceiverReports(own, { schema: 'missing' } as Queue, observer);
+  const missing = new OwnDatabase({ connectionString: database.url }, { max: 1, name: 'test', schema: 'missing' });
+  const reports = new ReceiverReports(missing, { schema: 'missing' } as Queue, observer);
   const kept: number[] = [];
   for (let nth = 0; nth < 210; nth += 1) {
     reports.add(attempt(`${nth}`, '503'));
@@ -137,6 +138,7 @@ it('forgets the oldest reports while the tables are missing', async () => {
   }
   expect(Math.max(...kept)).toBeLessThanOrEqual(101);
   await reports.close();
+  await missing.onApplicationShutdown();
 });
 
 it('reads thousands of dead receivers once, and then only those that have begun to fail', async () => {
@@ -183,7 +185,7 @@ it('finds the state and the outages of receivers from the reports of three proce
       if (random() < 0.6 && step < 149) continue;
       const receivers = tally.takeReceivers(() => true);
       if (receivers.length > 0) {
-        await own.transaction((run) => run(mergeReceiversSql.text('deliveries'), reportParameters(receivers)));
+        await own.transaction((run) => run(mergeReceiversSql, reportParameters(receivers)));
       }
     }
   }

@@ -1,4 +1,4 @@
-import { emailHandlersChannel, incomingOf, type WorkerStatement } from '../../queue/src';
+import { emailHandlersChannel, incomingOf, type SqlRunner } from '../../queue/src';
 import { type Backlog, Backlogs } from './backlog';
 import { backlogsSql, channelsWithHandlers } from './backlog.sql';
 import { handlerGaugesSql } from './handler-gauges.sql';
@@ -35,11 +35,7 @@ const maxCountedEmails = 50_000;
  *
  * @param backlogs what has been counted. The handlers' channels that it lacks are counted and added
  */
-export async function readHandlerCounts(
-  run: WorkerStatement,
-  schema: string,
-  backlogs: Backlogs,
-): Promise<HandlerCount[]> {
+export async function readHandlerCounts(run: SqlRunner, schema: string, backlogs: Backlogs): Promise<HandlerCount[]> {
   const uncounted = channelsWithHandlers.filter((channel) => !backlogs.ofChannel(channel));
   const [row] = await run<HandlerGaugesRow>(handlerGaugesSql(schema), [uncounted]);
   backlogs.add(row!.backlogs);
@@ -60,7 +56,7 @@ export async function readHandlerCounts(
 }
 
 /** Counts the pending emails as if each had its handler's lane. */
-async function countEmailsByDestination(run: WorkerStatement, schema: string): Promise<Backlogs> {
+async function countEmailsByDestination(run: SqlRunner, schema: string): Promise<Backlogs> {
   const text = backlogsSql(schema, { byDestination: true, limit: maxCountedEmails });
   const [row] = await run<{ backlogs: Backlog[] }>(text, [[emailHandlersChannel]]);
   const emails = new Backlogs();

@@ -50,7 +50,7 @@ export class DatabaseProbe implements OnApplicationShutdown {
   private cached: { readonly at: number; readonly answer: ProbeResult } | undefined;
 
   constructor({ connection, options, schema }: Queue) {
-    this.database = new OwnDatabase(connection, { max: 1, name: 'nest-deliveries health' });
+    this.database = new OwnDatabase(connection, { max: 1, name: 'nest-deliveries health', schema });
     this.versionSql = `SELECT coalesce(max(version), 0)::integer AS version FROM ${schema}.schema_migrations`;
     this.timeoutMs = options.health.timeout;
   }

@@ -12,7 +12,7 @@ import {
   Queue,
   readMismatches,
   RequestTimeoutError,
-  type WorkerStatement,
+  type SqlRunner,
 } from '../../queue/src';
 import { type Backlog, Backlogs } from './backlog';
 import { backlogSql } from './backlog.sql';
@@ -328,7 +328,7 @@ export class QueueCounter implements BeforeApplicationShutdown {
   }
 
   /** Reads the queue's database name and id for `deliveries_queue_info`, unless they were read recently. */
-  private async refreshIdentity(run: WorkerStatement): Promise<void> {
+  private async refreshIdentity(run: SqlRunner): Promise<void> {
     if (performance.now() - this.identityReadAt < identityRefreshMs) return;
     this.identity = await readQueueIdentity(run, this.queue.schema);
     this.identityReadAt = performance.now();

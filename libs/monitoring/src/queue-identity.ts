@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { WorkerStatement } from '../../queue/src';
+import type { SqlRunner } from '../../queue/src';
 
 /** The name and id of a queue's database, which are the same in all of its processes, however they connect to it. */
 export interface QueueIdentity {
@@ -40,7 +40,7 @@ const clusterIdSql = 'SELECT system_identifier::text AS cluster FROM pg_control_
  * id includes the cluster's identifier. If not every role may read that, it uses the transaction that created the table
  * instead. A copy of the server's files has the same id.
  */
-export async function readQueueIdentity(run: WorkerStatement, schema: string): Promise<QueueIdentity> {
+export async function readQueueIdentity(run: SqlRunner, schema: string): Promise<QueueIdentity> {
   const [row] = await run<CatalogRow>(catalogIdentitySql, [`${schema}.deliveries`]);
   const { database, oids, createdBy, isClusterPublic } = row!;
   const server = isClusterPublic ? (await run<{ cluster: string }>(clusterIdSql))[0]!.cluster : createdBy;

@@ -1,8 +1,8 @@
-import { type OwnDatabase, RequestTimeoutError, type WorkerStatement } from '../../queue/src';
+import { type OwnDatabase, RequestTimeoutError, type Sql, type SqlRunner, type SqlValues } from '../../queue/src';
 
 /** One step of {@link readInSteps}: related queries, without which the other steps are still useful. */
 export interface Part {
-  readonly read: (run: WorkerStatement) => Promise<unknown>;
+  readonly read: (run: SqlRunner) => Promise<unknown>;
   /** Handles the step's error, so that the next steps run. If it throws or is missing, the whole read fails. */
   readonly onError?: (error: unknown) => void;
 }
@@ -47,13 +47,13 @@ export async function readInSteps(
  * Runs a query with bitmap scans enabled, for reading all retries of a channel. They are scattered over the table, so
  * an index scan fetches a page for each row, while a bitmap scan fetches each page once.
  */
-export async function readInBulk<Row extends object>(
-  run: WorkerStatement,
-  text: string,
-  values: unknown[],
+export async function readInBulk<Row extends object, Name extends string = never>(
+  run: SqlRunner,
+  sql: Sql<Name>,
+  values?: SqlValues<Name>,
 ): Promise<Row[]> {
   await run(`SELECT set_config('enable_bitmapscan', 'on', true), set_config('work_mem', '16MB', true)`);
-  const rows = await run<Row>(text, values);
+  const rows = await run<Row, Name>(sql, values);
   await run('SET LOCAL enable_bitmapscan = off');
   return rows;
 }

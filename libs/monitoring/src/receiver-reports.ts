@@ -10,6 +10,7 @@ import {
   Loop,
   OwnDatabase,
   Queue,
+  type ValuesOf,
 } from '../../queue/src';
 import { withTimeout } from '../../utils/src';
 import { beginWorkloadSampleSql, sampleWorkloadSql } from './due.sql';
@@ -65,7 +66,7 @@ export class ReceiverReports implements SendSubscriber {
   private readonly logger = new DeliveriesLogger();
   /** The outcomes of this process's attempts that have not been written yet. */
   private readonly tally = new ReceiverTally();
-  private readonly statements: Record<'merge' | 'count' | 'failing' | 'due', string>;
+  private readonly statements: Record<'failing' | 'due', string>;
   private readonly loop = new Loop(() => this.writeDue());
   /** The batches that wait to be written, oldest first. */
   private unwritten: ReportBatch[] = [];
@@ -95,8 +96,6 @@ export class ReceiverReports implements SendSubscriber {
     observer.subscribe(this);
     observer.onFlush(() => this.flush());
     this.statements = {
-      merge: mergeReceiversSql.text(schema),
-      count: addCountsSql.text(schema),
       failing: failingReceiversSql(schema),
       due: sampleWorkloadSql(schema),
     };
@@ -202,8 +201,8 @@ export class ReceiverReports implements SendSubscriber {
     let isDone = false;
     try {
       await this.database.transaction(async (run) => {
-        if (batch.receivers.length > 0) await run(this.statements.merge, reportParameters(batch.receivers));
-        await run(this.statements.count, countParameters(batch));
+        if (batch.receivers.length > 0) await run(mergeReceiversSql, reportParameters(batch.receivers));
+        await run(addCountsSql, countParameters(batch));
         isDone = true;
       }, statementTimeoutMs);
     } catch (error) {
@@ -236,7 +235,7 @@ const receiverKey = ({ channel, lane }: { readonly channel: string; readonly lan
   `${channel} ${lane}`;
 
 /** Returns the parameters of {@link mergeReceiversSql} for these receivers: one array per column. */
-export function reportParameters(receivers: readonly ReceiverEntry[]): unknown[] {
+export function reportParameters(receivers: readonly ReceiverEntry[]): ValuesOf<typeof mergeReceiversSql> {
   const now = performance.now();
   const reports = receivers.map(({ report }) => report);
   const column = <T>(pick: (report: ReceiverReport) => T): T[] => reports.map(pick);
@@ -245,7 +244,7 @@ export function reportParameters(receivers: readonly ReceiverEntry[]): unknown[]
       const at = pick(report);
       return at === undefined ? null : now - at;
     });
-  return mergeReceiversSql.values({
+  return {
     channels: column(({ channel }) => channel),
     lanes: column(({ lane }) => lane),
     deliveryIds: column(({ deliveryId }) => deliveryId),
@@ -258,11 +257,11 @@ export function reportParameters(receivers: readonly ReceiverEntry[]): unknown[]
     lastRetry: age(({ lastRetry }) => lastRetry),
     errors: column(({ error }) => error ?? null),
     errorsDiffer: column(({ errorsDiffer }) => errorsDiffer),
-  });
+  };
 }
 
 /** Returns the parameters of {@link addCountsSql} for the attempts of a batch, by channel, handler and lane. */
-function countParameters({ receivers, channels, at }: ReportBatch): unknown[] {
+function countParameters({ receivers, channels, at }: ReportBatch): ValuesOf<typeof addCountsSql> {
   const lanes = receivers.filter(({ report }) => report.lane !== '' && !hasHandlers(report.channel));
   const rows: { channel: string; lane: string; count: AttemptCount; delays: string | null }[] = [
     ...[...channels].map(([channel, count]) => ({ channel, lane: '', count, delays: `{${count.delays.join()}}` })),
@@ -271,7 +270,7 @@ function countParameters({ receivers, channels, at }: ReportBatch): unknown[] {
     ),
     ...lanes.map(({ report: { channel, lane }, count }) => ({ channel, lane, count, delays: null })),
   ];
-  return addCountsSql.values({
+  return {
     channels: rows.map(({ channel }) => channel),
     lanes: rows.map(({ lane }) => lane),
     ageMs: performance.now() - at,
@@ -280,5 +279,5 @@ function countParameters({ receivers, channels, at }: ReportBatch): unknown[] {
     failed: rows.map(({ count }) => count.failed),
     tookMs: rows.map(({ count }) => Math.round(count.took)),
     delays: rows.map(({ delays }) => delays),
-  });
+  };
 }

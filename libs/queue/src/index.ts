@@ -87,7 +87,16 @@ export { followTransactions } from './database/clients/typeorm/data-source';
 export { isPoolTimeoutError } from './database/clients/errors';
 export { openTransaction } from './database/clients/registry';
 export { citusObstacle, warnOfCitus } from './database/connections/citus-check';
-export { NamedSql, numberParameters, orderValues } from './database/connections/named-sql';
+export {
+  NamedSql,
+  numberParameters,
+  orderValues,
+  type Sql,
+  type SqlRunner,
+  type SqlValues,
+  toQuery,
+  type ValuesOf,
+} from './database/connections/named-sql';
 export { OwnDatabase } from './database/connections/own-database';
 export { awaitsItsTime, dueLatestOnlySql, readyInKey } from './workers/claim/ready.sql';
 export { copyObstacles } from './workers/claim/copy-check';
@@ -106,7 +115,7 @@ export {
 export { passwordProblemOf } from './database/connections/missing-password';
 export { tlsProblemOf } from './database/connections/tls-errors';
 export { QueueSchema } from './database/connections/schema';
-export { WorkerDatabase, type WorkerStatement } from './database/connections/worker-database';
+export { WorkerDatabase } from './database/connections/worker-database';
 export {
   type Attempt,
   type AttemptOutcome,

@@ -65,14 +65,14 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
     {
       provide: WorkerDatabase,
       inject: [Queue, Obstacles],
-      useFactory: ({ connection, options }: Queue, obstacles: Obstacles) =>
-        new WorkerDatabase({ ...connection, max: options.connection?.max ?? options.poolSize }, obstacles),
+      useFactory: ({ connection, options, schema }: Queue, obstacles: Obstacles) =>
+        new WorkerDatabase({ ...connection, max: options.connection?.max ?? options.poolSize }, obstacles, schema),
     },
     {
       provide: OwnDatabase,
       inject: [Queue],
-      useFactory: ({ connection }: Queue) =>
-        new OwnDatabase(connection, { max: 3, name: 'nest-deliveries operations' }),
+      useFactory: ({ connection, schema }: Queue) =>
+        new OwnDatabase(connection, { max: 3, name: 'nest-deliveries operations', schema }),
     },
   ],
 };

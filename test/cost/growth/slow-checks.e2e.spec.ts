@@ -69,7 +69,8 @@ it('if the count of the backlog takes too long, a rough one still gives the numb
   );
   const own = app.nest.get(OwnDatabase);
   const read = own.read.bind(own);
-  const isExactCount = (text: string): boolean => text.includes('OVER (PARTITION BY d.ordering_key)');
+  const isExactCount = (sql: unknown): boolean =>
+    typeof sql === 'string' && sql.includes('OVER (PARTITION BY d.ordering_key)');
   const timeout = (): Promise<never> => Promise.reject(new RequestTimeoutError(3_000));
   jest
     .spyOn(own, 'read')

@@ -7,9 +7,9 @@ const ended = () => [{ has_ended: true }];
 
 function confirming(answer: (count: number) => unknown) {
   const asked: string[] = [];
-  const database = { query: async (_: string, __: string, [xids]: string[]) => answer(asked.push(xids!)) };
+  const database = { query: async (_: string, __: unknown, { xids }: { xids: string }) => answer(asked.push(xids)) };
   const onEnded = jest.fn();
-  const confirmations = new Confirmations(database as never, '"deliveries"', onEnded);
+  const confirmations = new Confirmations(database as never, onEnded);
   stops.push(() => confirmations.stop());
   const confirmed = () => until('it is confirmed', () => onEnded.mock.calls.length > 0);
   return { confirmations, asked, onEnded, confirmed };

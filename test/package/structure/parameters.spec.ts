@@ -63,12 +63,12 @@ describe('named parameters', () => {
     expect(() => new NamedSql(parameters, () => text).text('one')).toThrow(message);
   });
 
-  test('a missing or misspelled value does not compile', () => {
+  test('a missing or misspelled value neither compiles nor runs', () => {
     const sql = new NamedSql(['id', 'lane'], () => 'SELECT $id, $lane');
 
     // @ts-expect-error -- `lane` is missing
-    expect(sql.values({ id: 1 })).toHaveLength(2);
+    expect(() => sql.values({ id: 1 })).toThrow('lack $lane');
     // @ts-expect-error -- `lane` is misspelled
-    expect(sql.values({ id: 1, lnae: 2 })).toHaveLength(2);
+    expect(() => sql.values({ id: 1, lnae: 2 })).toThrow('lack $lane');
   });
 });

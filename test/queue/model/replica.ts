@@ -9,6 +9,7 @@ import { Call } from '../../../libs/queue/src/workers/send/call';
 import { send, type Sent, Shutdown } from '../../../libs/queue/src/workers/send/send';
 import { Settler, type SettleRow } from '../../../libs/queue/src/workers/settle/settler';
 import { gate, type Gate } from '../../support/until';
+import { type Sql, type SqlValues, toQuery } from '../../../libs/queue/src/database/connections/named-sql';
 import { type Accident, channelNames } from './commands';
 
 const schema = '"deliveries"';
@@ -54,7 +55,8 @@ class Line {
     return this.happened.passed;
   }
 
-  async query<Row extends object>(name: string, text: string, values: unknown[]): Promise<Row[]> {
+  async query<Row extends object>(name: string, sql: Sql<string>, given: SqlValues<string>): Promise<Row[]> {
+    const { text, values } = toQuery(schema, sql, given);
     if (this.dead) return never;
     if (!name.startsWith('deliveries_settle')) return this.database.query<Row>(name, text, values);
     const [ids, tokens] = (values.slice(0, 2) as string[]).map((list) => list.slice(1, -1).split(','));

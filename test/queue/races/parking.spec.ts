@@ -75,7 +75,7 @@ test('a resume waits for deliveries that are being parked, and they are woken af
   await parking.query('BEGIN');
   await park(parking);
   const resuming = await session();
-  const resumed = resuming.query(endHoldSql(schema), ['parcels', 'a', null]);
+  const resumed = resuming.query(endHoldSql.text(schema), ['parcels', 'a', null]);
   await until('the resume waits', async () => {
     const rows = await database.query(
       `SELECT FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()`,
@@ -96,7 +96,7 @@ test('the row of a lane stays if deliveries were parked after the snapshot in wh
   // `now()` is the start of the transaction, in which the lane is still held.
   await parking.query('BEGIN');
   await parking.query('SELECT now()');
-  await database.query(endHoldSql(schema), ['parcels', 'a', null]);
+  await database.query(endHoldSql.text(schema), ['parcels', 'a', null]);
 
   const waking = await session();
   const { query, release } = await gatedBy((gate) =>

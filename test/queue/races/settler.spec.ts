@@ -11,6 +11,7 @@ import {
   type SettleRow,
 } from '../../../libs/queue/src/workers/settle/settler';
 import { gate } from '../../support/until';
+import { type Sql, type SqlValues, toQuery } from '../../../libs/queue/src/database/connections/named-sql';
 
 // The tests fake PostgreSQL's answers, because the states that matter last only microseconds on a real server. Tests with a
 // real one are in test/queue/races/settle.slow.spec.ts and test/queue/faults.
@@ -21,7 +22,8 @@ type Answer = (ids: string[], name: string) => Rows | Promise<Rows>;
 /** Returns the given answers in order, and repeats the last one. */
 function settlerOn(...answers: Answer[]): { settler: Settler; asked: string[] } {
   const asked: string[] = [];
-  const query = async (name: string, _text: string, [ids]: [string]): Promise<Rows> => {
+  const query = async (name: string, sql: Sql<string>, given: SqlValues<string>): Promise<Rows> => {
+    const [ids] = toQuery('deliveries', sql, given).values as [string];
     asked.push(name);
     return (answers.length > 1 ? answers.shift()! : answers[0]!)(ids.slice(1, -1).split(','), name);
   };

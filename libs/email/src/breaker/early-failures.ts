@@ -1,18 +1,17 @@
 import type { DeliveryOperations } from 'nest-deliveries';
-import type { QueueSeam } from '../../../queue/src';
+import { NamedSql, type QueueSeam } from '../../../queue/src';
 import { BoundedMap, dayMs, hourMs } from '../../../utils/src';
 import type { TransportName } from '../transport';
 
-/**
- * Finds the latest deliveries that failed with an error code.
- *
- * $1 channels · $2 error · $3 how far back, in ms · $4 ids to leave out
- */
-const recentFailuresSql = (schema: string): string => `
+/** Finds the latest deliveries that failed with an error code. */
+const recentFailuresSql = new NamedSql(
+  ['channels', 'error', 'lookBackMs', 'excludedIds'],
+  (schema) => `
 SELECT id FROM ${schema}.deliveries
- WHERE status = 'failed' AND channel = ANY ($1::text[]) AND last_error = $2
-   AND settled_at >= now() - $3::float8 * interval '1 ms' AND id <> ALL ($4::uuid[])
- ORDER BY settled_at DESC LIMIT 200`;
+ WHERE status = 'failed' AND channel = ANY ($channels::text[]) AND last_error = $error
+   AND settled_at >= now() - $lookBackMs::float8 * interval '1 ms' AND id <> ALL ($excludedIds::uuid[])
+ ORDER BY settled_at DESC LIMIT 200`,
+);
 
 /** How many failed deliveries a process remembers the transport of. */
 const maxRememberedFailures = 1_000;
@@ -53,9 +52,18 @@ export class EarlyFailures {
     const idsOfOtherTransports = [...this.transportsByDeliveryId].flatMap(([id, name]) =>
       name === transport ? [] : id,
     );
-    const values = [this.channels, errorCode, lookBackMs, [...excludedIds, ...idsOfOtherTransports]];
-    const sql = recentFailuresSql(this.seam.schema);
-    const rows = await this.seam.queryForSend<{ id: string }>('deliveries_failed_emails', sql, values).catch(() => []);
+    const values = {
+      channels: this.channels,
+      error: errorCode,
+      lookBackMs,
+      excludedIds: [...excludedIds, ...idsOfOtherTransports],
+    };
+    const reading: Promise<{ id: string }[]> = this.seam.queryForSend(
+      'deliveries_failed_emails',
+      recentFailuresSql,
+      values,
+    );
+    const rows = await reading.catch(() => []);
     for (const { id } of rows) {
       await this.operations.retry(id, { actor: 'EmailModule' }).then(
         () => excludedIds.add(id),

@@ -1,4 +1,4 @@
-import type { QueueSeam } from '../../../queue/src';
+import { NamedSql, type QueueSeam } from '../../../queue/src';
 import { BoundedMap } from '../../../utils/src';
 import type { EmailAttempt } from './refusal-classifier';
 
@@ -8,18 +8,19 @@ const maxRememberedEmails = 1_000;
 /**
  * Reads how long ago an email was first refused with an error, and how long ago an email was last sent, in ms. A
  * skipped delivery was not sent, and has its reason as its error.
- *
- * $1 delivery · $2 error · $3 channels
  */
-const historySql = (schema: string): string => `
+const historySql = new NamedSql(
+  ['id', 'error', 'channels'],
+  (schema) => `
 SELECT date_part('epoch', now() - (SELECT min(a.ended_at) FROM ${schema}.delivery_attempts a
-                                    WHERE a.delivery_id = $1::uuid AND a.error = $2)) * 1000 AS "refusedMsAgo",
+                                    WHERE a.delivery_id = $id::uuid AND a.error = $error)) * 1000 AS "refusedMsAgo",
        date_part('epoch', now() - max(d.settled_at)) * 1000 AS "sentMsAgo"
-  FROM unnest($3::text[]) AS c (name)
+  FROM unnest($channels::text[]) AS c (name)
  CROSS JOIN LATERAL (
     SELECT d.settled_at, d.last_error FROM ${schema}.deliveries d
      WHERE d.channel = c.name AND d.status = 'succeeded' ORDER BY d.settled_at DESC LIMIT 20) d
- WHERE d.last_error IS NULL`;
+ WHERE d.last_error IS NULL`,
+);
 
 /** A row of {@link historySql}. */
 interface History {
@@ -56,10 +57,9 @@ export class IsolatedRefusals {
     if (rememberedAt === undefined && number === 1) return false;
 
     // The table doesn't say which of several transports has sent an email.
-    const values = [id, error, this.isOnlyTransport() ? this.channels : []];
-    const [stored] = await this.seam
-      .queryForSend<History>('deliveries_refusal_history', historySql(this.seam.schema), values)
-      .catch(() => []);
+    const values = { id, error, channels: this.isOnlyTransport() ? this.channels : [] };
+    const reading: Promise<History[]> = this.seam.queryForSend('deliveries_refusal_history', historySql, values);
+    const [stored] = await reading.catch(() => []);
     const refusedAt = Math.min(rememberedAt ?? now, now - (stored?.refusedMsAgo ?? 0));
     // An email that has ended during the pause was already in flight, so it says nothing about the account.
     const sentAt = Math.max(lastSuccessAt, now - (stored?.sentMsAgo ?? Infinity) - this.minPauseMs);

@@ -86,11 +86,9 @@ export class LateAnswers {
   /** Stores an error code on a delivery that is still in flight, so that operators see why it takes so long. */
   private markUnanswered({ delivery, attempt, breaker }: OverdueEmail, error: string): void {
     if (breaker.isShuttingDown) return;
-    const values = [delivery.id, attempt.number, error];
+    const values = { id: delivery.id, attempt: attempt.number, error };
     // Database errors are logged elsewhere.
-    this.seam
-      .queryForSend('deliveries_overdue_email', markUnansweredSql(this.seam.schema), values)
-      .catch(() => undefined);
+    this.seam.queryForSend('deliveries_overdue_email', markUnansweredSql, values).catch(() => undefined);
   }
 
   /** Fails a delivery that got no answer within `answerTimeout`, because a retry could send a second copy. */

@@ -3,6 +3,7 @@ import {
   type CallerTransaction,
   GuardedStatement,
   isOpen,
+  NamedSql,
   type QueueSeam,
   type RecipientLists,
 } from '../../../queue/src';
@@ -29,9 +30,28 @@ interface StoredPart {
 /** Who reads an email. An operator's request must not take a connection from the workers. */
 type Reader = 'worker' | 'operator';
 
+/** Stores an encrypted email, which is given in base64, unless its event has one. */
+const insertEmailSql = new NamedSql(
+  ['token', 'eventId', 'sealed'],
+  (schema) => `stored AS (
+  INSERT INTO ${schema}.queued_emails (event_id, sealed)
+  SELECT $eventId::text::uuid, decode($sealed::text, 'base64') WHERE ${isOpen('$token')}
+  ON CONFLICT DO NOTHING RETURNING true AS inserted)`,
+);
+
+/** Returns a row if an event has or had another delivery to this destination. */
+const otherDeliveriesSql = new NamedSql(
+  ['id', 'eventId', 'destination'],
+  (schema) => `
+SELECT true AS found FROM ${schema}.events e JOIN ${schema}.deliveries d ON d.id = ANY (e.delivery_ids)
+ WHERE e.id = $eventId::uuid AND d.id <> $id::uuid AND d.destination || '' = $destination::text
+ UNION ALL
+SELECT true AS found FROM ${schema}.delivery_removals r
+ WHERE r.event_id = $eventId::uuid AND $destination::text = ANY (r.handlers)`,
+);
+
 /** Writes and reads the table `queued_emails`. Triggers on `deliveries` delete its rows. */
 export class EmailStore {
-  /** $2 event · $3 the encrypted email in base64 */
   private readonly insertStatement: GuardedStatement;
   /** Operators read one email at a time, because a large one takes several times its size in memory. */
   private readonly mutex = new KeyedMutex();
@@ -40,18 +60,17 @@ export class EmailStore {
     private readonly seam: QueueSeam,
     private readonly keys: EmailKeys,
   ) {
-    this.insertStatement = new GuardedStatement(
-      `stored AS (
-         INSERT INTO ${seam.schema}.queued_emails (event_id, sealed)
-         SELECT $2::text::uuid, decode($3::text, 'base64') WHERE ${isOpen()}
-         ON CONFLICT DO NOTHING RETURNING true AS inserted)`,
-      { name: 'deliveries_queue_email', rows: 'SELECT inserted FROM stored' },
-    );
+    this.insertStatement = new GuardedStatement(insertEmailSql.text(seam.schema), {
+      name: 'deliveries_queue_email',
+      rows: 'SELECT inserted FROM stored',
+    });
   }
 
   /** Inserts an encrypted email, given in base64, in its event's transaction. Returns false if it is already stored. */
   async insert(tx: CallerTransaction, eventId: string, sealed: string): Promise<boolean> {
-    return (await tx.query(this.insertStatement, [tx.token, eventId, sealed])).length > 0;
+    return (
+      (await tx.query(this.insertStatement, insertEmailSql.values({ token: tx.token, eventId, sealed }))).length > 0
+    );
   }
 
   /**
@@ -102,13 +121,11 @@ export class EmailStore {
 
   /** Whether a delivery's email has or had another delivery, whose end may have deleted it. A replay adds one. */
   async hasOtherDelivery({ id, eventId, destination }: Delivery): Promise<boolean> {
-    const { schema } = this.seam;
-    const sql = `
-SELECT true AS found FROM ${schema}.events e JOIN ${schema}.deliveries d ON d.id = ANY (e.delivery_ids)
- WHERE e.id = $2::uuid AND d.id <> $1::uuid AND d.destination || '' = $3::text
- UNION ALL
-SELECT true AS found FROM ${schema}.delivery_removals r WHERE r.event_id = $2::uuid AND $3::text = ANY (r.handlers)`;
-    const rows = await this.seam.queryForSend('deliveries_email_siblings', sql, [id, eventId, destination]);
+    const rows = await this.seam.queryForSend('deliveries_email_siblings', otherDeliveriesSql, {
+      id,
+      eventId,
+      destination,
+    });
     return rows.length > 0;
   }
 

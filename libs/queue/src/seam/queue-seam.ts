@@ -27,6 +27,7 @@ import { type QueuedEmail, QueuedEmailRecorder } from '../recording/record/queue
 import { Queue } from '../database/queue';
 import { AttemptObserver } from '../workers/attempt/attempt-observer';
 import { DeliveryWorkers } from '../workers/worker/delivery-workers';
+import type { Sql, SqlValues } from '../database/connections/named-sql';
 import { type RuntimeHandler, RuntimeChannel } from './runtime-channel';
 
 /** Replaces the timeout of the workers' pool, because handlers take the driver's error for one of the application's. */
@@ -88,7 +89,7 @@ export class QueueSeam {
    * @param name shown in `pg_stat_activity`
    */
   connect(name: string, max: number): OwnDatabase {
-    return new OwnDatabase(this.queue.connection, { name: `nest-deliveries ${name}`, max });
+    return new OwnDatabase(this.queue.connection, { name: `nest-deliveries ${name}`, max, schema: this.schema });
   }
 
   /**
@@ -96,8 +97,12 @@ export class QueueSeam {
    *
    * @param name name of the prepared statement, different for each text
    */
-  queryForSend<Row extends object>(name: string, text: string, values: unknown[]): Promise<Row[]> {
-    return this.workerDatabase.query<Row>(name, text, values).catch((error: unknown) => {
+  queryForSend<Row extends object, Name extends string = never>(
+    name: string,
+    sql: Sql<Name>,
+    values: SqlValues<Name>,
+  ): Promise<Row[]> {
+    return this.workerDatabase.query<Row, Name>(name, sql, values).catch((error: unknown) => {
       throw isPoolTimeoutError(error) ? new WorkerPoolTimeoutError() : error;
     });
   }
@@ -114,12 +119,18 @@ export class QueueSeam {
     answer: { readonly error: string } | { readonly error: null; readonly receipt: EmailReceipt | undefined },
   ): Promise<boolean | undefined> {
     type Row = { corrected: boolean };
-    const sql = correctFailureSql(this.schema);
-    const values = [delivery.id, attempt, answer.error === null ? 'succeeded' : 'failed', answer.error];
+    const values = {
+      id: delivery.id,
+      attempt,
+      status: answer.error === null ? 'succeeded' : 'failed',
+      error: answer.error,
+    };
     const cause = answer.error === null ? this.reactions.findForSuccess(delivery, answer.receipt) : undefined;
-    const [row] = await (cause
-      ? this.reactions.runAndRecord<Row>(sql, values, ([written]) => (written?.corrected ? [cause] : []))
-      : this.queryForSend<Row>('deliveries_late_email', sql, values));
+    const [row]: Row[] = await (cause
+      ? this.reactions.runAndRecord(correctFailureSql, values, ([written]: Row[]) =>
+          written?.corrected ? [cause] : [],
+        )
+      : this.queryForSend('deliveries_late_email', correctFailureSql, values));
     return row?.corrected;
   }
 
@@ -148,9 +159,9 @@ export class QueueSeam {
     if (!claim) return false;
     const hasOnlyCopies = progress.copiesSince !== undefined;
     const cause = hasOnlyCopies ? this.reactions.findForSuccess(claim.delivery, receipt) : undefined;
-    const rows = await this.reactions.runAndRecord<{ had_only_copies: boolean }>(
-      storeEmailProgressSql(this.schema),
-      [claim.delivery.id, claim.token, JSON.stringify(progress), hasOnlyCopies],
+    const rows: { had_only_copies: boolean }[] = await this.reactions.runAndRecord(
+      storeEmailProgressSql,
+      { id: claim.delivery.id, token: claim.token, progress: JSON.stringify(progress), hasOnlyCopies },
       ([row]) => (cause && row && !row.had_only_copies ? [cause] : []),
     );
     return rows.length > 0;

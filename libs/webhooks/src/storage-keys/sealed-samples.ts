@@ -1,10 +1,10 @@
-import type { WorkerStatement } from '../../../queue/src';
 import { openContent } from '../endpoints/endpoint/endpoint-store';
 import { bodyEncryptionContext } from '../receiving/inbox/inbox.sql';
 import { parseBytea } from '../endpoints/message/body';
 import { openStoredMessage, storageKeySql } from '../endpoints/message/old-messages';
 import { controlEncryptionContext } from '../outbox/namespace-store';
 import { SealBrokenError, type WebhookKeyring } from '../core/seal/keyring';
+import type { SqlRunner } from '../../../queue/src';
 
 /** How many rows are decrypted from each end of a table. */
 const maxRowsToDecrypt = 20;
@@ -95,12 +95,7 @@ export interface KeyTrial {
 }
 
 /** Tries a key on the oldest and the newest rows with its id. */
-export async function tryKey(
-  run: WorkerStatement,
-  schema: string,
-  keyring: WebhookKeyring,
-  id: string,
-): Promise<KeyTrial> {
+export async function tryKey(run: SqlRunner, schema: string, keyring: WebhookKeyring, id: string): Promise<KeyTrial> {
   const trial: KeyTrial = { opensSome: false, failsSome: false, isUnused: true };
   for (const source of sampledTables) {
     const names = source.tables.map((table) => `${schema}.${table}`);

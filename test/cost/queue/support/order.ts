@@ -86,7 +86,7 @@ export async function meter(): Promise<Meter> {
     await claimer.waiting('unknown');
     await settled(settler, { ...outcome, chainLease: lease } satisfies OutcomeToWrite);
     await settled(settler, outcome satisfies OutcomeToWrite);
-    await worker.query('deliveries_give_back', giveBackSql('"deliveries"'), [[noClaim.id], [noClaim.token], [0]]);
+    await worker.query('deliveries_give_back', giveBackSql.text('"deliveries"'), [[noClaim.id], [noClaim.token], [0]]);
   };
   await prepare();
 

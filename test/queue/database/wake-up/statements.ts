@@ -1,4 +1,5 @@
 import { WorkerDatabase } from '../../../../libs/queue/src/database/connections/worker-database';
+import { toQuery } from '../../../../libs/queue/src/database/connections/named-sql';
 
 export interface Statement {
   readonly name: string;
@@ -19,7 +20,8 @@ export function watchStatements(
   const { query } = WorkerDatabase.prototype;
   const spy = jest.spyOn(WorkerDatabase.prototype, 'query');
   spy.mockImplementation(async function (this: WorkerDatabase, ...given) {
-    const [name, text, values] = given;
+    const [name, sql, givenValues] = given;
+    const { text, values } = toQuery('"deliveries"', sql, givenValues);
     const statement = { name, values, isDone: false };
     all.push(statement);
     try {

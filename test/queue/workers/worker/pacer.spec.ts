@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Pacer } from '../../../../libs/queue/src';
 import { mostInASecond } from '../../../support/arrivals';
 import { useApp } from '../../../support/fixture';
+import { type Sql, type SqlValues, toQuery } from '../../../../libs/queue/src/database/connections/named-sql';
 
 const { database } = useApp({ database: 'shared' });
 
@@ -29,7 +30,12 @@ class Simulation {
   }
 
   pacer({ skew = 0, reply = () => 1, stall = () => 0 }: Conditions = {}): Pacer {
-    const queryForSend = async <Row extends object>(_name: string, text: string, values: unknown[]) => {
+    const queryForSend = async <Row extends object, Name extends string>(
+      _name: string,
+      sql: Sql<Name>,
+      given: SqlValues<Name>,
+    ) => {
+      const { text, values } = toQuery('deliveries', sql, given);
       const time = `to_timestamp(${(this.epoch + this.now) / 1_000})`;
       const rows = this.lastStatement.then(() =>
         database.query<Row>(text.replaceAll('clock_timestamp()', time), values),
@@ -40,7 +46,7 @@ class Simulation {
     };
     const clock = { now: () => this.now, sleep: (ms: number) => this.sleep(ms + stall()) };
     const date = jest.spyOn(Date, 'now').mockReturnValue(this.epoch + this.now + skew);
-    const pacer = new Pacer({ schema: 'deliveries', queryForSend }, clock);
+    const pacer = new Pacer({ queryForSend }, clock);
     date.mockRestore();
     return pacer;
   }

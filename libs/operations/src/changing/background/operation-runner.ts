@@ -10,8 +10,8 @@ import {
   ProcessReports,
   Queue,
   RequestTimeoutError,
+  type SqlRunner,
   WakeUps,
-  type WorkerStatement,
 } from '../../../../queue/src';
 import { withTimeout } from '../../../../utils/src';
 import { onlyRow } from '../../core/only-row';
@@ -170,7 +170,7 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
    *
    * @returns the changed deliveries, with the channels to wake after the commit
    */
-  private async advance(run: WorkerStatement, operation: LockedOperationRow): Promise<BatchResult> {
+  private async advance(run: SqlRunner, operation: LockedOperationRow): Promise<BatchResult> {
     const { id, kind, status, left_ms: remainingMs, restart_age_behind: restartAgeBehind } = operation;
     const share = remainingMs <= stepIntervalMs ? 1 : stepIntervalMs / remainingMs;
     // The column is more precise than a Date.

@@ -1,7 +1,7 @@
-import type { WorkerStatement } from '../../../../queue/src';
 import { type ProbeCandidate, maxProbeFailures, chooseNextProbe } from './next-probe';
 import type { OperationKind } from './operation';
 import { moveProbesToFrontSql, candidatesSql, giveUpSql, evaluateProbesSql } from './probes.sql';
+import type { SqlRunner } from '../../../../queue/src';
 
 /** How many deliveries a step samples to choose the next probes. */
 const probeSampleSizes = { total: 5_000, minPerReceiver: 10, maxPerReceiver: 1_000 };
@@ -29,7 +29,7 @@ interface CandidatesRow {
  * @param run runs statements in the transaction that has locked the operation
  */
 export async function evaluateProbes(
-  run: WorkerStatement,
+  run: SqlRunner,
   schema: string,
   { id, kind, asOf }: { readonly id: string; readonly kind: OperationKind; readonly asOf: Date },
 ): Promise<void> {

@@ -6,7 +6,7 @@ import {
   mayReadProcesses,
   scheduleDestination,
   pendingIndexes,
-  type WorkerStatement,
+  type SqlRunner,
 } from '../../../../queue/src';
 import { lacksLane, type ListedHandler } from '../../reading/processes/handler-list';
 
@@ -45,7 +45,7 @@ SELECT EXISTS (
  * releases up to 1.3.0 store most emails without a lane. Those emails may be pending, or may still be recorded.
  */
 export async function describeMissedEmails(
-  run: WorkerStatement,
+  run: SqlRunner,
   schema: string,
   handler: ListedHandler,
 ): Promise<string | undefined> {
@@ -68,7 +68,7 @@ export async function describeMissedEmails(
 
 /** Whether a live process of a release up to 1.3.0 can still record this handler's emails without a lane. */
 async function isRecordedByOlderProcess(
-  run: WorkerStatement,
+  run: SqlRunner,
   schema: string,
   { channel, name, settings: { shown, perSecond } }: ListedHandler,
 ): Promise<boolean> {
@@ -80,7 +80,7 @@ async function isRecordedByOlderProcess(
 }
 
 /** Runs a statement that selects the boolean column `found`, and returns its value. */
-async function queryBoolean(run: WorkerStatement, sql: string, values?: unknown[]): Promise<boolean> {
+async function queryBoolean(run: SqlRunner, sql: string, values?: unknown[]): Promise<boolean> {
   const [row] = await run<{ found: boolean }>(sql, values);
   return row?.found === true;
 }

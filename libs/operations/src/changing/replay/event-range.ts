@@ -1,4 +1,4 @@
-import { incomingOfSql, NamedSql, purgeMark, storedName, type WorkerStatement } from '../../../../queue/src';
+import { incomingOfSql, NamedSql, purgeMark, type SqlRunner, storedName } from '../../../../queue/src';
 import type { ReplaySkips } from './replay';
 
 /**
@@ -75,7 +75,7 @@ const subjectPageSql = new NamedSql([...pageSql.parameters, 'subject'], (schema)
  * @returns the ids of matching events, oldest first, and the `afterId` of the next page unless this is the last
  */
 export async function nextEvents(
-  run: WorkerStatement,
+  run: SqlRunner,
   schema: string,
   { afterId, beforeId, destinations, from, until, subject }: EventRange,
   limit: number,
@@ -147,7 +147,7 @@ export interface JudgedEvent {
 
 /** Decides for each event whether the handler gets it. */
 export async function judgeEvents(
-  run: WorkerStatement,
+  run: SqlRunner,
   schema: string,
   { channel, destinations, again }: EventRange,
   ids: readonly string[],

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
-import { codeOf, incomingOf, OwnDatabase, Queue, WakeUps, type WorkerStatement } from '../../../../queue/src';
+import { codeOf, incomingOf, OwnDatabase, Queue, type SqlRunner, WakeUps } from '../../../../queue/src';
 import { onlyRow } from '../../core/only-row';
 import { addSkips, judgeEvents, nextEvents, type EventRange } from './event-range';
 import type { ReplaySkips } from './replay';
@@ -65,7 +65,7 @@ export class ReplaySteps {
   }
 
   /** Queues the next events of a locked replay, and stores its position. Returns the number of new deliveries. */
-  private async advance(run: WorkerStatement, replay: LockedReplay): Promise<number> {
+  private async advance(run: SqlRunner, replay: LockedReplay): Promise<number> {
     const { schema } = this.queue;
     if (replay.waiting > maxDeliveriesPerStep) return this.postpone(run, replay, minDelaysMs.handler);
     const page = await nextEvents(run, schema, replay, maxDeliveriesPerStep);
@@ -87,7 +87,7 @@ export class ReplaySteps {
    * Tries to take the handler's lock, which keeps out purges and other replays, so that the verdicts hold until the
    * commit.
    */
-  private async lockHandler(run: WorkerStatement, { channel, handler }: LockedReplay): Promise<boolean> {
+  private async lockHandler(run: SqlRunner, { channel, handler }: LockedReplay): Promise<boolean> {
     const rows = await run<{ free: boolean }>(`SELECT ${this.queue.schema}.try_preparing($1, $2) AS free`, [
       channel,
       handler,
@@ -101,7 +101,7 @@ export class ReplaySteps {
    * @returns the ids of the new deliveries; undefined if one of the events is locked or has just been erased
    */
   private async enqueue(
-    run: WorkerStatement,
+    run: SqlRunner,
     { channel, handler, destinations }: LockedReplay,
     events: readonly string[],
   ): Promise<string[] | undefined> {
@@ -114,7 +114,7 @@ export class ReplaySteps {
   }
 
   /** Postpones a replay's next step by at least `ms`. Returns 0, the number of deliveries that this step has queued. */
-  private async postpone(run: WorkerStatement, { id, waiting }: LockedReplay, ms: number): Promise<0> {
+  private async postpone(run: SqlRunner, { id, waiting }: LockedReplay, ms: number): Promise<0> {
     await run(postponeReplaySql(this.queue.schema), [id, waiting, ms]);
     return 0;
   }

@@ -1,5 +1,5 @@
 import { MAX } from 'uuid';
-import type { HandlerTiming, LocalHandler, LocalSource, WorkerStatement } from '../../../../queue/src';
+import type { HandlerTiming, LocalHandler, LocalSource, SqlRunner } from '../../../../queue/src';
 import { type JudgedEvent, judgeEvents, nextEvents, type EventRange } from './event-range';
 
 /** The number of events that a replay would give to the handler too late or out of order. */
@@ -52,7 +52,7 @@ export class StaleEvents {
   private hasTimedOut = false;
 
   constructor(
-    private readonly run: WorkerStatement,
+    private readonly run: SqlRunner,
     private readonly schema: string,
     private readonly range: EventRange,
     local: LocalHandler | undefined,

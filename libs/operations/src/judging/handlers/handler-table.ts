@@ -6,7 +6,7 @@ import {
   OwnDatabase,
   Queue,
   scheduleDestination,
-  type WorkerStatement,
+  type SqlRunner,
 } from '../../../../queue/src';
 import { readPauses } from '../../reading/channels/pause-list';
 import { optionalText, refuseUnknownKeys } from '../../core/conditions';
@@ -87,7 +87,7 @@ export class HandlerTable {
   }
 
   /** Reads the declaration, counts, runs, schedule and pauses of all handlers and of `extraHandlers`. */
-  private async load(run: WorkerStatement, extraHandlers: readonly HandlerKey[]): Promise<HandlerFacts[]> {
+  private async load(run: SqlRunner, extraHandlers: readonly HandlerKey[]): Promise<HandlerFacts[]> {
     const { schema } = this.queue;
     const listed = indexByHandler(await run<ListedHandler>(handlersSql(schema)));
     const counts = indexByHandler(await run<HandlerCounts>(handlerCountsSql(schema)));

@@ -1,4 +1,4 @@
-import type { WorkerStatement } from '../../../../queue/src';
+import type { SqlRunner } from '../../../../queue/src';
 
 /** A paused channel or lane. */
 export interface PauseView {
@@ -39,7 +39,7 @@ SELECT channel, lane, reason, actor, since, until
  ORDER BY channel, lane, reason
  LIMIT 1000`;
 
-export const readPauses = async (run: WorkerStatement, schema: string): Promise<PauseView[]> =>
+export const readPauses = async (run: SqlRunner, schema: string): Promise<PauseView[]> =>
   (await run<PauseRow>(pausesSql(schema))).map(toPauseView);
 
 /** What to pause or resume. */

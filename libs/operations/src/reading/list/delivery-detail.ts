@@ -1,4 +1,4 @@
-import { headSql, DeliveryNotFoundError, type OwnDatabase, type WorkerStatement } from '../../../../queue/src';
+import { headSql, DeliveryNotFoundError, type OwnDatabase, type SqlRunner } from '../../../../queue/src';
 import { operationsOfDeliverySql } from '../../core/sql/audit.sql';
 import { eventColumns, runColumns, summaryColumns, type DeliveryDetail, parseDetailTimes } from '../../core/views';
 import { isUuid } from '../../core/conditions';
@@ -51,7 +51,7 @@ interface UnknownIdRow {
  * Throws a `DeliveryNotFoundError` that explains why the id is unknown. It runs a separate statement, in order to see
  * the commit of a clean-up that the first statement had to wait for.
  */
-export async function throwNotFound(run: WorkerStatement, schema: string, id: string): Promise<never> {
+export async function throwNotFound(run: SqlRunner, schema: string, id: string): Promise<never> {
   const rows = await run<UnknownIdRow>(wasAbandonedSql(schema), [id]);
   const { abandoned, isEvent, onlyDelivery } = onlyRow(rows);
   const advice = onlyDelivery

@@ -5,7 +5,7 @@ import {
   OwnDatabase,
   Queue,
   RequestTimeoutError,
-  type WorkerStatement,
+  type SqlRunner,
 } from '../../../../queue/src';
 import { RevivableChannels } from '../channels/revivable-channels';
 import { ReceiverFinder } from '../describe/receiver-finder';
@@ -236,7 +236,7 @@ export class DeliveryFinder {
    * Whether a list has too many pending deliveries to sort them, and must scan by id instead. Ended deliveries have an
    * index, and need no sorting.
    */
-  private async hasTooManyToSort(run: WorkerStatement, selection: Selection): Promise<boolean> {
+  private async hasTooManyToSort(run: SqlRunner, selection: Selection): Promise<boolean> {
     const { readsAllPending, channel, states, isScheduledOnly } = selection;
     // Running deliveries are few, and they are the oldest of a backlog, which a scan by id would reach last.
     if (isScheduledOnly || states?.join() === 'running') return false;
@@ -251,7 +251,7 @@ export class DeliveryFinder {
  * Enables bitmap scans for a search by customer. Read transactions turn them off, but the index on recipients needs
  * them.
  */
-async function allowBitmaps(run: WorkerStatement, { customer }: DeliveryConditions): Promise<void> {
+async function allowBitmaps(run: SqlRunner, { customer }: DeliveryConditions): Promise<void> {
   if (customer !== undefined) await run('SET LOCAL enable_bitmapscan = on');
 }
 
@@ -268,7 +268,7 @@ export interface TimedCount extends CappedCount {
 }
 
 /** Counts a selection in one statement that reads at most `maxRows`. If it reaches that limit, the count is capped. */
-async function countOnce(run: WorkerStatement, selection: Selection, maxRows: number): Promise<TimedCount> {
+async function countOnce(run: SqlRunner, selection: Selection, maxRows: number): Promise<TimedCount> {
   const text = countSql(selection, maxRows);
   const rows = await run<{ count: number; as_of: Date }>(text, selection.values);
   const { count, as_of: asOf } = onlyRow(rows);

@@ -1,4 +1,4 @@
-import { type DeliveryStatus, type PendingState, stateSql, type WorkerStatement } from '../../../../queue/src';
+import { type DeliveryStatus, type PendingState, type SqlRunner, stateSql } from '../../../../queue/src';
 import type { DeliveryConditions } from '../../core/conditions';
 import type { Selection } from './selection';
 import type { CappedCount } from '../../core/views';
@@ -42,7 +42,7 @@ SELECT name, count(*)::integer AS count
 }
 
 /** Counts the deliveries in each state, checking a limited number of rows for each. */
-export async function countStates(run: WorkerStatement, select: (part: StateGroup) => Selection): Promise<StateCounts> {
+export async function countStates(run: SqlRunner, select: (part: StateGroup) => Selection): Promise<StateCounts> {
   const counts: Record<string, CappedCount> = {};
   for (const selection of stateGroups.map((part) => select(part))) {
     const rows = await run<{ name: string | null; count: number }>(countsSql(selection), selection.values);

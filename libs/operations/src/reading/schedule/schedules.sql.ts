@@ -4,7 +4,7 @@ import {
   isSchedulePaused,
   runsSchedule,
   scheduleDestinationSql,
-  type WorkerStatement,
+  type SqlRunner,
 } from '../../../../queue/src';
 import type { ScheduleView } from './schedule';
 
@@ -53,7 +53,7 @@ SELECT s.channel, s.name AS handler, s.expression, s.time_zone AS "timeZone",
  WHERE NOT ${isRemoved(schema)}
  ORDER BY s.name, s.channel`;
 
-export async function readSchedules(run: WorkerStatement, schema: string): Promise<ScheduleView[]> {
+export async function readSchedules(run: SqlRunner, schema: string): Promise<ScheduleView[]> {
   const rows = await run<ScheduleView>(schedulesSql(schema));
   return rows.map(({ off, skippedAt, ...row }) => ({
     ...row,

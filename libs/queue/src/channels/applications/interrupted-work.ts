@@ -1,9 +1,9 @@
 import type { Channel } from '../registry/channel-registry';
 import { codeOf } from '../../database/connections/connection-errors';
-import type { WorkerStatement } from '../../database/connections/worker-database';
 import { handlerNameSql, isHandlerChannelSql } from '../../core/delivery/handler-rows';
 import { inEachIndex } from '../../core/delivery/states.sql';
 import { shutdownHooksAdvice } from '../../core/process/shutdown-hooks';
+import { NamedSql, type SqlRunner } from '../../database/connections/named-sql';
 
 /**
  * How many deliveries the search for interrupted attempts reads from the front of each index. It needs a limit, because
@@ -44,12 +44,8 @@ interface LeasedDeliveries {
   readonly until: Date;
 }
 
-/**
- * Counts the deliveries whose lease began before this process did, by channel and handler.
- *
- * $1 the id of this process · $2 channels · $3 their leases in ms
- */
-function earlierLeasesSql(schema: string): string {
+/** Counts the deliveries whose lease began before this process did, by channel and handler. */
+const earlierLeasesSql = new NamedSql(['processId', 'channels', 'leasesMs'], (schema) => {
   const fronts = inEachIndex(
     ({ where, order }) => `SELECT d.destination, d.claim_token, d.lease_expires_at FROM ${schema}.deliveries d
       WHERE d.channel = c.channel AND ${where} ORDER BY ${order} LIMIT ${maxRowsPerIndex}`,
@@ -57,12 +53,12 @@ function earlierLeasesSql(schema: string): string {
   return `
 SELECT c.channel, CASE WHEN ${isHandlerChannelSql('c.channel')} THEN ${handlerNameSql('d.destination')} END AS handler,
        count(*)::integer, greatest(max(d.lease_expires_at), now()) AS until
-  FROM unnest($2::text[], $3::float8[]) AS c (channel, lease) CROSS JOIN LATERAL (${fronts}) d
+  FROM unnest($channels::text[], $leasesMs::float8[]) AS c (channel, lease) CROSS JOIN LATERAL (${fronts}) d
  WHERE d.claim_token IS NOT NULL
    AND d.lease_expires_at - c.lease * interval '1 ms'
-        < (SELECT p.started_at FROM ${schema}.delivery_processes p WHERE p.id = $1)
+        < (SELECT p.started_at FROM ${schema}.delivery_processes p WHERE p.id = $processId)
  GROUP BY 1, 2 ORDER BY 1, 2`;
-}
+});
 
 /** Whether a process that the database lists as live has in fact exited. This is only known on the same host. */
 function hasExited({ pid, isLocal, age }: Peer): boolean {
@@ -92,7 +88,7 @@ function describeLeased({ channel, handler, count }: LeasedDeliveries): string {
  * @param channels the channels that this process sends
  */
 export async function describeInterruptedWork(
-  run: WorkerStatement,
+  run: SqlRunner,
   schema: string,
   id: string,
   channels: readonly Channel[],
@@ -100,11 +96,11 @@ export async function describeInterruptedWork(
   const peers = await run<Peer>(livePeersSql(schema), [id]);
   const ended = peers.find(hasExited);
   if (!ended) return undefined;
-  const leased = await run<LeasedDeliveries>(earlierLeasesSql(schema), [
-    id,
-    channels.map(({ name }) => name),
-    channels.map(({ lease }) => lease),
-  ]);
+  const leased: LeasedDeliveries[] = await run(earlierLeasesSql, {
+    processId: id,
+    channels: channels.map(({ name }) => name),
+    leasesMs: channels.map(({ lease }) => lease),
+  });
   if (leased.length === 0) return undefined;
   const until = new Date(Math.max(...leased.map((group) => group.until.getTime())));
   // A lease doesn't name its process.

@@ -11,6 +11,7 @@ import {
 import { headSql, inEachIndex, pendingIndexes } from '../../core/delivery/states.sql';
 import { isPaused } from '../pause/channel-pauses';
 import { laneHeld } from '../pause/lane-holds.sql';
+import { NamedSql } from '../../database/connections/named-sql';
 
 /** How many processes are compared, latest report first. Serverless applications start many processes a day. */
 const maxComparedProcesses = 500;
@@ -117,17 +118,16 @@ SELECT ${epochSecondsSql('now()')} AS now,
             WHERE d.channel = u.channel AND d.status = 'succeeded' AND d.settled_at > now() - interval '90 s'
             ORDER BY d.settled_at DESC LIMIT 100)) AS unattended`;
 
-/**
- * Returns a row if a finished replay for the handler covers a period.
- *
- * $1 channel · $2 handler · $3 event type · $4 from · $5 until
- */
-export const coveringReplaySql = (schema: string): string => `
+/** Returns a row if a finished replay for the handler covers a period. */
+export const coveringReplaySql = new NamedSql(
+  ['channel', 'handler', 'type', 'from', 'until'],
+  (schema) => `
 SELECT true AS covers FROM ${schema}.delivery_replays r
- WHERE r.channel = $1 AND r.handler = $2 AND r.destinations ? $3 AND r.subject IS NULL
+ WHERE r.channel = $channel AND r.handler = $handler AND r.destinations ? $type AND r.subject IS NULL
    AND r.ended_at IS NOT NULL AND r.stopped_by IS NULL
-   AND coalesce(r.since, '-infinity') <= $4 AND r.until >= $5
- LIMIT 1`;
+   AND coalesce(r.since, '-infinity') <= $from AND r.until >= $until
+ LIMIT 1`,
+);
 
 /** Identifies one handler for one event type or sender, by the channel and destination of its deliveries. */
 export interface HandlerDestination {

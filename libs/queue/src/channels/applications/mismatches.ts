@@ -1,5 +1,4 @@
 import { secondMs } from '../../../../utils/src';
-import type { WorkerStatement } from '../../database/connections/worker-database';
 import { handlerChannels, handlerNameOf, isIncoming, preparedOf } from '../../core/delivery/handler-rows';
 import {
   coveringReplaySql,
@@ -10,6 +9,7 @@ import {
   type ReportedProcess,
 } from './mismatches.sql';
 import { queuedEmailHandler } from '../../core/delivery/queued-emails';
+import type { SqlRunner } from '../../database/connections/named-sql';
 import { findRenames, type Rename } from './renames';
 
 /** A way in which the applications on one database don't fit together. */
@@ -59,24 +59,24 @@ export const mayReadProcesses = (schema: string): string =>
  *
  * @param schema the schema, quoted for SQL
  */
-export async function readMismatches(run: WorkerStatement, schema: string): Promise<Mismatch[]> {
+export async function readMismatches(run: SqlRunner, schema: string): Promise<Mismatch[]> {
   const [row] = await run<{ may: boolean }>(`SELECT ${mayReadProcesses(schema)} AS may`);
   return row!.may ? findMismatches(run, schema) : [];
 }
 
 /** Compares the reports of all processes, and returns each way in which their applications don't fit together. */
-export async function findMismatches(run: WorkerStatement, schema: string): Promise<Mismatch[]> {
+export async function findMismatches(run: SqlRunner, schema: string): Promise<Mismatch[]> {
   const rows = await run<MismatchFacts>(factsSql(schema));
   const facts = rows[0]!;
   const isReplayed = async ({ handler: { channel, name, type }, first, last }: MissedPeriod): Promise<boolean> => {
     if (!facts.mayReadReplays || last === Infinity) return false;
-    const replays = await run(coveringReplaySql(schema), [
+    const replays = await run(coveringReplaySql, {
       channel,
-      name,
+      handler: name,
       type,
-      epochSecondsToDate(first),
-      epochSecondsToDate(last),
-    ]);
+      from: epochSecondsToDate(first),
+      until: epochSecondsToDate(last),
+    });
     return replays.length > 0;
   };
   const gaps = facts.mayReadReplays ? findSubscriptionGaps(facts) : [];

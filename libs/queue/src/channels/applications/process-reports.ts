@@ -8,13 +8,13 @@ import { KnownHandlers, type StoredHandler } from '../registry/known-handlers';
 import { UnwantedEvents } from '../registry/unwanted-events';
 import { codeOf, isOutage } from '../../database/connections/connection-errors';
 import { OwnDatabase } from '../../database/connections/own-database';
-import type { WorkerStatement } from '../../database/connections/worker-database';
 import type { DueWork } from '../../core/delivery/due-work';
 import { emailHandlersChannel } from '../../core/delivery/handler-rows';
 import { libraryVersion, thisApplication } from '../../core/process/application';
 import { Loop } from '../../core/process/loop';
 import { hasShutdownHooks } from '../../core/process/shutdown-hooks';
 import { Queue } from '../../database/queue';
+import { NamedSql, type SqlRunner } from '../../database/connections/named-sql';
 import { describeInterruptedWork } from './interrupted-work';
 import { findMismatches, mayReadProcesses, type Mismatch } from './mismatches';
 
@@ -53,8 +53,21 @@ interface ReportOptions {
   /** Whether to look for mismatches too. An idle process does so at every second report. */
   readonly findsMismatches?: boolean;
   /** Further work for the report's transaction. */
-  readonly extraWork?: (run: WorkerStatement) => Promise<unknown>;
+  readonly extraWork?: (run: SqlRunner) => Promise<unknown>;
 }
+
+/** Stores the report of a process, and returns the handlers of all applications. */
+const reportSql = new NamedSql(
+  ['report', 'processId', 'eventRetentionMs', 'hasShutdownHooks'],
+  (schema) => `
+SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may_read,
+       ${schema}.report_event_retention($processId, $eventRetentionMs),
+       ${schema}.report_shutdown_hooks($processId, $hasShutdownHooks) AS has_hooks,
+       ${schema}.note_backlogs(),
+       set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true),
+       set_config('enable_bitmapscan', 'off', true)
+  FROM ${schema}.report_process($report::text::jsonb)`,
+);
 
 /**
  * Sends this process's heartbeat to `delivery_processes`, with what it runs and records, and logs mismatches with other
@@ -167,7 +180,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     const isDue = age >= reportIntervalMs || age + this.queue.options.pollInterval >= overdueFactor * this.intervalMs;
     if (isDue) {
       this.pollReportCount += 1;
-      const extraWork = async (run: WorkerStatement): Promise<void> => {
+      const extraWork = async (run: SqlRunner): Promise<void> => {
         rows = await run<Row>(statement);
       };
       await this.queueReport({ findsMismatches: this.pollReportCount % 2 === 0, extraWork });
@@ -238,26 +251,19 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
 
   /** Runs the statements of a report, updates the known handlers, and warns of mismatches if asked to. */
   private async storeReport(
-    run: WorkerStatement,
+    run: SqlRunner,
     contents: object,
     { findsMismatches, isStart }: ReportOptions,
   ): Promise<void> {
     const { schema, options } = this.queue;
-    const rows = await run<{ may_read: boolean; has_hooks: boolean | null; stored: StoredHandler[] }>(
-      `SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may_read,
-              ${schema}.report_event_retention($2, $3), ${schema}.report_shutdown_hooks($2, $4) AS has_hooks,
-              ${schema}.note_backlogs(),
-              set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true),
-              set_config('enable_bitmapscan', 'off', true)
-         FROM ${schema}.report_process($1::text::jsonb)`,
-      // A command may run without the options of the application.
-      [
-        JSON.stringify(contents),
-        this.id,
-        options.passive ? null : options.eventRetention,
-        isStart && !this.hadShutdownHooks ? null : this.hadShutdownHooks,
-      ],
-    );
+    // A command may run without the options of the application.
+    const eventRetentionMs = options.passive ? null : options.eventRetention;
+    const rows: { may_read: boolean; has_hooks: boolean | null; stored: StoredHandler[] }[] = await run(reportSql, {
+      report: JSON.stringify(contents),
+      processId: this.id,
+      eventRetentionMs,
+      hasShutdownHooks: isStart && !this.hadShutdownHooks ? null : this.hadShutdownHooks,
+    });
     const offSchedules = this.handlers.local.flatMap(({ channel, name, offBy }) =>
       offBy ? { channel, name, offBy } : [],
     );
@@ -277,7 +283,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   }
 
   /** Logs a warning if an earlier process on this host ended in the middle of attempts. */
-  private async warnOfInterruptedWork(run: WorkerStatement): Promise<void> {
+  private async warnOfInterruptedWork(run: SqlRunner): Promise<void> {
     const warning = await describeInterruptedWork(run, this.queue.schema, this.id, this.sentChannels());
     if (warning) this.logger.warn(warning);
   }

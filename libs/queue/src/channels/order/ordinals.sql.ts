@@ -12,13 +12,13 @@ import { GuardedStatement, isOpen } from '../../database/connections/guarded-sta
  * A new key starts at the database's clock in microseconds. Clean-up deletes the rows of keys without deliveries, and a
  * key that is used again later must not repeat an ordinal.
  *
- * $2 list of `{ channel, ordering_key, count }`, each key once
+ * @param keys the parameter with a list of `{ channel, ordering_key, count }`, each key once
  */
-export const takeOrdinalsSql = (schema: string, condition: string): string => `taken AS (
+export const takeOrdinalsSql = (schema: string, keys: string, condition: string): string => `taken AS (
   INSERT INTO ${schema}.delivery_orderings AS o (channel, ordering_key, last_ordinal, last_taken, last_recorded_at)
   SELECT n.channel, n.ordering_key, (extract(epoch FROM clock_timestamp()) * 1000000)::bigint + n.count,
          n.count, clock_timestamp()
-    FROM json_to_recordset($2::text::json) AS n (channel text, ordering_key text, count integer)
+    FROM json_to_recordset(${keys}::text::json) AS n (channel text, ordering_key text, count integer)
    WHERE ${condition}
    ORDER BY n.channel, n.ordering_key
   ON CONFLICT (channel, ordering_key)
@@ -30,7 +30,7 @@ export const takeOrdinalsSql = (schema: string, condition: string): string => `t
 
 /** The statement that reserves ordinals in the caller's transaction, and returns the last one of each key. */
 export const takeOrdinals = (schema: string): GuardedStatement =>
-  new GuardedStatement(takeOrdinalsSql(schema, isOpen()), {
+  new GuardedStatement(takeOrdinalsSql(schema, '$2', isOpen()), {
     name: 'deliveries_ordinals',
     rows: 'SELECT channel, ordering_key, last_ordinal::text AS last_ordinal FROM taken',
   });

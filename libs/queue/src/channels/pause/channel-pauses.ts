@@ -31,29 +31,27 @@ ON CONFLICT (channel, lane, reason) DO UPDATE
        advice = excluded.advice`,
 );
 
-/**
- * Deletes the pause of a channel that has this reason. Pauses with other reasons stay.
- *
- * $1 channel · $2 reason · $3 lane
- */
-const resumeForReasonSql = (schema: string): string => `
+/** Deletes the pause of a channel that has this reason. Pauses with other reasons stay. */
+const resumeForReasonSql = new NamedSql(
+  ['channel', 'reason', 'lane'],
+  (schema) => `
 DELETE FROM ${schema}.delivery_pauses p
- WHERE p.channel = $1
-   AND p.lane = $3
-   AND p.reason = $2
-RETURNING p.channel`;
+ WHERE p.channel = $channel
+   AND p.lane = $lane
+   AND p.reason = $reason
+RETURNING p.channel`,
+);
 
-/**
- * Ends a channel's pause now, so that a delivery can be tried. The row stays, so operators still see its problem.
- *
- * $1 channel · $2 reason · $3 lane
- */
-const endForTrialSql = (schema: string): string => `
+/** Ends a channel's pause now, so that a delivery can be tried. The row stays, so operators still see its problem. */
+const endForTrialSql = new NamedSql(
+  ['channel', 'reason', 'lane'],
+  (schema) => `
 UPDATE ${schema}.delivery_pauses p
    SET until = least(p.until, now())
- WHERE p.channel = $1
-   AND p.lane = $3
-   AND p.reason = $2`;
+ WHERE p.channel = $channel
+   AND p.lane = $lane
+   AND p.reason = $reason`,
+);
 
 /** The reasons that a channel may give for its pause: what the tables accept, except those of operators and holds. */
 const reasonPattern = /^(?!(?:operator|retry_after|timeouts|postponed)$)[a-z][a-z0-9_]{0,63}$/;
@@ -98,15 +96,15 @@ export class ChannelPauses {
     if (why !== undefined && !(isStorableText(why?.problem) && isStorableText(why?.action))) {
       throw new InvalidRequestError('why', 'must have a problem and an action, each a sentence');
     }
-    const values = pauseForReasonSql.values({
+    const values = {
       channel,
       reason: checkedReason(reason),
       durationMs,
       problem: why?.problem ?? null,
       advice: why?.action ?? null,
       lane: this.lane,
-    });
-    await this.database.query('deliveries_pause_channel', pauseForReasonSql.text(this.queue.schema), values);
+    };
+    await this.database.query('deliveries_pause_channel', pauseForReasonSql, values);
   }
 
   /**
@@ -116,8 +114,8 @@ export class ChannelPauses {
    * @throws the same errors as {@link pause}
    */
   async resume(channel: string, reason: string): Promise<boolean> {
-    const values = [channel, checkedReason(reason), this.lane];
-    const rows = await this.database.query('deliveries_resume_channel', resumeForReasonSql(this.queue.schema), values);
+    const values = { channel, reason: checkedReason(reason), lane: this.lane };
+    const rows = await this.database.query('deliveries_resume_channel', resumeForReasonSql, values);
     const wasPaused = rows.length > 0;
     if (wasPaused) this.wakeUps.changed(channel);
     return wasPaused;
@@ -141,7 +139,7 @@ export class ChannelPauses {
    * @internal
    */
   async endForTrial(channel: string, reason: string): Promise<void> {
-    await this.database.query('deliveries_end_pause', endForTrialSql(this.queue.schema), [channel, reason, this.lane]);
+    await this.database.query('deliveries_end_pause', endForTrialSql, { channel, reason, lane: this.lane });
     this.wakeUps.changed(channel);
   }
 }

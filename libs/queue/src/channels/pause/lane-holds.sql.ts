@@ -138,24 +138,25 @@ ON CONFLICT (channel, lane) DO UPDATE
  *
  * It is separate from {@link holdLaneSql}, which must also work without rights on `delivery_receivers`. It finds the
  * row as {@link endHoldSql} does.
- *
- * $1 channel · $2 lane · $3 the shortest time until the next probe, in ms · $4 the longest hold, in ms
  */
-export const fitHoldSql = (schema: string): string => `
+export const fitHoldSql = new NamedSql(
+  ['channel', 'lane', 'minProbeDelayMs', 'maxHoldMs'],
+  (schema) => `
 INSERT INTO ${schema}.delivery_lanes AS l (channel, lane, reason, held_since, held_until, turn_at)
 SELECT h.channel, h.lane, h.reason, h.held_since,
-       now() + least(outage.age * 4, $4::float8 * interval '1 ms'),
-       now() + greatest(outage.age / 3, $3::float8 * interval '1 ms')
-  FROM (${holdOfLaneSql(schema, '$1', '$2')}) h
+       now() + least(outage.age * 4, $maxHoldMs::float8 * interval '1 ms'),
+       now() + greatest(outage.age / 3, $minProbeDelayMs::float8 * interval '1 ms')
+  FROM (${holdOfLaneSql(schema, '$channel', '$lane')}) h
  CROSS JOIN LATERAL (
     SELECT now() - r.failing_since AS age
-      FROM ${schema}.delivery_receivers r WHERE r.channel = $1 AND r.lane = $2 OFFSET 0) outage
+      FROM ${schema}.delivery_receivers r WHERE r.channel = $channel AND r.lane = $lane OFFSET 0) outage
  WHERE outage.age IS NOT NULL AND h.held_until > now()
 ON CONFLICT (channel, lane) DO UPDATE
    SET held_until = greatest(l.held_until, excluded.held_until),
        turn_at = least(l.turn_at, excluded.turn_at),
        look_at = least(l.look_at, excluded.turn_at)
- WHERE l.held_until > clock_timestamp()`;
+ WHERE l.held_until > clock_timestamp()`,
+);
 
 /** The assignments that end the hold `l`. */
 const holdEndsNow = 'held_until = least(l.held_until, clock_timestamp()), look_at = clock_timestamp()';
@@ -173,13 +174,16 @@ export const endHolds = (schema: string, laneCondition: string, from = ''): stri
  * Ends the hold of a lane. Unlike an UPDATE, the conflict always finds the row by its primary key. If the row was
  * deleted meanwhile, this inserts a hold that has ended, which workers delete again.
  *
- * $1 channel · $2 lane · $3 reason, or null for any
+ * If `$reason` is null, it ends a hold with any reason.
  */
-export const endHoldSql = (schema: string): string => `
+export const endHoldSql = new NamedSql(
+  ['channel', 'lane', 'reason'],
+  (schema) => `
 INSERT INTO ${schema}.delivery_lanes AS l (channel, lane, held_since, held_until, turn_at)
-SELECT h.channel, h.lane, now(), now(), now() FROM (${holdOfLaneSql(schema, '$1', '$2')}) h
- WHERE $3::text IS NULL OR h.reason = $3
-ON CONFLICT (channel, lane) DO UPDATE SET ${holdEndsNow} WHERE $3::text IS NULL OR l.reason = $3`;
+SELECT h.channel, h.lane, now(), now(), now() FROM (${holdOfLaneSql(schema, '$channel', '$lane')}) h
+ WHERE $reason::text IS NULL OR h.reason = $reason
+ON CONFLICT (channel, lane) DO UPDATE SET ${holdEndsNow} WHERE $reason::text IS NULL OR l.reason = $reason`,
+);
 
 /**
  * Returns the time in ms until the first of these lanes may send again, or null if all are paused or held for another
@@ -187,19 +191,20 @@ ON CONFLICT (channel, lane) DO UPDATE SET ${holdEndsNow} WHERE $3::text IS NULL 
  *
  * A rate limit holds its lane with the reason `postponed`, as the application's own postponements do. Its hold is
  * recognised by ending near the next free permit, or earlier. The pauses of a learned rate are not in `next_at`.
- *
- * $1 channel · $2 lanes · $3 the keys of their rates
  */
-export const rateHoldsSql = (schema: string): string => `
+export const rateHoldsSql = new NamedSql(
+  ['channel', 'lanes', 'rateKeys'],
+  (schema) => `
 SELECT min(coalesce(date_part('epoch', h.held_until - now()) * 1000, 0)) AS wait_ms
-  FROM unnest($2::text[], $3::text[]) AS given (lane, rate_key)
-  LEFT JOIN LATERAL (${holdOfLaneSql(schema, '$1', 'given.lane')}) h ON h.held_until > now()
+  FROM unnest($lanes::text[], $rateKeys::text[]) AS given (lane, rate_key)
+  LEFT JOIN LATERAL (${holdOfLaneSql(schema, '$channel', 'given.lane')}) h ON h.held_until > now()
   LEFT JOIN LATERAL (SELECT * FROM ${schema}.webhook_paces WHERE id = given.rate_key OFFSET 0) pace ON true
- WHERE NOT ${lanePaused(schema, '$1', 'given.lane')}
+ WHERE NOT ${lanePaused(schema, '$channel', 'given.lane')}
    AND (h.lane IS NULL
         OR h.reason = 'postponed'
            AND NOT (${isLongHold('h')})
-           AND (h.held_until < pace.next_at + interval '1 s' OR pace.learned IS NOT NULL))`;
+           AND (h.held_until < pace.next_at + interval '1 s' OR pace.learned IS NOT NULL))`,
+);
 
 /**
  * Parks the deliveries that wait in held lanes. Rows that are being sent or locked stay as they are; the next claim

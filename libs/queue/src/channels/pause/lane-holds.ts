@@ -2,7 +2,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Injectable } from '@nestjs/common';
 import { WorkerDatabase } from '../../database/connections/worker-database';
 import { handlersChannel } from '../../core/delivery/handler-rows';
-import { Queue } from '../../database/queue';
 import { WakeUps } from '../../database/wake-up/wake-ups';
 import { endHoldSql, fitHoldSql, holdLaneSql, rateHoldsSql } from './lane-holds.sql';
 
@@ -81,7 +80,6 @@ export class LaneHolds {
   constructor(
     private readonly database: WorkerDatabase,
     private readonly wakeUps: WakeUps,
-    private readonly queue: Queue,
   ) {}
 
   /**
@@ -112,19 +110,23 @@ export class LaneHolds {
 
     // A Retry-After replaces a hold after timeouts only if it is written second, so wait for writes with other reasons.
     const otherWrites = laneWrites.filter(({ hold }) => hold?.reason !== reason).map(({ done }) => done);
-    const values = holdLaneSql.values({
+    const values = {
       channel,
       lane,
       durationMs,
       firstProbeDelayMs,
       reason,
       deliveryId: failedDeliveryId ?? null,
-    });
+    };
     const store = async (): Promise<void> => {
-      const { schema } = this.queue;
-      await this.database.query('deliveries_hold_lane', holdLaneSql.text(schema), values);
+      await this.database.query('deliveries_hold_lane', holdLaneSql, values);
       if (growsUpToMs === undefined) return;
-      await this.database.query('deliveries_fit_hold', fitHoldSql(schema), [channel, lane, durationMs, growsUpToMs]);
+      await this.database.query('deliveries_fit_hold', fitHoldSql, {
+        channel,
+        lane,
+        minProbeDelayMs: durationMs,
+        maxHoldMs: growsUpToMs,
+      });
     };
     const stored = Promise.all(otherWrites).then(store);
     // If the write fails, the receiver's next answer causes another one. The outage is logged elsewhere.
@@ -162,10 +164,10 @@ export class LaneHolds {
    * @throws the driver's error
    */
   async msUntilRateAllows(channel: string, rateKeysByLane: ReadonlyMap<string, string>): Promise<number | undefined> {
-    const values = [channel, [...rateKeysByLane.keys()], [...rateKeysByLane.values()]];
-    const [row] = await this.database.query<{ wait_ms: number | null }>(
+    const values = { channel, lanes: [...rateKeysByLane.keys()], rateKeys: [...rateKeysByLane.values()] };
+    const [row]: { wait_ms: number | null }[] = await this.database.query(
       'deliveries_rate_holds',
-      rateHoldsSql(this.queue.schema),
+      rateHoldsSql,
       values,
       { mayRepeat: true },
     );
@@ -196,7 +198,7 @@ export class LaneHolds {
    * @param reason ends the hold only if it has this reason
    */
   end({ channel, lane }: Lane, reason: HoldReason | null = null): void {
-    const ended = this.database.query('deliveries_end_hold', endHoldSql(this.queue.schema), [channel, lane, reason]);
+    const ended = this.database.query('deliveries_end_hold', endHoldSql, { channel, lane, reason });
     this.trackWrite({ channel, done: ended.then(() => this.wakeUps.changed(channel), ignore) });
   }
 

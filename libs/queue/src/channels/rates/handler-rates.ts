@@ -23,8 +23,8 @@ export class HandlerRates {
   /** The handlers whose last rate check failed, as channel and lane, so that each failure is logged only once. */
   private readonly failingHandlers = new Set<string>();
 
-  constructor(database: WorkerDatabase, schema: string) {
-    this.pacer = new Pacer({ schema, queryForSend: (name, text, values) => database.query(name, text, values) });
+  constructor(database: WorkerDatabase) {
+    this.pacer = new Pacer({ queryForSend: (name, sql, values) => database.query(name, sql, values) });
   }
 
   /**

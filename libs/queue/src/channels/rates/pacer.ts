@@ -4,6 +4,7 @@ import { secondMs } from '../../../../utils/src';
 import { BatchLoader } from '../../database/connections/batch-loader';
 import { type Outcome, postponed } from '../../core/delivery/outcome';
 import type { SlotWaits } from '../../core/delivery/row';
+import { NamedSql, type Sql, type SqlValues } from '../../database/connections/named-sql';
 
 /** The fraction of a rate limit that the pacer uses. The rest absorbs differences in the travel time of requests. */
 export const usedRate = 0.96;
@@ -30,36 +31,41 @@ const maxPostponementMs = 4_000;
  * Reserves permits, the times at which sends may begin under a rate limit. `next_at` is the first free permit of a key,
  * and unused permits are not saved up. The commit doesn't wait for the disk: a crash loses half a second of permits at
  * most. For a key without a row, the statement inserts one and returns nothing.
- *
- * $1 keys · $2 time between two permits in ms · $3 number of permits wanted · $4 how far ahead they may be, in ms
  */
-export const reserveSql = (table: string): string => `
+export const reserveSql = new NamedSql(
+  ['keys', 'intervalsMs', 'permitCounts', 'maxAheadMs'],
+  (schema) => `
 WITH locked AS MATERIALIZED (
-  SELECT p.id, p.next_at FROM ${table} p
-   WHERE p.id = ANY ($1::text[]) AND (SELECT set_config('synchronous_commit', 'off', true)) = 'off'
+  SELECT p.id, p.next_at FROM ${schema}.webhook_paces p
+   WHERE p.id = ANY ($keys::text[]) AND (SELECT set_config('synchronous_commit', 'off', true)) = 'off'
    ORDER BY p.id
      FOR UPDATE
 ), free AS MATERIALIZED (
   SELECT id, next_at, clock_timestamp() AS now FROM locked
 ), reserved AS MATERIALIZED (
   SELECT free.id, greatest(free.next_at, free.now) AS first, w.gap, ahead, free.now,
-         least(w.count, greatest(0, floor(($4::float8 - ahead) / w.gap) + 1))::integer AS permits
-    FROM free JOIN unnest($1::text[], $2::float8[], $3::integer[]) AS w (id, gap, count) ON w.id = free.id
+         least(w.count, greatest(0, floor(($maxAheadMs::float8 - ahead) / w.gap) + 1))::integer AS permits
+    FROM free JOIN unnest($keys::text[], $intervalsMs::float8[], $permitCounts::integer[]) AS w (id, gap, count)
+      ON w.id = free.id
    CROSS JOIN greatest(0, date_part('epoch', free.next_at - free.now) * 1000) AS ahead
 ), moved AS (
-  UPDATE ${table} p SET next_at = r.first + r.permits * r.gap * interval '1 ms' FROM reserved r
+  UPDATE ${schema}.webhook_paces p SET next_at = r.first + r.permits * r.gap * interval '1 ms' FROM reserved r
    WHERE ${byId('p', 'r.id')} AND r.permits > 0
 ), added AS (
-  INSERT INTO ${table} (id, next_at)
-  SELECT id, clock_timestamp() FROM unnest($1::text[]) AS id WHERE id NOT IN (SELECT id FROM locked) ORDER BY id
+  INSERT INTO ${schema}.webhook_paces (id, next_at)
+  SELECT id, clock_timestamp() FROM unnest($keys::text[]) AS id WHERE id NOT IN (SELECT id FROM locked) ORDER BY id
   ON CONFLICT DO NOTHING
 )
-SELECT id, date_part('epoch', now) * 1000 AS now, ahead, permits FROM reserved`;
+SELECT id, date_part('epoch', now) * 1000 AS now, ahead, permits FROM reserved`,
+);
 
 /** Reaches the table of rate limits on the workers' connections. */
 export interface PaceTable {
-  readonly schema: string;
-  queryForSend<Row extends object>(name: string, text: string, values: unknown[]): Promise<Row[]>;
+  queryForSend<Row extends object, Name extends string = never>(
+    name: string,
+    sql: Sql<Name>,
+    values: SqlValues<Name>,
+  ): Promise<Row[]>;
 }
 
 /** One send's request for a permit under a rate limit. */
@@ -115,8 +121,6 @@ export class Pacer {
   private readonly farPermits = new BatchLoader((requests: readonly PermitRequest[]) =>
     this.reservePermits(requests, Math.min(maxFarPermitWaitMs, ...requests.map(({ spareMs = Infinity }) => spareMs))),
   );
-  /** The text of {@link reserveSql} for this schema. */
-  private readonly reserveStatement: string;
   /**
    * The time of `clock` minus the database's clock. The clocks count as equal until a reply proves otherwise, because a
    * late reply must not move permits onto those of other processes.
@@ -128,7 +132,6 @@ export class Pacer {
     private readonly clock = systemClock,
   ) {
     this.clockOffsetMs = clock.now() - Date.now();
-    this.reserveStatement = reserveSql(`${seam.schema}.webhook_paces`);
   }
 
   /**
@@ -230,10 +233,10 @@ export class Pacer {
     const demands = [...demandByKey.values()];
     const intervals = demands.map(({ intervalMs }) => intervalMs);
     const permitCounts = demands.map(({ permitCount }) => permitCount);
-    const values = [keys, intervals, permitCounts, maxAheadMs];
+    const values = { keys, intervalsMs: intervals, permitCounts, maxAheadMs };
 
     const sentAt = this.clock.now();
-    const rows = await this.seam.queryForSend<ReservedRow>('deliveries_pace', this.reserveStatement, values);
+    const rows: ReservedRow[] = await this.seam.queryForSend('deliveries_pace', reserveSql, values);
     const repliedAt = this.clock.now();
     for (const row of rows) this.correctClockOffset(row.now, sentAt, repliedAt);
 

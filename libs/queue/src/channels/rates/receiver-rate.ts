@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BatchLoader } from '../../database/connections/batch-loader';
+import type { NamedSql, SqlValues } from '../../database/connections/named-sql';
 import {
   afterLateAcceptance,
   afterRefusal,
@@ -232,8 +233,8 @@ export class ReceiverRate {
     const refusals = answers.filter((answer) => typeof answer !== 'number');
     const next = reading && this.applyRefusals(reading, refusals);
     if (!reading || next === reading.learned) return reading;
-    const values = [this.key, JSON.stringify(next), reading.row.learned];
-    const stored = await this.query('deliveries_store_rate', storeRateSql(this.table.schema), values);
+    const values = { key: this.key, learned: JSON.stringify(next), previous: reading.row.learned };
+    const stored = await this.query('deliveries_store_rate', storeRateSql, values);
     // Another process was refused at the same time, and its result stands.
     return stored ?? this.sync([]);
   }
@@ -256,12 +257,16 @@ export class ReceiverRate {
   /** @param acceptedStarts when each accepted request began, by `performance.now()` */
   private sync(acceptedStarts: readonly number[]): Promise<Reading | undefined> {
     const agesMs = acceptedStarts.map((startedAt) => performance.now() - startedAt);
-    const values = [this.key, agesMs, this.msSinceAccepted() ?? null];
-    return this.query('deliveries_sync_rate', syncRateSql(this.table.schema), values);
+    const values = { key: this.key, agesMs, msSinceAccepted: this.msSinceAccepted() ?? null };
+    return this.query('deliveries_sync_rate', syncRateSql, values);
   }
 
-  private async query(name: string, text: string, values: unknown[]): Promise<Reading | undefined> {
-    const [row] = await this.table.queryForSend<RateRow>(name, text, values);
+  private async query<Name extends string>(
+    name: string,
+    sql: NamedSql<Name>,
+    values: SqlValues<Name>,
+  ): Promise<Reading | undefined> {
+    const [row] = await this.table.queryForSend<RateRow, Name>(name, sql, values);
     return row && { row, learned: JSON.parse(row.learned ?? 'null') as Learned, readAt: performance.now() };
   }
 }

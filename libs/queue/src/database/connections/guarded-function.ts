@@ -1,5 +1,6 @@
 import { answerStatement, enterColumn, type GuardedStatement, homeSql, isOpen } from './guarded-statement';
 import { prepared, type PreparedStatement } from './host-connection';
+import { numberParameters } from './named-sql';
 
 /** The name of the transaction-local setting that carries a function's argument, and then its result. */
 const callSettingName = 'deliveries.call';
@@ -11,8 +12,8 @@ const callSettingName = 'deliveries.call';
 export class GuardedFunction {
   /**
    * The first statement of a call. It registers the call's token in the transaction, and calls the function at once if
-   * that is safe. Otherwise `answer` is null. $1 token · $2 the module's database ({@link homeSql}) · $3 argument · $4
-   * a token that is no longer needed
+   * that is safe. Otherwise `answer` is null. Its values are the token, the module's database ({@link homeSql}), the
+   * argument, and a token that is no longer needed.
    *
    * - Only an id that was assigned before this statement proves that a transaction is open. Timestamps don't: with
    *   parameters, those of statement and transaction differ even without BEGIN. So `answer` comes before the column
@@ -29,12 +30,12 @@ export class GuardedFunction {
     const callSql = `${schema}.${name}(current_setting('${callSettingName}')::jsonb)`;
     const dynamicCallSql = `SELECT FROM set_config('${callSettingName}', ${callSql}, true)`;
     const opening = `
-SELECT CASE WHEN pg_current_xact_id_if_assigned() IS NULL OR ${homeSql(schema)} IS DISTINCT FROM $2::text THEN NULL
-            WHEN set_config('${callSettingName}', $3::text, true) IS NULL THEN NULL
+SELECT CASE WHEN pg_current_xact_id_if_assigned() IS NULL OR ${homeSql(schema)} IS DISTINCT FROM $home::text THEN NULL
+            WHEN set_config('${callSettingName}', $argument::text, true) IS NULL THEN NULL
             WHEN query_to_xml('${dynamicCallSql.replaceAll("'", "''")}', false, true, '') IS NOT NULL
             THEN current_setting('${callSettingName}')
-       END AS answer, ${enterColumn(schema, '$4')}`;
-    this.opening = prepared('deliveries_open', opening);
+       END AS answer, ${enterColumn(schema, '$spentToken', '$token')}`;
+    this.opening = prepared('deliveries_open', numberParameters(['token', 'home', 'argument', 'spentToken'], opening));
     this.statement = answerStatement(
       'deliveries_call',
       `SELECT CASE WHEN ${isOpen()} THEN ${schema}.${name}($2::text::jsonb) END AS answer`,

@@ -37,13 +37,14 @@ export const homeSql = (schema: string): string => `concat(${homeParts(schema)})
 
 /**
  * The SQL column `entered`, which registers a call's token in the transaction, and returns what identifies the
- * transaction and the database. Many clients have it parsed at each call, and separate columns would cost a sixth more.
- * $1 token
+ * transaction and the database. Many clients have it parsed at each call, and separate columns would cost a sixth
+ * more.
  *
  * @param spentToken SQL for a token to remove from the list
+ * @param token the parameter with the call's token
  */
-export function enterColumn(schema: string, spentToken = "''"): string {
-  const tokens = `concat(replace(${openCallsSql}, ${spentToken}::text, ''), $1::text)`;
+export function enterColumn(schema: string, spentToken = "''", token = '$1'): string {
+  const tokens = `concat(replace(${openCallsSql}, ${spentToken}::text, ''), ${token}::text)`;
   const addToken = `set_config('${openCallsSettingName}', ${tokens}, true)`;
   return `concat(pg_current_xact_id(), ' ', right(${addToken}, 16), ${homeParts(schema)}) AS entered`;
 }

@@ -1,5 +1,5 @@
 /*
- * PostgreSQL only knows numbered parameters. A statement with more than five writes them by name instead, such as
+ * PostgreSQL only knows numbered parameters. A statement with three or more writes them by name instead, such as
  * `$channel`, and lists those names once. That list decides both the numbers in the text and the order of the values.
  */
 
@@ -11,8 +11,11 @@
  *   ['channel', 'until'],
  *   (schema) => `INSERT INTO ${schema}.… VALUES ($channel, $until)`,
  * );
- * await run(pauseSql.text(schema), pauseSql.values({ channel, until }));
+ * await run(pauseSql, { channel, until });
  * ```
+ *
+ * Give the type of the rows to the result, as in `const rows: Row[] = await run(…)`. After `run<Row>`, TypeScript would
+ * not infer the names.
  *
  * @internal
  */
@@ -45,6 +48,40 @@ export class NamedSql<const Name extends string> {
   }
 }
 
+/** A statement with named parameters, or the text of one with numbered parameters. */
+export type Sql<Name extends string> = NamedSql<Name> | string;
+
+/** The values of a statement: an object for named parameters, and an array for numbered ones. */
+export type SqlValues<Name extends string> = NoInfer<
+  [Name] extends [never] ? unknown[] : Readonly<Record<Name, unknown>>
+>;
+
+/** The values that a {@link NamedSql} takes. */
+export type ValuesOf<Statement extends NamedSql<string>> = SqlValues<Statement['parameters'][number]>;
+
+/** Runs one statement of a transaction and returns its rows. */
+export type SqlRunner = <Row extends object, Name extends string = never>(
+  sql: Sql<Name>,
+  values?: SqlValues<Name>,
+) => Promise<Row[]>;
+
+/** A statement and its values as PostgreSQL receives them. */
+export interface SqlQuery {
+  readonly text: string;
+  readonly values: unknown[];
+}
+
+/**
+ * Returns the text of a statement for a schema, and its values in the order of their numbers.
+ *
+ * @throws Error if a name is missing or misspelled, in the SQL or among the values
+ */
+export function toQuery<Name extends string>(schema: string, sql: Sql<Name>, values?: SqlValues<Name>): SqlQuery {
+  const given: unknown = values ?? [];
+  if (typeof sql === 'string') return { text: sql, values: given as unknown[] };
+  return { text: sql.text(schema), values: sql.values(given as Record<Name, unknown>) };
+}
+
 /**
  * Replaces the names of parameters with their numbers, and removes indentation and lines that only have a comment. It
  * doesn't recognize string literals, so never pass it a user's SQL.
@@ -69,13 +106,17 @@ export function numberParameters(parameters: readonly string[], sql: string): st
 /**
  * Returns the values of named parameters in the order of their numbers.
  *
+ * @throws Error if a name is missing, which would otherwise be sent as NULL
  * @internal
  */
 export function orderValues<Name extends string, Values extends Readonly<Record<Name, unknown>>>(
   parameters: readonly Name[],
   named: Values,
 ): Values[Name][] {
-  return parameters.map((name) => named[name]);
+  return parameters.map((name) => {
+    if (!Object.hasOwn(named, name)) throw new Error(`The values of the statement lack $${name}.`);
+    return named[name];
+  });
 }
 
 /** Returns SQL that lists parameters by name, such as `$id, $type`. */

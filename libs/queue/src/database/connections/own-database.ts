@@ -1,7 +1,9 @@
 import type { OnApplicationShutdown } from '@nestjs/common';
+import { defaultSchema } from 'nest-deliveries/migrations';
 import type { PoolClient, PoolConfig, QueryConfig, QueryResult } from 'pg';
 import { DatabaseUnreachableError, RequestTimeoutError } from '../../core/errors';
 import { isError, propertyOf } from '../../core/thrown/thrown';
+import { type Sql, type SqlRunner, type SqlValues, toQuery } from './named-sql';
 import { isOfPasswordFunction, passwordProblemOf } from './missing-password';
 import { obstacleInWords } from './obstacles';
 import { localSettings, type Settings } from './session-settings';
@@ -10,7 +12,6 @@ import { textResults } from './type-parsers';
 import { codeOf, isOutage } from './connection-errors';
 import { connectTimeoutMsOf, wakeUpTimeMsOf } from './connect-timeout';
 import { ConnectionPool } from './connection-pool';
-import type { WorkerStatement } from './worker-database';
 
 /** The default `statement_timeout` of a read. */
 const readTimeoutMs = 3_000;
@@ -65,9 +66,17 @@ export class OwnDatabase implements OnApplicationShutdown {
   /** How long a caller waits for a free or new connection. */
   private readonly connectTimeoutMs: number;
   private readonly pool: ConnectionPool;
+  private readonly schema: string;
 
-  /** @param options.name shown in `pg_stat_activity` */
-  constructor(connection: PoolConfig, { max, name }: { readonly max: number; readonly name: string }) {
+  /**
+   * @param options.name shown in `pg_stat_activity`
+   * @param options.schema the schema of statements with named parameters, quoted for SQL
+   */
+  constructor(
+    connection: PoolConfig,
+    { max, name, schema = defaultSchema }: { readonly max: number; readonly name: string; readonly schema?: string },
+  ) {
+    this.schema = schema;
     this.wakeUpTimeMs = wakeUpTimeMsOf(connection);
     this.connectTimeoutMs = connectTimeoutMsOf(connection);
     this.pool = new ConnectionPool({
@@ -82,8 +91,12 @@ export class OwnDatabase implements OnApplicationShutdown {
   }
 
   /** Runs one statement in a read-only transaction and returns its rows; see {@link read}. */
-  rows<Row extends object>(text: string, values: unknown[] = [], timeout = readTimeoutMs): Promise<Row[]> {
-    return this.read((run) => run<Row>(text, values), timeout);
+  rows<Row extends object, Name extends string = never>(
+    sql: Sql<Name>,
+    values?: SqlValues<Name>,
+    timeout = readTimeoutMs,
+  ): Promise<Row[]> {
+    return this.read((run) => run<Row, Name>(sql, values), timeout);
   }
 
   /**
@@ -109,7 +122,7 @@ export class OwnDatabase implements OnApplicationShutdown {
    * @param timeout of each statement, in ms
    * @throws RequestTimeoutError; DatabaseUnreachableError if there is no response at all
    */
-  read<T>(work: (run: WorkerStatement) => Promise<T>, timeout = readTimeoutMs): Promise<T> {
+  read<T>(work: (run: SqlRunner) => Promise<T>, timeout = readTimeoutMs): Promise<T> {
     return this.run(readSettings, timeout, work);
   }
 
@@ -119,7 +132,7 @@ export class OwnDatabase implements OnApplicationShutdown {
    * @param timeout of each statement and of the pauses between them, in ms; 0 for none
    * @throws RequestTimeoutError; DatabaseUnreachableError if there is no response at all
    */
-  transaction<T>(work: (run: WorkerStatement) => Promise<T>, timeout = 0): Promise<T> {
+  transaction<T>(work: (run: SqlRunner) => Promise<T>, timeout = 0): Promise<T> {
     return this.run(idleSettings(timeout), timeout, work);
   }
 
@@ -128,7 +141,7 @@ export class OwnDatabase implements OnApplicationShutdown {
    * deliveries. If the statistics call the table empty, the planner would otherwise compare each of its rows with each
    * id of the batch.
    */
-  indexedTransaction<T>(work: (run: WorkerStatement) => Promise<T>, timeout: number): Promise<T> {
+  indexedTransaction<T>(work: (run: SqlRunner) => Promise<T>, timeout: number): Promise<T> {
     return this.run({ ...idleSettings(timeout), ...indexSettings }, timeout, work);
   }
 
@@ -138,7 +151,7 @@ export class OwnDatabase implements OnApplicationShutdown {
   }
 
   /** Runs `work` in a transaction with these settings and a statement timeout in ms, and commits or rolls back. */
-  private async run<T>(settings: Settings, timeout: number, work: (run: WorkerStatement) => Promise<T>): Promise<T> {
+  private async run<T>(settings: Settings, timeout: number, work: (run: SqlRunner) => Promise<T>): Promise<T> {
     const clientTimeoutMs = timeout > 0 ? timeout + clientTimeoutMarginMs : undefined;
     const select = (client: PoolClient): string => settingsSql(client, settings, timeout);
     // A pooler accepts a connection at once, and lets its first statement wait for the server.
@@ -147,10 +160,11 @@ export class OwnDatabase implements OnApplicationShutdown {
       throw explainFirstError(error, { serverMs: timeout, queryMs: beginTimeoutMs, connectMs: this.connectTimeoutMs });
     });
     let isReusable = true;
-    const run: WorkerStatement = async <Row extends object>(text: string, values: unknown[] = []): Promise<Row[]> => {
+    const run: SqlRunner = async (sql, given) => {
+      const { text, values } = toQuery(this.schema, sql, given);
       try {
         const statement = { text, values, query_timeout: clientTimeoutMs } as QueryConfig;
-        const result = await client.query<Row & Record<string, unknown>>(statement);
+        const result = await client.query(statement);
         return result.rows;
       } catch (error) {
         // After a timeout, the statement may still be running.

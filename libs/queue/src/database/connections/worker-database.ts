@@ -1,4 +1,5 @@
 import type { OnApplicationShutdown } from '@nestjs/common';
+import { defaultSchema } from 'nest-deliveries/migrations';
 import type { ClientBase, PoolConfig, QueryConfig } from 'pg';
 import { DeliveriesLogger } from '../../../../options/src';
 import { Obstacles } from './obstacles';
@@ -13,6 +14,7 @@ import { baseSettings, setConfig } from './session-settings';
 import { connectStatementName, Shortages } from './shortages';
 import { tlsProblemOf } from './tls-errors';
 import { propertyOf } from '../../core/thrown/thrown';
+import { type Sql, type SqlQuery, type SqlRunner, type SqlValues, toQuery } from './named-sql';
 import { textResults } from './type-parsers';
 import { transactionSettingsSql, workerSettings } from './worker-settings';
 
@@ -111,6 +113,8 @@ export class WorkerDatabase implements OnApplicationShutdown {
   constructor(
     private readonly config: PoolConfig,
     readonly obstacles = new Obstacles(),
+    /** The schema of statements with named parameters, quoted for SQL. */
+    private readonly schema: string = defaultSchema,
   ) {
     this.shortages = new Shortages(obstacles);
     this.pool = this.createPool(directSessionConfig(extractUrlOptions(config), (client) => this.pool.distrust(client)));
@@ -144,18 +148,24 @@ export class WorkerDatabase implements OnApplicationShutdown {
    *   died
    * @throws the driver's error
    */
-  async query<Row extends object>(
+  async query<Row extends object, Name extends string = never>(
     name: string,
-    text: string,
-    values: unknown[],
+    sql: Sql<Name>,
+    values: SqlValues<Name>,
     { mayRepeat = false } = {},
   ): Promise<Row[]> {
-    return this.withOutageReporting(name, () => this.run<Row>(name, text, values, mayRepeat));
+    // A wrong name throws here, where it is not taken for an outage.
+    const query = toQuery(this.schema, sql, values);
+    return this.withOutageReporting(name, () => this.run<Row>(name, query, mayRepeat));
   }
 
   /** Runs a read that is not part of sending. Unlike with {@link query}, a failure is not reported as an outage. */
-  readQuietly<Row extends object>(name: string, text: string, values: unknown[]): Promise<Row[]> {
-    return inOwnContext(() => this.run<Row>(name, text, values, true));
+  readQuietly<Row extends object, Name extends string = never>(
+    name: string,
+    sql: Sql<Name>,
+    values: SqlValues<Name>,
+  ): Promise<Row[]> {
+    return inOwnContext(() => this.run<Row>(name, toQuery(this.schema, sql, values), true));
   }
 
   /**
@@ -166,7 +176,7 @@ export class WorkerDatabase implements OnApplicationShutdown {
    * @throws any error thrown by `work`, after the rollback
    */
   async transaction<T>(
-    work: (run: WorkerStatement) => Promise<T>,
+    work: (run: SqlRunner) => Promise<T>,
     { deadline, signal }: { deadline: number; signal: AbortSignal },
   ): Promise<T> {
     signal.throwIfAborted();
@@ -184,12 +194,10 @@ export class WorkerDatabase implements OnApplicationShutdown {
         };
         const onAbort = (): void => release(true);
         signal.addEventListener('abort', onAbort, { once: true });
-        const run: WorkerStatement = async <Row extends object>(
-          text: string,
-          values: unknown[] = [],
-        ): Promise<Row[]> => {
+        const run: SqlRunner = async (sql, given) => {
+          const { text, values } = toQuery(this.schema, sql, given);
           const statement: QueryConfig & { query_timeout: number } = { text, values, query_timeout: deadline };
-          return (await client.query<Row & Record<string, unknown>>(statement)).rows;
+          return (await client.query(statement)).rows;
         };
         try {
           const result = await work(run);
@@ -213,7 +221,7 @@ export class WorkerDatabase implements OnApplicationShutdown {
   }
 
   /** Runs one statement, directly or through the pooler, and returns its rows. It reports no outage. */
-  private run<Row extends object>(name: string, text: string, values: unknown[], mayRepeat: boolean): Promise<Row[]> {
+  private run<Row extends object>(name: string, { text, values }: SqlQuery, mayRepeat: boolean): Promise<Row[]> {
     return this.withPoolerFallback(async () =>
       (this.pooled ?? this.pool).query<Row & Record<string, unknown>>({ name, text, values }, mayRepeat),
     ).then(takeRows);
@@ -327,7 +335,7 @@ export class WorkerDatabase implements OnApplicationShutdown {
   }
 }
 
-/** Runs one statement of a transaction and returns its rows. */
+/** A {@link SqlRunner} that takes only text. Applications see this type in `CleanUpBatch`, so it must not change. */
 export type WorkerStatement = <Row extends object>(text: string, values?: unknown[]) => Promise<Row[]>;
 
 /** Moves the rows out of a result, because `pg` keeps the result in memory until the next full garbage collection. */

@@ -1,10 +1,10 @@
 import type { TransactionHandle } from '../clients/adapter';
 import type { GuardedStatement } from '../connections/guarded-statement';
 import type { OwnDatabase } from '../connections/own-database';
-import type { WorkerStatement } from '../connections/worker-database';
 import { TransactionRequiredError } from '../../core/errors';
 import { CallerTransaction } from './caller-transaction';
 import { refuseWithoutTransaction } from '../clients/registry';
+import type { SqlRunner } from '../connections/named-sql';
 
 /**
  * A transaction on the module's own connections. No code of the application can end it, so it needs no token, and its
@@ -19,7 +19,7 @@ export class OwnTransaction extends CallerTransaction {
   readonly afterCommit: (() => void)[] = [];
   private hasEnded = false;
 
-  private constructor(private readonly statement: WorkerStatement) {
+  private constructor(private readonly statement: SqlRunner) {
     super();
   }
 

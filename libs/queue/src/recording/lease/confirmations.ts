@@ -15,17 +15,12 @@ export class Confirmations {
   /** The leased events whose commit is not certain yet. */
   private readonly events = new Set<LeasedEvent>();
   private readonly loop = new Loop(() => this.confirmDue());
-  /** The query that finds out whether the transactions of leased events have committed. */
-  private readonly confirmText: string;
 
   /** @param onEnded called when an event's transaction has ended, with a row for each of its deliveries */
   constructor(
     private readonly database: WorkerDatabase,
-    schema: string,
     private readonly onEnded: (leased: LeasedEvent, rows: readonly ConfirmationRow[]) => void,
-  ) {
-    this.confirmText = confirmSql(schema);
-  }
+  ) {}
 
   /**
    * Plans a query about the event's transaction.
@@ -71,15 +66,16 @@ export class Confirmations {
   /** Reads the state of these events' transactions and leases in one statement, and reports those that have ended. */
   private async confirm(due: readonly LeasedEvent[], now: number): Promise<void> {
     const snapshots = due.map((leased) => ({ leased, xid: leased.xid, deliveries: leased.deliveries }));
-    const values = [
-      snapshots.flatMap(({ xid = 'NULL', deliveries }) => deliveries.map(() => xid)),
-      snapshots.flatMap(({ deliveries }) => deliveries.map(({ id }) => id)),
-      snapshots.flatMap(({ leased, deliveries }) => deliveries.map(() => leased.token)),
-    ];
+    const values = {
+      xids: toArrayLiteral(snapshots.flatMap(({ xid = 'NULL', deliveries }) => deliveries.map(() => xid))),
+      ids: toArrayLiteral(snapshots.flatMap(({ deliveries }) => deliveries.map(({ id }) => id))),
+      tokens: toArrayLiteral(snapshots.flatMap(({ leased, deliveries }) => deliveries.map(() => leased.token))),
+    };
+    const reading: Promise<ConfirmationRow[]> = this.database.query('deliveries_confirm', confirmSql, values, {
+      mayRepeat: true,
+    });
     // The connection reports an outage, and the next pass asks again.
-    const rows = await this.database
-      .query<ConfirmationRow>('deliveries_confirm', this.confirmText, values.map(toArrayLiteral), { mayRepeat: true })
-      .catch(() => undefined);
+    const rows = await reading.catch(() => undefined);
     if (!rows) return;
     for (const { leased, xid, deliveries } of snapshots) {
       // The statement returns a row for each delivery, and an event has at least one.

@@ -2,6 +2,7 @@ import type { GuardedStatement } from '../../database/connections/guarded-statem
 import { toArrayLiteral, byId } from '../../core/delivery/row';
 import { handlersChannel } from '../../core/delivery/handler-rows';
 import { callWithStory, enteringCallWithStory, type StoryCall } from '../story/story.sql';
+import { NamedSql } from '../../database/connections/named-sql';
 
 /** The arguments of `record_leased` after the call's token. */
 export const recordLeasedParameters = [
@@ -52,17 +53,20 @@ export interface ConfirmationRow {
  * Reads in one snapshot whether transactions have ended, and what has become of their leases. `pg_xact_status` would
  * not do, because it reports commits that the snapshot doesn't see yet.
  *
- * $1 transaction ids, null if unknown · $2 ids of deliveries · $3 tokens
+ * A transaction id in `$xids` is null if it is unknown.
  */
-export const confirmSql = (schema: string): string => `
+export const confirmSql = new NamedSql(
+  ['xids', 'ids', 'tokens'],
+  (schema) => `
 SELECT pg_visible_in_snapshot(given.xid, pg_current_snapshot()) IS NOT FALSE AS has_ended,
        (extract(epoch FROM d.due_at) * 1000000)::float8 AS due_us,
        d.claim_token = given.token AS is_leased,
        CASE WHEN d.channel = '${handlersChannel}'
             THEN NOT ARRAY['', d.lane] && (SELECT ${schema}.closed_handlers(NULL)) END AS may_run
-  FROM unnest($1::xid8[], $2::uuid[], $3::uuid[]) WITH ORDINALITY AS given (xid, id, token, place)
+  FROM unnest($xids::xid8[], $ids::uuid[], $tokens::uuid[]) WITH ORDINALITY AS given (xid, id, token, place)
   LEFT JOIN ${schema}.deliveries d ON ${byId('d', 'given.id')}
- ORDER BY given.place`;
+ ORDER BY given.place`,
+);
 
 /**
  * Returns the leases of deliveries that have not started, when the process exits. The statement has no parameters, so

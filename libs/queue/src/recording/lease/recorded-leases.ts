@@ -77,7 +77,7 @@ export class RecordedLeases {
     private readonly wakeUps: WakeUps,
   ) {
     const { schema } = queue;
-    this.confirmations = new Confirmations(database, schema, (leased, rows) => this.onConfirmed(leased, rows));
+    this.confirmations = new Confirmations(database, (leased, rows) => this.onConfirmed(leased, rows));
     this.checks = new SharedChecks(holds);
     this.statements = {
       plain: leasingStatements(schema),

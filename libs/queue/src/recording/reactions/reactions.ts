@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import { KnownHandlers, type LocalSource, type Reaction } from '../../channels/registry/known-handlers';
-import { WorkerDatabase, type WorkerStatement } from '../../database/connections/worker-database';
+import { WorkerDatabase } from '../../database/connections/worker-database';
 import type { Delivery, DeliveryStatus } from '../../core/delivery/delivery';
 import { DueWorkSum } from '../../core/delivery/due-work';
 import {
@@ -15,6 +15,7 @@ import type { EmailReceipt } from '../../core/delivery/queued-emails';
 import { Queue } from '../../database/queue';
 import { jsonText, maxRecipientBytes } from '../record/check-draft';
 import { WakeUps } from '../../database/wake-up/wake-ups';
+import type { Sql, SqlRunner, SqlValues } from '../../database/connections/named-sql';
 import { configureTransactionSql, type CauseRow, linkCausesSql, recordReactionsSql } from './reactions.sql';
 
 /** The timeout of each statement in a transaction that stores outcomes with their reactions, in ms. */
@@ -86,14 +87,14 @@ export class Reactions {
    *
    * @param getCauses returns the deliveries with reactions whose outcome the statement has stored
    */
-  async runAndRecord<Row extends object>(
-    text: string,
-    values: unknown[],
+  async runAndRecord<Row extends object, Name extends string = never>(
+    sql: Sql<Name>,
+    values: SqlValues<Name>,
     getCauses: (rows: Row[]) => ReactionCause[],
   ): Promise<Row[]> {
-    const work = async (run: WorkerStatement): Promise<Row[]> => {
+    const work = async (run: SqlRunner): Promise<Row[]> => {
       await run(configureTransactionSql);
-      const rows = await run<Row>(text, values);
+      const rows = await run<Row, Name>(sql, values);
       await this.record(run, getCauses(rows));
       return rows;
     };
@@ -109,7 +110,7 @@ export class Reactions {
    * Records the event and the reactions of each delivery. Call it after the statement that ends the deliveries, and
    * call {@link announce} after the commit.
    */
-  async record(run: WorkerStatement, causes: readonly ReactionCause[]): Promise<void> {
+  async record(run: SqlRunner, causes: readonly ReactionCause[]): Promise<void> {
     if (causes.length === 0) return;
     const { schema } = this.queue;
     const values = [JSON.stringify(causes.map(toCauseRow))];

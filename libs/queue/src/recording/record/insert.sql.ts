@@ -1,6 +1,6 @@
 import { answerStatement, guardedCall, GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
 import { prepared } from '../../database/connections/host-connection';
-import { numberParameters, orderValues, placeholders } from '../../database/connections/named-sql';
+import { NamedSql, numberParameters, orderValues, placeholders } from '../../database/connections/named-sql';
 import { isHandlerChannelSql } from '../../core/delivery/handler-rows';
 import { toArrayLiteral } from '../../core/delivery/row';
 import { takeOrdinalsSql } from '../../channels/order/ordinals.sql';
@@ -247,28 +247,29 @@ const lastOrdinalSql = `((SELECT ordinals FROM latest) ->> (n.channel || ' ' || 
  * Takes ordinals and inserts the deliveries that a batch has held back. If one of their events was rolled back, it
  * locks and writes nothing, and returns no row. All keys are locked before the first delivery is inserted.
  *
- * $2 as for {@link takeOrdinalsSql} · $3 ids of the events, each once · $4 deliveries, with ordinals relative to the
- * last one of their key
+ * `$eventIds` has each event once. The ordinals in `$deliveries` are relative to the last one of their key.
  */
-export const insertOrdered = (schema: string): GuardedStatement => {
-  const allExist = `(SELECT count(id) = cardinality($3::text::uuid[]) FROM ${schema}.events WHERE id = ${anyId('$3')})`;
+const insertOrderedSql = new NamedSql(['token', 'keys', 'eventIds', 'deliveries'], (schema) => {
+  const allExist = `(SELECT count(id) = cardinality($eventIds::text::uuid[]) FROM ${schema}.events
+                     WHERE id = ${anyId('$eventIds')})`;
   const values = deliveryColumns.map(
     ({ name, toSql }) => toSql(`n.${name}`) + (name === 'ordinal' ? ` + ${lastOrdinalSql}` : ''),
   );
-  return new GuardedStatement(
-    `${takeOrdinalsSql(schema, `${isOpen()} AND ${allExist}`)}, latest AS MATERIALIZED (
+  return `${takeOrdinalsSql(schema, '$keys', `${isOpen('$token')} AND ${allExist}`)}, latest AS MATERIALIZED (
   SELECT jsonb_object_agg(channel || ' ' || ordering_key, last_ordinal) AS ordinals
     FROM taken
   HAVING count(*) > 0
 ), inserted AS (
   INSERT INTO ${schema}.deliveries (${deliveryColumns.map(({ name }) => name).join(', ')}, created_at)
   SELECT ${values.join(', ')}, clock_timestamp()
-    FROM ${recordsetSql(deliveryColumns, '$4')}
+    FROM ${recordsetSql(deliveryColumns, '$deliveries')}
    WHERE EXISTS (SELECT FROM latest)
-)`,
-    { rows: 'SELECT true AS is_inserted FROM latest' },
-  );
-};
+)`;
+});
+
+/** Builds the statement that runs {@link insertOrderedSql} in the caller's transaction. */
+export const insertOrdered = (schema: string): GuardedStatement =>
+  new GuardedStatement(insertOrderedSql.text(schema), { rows: 'SELECT true AS is_inserted FROM latest' });
 
 /** Builds the parameters of {@link insertOrdered}. */
 export const insertOrderedValues = (
@@ -276,7 +277,13 @@ export const insertOrderedValues = (
   keys: string,
   eventIds: readonly string[],
   rows: readonly DeliveryRow[],
-): SqlText[] => [token, keys, toArrayLiteral(eventIds), rowsToJson(deliveryColumns, rows)];
+): unknown[] =>
+  insertOrderedSql.values({
+    token,
+    keys,
+    eventIds: toArrayLiteral(eventIds),
+    deliveries: rowsToJson(deliveryColumns, rows),
+  });
 
 /**
  * Inserts deliveries whose dedupe key is not used by a retained delivery of their channel. Waits for an open

@@ -4,6 +4,7 @@ import { inSubjectKeys, isAgeless, pendingInLane } from '../../channels/order/su
 import type { Lane } from '../../channels/pause/lane-holds';
 import { endHoldSql } from '../../channels/pause/lane-holds.sql';
 import type { WakeUps } from '../../database/wake-up/wake-ups';
+import { NamedSql, type SqlValues } from '../../database/connections/named-sql';
 import { cancelLocked, lockByIds } from './change.sql';
 import { hurrySql } from './send-now.sql';
 
@@ -22,17 +23,18 @@ SELECT channel FROM chosen`;
 
 /**
  * Selects the ids of a lane's deliveries that are being sent, wait for a retry, or were postponed. It leaves out those
- * that a person has retried for a later time. $1 channel · $2 tenant · $3 lane
+ * that a person has retried for a later time.
  */
-const attemptedIdsSql = (schema: string): string =>
-  pendingInLane('$3')
+const attemptedIdsSql = new NamedSql(['channel', 'tenant', 'lane'], (schema) =>
+  pendingInLane('$lane')
     .map(
       (where) => `
 SELECT d.id FROM ${schema}.deliveries d
- WHERE ${where} AND d.channel = $1 AND d.tenant = $2 AND d.lane = $3
+ WHERE ${where} AND d.channel = $channel AND d.tenant = $tenant AND d.lane = $lane
    AND (d.attempts > d.attempts_at_retry OR (d.due_at > now() AND d.retried_at IS NULL))`,
     )
-    .join(' UNION ALL ');
+    .join(' UNION ALL '),
+);
 
 /**
  * Makes deliveries due, and restarts the count of their attempts. An attempt in flight becomes an extra one, so that
@@ -47,15 +49,15 @@ UPDATE ${schema}.deliveries d
   FROM locked
  WHERE ${byId('d', 'locked.id')}`;
 
-/**
- * Selects the ids of a lane's pending and failed deliveries that have subject keys.
- *
- * $1 channel · $2 tenant · $3 lane
- */
-const orderedIdsSql = (schema: string): string => `
+/** Selects the ids of a lane's pending and failed deliveries that have subject keys. */
+const orderedIdsSql = new NamedSql(
+  ['channel', 'tenant', 'lane'],
+  (schema) => `
 SELECT d.id FROM ${schema}.deliveries d
- WHERE d.channel = $1 AND ${inSubjectKeys('d', '$3')} AND d.status IN ('pending', 'failed') AND d.tenant = $2
- ORDER BY d.ordering_key, d.ordinal`;
+ WHERE d.channel = $channel AND ${inSubjectKeys('d', '$lane')} AND d.status IN ('pending', 'failed')
+   AND d.tenant = $tenant
+ ORDER BY d.ordering_key, d.ordinal`,
+);
 
 /** Takes deliveries out of their ordering keys. $1 ids */
 const endOrderSql = (schema: string): string => `
@@ -66,15 +68,17 @@ UPDATE ${schema}.deliveries d
   FROM locked
  WHERE ${byId('d', 'locked.id')}`;
 
-/** Selects a lane's unclaimed pending deliveries. $1 channel · $2 tenant · $3 lane · $4 limit for each index */
-const pendingSql = (schema: string): string =>
-  pendingInLane('$3')
+/** Selects a lane's unclaimed pending deliveries. */
+const pendingSql = new NamedSql(['channel', 'tenant', 'lane', 'limitPerIndex'], (schema) =>
+  pendingInLane('$lane')
     .map(
       (where) => `
 (SELECT d.id, d.payload FROM ${schema}.deliveries d
-  WHERE ${where} AND d.channel = $1 AND d.tenant = $2 AND d.lane = $3 AND d.claim_token IS NULL LIMIT $4)`,
+  WHERE ${where} AND d.channel = $channel AND d.tenant = $tenant AND d.lane = $lane
+    AND d.claim_token IS NULL LIMIT $limitPerIndex)`,
     )
-    .join(' UNION ALL ');
+    .join(' UNION ALL '),
+);
 
 /** Cancels pending deliveries, except those that a worker has claimed meanwhile. $1 ids · $2 their new `last_error` */
 const discardSql = (schema: string): string => `
@@ -114,16 +118,16 @@ export class LaneControl {
   /** Ends the backoff and the hold of a lane whose receiver was repaired. Deliveries keep their age. */
   async restart({ channel, tenant, lane }: Lane & { readonly tenant: string }): Promise<void> {
     const { schema, database } = this.tables;
-    await this.changeAll(attemptedIdsSql(schema), [channel, tenant, lane], restartSql(schema));
+    await this.changeAll(attemptedIdsSql, { channel, tenant, lane }, restartSql(schema));
     // The hold ends last, since attempts in flight can hold the lane again until they have become extra ones.
-    await database.transaction((run) => run(endHoldSql(schema), [channel, lane, null]), statementTimeoutMs);
+    await database.transaction((run) => run(endHoldSql, { channel, lane, reason: null }), statementTimeoutMs);
     this.wakeUps.changed(channel);
   }
 
   /** Removes the ordering keys from a lane's waiting and failed deliveries, which makes them unordered. */
   async endOrder({ channel, tenant, lane }: Lane & { readonly tenant: string }): Promise<void> {
     const { schema } = this.tables;
-    const changed = await this.changeAll(orderedIdsSql(schema), [channel, tenant, lane], endOrderSql(schema));
+    const changed = await this.changeAll(orderedIdsSql, { channel, tenant, lane }, endOrderSql(schema));
     if (changed > 0) this.wakeUps.changed(channel);
   }
 
@@ -132,8 +136,7 @@ export class LaneControl {
     { channel, tenant, lane }: Lane & { readonly tenant: string },
     limit: number,
   ): Promise<{ readonly id: string; readonly payload: unknown }[]> {
-    const { schema, database } = this.tables;
-    return database.rows(pendingSql(schema), [channel, tenant, lane, limit], statementTimeoutMs);
+    return this.tables.database.rows(pendingSql, { channel, tenant, lane, limitPerIndex: limit }, statementTimeoutMs);
   }
 
   /**
@@ -165,9 +168,13 @@ export class LaneControl {
    *
    * @returns the number of ids
    */
-  private async changeAll(findSql: string, values: unknown[], changeSql: string): Promise<number> {
+  private async changeAll<Name extends string>(
+    findSql: NamedSql<Name>,
+    values: SqlValues<Name>,
+    changeSql: string,
+  ): Promise<number> {
     const { database } = this.tables;
-    const rows = await database.rows<{ id: string }>(findSql, values, statementTimeoutMs);
+    const rows: { id: string }[] = await database.rows(findSql, values, statementTimeoutMs);
     for (let offset = 0; offset < rows.length; offset += batchSize) {
       const ids = rows.slice(offset, offset + batchSize).map(({ id }) => id);
       await database.indexedTransaction((run) => run(changeSql, [ids]), statementTimeoutMs);

@@ -23,18 +23,18 @@ const expiredFrom = (time: string, ageMs: string, cursor: string): string =>
    AND ${time} <= (SELECT now() - ${ageMs}::float8 * interval '1 ms')`;
 
 /**
- * A FROM item `o` with the rows of the channel $1 and the ordering keys $2. It looks up each key by itself. With `=
- * ANY`, statistics that call the table empty make the planner read all keys of the channel.
+ * A FROM item `o` with the rows of the channel `$channel` and the ordering keys `$keys`. It looks up each key by
+ * itself. With `= ANY`, statistics that call the table empty make the planner read all keys of the channel.
  *
  * @param rest follows the conditions on the key. It must end with a lock or an `OFFSET`, or the planner may make a join
  */
 const eachOrderingSql = (
   schema: string,
   rest: string,
-): string => `unnest($2::text[]) k (ordering_key) CROSS JOIN LATERAL (
+): string => `unnest($keys::text[]) k (ordering_key) CROSS JOIN LATERAL (
   SELECT o.ctid, o.ordering_key
     FROM ${schema}.delivery_orderings o
-   WHERE o.channel = $1
+   WHERE o.channel = $channel
      AND o.ordering_key = k.ordering_key
    ${rest}) o`;
 
@@ -77,21 +77,19 @@ export const lockHandlerFailuresSql = new NamedSql(
   (schema) => buildLockFailuresSql(schema, handlerFilterSql),
 );
 
-/**
- * Locks the rows of ordering keys, as `record` does. It skips keys under which an open transaction has recorded.
- *
- * $1 channel · $2 keys
- */
-export const lockOrderingsSql = (schema: string): string =>
-  `SELECT o.ordering_key FROM ${eachOrderingSql(schema, 'FOR UPDATE SKIP LOCKED')}`;
+/** Locks the rows of ordering keys, as `record` does. It skips keys under which an open transaction has recorded. */
+export const lockOrderingsSql = new NamedSql(
+  ['channel', 'keys'],
+  (schema) => `SELECT o.ordering_key FROM ${eachOrderingSql(schema, 'FOR UPDATE SKIP LOCKED')}`,
+);
 
 /**
  * Counts the pending deliveries behind each failure in its ordering key, and stops at the key with which the total
- * reaches $5. The count of a `latestOnly` key is 0, because nothing waits for a failure there.
- *
- * $1 channel · $2 ids of failures, $3 their keys and $4 their ordinals · $5 rows
+ * reaches `$maxRows`. The count of a `latestOnly` key is 0, because nothing waits for a failure there.
  */
-export const countWaitingSql = (schema: string): string => `
+export const countWaitingSql = new NamedSql(
+  ['channel', 'ids', 'keys', 'ordinals', 'maxRows'],
+  (schema) => `
 WITH RECURSIVE counted AS (
   SELECT 0 AS n, 0::bigint AS waiting, 0::bigint AS total
   UNION ALL
@@ -99,15 +97,16 @@ WITH RECURSIVE counted AS (
     FROM counted CROSS JOIN LATERAL (
       SELECT count(*) AS waiting
         FROM ${schema}.deliveries d
-       WHERE d.channel = $1
-         AND d.ordering_key = ($3::text[])[counted.n + 1]
-         AND d.ordinal > ($4::bigint[])[counted.n + 1]
+       WHERE d.channel = $channel
+         AND d.ordering_key = ($keys::text[])[counted.n + 1]
+         AND d.ordinal > ($ordinals::bigint[])[counted.n + 1]
          AND NOT ${isLatestOnly('d')}
          AND ${unfinished('d')}
          AND d.status = 'pending') behind
-   WHERE counted.total < $5 AND counted.n < cardinality($2::uuid[])
+   WHERE counted.total < $maxRows AND counted.n < cardinality($ids::uuid[])
 )
-SELECT ($2::uuid[])[n] AS id, waiting::integer FROM counted WHERE n > 0 ORDER BY n`;
+SELECT ($ids::uuid[])[n] AS id, waiting::integer FROM counted WHERE n > 0 ORDER BY n`,
+);
 
 /**
  * Cancels the deliveries behind each failure, deletes the failure and records an audit event. If some of a key's
@@ -208,9 +207,9 @@ export const deleteEndedOfHandlersSql = new NamedSql(
 );
 
 /**
- * Deletes events whose last delivery was deleted more than $1 ms ago. A delivery that another transaction has deleted
- * but not yet committed still counts as existing. That transaction records its own removal, so a later pass checks the
- * event again.
+ * Deletes events whose last delivery was deleted more than `$retentionMs` ago. A delivery that another transaction has
+ * deleted but not yet committed still counts as existing. That transaction records its own removal, so a later pass
+ * checks the event again.
  *
  * If a replay adds a delivery meanwhile, PostgreSQL checks the conditions again on the new version of the event, but
  * with the old snapshot, which lacks that delivery. So the event's list must be the one in the snapshot.
@@ -221,22 +220,22 @@ export const deleteEndedOfHandlersSql = new NamedSql(
  *
  * Adding an interval of 0 rules out the index of ages, so that the notes of one event are found by the primary key.
  * `OFFSET 0` keeps each `NOT EXISTS` a look-up. As a join, it may read the whole table for each event.
- *
- * $1 ms since the last delivery was deleted · $2 maximum number of removals · $3 the cursor
  */
-export const deleteUnreferencedEventsSql = (schema: string): string => `
+export const deleteUnreferencedEventsSql = new NamedSql(
+  ['retentionMs', 'limit', 'cursor'],
+  (schema) => `
 WITH lost AS MATERIALIZED (
   SELECT event_id, max(removed_at) AS removed_at
     FROM (SELECT r.event_id, r.removed_at
             FROM ${schema}.delivery_removals r
-           WHERE ${expiredFrom('r.removed_at', '$1', '$3')}
+           WHERE ${expiredFrom('r.removed_at', '$retentionMs', '$cursor')}
            ORDER BY r.removed_at
-           LIMIT (SELECT $2::integer)) oldest
+           LIMIT (SELECT $limit::integer)) oldest
    GROUP BY event_id
 ), noted AS (
   DELETE FROM ${schema}.delivery_removals r
    WHERE r.event_id = ANY (ARRAY (SELECT event_id FROM lost))
-     AND r.removed_at + interval '0' <= now() - $1::float8 * interval '1 ms'
+     AND r.removed_at + interval '0' <= now() - $retentionMs::float8 * interval '1 ms'
   RETURNING r.event_id, r.delivery_ids, r.handlers
 ), deleted AS (
   DELETE FROM ${schema}.events e
@@ -244,7 +243,7 @@ WITH lost AS MATERIALIZED (
      AND NOT EXISTS (
        SELECT FROM ${schema}.delivery_removals r
         WHERE r.event_id = e.id
-          AND r.removed_at + interval '0' > now() - $1::float8 * interval '1 ms'
+          AND r.removed_at + interval '0' > now() - $retentionMs::float8 * interval '1 ms'
        OFFSET 0)
      AND NOT EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.id = ANY (e.delivery_ids) OFFSET 0)
      AND e.delivery_ids = (SELECT seen.delivery_ids FROM ${schema}.events seen WHERE seen.id = e.id)
@@ -255,15 +254,16 @@ WITH lost AS MATERIALIZED (
            SELECT max(r.removed_at)
              FROM ${schema}.delivery_removals r
             WHERE r.event_id = n.event_id
-              AND r.removed_at + interval '0' > now() - $1::float8 * interval '1 ms'
+              AND r.removed_at + interval '0' > now() - $retentionMs::float8 * interval '1 ms'
               AND r.removed_at <> ${purgeMark}), now())
     FROM noted n
-   WHERE $1::float8 * interval '1 ms' >= interval '1 hour'
+   WHERE $retentionMs::float8 * interval '1 ms' >= interval '1 hour'
      AND n.delivery_ids IS NOT NULL
      AND n.event_id NOT IN (SELECT id FROM deleted)
      AND (SELECT e.type <> 'delivery_enqueued' FROM ${schema}.events e WHERE e.id = n.event_id)
 )
-SELECT (SELECT count(*) FROM deleted)::integer AS count, (SELECT max(removed_at) FROM lost) AS last`;
+SELECT (SELECT count(*) FROM deleted)::integer AS count, (SELECT max(removed_at) FROM lost) AS last`,
+);
 
 /**
  * The value of `delivery_removals.removed_at` that marks an event of which one delivery was purged while others were
@@ -297,29 +297,29 @@ WITH ended AS MATERIALIZED (
 )
 SELECT count(*)::integer AS count FROM ended`;
 
-/**
- * Deletes the oldest events that match a condition. $1 ms since they occurred · $2 maximum number of events · $3 the
- * cursor
- */
+/** Deletes the oldest events that match a condition. */
 const deleteOldEventsSql = (schema: string, condition: string): string => `
 WITH past AS MATERIALIZED (
   SELECT e.id
     FROM ${schema}.events e
-   WHERE ${condition} AND ${expiredFrom('e.occurred_at', '$1', '$3')}
+   WHERE ${condition} AND ${expiredFrom('e.occurred_at', '$retentionMs', '$cursor')}
    ORDER BY e.occurred_at
-   LIMIT (SELECT $2::integer)
+   LIMIT (SELECT $limit::integer)
      FOR UPDATE SKIP LOCKED
 ), deleted AS (
   DELETE FROM ${schema}.events e WHERE e.id = ANY (ARRAY (SELECT id FROM past)) RETURNING e.occurred_at
 )
 SELECT count(*)::integer AS count, max(occurred_at) AS last FROM deleted`;
 
-/** Deletes a batch of old events that never caused a delivery. For the parameters, see {@link deleteOldEventsSql}. */
-export const deleteIdleEventsSql = (schema: string): string =>
-  deleteOldEventsSql(schema, `e.delivery_ids = '{}' AND NOT e.audit`);
+/** Deletes a batch of old events that never caused a delivery. */
+export const deleteIdleEventsSql = new NamedSql(['retentionMs', 'limit', 'cursor'], (schema) =>
+  deleteOldEventsSql(schema, `e.delivery_ids = '{}' AND NOT e.audit`),
+);
 
-/** Deletes a batch of old audit events. The parameters are those of {@link deleteOldEventsSql}. */
-export const deleteAuditEventsSql = (schema: string): string => deleteOldEventsSql(schema, 'e.audit');
+/** Deletes a batch of old audit events. */
+export const deleteAuditEventsSql = new NamedSql(['retentionMs', 'limit', 'cursor'], (schema) =>
+  deleteOldEventsSql(schema, 'e.audit'),
+);
 
 /*
  * Rows of unused ordering keys are locked and deleted in two statements of one READ COMMITTED transaction, so that the
@@ -330,36 +330,35 @@ export const deleteAuditEventsSql = (schema: string): string => deleteOldEventsS
 /**
  * Reads the next page of ordering keys. It uses the primary key, since an index on the time of the last record would
  * have to be updated by each record.
- *
- * $1 channel and $2 key of the last row of the previous page · $3 maximum number of rows · $4 ms without a record
  */
-export const pageOfOrderingsSql = (schema: string): string => `
-SELECT o.channel, o.ordering_key, o.last_recorded_at <= now() - $4::float8 * interval '1 ms' AS idle
+export const pageOfOrderingsSql = new NamedSql(
+  ['afterChannel', 'afterKey', 'limit', 'idleMs'],
+  (schema) => `
+SELECT o.channel, o.ordering_key, o.last_recorded_at <= now() - $idleMs::float8 * interval '1 ms' AS idle
   FROM ${schema}.delivery_orderings o
- WHERE (o.channel, o.ordering_key) > ($1, $2)
+ WHERE (o.channel, o.ordering_key) > ($afterChannel, $afterKey)
  ORDER BY o.channel, o.ordering_key
- LIMIT $3`;
+ LIMIT $limit`,
+);
 
 /**
- * Locks the rows of keys that have been unused for $3 ms and whose last ordinal is at least that far behind the clock.
- * If such a key is used again, its ordinals start at the clock. Rows that a recorder has locked are skipped.
- *
- * $1 channel · $2 keys · $3 ms
+ * Locks the rows of keys that have been unused for `$idleMs` and whose last ordinal is at least that far behind the
+ * clock. If such a key is used again, its ordinals start at the clock. Rows that a recorder has locked are skipped.
  */
-export function lockIdleOrderingsSql(schema: string): string {
-  const isIdle = `o.last_recorded_at <= now() - $3::float8 * interval '1 ms'
-     AND o.last_ordinal <= (extract(epoch FROM now()) * 1000000)::bigint - ($3::float8 * 1000)::bigint`;
+export const lockIdleOrderingsSql = new NamedSql(['channel', 'keys', 'idleMs'], (schema) => {
+  const isIdle = `o.last_recorded_at <= now() - $idleMs::float8 * interval '1 ms'
+     AND o.last_ordinal <= (extract(epoch FROM now()) * 1000000)::bigint - ($idleMs::float8 * 1000)::bigint`;
   return `SELECT o.ordering_key FROM ${eachOrderingSql(schema, `AND ${isIdle} FOR UPDATE SKIP LOCKED`)}`;
-}
+});
 
 /**
  * Deletes the locked rows of ordering keys that have no unfinished deliveries. Ended deliveries may remain: an ordered
  * delivery that succeeded or was cancelled is never sent again, and later deliveries of the key get higher ordinals. A
  * `latestOnly` key stays while its handler has an older event to prepare, which may belong to the key.
- *
- * $1 channel · $2 keys
  */
-export const deleteOrderingsSql = (schema: string): string => `
+export const deleteOrderingsSql = new NamedSql(
+  ['channel', 'keys'],
+  (schema) => `
 WITH deleted AS (
   DELETE FROM ${schema}.delivery_orderings o
    WHERE o.ctid = ANY (ARRAY (SELECT o.ctid FROM ${eachOrderingSql(schema, 'OFFSET 0')}))
@@ -373,7 +372,8 @@ WITH deleted AS (
         LIMIT 1) IS NOT TRUE)
   RETURNING o.ordering_key
 )
-SELECT count(*)::integer AS count FROM deleted`;
+SELECT count(*)::integer AS count FROM deleted`,
+);
 
 /**
  * Deletes the history that operators no longer see: counts of lanes after 2 days, of channels after 7 days, outages

@@ -11,6 +11,7 @@ import { handlerChannels, incomingOf } from '../../core/delivery/handler-rows';
 import { Loop } from '../../core/process/loop';
 import { restoreLanesSql } from '../../channels/pause/lane-holds.sql';
 import { Queue } from '../../database/queue';
+import type { SqlRunner } from '../../database/connections/named-sql';
 import {
   addToTally,
   auditRetentionMs,
@@ -52,6 +53,9 @@ const maxFirstPassDelayMs = 30_000;
  */
 export type CleanUpBatch = (run: WorkerStatement) => Promise<boolean>;
 
+/** A {@link CleanUpBatch} that can also run statements with named parameters. */
+type Batch = (run: SqlRunner) => Promise<boolean>;
+
 /**
  * Deletes data past its retention. It runs on every replica, but only one works at a time. A pass is a series of short
  * transactions on the workers' connections that never wait for a lock. See README.md for why it is safe.
@@ -72,7 +76,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   /** Deletes the rows of ordering keys that are no longer used. */
   private readonly idleKeys: IdleKeys;
   /** The clean-up work that other libraries have added for their own tables. */
-  private readonly addedBatches: CleanUpBatch[] = [];
+  private readonly addedBatches: Batch[] = [];
   /** What all passes since the start of this process have deleted. */
   private readonly totalTally = emptyTally();
   /** When the last complete pass ended, in ms since 1970. */
@@ -87,12 +91,12 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     private readonly handlers: KnownHandlers,
     private readonly reports: ProcessReports,
   ) {
-    const { options, schema } = queue;
+    const { options } = queue;
     this.tryLockSql = `SELECT pg_try_advisory_xact_lock(
       hashtextextended('nest-deliveries clean-up of ${options.schema}', 0)) AS alone`;
-    this.abandoner = new KeyAbandoner(schema);
+    this.abandoner = new KeyAbandoner();
     this.eventRetention = new EventRetention(queue);
-    this.idleKeys = new IdleKeys(schema, batchSize);
+    this.idleKeys = new IdleKeys(batchSize);
   }
 
   /** Schedules the clean-up passes once the queue has started. */
@@ -191,7 +195,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
    *
    * @returns false if it stopped early: another process is cleaning up, this one is shutting down, or `signal` aborted
    */
-  private async repeatUntilDone(batch: CleanUpBatch, signal: AbortSignal | undefined): Promise<boolean> {
+  private async repeatUntilDone(batch: Batch, signal: AbortSignal | undefined): Promise<boolean> {
     for (;;) {
       if (this.loop.isStopped || signal?.aborted) return false;
       const more = await this.runExclusively(batch);
@@ -202,7 +206,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /** Runs a batch in a transaction under the advisory lock. Returns undefined if another process has the lock. */
-  private runExclusively(batch: CleanUpBatch): Promise<boolean | undefined> {
+  private runExclusively(batch: Batch): Promise<boolean | undefined> {
     return this.database.transaction(
       async (run) => {
         const lock = onlyRow(await run<{ alone: boolean }>(this.tryLockSql));
@@ -213,12 +217,12 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /** Returns the batch that carries out a step: it deletes deliveries or abandons keys, and counts them in `tally`. */
-  private batchForStep(step: CleanUpStep, tally: CleanUpTally): CleanUpBatch {
+  private batchForStep(step: CleanUpStep, tally: CleanUpTally): Batch {
     const { channel, after, handlers } = step;
     if (step.do === 'delete') {
       const sql = handlers ? deleteEndedOfHandlersSql : deleteEndedSql;
       return oldestFirst(async (run, cursor) => {
-        const values = sql.values({
+        const values = {
           channel,
           status: step.ending,
           retentionMs: after,
@@ -226,8 +230,8 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
           cursor,
           handlerNames: handlers?.[0],
           isAmong: handlers?.[1],
-        });
-        const deleted = onlyRow(await run<DeletedBatch>(sql.text(this.queue.schema), values));
+        };
+        const deleted = onlyRow<DeletedBatch>(await run(sql, values));
         tally.deleted[step.ending] += deleted.count;
         return nextCursor(deleted);
       });
@@ -243,7 +247,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /** Returns the batches that empty purged events and delete old ones, in the order in which they must run. */
-  private eventBatches(tally: CleanUpTally): CleanUpBatch[] {
+  private eventBatches(tally: CleanUpTally): Batch[] {
     const { schema } = this.queue;
     let eventRetention = Infinity;
     return [
@@ -254,22 +258,22 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
       oldestFirst(async (run, cursor) => {
         eventRetention = await this.eventRetention.read(run);
         if (eventRetention === Infinity) return null;
-        const values = [eventRetention, batchSize, cursor];
-        const deleted = onlyRow(await run<DeletedBatch>(deleteUnreferencedEventsSql(schema), values));
+        const values = { retentionMs: eventRetention, limit: batchSize, cursor };
+        const deleted = onlyRow<DeletedBatch>(await run(deleteUnreferencedEventsSql, values));
         tally.events += deleted.count;
         // Some of the checked events stay, so the count doesn't show whether the batch was full.
         return deleted.last;
       }),
       oldestFirst(async (run, cursor) => {
         if (eventRetention === Infinity) return null;
-        const values = [eventRetention, batchSize, cursor];
-        const deleted = onlyRow(await run<DeletedBatch>(deleteIdleEventsSql(schema), values));
+        const values = { retentionMs: eventRetention, limit: batchSize, cursor };
+        const deleted = onlyRow<DeletedBatch>(await run(deleteIdleEventsSql, values));
         tally.events += deleted.count;
         return nextCursor(deleted);
       }),
       oldestFirst(async (run, cursor) => {
-        const values = [auditRetentionMs, batchSize, cursor];
-        const deleted = onlyRow(await run<DeletedBatch>(deleteAuditEventsSql(schema), values));
+        const values = { retentionMs: auditRetentionMs, limit: batchSize, cursor };
+        const deleted = onlyRow<DeletedBatch>(await run(deleteAuditEventsSql, values));
         tally.auditEvents += deleted.count;
         return nextCursor(deleted);
       }),
@@ -277,13 +281,13 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /** Deletes a batch of old counts, outages, receivers, operations and streaks of failures. */
-  private readonly deleteHistory: CleanUpBatch = async (run) => {
+  private readonly deleteHistory: Batch = async (run) => {
     const deleted = onlyRow(await run<CountRow>(deleteHistorySql(this.queue.schema), [batchSize, auditRetentionMs]));
     return deleted.count === batchSize;
   };
 
   /** Inserts the missing rows of lanes that have parked deliveries, so that workers find those again. */
-  private readonly restoreLanes: CleanUpBatch = async (run) => {
+  private readonly restoreLanes: Batch = async (run) => {
     await run(restoreLanesSql(this.queue.schema));
     return false;
   };
@@ -316,7 +320,7 @@ const nextCursor = ({ count, last }: DeletedBatch): Date | null => (count === ba
  *
  * @param deleteFrom returns the cursor for the next batch, or null if nothing is left
  */
-function oldestFirst(deleteFrom: (run: WorkerStatement, cursor: Date | null) => Promise<Date | null>): CleanUpBatch {
+function oldestFirst(deleteFrom: (run: SqlRunner, cursor: Date | null) => Promise<Date | null>): Batch {
   let cursor: Date | null = null;
   return async (run) => {
     cursor = await deleteFrom(run, cursor);

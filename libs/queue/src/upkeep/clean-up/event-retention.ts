@@ -1,6 +1,6 @@
 import { DeliveriesLogger } from '../../../../options/src';
-import type { WorkerStatement } from '../../database/connections/worker-database';
 import type { Queue } from '../../database/queue';
+import type { SqlRunner } from '../../database/connections/named-sql';
 
 /**
  * Finds out how long events are kept. All applications on a schema share its events, so the longest `retention.events`
@@ -14,7 +14,7 @@ export class EventRetention {
   constructor(private readonly queue: Queue) {}
 
   /** Reads the longest `retention.events` of all applications, in ms. It is infinite if events are never deleted. */
-  async read(run: WorkerStatement): Promise<number> {
+  async read(run: SqlRunner): Promise<number> {
     const { schema, options } = this.queue;
     const [longer] = await run<{ application: string; ms: string }>(
       `SELECT application, events_ms::text AS ms FROM ${schema}.longest_event_retention() WHERE events_ms > $1`,

@@ -1,6 +1,6 @@
 import { hourMs } from '../../../../utils/src';
 import { onlyRow } from '../../database/connections/only-row';
-import type { WorkerStatement } from '../../database/connections/worker-database';
+import type { SqlRunner } from '../../database/connections/named-sql';
 import { deleteOrderingsSql, lockIdleOrderingsSql, pageOfOrderingsSql } from './clean-up.sql';
 import { type CleanUpTally, orderingKeyIdleMs } from './retention';
 
@@ -40,10 +40,7 @@ export class IdleKeys {
   /** When the next walk through the keys is due, by `performance.now()`. */
   private dueAt = -Infinity;
 
-  constructor(
-    private readonly schema: string,
-    private readonly pageSize: number,
-  ) {}
+  constructor(private readonly pageSize: number) {}
 
   /** Whether the pause after the last walk through the keys is over. */
   get isDue(): boolean {
@@ -56,10 +53,10 @@ export class IdleKeys {
   }
 
   /** Reads the next page of ordering keys and deletes the unused ones. Returns whether there may be more keys. */
-  async checkNextPage(run: WorkerStatement, tally: CleanUpTally): Promise<boolean> {
+  async checkNextPage(run: SqlRunner, tally: CleanUpTally): Promise<boolean> {
     const { channel, key } = this.progress;
-    const values = [channel, key, this.pageSize, orderingKeyIdleMs];
-    const page = await run<OrderingRow>(pageOfOrderingsSql(this.schema), values);
+    const values = { afterChannel: channel, afterKey: key, limit: this.pageSize, idleMs: orderingKeyIdleMs };
+    const page: OrderingRow[] = await run(pageOfOrderingsSql, values);
     const idle = page.filter((row) => row.idle);
     let keptKeys = this.progress.keptKeys + page.length;
     for (const name of new Set(idle.map((row) => row.channel))) {
@@ -80,10 +77,10 @@ export class IdleKeys {
   }
 
   /** Deletes the rows of those keys that are still idle and have no unfinished deliveries, and returns their number. */
-  private async delete(run: WorkerStatement, channel: string, keys: string[]): Promise<number> {
-    const locked = await run<OrderingRow>(lockIdleOrderingsSql(this.schema), [channel, keys, orderingKeyIdleMs]);
+  private async delete(run: SqlRunner, channel: string, keys: string[]): Promise<number> {
+    const locked: OrderingRow[] = await run(lockIdleOrderingsSql, { channel, keys, idleMs: orderingKeyIdleMs });
     const lockedKeys = locked.map((row) => row.ordering_key);
-    const rows = await run<{ count: number }>(deleteOrderingsSql(this.schema), [channel, lockedKeys]);
+    const rows: { count: number }[] = await run(deleteOrderingsSql, { channel, keys: lockedKeys });
     return onlyRow(rows).count;
   }
 }

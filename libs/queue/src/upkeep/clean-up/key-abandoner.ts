@@ -1,6 +1,6 @@
 import { v7 as uuidv7 } from 'uuid';
 import { onlyRow } from '../../database/connections/only-row';
-import type { WorkerStatement } from '../../database/connections/worker-database';
+import type { SqlRunner } from '../../database/connections/named-sql';
 import { abandonSql, countWaitingSql, lockFailuresSql, lockHandlerFailuresSql, lockOrderingsSql } from './clean-up.sql';
 import type { CleanUpStep } from './retention';
 
@@ -45,16 +45,14 @@ const initialCursor: AbandonCursor = { failedAt: 0, id: '00000000-0000-0000-0000
  * behind it.
  */
 export class KeyAbandoner {
-  constructor(private readonly schema: string) {}
-
   /** Abandons one batch of a channel's keys in the transaction of `run`, starting after the cursor `from`. */
   async abandon(
-    run: WorkerStatement,
+    run: SqlRunner,
     { channel, after, handlers }: CleanUpStep,
     from = initialCursor,
   ): Promise<AbandonResult> {
     const lockSql = handlers ? lockHandlerFailuresSql : lockFailuresSql;
-    const lockValues = lockSql.values({
+    const lockValues = {
       channel,
       retentionMs: after,
       lastFailedUs: from.failedAt,
@@ -62,8 +60,8 @@ export class KeyAbandoner {
       limit: maxKeysPerTransaction,
       handlerNames: handlers?.[0],
       isAmong: handlers?.[1],
-    });
-    const expiredFailures = await run<BlockingFailure>(lockSql.text(this.schema), lockValues);
+    };
+    const expiredFailures: BlockingFailure[] = await run(lockSql, lockValues);
     const lockedFailures = await this.lockKeys(run, channel, expiredFailures);
     const waitingCounts = await this.countWaiting(run, channel, lockedFailures);
     // If the count stopped early, the next transaction continues with the first failure that was not counted.
@@ -77,15 +75,15 @@ export class KeyAbandoner {
     if (waitingCounts.length === 0) return { keys: 0, cancelled: 0, next };
 
     const failures = lockedFailures.slice(0, waitingCounts.length);
-    const values = abandonSql.values({
+    const values = {
       channel,
       ids: failures.map(({ id }) => id),
       keys: failures.map(({ ordering_key }) => ordering_key),
       ordinals: failures.map(({ ordinal }) => ordinal),
       waitingCounts,
       auditEventIds: failures.map(() => uuidv7()),
-    });
-    const rows = await run<{ keys: number; cancelled: number }>(abandonSql.text(this.schema), values);
+    };
+    const rows: { keys: number; cancelled: number }[] = await run(abandonSql, values);
     return { ...onlyRow(rows), next };
   }
 
@@ -93,28 +91,24 @@ export class KeyAbandoner {
    * Locks the ordering keys of the failures, and returns the failures whose keys could be locked. An open transaction
    * that has recorded under a key has its lock.
    */
-  private async lockKeys(
-    run: WorkerStatement,
-    channel: string,
-    failures: BlockingFailure[],
-  ): Promise<BlockingFailure[]> {
+  private async lockKeys(run: SqlRunner, channel: string, failures: BlockingFailure[]): Promise<BlockingFailure[]> {
     if (failures.length === 0) return [];
     const keys = failures.map(({ ordering_key }) => ordering_key);
-    const locked = await run<{ ordering_key: string }>(lockOrderingsSql(this.schema), [channel, keys]);
+    const locked: { ordering_key: string }[] = await run(lockOrderingsSql, { channel, keys });
     const lockedKeys = new Set(locked.map(({ ordering_key }) => ordering_key));
     return failures.filter(({ ordering_key }) => lockedKeys.has(ordering_key));
   }
 
   /** Counts the deliveries behind each failure, for as many failures as fit into one transaction. */
-  private async countWaiting(run: WorkerStatement, channel: string, failures: BlockingFailure[]): Promise<number[]> {
+  private async countWaiting(run: SqlRunner, channel: string, failures: BlockingFailure[]): Promise<number[]> {
     if (failures.length === 0) return [];
-    const rows = await run<{ waiting: number }>(countWaitingSql(this.schema), [
+    const rows: { waiting: number }[] = await run(countWaitingSql, {
       channel,
-      failures.map(({ id }) => id),
-      failures.map(({ ordering_key }) => ordering_key),
-      failures.map(({ ordinal }) => ordinal),
-      maxRowsPerTransaction,
-    ]);
+      ids: failures.map(({ id }) => id),
+      keys: failures.map(({ ordering_key }) => ordering_key),
+      ordinals: failures.map(({ ordinal }) => ordinal),
+      maxRows: maxRowsPerTransaction,
+    });
     return rows.map(({ waiting }) => waiting);
   }
 }

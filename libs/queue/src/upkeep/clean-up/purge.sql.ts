@@ -1,6 +1,7 @@
 import { GuardedStatement, isOpen } from '../../database/connections/guarded-statement';
 import { isLatestOnly } from '../../core/delivery/handler-rows';
 import { replaceOlderSql } from '../../channels/order/latest-only.sql';
+import { NamedSql } from '../../database/connections/named-sql';
 import { emptyEventsSql, purgeMark } from './clean-up.sql';
 
 /**
@@ -38,10 +39,15 @@ ${forgetEventsSql(schema)}`;
  * The statement that runs before the purge of a channel of handlers. It waits for a preparation of incoming deliveries
  * that is in progress, so that the purge sees them, and records the purge for later preparations.
  *
- * $2 channel · $3 JSON that the recipient must contain
+ * `$recipient` is JSON that the recipient must contain.
  */
+export const notePurgeSql = new NamedSql(
+  ['token', 'channel', 'recipient'],
+  (schema) =>
+    `noted AS (SELECT ${schema}.note_purge($channel::text, $recipient::text::jsonb) AS is_noted
+                WHERE ${isOpen('$token')})`,
+);
+
+/** Builds the statement that runs {@link notePurgeSql} in the caller's transaction. */
 export const notePurge = (schema: string): GuardedStatement =>
-  new GuardedStatement(
-    `noted AS (SELECT ${schema}.note_purge($2::text, $3::text::jsonb) AS is_noted WHERE ${isOpen()})`,
-    { rows: 'SELECT is_noted FROM noted' },
-  );
+  new GuardedStatement(notePurgeSql.text(schema), { rows: 'SELECT is_noted FROM noted' });

@@ -53,7 +53,6 @@ export class BacklogCheck {
 
   constructor(
     private readonly database: WorkerDatabase,
-    private readonly schema: string,
     private readonly handlers: KnownHandlers,
     private readonly preparer: Preparer,
     private readonly onBacklog: (channel: string) => void,
@@ -121,8 +120,14 @@ export class BacklogCheck {
     queries: readonly BacklogQuery[],
   ): Promise<BacklogRow[]> {
     const destinations = sources.map(({ destination }) => destination);
-    const values = [channel, name, destinations, queries.map(({ id }) => id), queries.map(({ cutOff }) => cutOff)];
-    return this.database.query('deliveries_backlog', checkBacklogSql(this.schema), values, { mayRepeat: true });
+    const values = {
+      channel,
+      handler: name,
+      destinations,
+      ids: queries.map(({ id }) => id),
+      cutOffsUs: queries.map(({ cutOff }) => cutOff),
+    };
+    return this.database.query('deliveries_backlog', checkBacklogSql, values, { mayRepeat: true });
   }
 }
 

@@ -1,5 +1,6 @@
 import { byId, unfinished } from '../../core/delivery/row';
 import { inBacklog } from '../../core/delivery/states.sql';
+import { NamedSql } from '../../database/connections/named-sql';
 
 /** Returns SQL that converts a timestamp to microseconds since 1970. */
 export const epochMicrosecondsSql = (time: string): string => `(extract(epoch FROM ${time}) * 1000000)::bigint`;
@@ -12,18 +13,20 @@ export const epochMicrosecondsSql = (time: string): string => `(extract(epoch FR
  * The front leaves out what preparation passes over. `ready_at` is the time of its commit, and is null before schema
  * version 30.
  *
- * $1 channel · $2 name · $3 the handler's destinations in this process · $4 ids · $5 their cut-offs in microseconds
- * since 1970
+ * `$destinations` are the handler's destinations in this process.
  */
-export const checkBacklogSql = (schema: string): string => `
+export const checkBacklogSql = new NamedSql(
+  ['channel', 'handler', 'destinations', 'ids', 'cutOffsUs'],
+  (schema) => `
 WITH front AS MATERIALIZED (
-  SELECT coalesce(d.ready_at, d.created_at) AS committed_at, d.destination <> ALL ($3::text[]) AS is_foreign
+  SELECT coalesce(d.ready_at, d.created_at) AS committed_at, d.destination <> ALL ($destinations::text[]) AS is_foreign
     FROM ${schema}.deliveries d
-   WHERE ${inBacklog('$1::text', '$2::text')} AND (d.destination = ANY ($3::text[]) OR d.destination = ANY (ARRAY (
+   WHERE ${inBacklog('$channel::text', '$handler::text')}
+     AND (d.destination = ANY ($destinations::text[]) OR d.destination = ANY (ARRAY (
            SELECT h.destination
              FROM jsonb_to_recordset(${schema}.stored_handlers())
                AS h (channel text, destination text, "isRun" boolean)
-            WHERE h.channel = $1 AND h."isRun")))
+            WHERE h.channel = $channel AND h."isRun")))
    ORDER BY d.ordinal LIMIT 1
 )
 SELECT ${epochMicrosecondsSql('front.committed_at')}::float8 AS front_us, front.is_foreign,
@@ -35,10 +38,11 @@ SELECT ${epochMicrosecondsSql('front.committed_at')}::float8 AS front_us, front.
           ORDER BY newer.ordinal LIMIT 1) AS is_outdated,
        (SELECT o.purged_ordinal > d.ordinal FROM ${schema}.delivery_orderings o
          WHERE o.channel = d.channel AND o.ordering_key = d.ordering_key) AS is_replaced
-  FROM unnest($4::uuid[], $5::float8[]) WITH ORDINALITY AS asked (id, cut_off, place)
+  FROM unnest($ids::uuid[], $cutOffsUs::float8[]) WITH ORDINALITY AS asked (id, cut_off, place)
   LEFT JOIN ${schema}.deliveries d ON ${byId('d', 'asked.id')}
   LEFT JOIN front ON true
- ORDER BY asked.place`;
+ ORDER BY asked.place`,
+);
 
 /** The result of {@link checkBacklogSql} for one claimed `latestOnly` delivery. */
 export interface BacklogRow {

@@ -1,6 +1,5 @@
 import type { Channel } from '../../channels/registry/channel-registry';
 import type { LocalHandler, StoredHandler } from '../../channels/registry/known-handlers';
-import type { WorkerStatement } from '../../database/connections/worker-database';
 import { hasLatestOnlyKey } from '../../core/delivery/handler-rows';
 import { takeOrdinals } from '../../channels/order/ordinals.sql';
 import type { ReactionCause, Reactions } from '../../recording/reactions/reactions';
@@ -8,6 +7,7 @@ import { assignOrdinals, type NewDelivery } from '../../recording/record/deliver
 import { checkAndNameDraft, newDelivery } from '../../recording/record/fan-out';
 import { classOf } from '../../core/thrown/describe-thrown';
 import { storyAloneSql, storyCall } from '../../recording/story/story.sql';
+import type { SqlRunner } from '../../database/connections/named-sql';
 import {
   applyPurgesSql,
   cancelOutdatedSql,
@@ -44,7 +44,7 @@ const toIds = (rows: readonly { readonly id: string }[]): string[] => rows.map((
 /** Prepares the first incoming deliveries of one handler, in the transaction of `run`. */
 export class PreparationStep {
   constructor(
-    private readonly run: WorkerStatement,
+    private readonly run: SqlRunner,
     private readonly schema: string,
     private readonly channel: Channel,
     private readonly handler: LocalHandler,
@@ -61,7 +61,8 @@ export class PreparationStep {
     const { run, schema, handler } = this;
     const [lock] = await run<{ locked: boolean }>(lockHandlerSql(schema), [handler.channel, handler.name]);
     if (!lock!.locked) return undefined;
-    if (hasRetries) await run(requeueRetriedSql(schema), [handler.channel, handler.name, maxDeliveriesPerStep]);
+    if (hasRetries)
+      await run(requeueRetriedSql, { channel: handler.channel, handler: handler.name, limit: maxDeliveriesPerStep });
     const rows = await this.lockBacklogFront();
     const duplicates = rows.filter((row) => row.is_double);
     if (duplicates.length > 0) await run(deleteDuplicatesSql(schema), [toIds(duplicates)]);
@@ -79,7 +80,7 @@ export class PreparationStep {
     if (deliveries.some(({ draft }) => hasLatestOnlyKey(draft))) await this.endOutdated(rows);
     if (deliveries.some(({ draft }) => draft.recipient !== null)) {
       const reacting = handler.sources.filter(({ reactsTo }) => reactsTo).map(({ destination }) => destination);
-      await run(applyPurgesSql(schema), [handler.channel, toIds(deliveries), reacting]);
+      await run(applyPurgesSql, { channel: handler.channel, ids: toIds(deliveries), reactingDestinations: reacting });
     }
     return { deliveries, failures, reacted, isFull: rows.length === maxDeliveriesPerStep };
   }
@@ -96,12 +97,12 @@ export class PreparationStep {
     const { channel, name, sources } = this.handler;
     const skippedDestinations: string[] = [];
     for (;;) {
-      const rows = await run<IncomingRow>(backlogFrontSql(schema), [
+      const rows: IncomingRow[] = await run(backlogFrontSql, {
         channel,
-        name,
-        maxDeliveriesPerStep,
+        handler: name,
+        limit: maxDeliveriesPerStep,
         skippedDestinations,
-      ]);
+      });
       const unknown = rows.find((row) => !sources.some(({ destination }) => destination === row.destination));
       if (!unknown) return rows;
       const [result] = await run<{ stored: StoredHandler[] }>(`SELECT ${schema}.stored_handlers() AS stored`);
@@ -172,7 +173,7 @@ export class PreparationStep {
     const keyed = deliveries.filter(({ draft }) => draft.dedupeKey !== null);
     const eventIds = keyed.map(({ eventId }) => eventId);
     const keys = keyed.map(({ draft }) => draft.dedupeKey);
-    await this.run(takeDedupeKeysSql(this.schema), [this.handler.channel, toIds(keyed), eventIds, keys]);
+    await this.run(takeDedupeKeysSql, { channel: this.handler.channel, ids: toIds(keyed), eventIds, keys });
   }
 
   /**
@@ -182,7 +183,12 @@ export class PreparationStep {
   private async endOutdated(rows: readonly IncomingRow[]): Promise<void> {
     const { run, schema, handler } = this;
     const commits = rows.map((row) => row.commit_ordinal);
-    await run(keepNewestSql(schema), [handler.channel, toIds(rows), commits, handler.sources.length > 1]);
+    await run(keepNewestSql, {
+      channel: handler.channel,
+      ids: toIds(rows),
+      commitOrdinals: commits,
+      hasSeveralTypes: handler.sources.length > 1,
+    });
     const retried = rows.filter((row) => row.is_retried);
     if (retried.length > 0) await run(cancelOutdatedSql(schema), [toIds(retried)]);
   }

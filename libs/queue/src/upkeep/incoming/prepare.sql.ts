@@ -3,6 +3,7 @@ import { firstWinsDigest, incomingOfSql, isLatestOnly, replacedError } from '../
 import { byId } from '../../core/delivery/row';
 import { inBacklog, pendingIndexes } from '../../core/delivery/states.sql';
 import { purgedSinceSql } from '../../recording/reactions/reactions.sql';
+import { NamedSql } from '../../database/connections/named-sql';
 import { epochMicrosecondsSql } from './backlog.sql';
 
 /** The `last_error` of a delivery for which a function of its handler, such as `orderingKey`, has thrown. */
@@ -18,10 +19,11 @@ const isRetriedSql = (channel: string, name: string): string =>
 
 /**
  * SQL condition: `o` is the row in `delivery_orderings` of a key in `table`, which the step has locked. It avoids a
- * join, which with outdated statistics reads all keys of the channel $1.
+ * join, which with outdated statistics reads all keys of the channel `$channel`.
  */
 const isOrderingRowSql = (schema: string, table: string): string => `o.ctid = ANY (ARRAY (
-     SELECT (SELECT k.ctid FROM ${schema}.delivery_orderings k WHERE k.channel = $1 AND k.ordering_key = n.ordering_key)
+     SELECT (SELECT k.ctid FROM ${schema}.delivery_orderings k
+              WHERE k.channel = $channel AND k.ordering_key = n.ordering_key)
        FROM ${table} n))`;
 
 /**
@@ -47,21 +49,21 @@ export const lockHandlerSql = (schema: string): string => `
 SELECT ${schema}.try_preparing($1, $2) AS locked, set_config('lock_timeout', '100ms', true),
        set_config('idle_in_transaction_session_timeout', '10s', true)`;
 
-/**
- * Puts deliveries that an operator has retried at the end of the handler's backlog.
- *
- * $1 channel · $2 name · $3 maximum number
- */
-export const requeueRetriedSql = (schema: string): string => `
+/** Puts deliveries that an operator has retried at the end of the handler's backlog. */
+export const requeueRetriedSql = new NamedSql(
+  ['channel', 'handler', 'limit'],
+  (schema) => `
 WITH due AS MATERIALIZED (
-  SELECT d.id FROM ${schema}.deliveries d WHERE ${isRetriedSql('$1', '$2')} ORDER BY d.due_at LIMIT $3 FOR UPDATE
+  SELECT d.id FROM ${schema}.deliveries d WHERE ${isRetriedSql('$channel', '$handler')}
+   ORDER BY d.due_at LIMIT $limit FOR UPDATE
 ), numbered AS MATERIALIZED (
   SELECT id, ${schema}.next_incoming_ordinal() AS ordinal FROM (SELECT id FROM due ORDER BY id) sorted
 )
 UPDATE ${schema}.deliveries d
    SET ordering_key = d.lane, ordinal = numbered.ordinal
   FROM numbered
- WHERE ${byId('d', 'numbered.id')}`;
+ WHERE ${byId('d', 'numbered.id')}`,
+);
 
 /**
  * Reads and locks the first deliveries of a handler's backlog. There is no cursor, because a transaction with a lower
@@ -69,10 +71,10 @@ UPDATE ${schema}.deliveries d
  *
  * `is_double` marks a duplicate: `SET CONSTRAINTS ALL IMMEDIATE` fired the trigger before the recorder had inserted its
  * own, deferred delivery. Only the trigger's rows have the time of their event and follow that one in its list.
- *
- * $1 channel · $2 name · $3 maximum number · $4 destinations to leave out
  */
-export const backlogFrontSql = (schema: string): string => `
+export const backlogFrontSql = new NamedSql(
+  ['channel', 'handler', 'limit', 'skippedDestinations'],
+  (schema) => `
 SELECT d.id, d.event_id, d.destination, d.payload, d.retried_at IS NOT NULL AS is_retried,
        coalesce(e.occurred_at, d.created_at) AS occurred_at,
        CASE WHEN d.retried_at IS NULL THEN d.ordinal
@@ -80,11 +82,13 @@ SELECT d.id, d.event_id, d.destination, d.payload, d.retried_at IS NOT NULL AS i
        d.created_at = e.occurred_at AND EXISTS (
          SELECT FROM ${schema}.deliveries own
           WHERE own.id = ANY (e.delivery_ids[:array_position(e.delivery_ids, d.id) - 1])
-            AND own.channel || own.destination = $1 || d.destination) AS is_double
-  FROM (SELECT d.* FROM ${schema}.deliveries d WHERE ${inBacklog('$1', '$2')} AND d.destination <> ALL ($4::text[])
-         ORDER BY d.ordinal LIMIT $3 FOR UPDATE) d
+            AND own.channel || own.destination = $channel || d.destination) AS is_double
+  FROM (SELECT d.* FROM ${schema}.deliveries d
+         WHERE ${inBacklog('$channel', '$handler')} AND d.destination <> ALL ($skippedDestinations::text[])
+         ORDER BY d.ordinal LIMIT $limit FOR UPDATE) d
   LEFT JOIN ${schema}.events e ON ${byId('e', 'd.event_id')}
- ORDER BY d.ordinal`;
+ ORDER BY d.ordinal`,
+);
 
 /** An unprepared delivery from the front of a handler's backlog. */
 export interface IncomingRow {
@@ -127,16 +131,16 @@ UPDATE ${schema}.deliveries d
  * Gives each free dedupe key to its first prepared delivery, and deletes the deliveries whose key belongs to another
  * event. So a replay with `again` repeats only the event that has the key. If a recorder takes a key meanwhile, the
  * unique index fails the step.
- *
- * $1 channel · $2 ids · $3 ids of their events · $4 dedupe keys
  */
-export const takeDedupeKeysSql = (schema: string): string => `
+export const takeDedupeKeysSql = new NamedSql(
+  ['channel', 'ids', 'eventIds', 'keys'],
+  (schema) => `
 WITH given AS MATERIALIZED (
   SELECT n.id, n.event_id, n.dedupe_key,
          row_number() OVER (PARTITION BY n.dedupe_key ORDER BY n.place) = 1 AS is_first,
          (SELECT d.event_id FROM ${schema}.deliveries d
-           WHERE d.channel = $1 AND d.dedupe_key = n.dedupe_key) AS holder_event_id
-    FROM unnest($2::uuid[], $3::uuid[], $4::text[]) WITH ORDINALITY AS n (id, event_id, dedupe_key, place)
+           WHERE d.channel = $channel AND d.dedupe_key = n.dedupe_key) AS holder_event_id
+    FROM unnest($ids::uuid[], $eventIds::uuid[], $keys::text[]) WITH ORDINALITY AS n (id, event_id, dedupe_key, place)
 ), taken AS (
   UPDATE ${schema}.deliveries d
      SET dedupe_key = given.dedupe_key, dedupe_digest = '${firstWinsDigest}'
@@ -144,7 +148,8 @@ WITH given AS MATERIALIZED (
    WHERE ${byId('d', 'given.id')} AND given.is_first AND given.holder_event_id IS NULL
 )
 DELETE FROM ${schema}.deliveries d
- WHERE d.id = ANY (ARRAY (SELECT id FROM given WHERE coalesce(holder_event_id <> event_id, NOT is_first)))`;
+ WHERE d.id = ANY (ARRAY (SELECT id FROM given WHERE coalesce(holder_event_id <> event_id, NOT is_first)))`,
+);
 
 /**
  * Fails incoming deliveries whose draft has thrown, and stores an attempt for each. They lose their ordering key, so
@@ -175,26 +180,27 @@ export const deleteDuplicatesSql = (schema: string): string =>
 /**
  * Deletes prepared deliveries whose recipients were purged after their events. A deleted delivery can't replace an
  * older one that a worker has just claimed, so the statement sets `purged_ordinal` for that worker's `BacklogCheck`.
- *
- * $1 channel · $2 ids · $3 the handler's destinations that are reactions
  */
-export const applyPurgesSql = (schema: string): string => `
+export const applyPurgesSql = new NamedSql(
+  ['channel', 'ids', 'reactingDestinations'],
+  (schema) => `
 WITH prepared AS MATERIALIZED (
   SELECT d.id, d.recipient, least(d.created_at, (SELECT e.occurred_at FROM ${schema}.events e WHERE e.id = d.event_id),
-                                  ${purgedSinceSql(schema, '$3::text[]')}) AS occurred_at
-    FROM ${schema}.deliveries d WHERE d.id = ANY ($2::uuid[])
+                                  ${purgedSinceSql(schema, '$reactingDestinations::text[]')}) AS occurred_at
+    FROM ${schema}.deliveries d WHERE d.id = ANY ($ids::uuid[])
 ), purges AS MATERIALIZED (
-  SELECT * FROM ${schema}.noted_purges($1, (SELECT min(occurred_at) FROM prepared))
+  SELECT * FROM ${schema}.noted_purges($channel, (SELECT min(occurred_at) FROM prepared))
 ), hashed AS MATERIALIZED (
   SELECT id, occurred_at, ${schema}.hashed_recipient(recipient) AS recipient
     FROM prepared WHERE EXISTS (SELECT FROM purges)
 ), ${eraseSql(
-  schema,
-  'SELECT h.id FROM hashed h JOIN purges p ON p.purged_at >= h.occurred_at AND h.recipient @> p.recipient',
-)}
+    schema,
+    'SELECT h.id FROM hashed h JOIN purges p ON p.purged_at >= h.occurred_at AND h.recipient @> p.recipient',
+  )}
 UPDATE ${schema}.delivery_orderings o
    SET purged_ordinal = (SELECT n.ordinal FROM newest_erased n WHERE n.ordering_key = o.ordering_key)
- WHERE ${isOrderingRowSql(schema, 'newest_erased')}`;
+ WHERE ${isOrderingRowSql(schema, 'newest_erased')}`,
+);
 
 /**
  * SQL condition: an earlier step has prepared an event of another type for the key of `d`, which was recorded after the
@@ -207,30 +213,31 @@ const wasOvertaken = (schema: string): string => `EXISTS (
           WHERE s.name = own.name AND s.event_id > own.event_id ORDER BY s.event_id LIMIT 100) s
        JOIN ${schema}.deliveries newer ON ${byId('newer', 's.delivery_id')}
       WHERE own.event_id = d.event_id AND own.delivery_id = d.id AND own.kind = 'ordering_key'
-        AND s.kind = 'ordering_key' AND s.delivery_id <> ALL ($2)
-        AND newer.channel || newer.ordering_key = $1 || d.ordering_key AND newer.destination <> d.destination
+        AND s.kind = 'ordering_key' AND s.delivery_id <> ALL ($ids)
+        AND newer.channel || newer.ordering_key = $channel || d.ordering_key AND newer.destination <> d.destination
         AND ${epochMicrosecondsSql('newer.created_at')} > d.committed_us OFFSET 0)`;
 
 /**
  * Notes the newest commit of each `latestOnly` key, and skips the deliveries that an earlier step has overtaken. The
  * step has locked the keys. A commit from the future is ignored: it was numbered on another server, and would replace
  * every new event.
- *
- * $1 channel · $2 ids of prepared deliveries · $3 their `commit_ordinal` · $4 whether the handler has several event
- * types
  */
-export const keepNewestSql = (schema: string): string => `
+export const keepNewestSql = new NamedSql(
+  ['channel', 'ids', 'commitOrdinals', 'hasSeveralTypes'],
+  (schema) => `
 WITH prepared AS MATERIALIZED (
   SELECT d.id, d.event_id, d.destination, d.ordering_key, d.retried_at, n.commit_ordinal, (
            SELECT o.newest_commit FROM ${schema}.delivery_orderings o
-            WHERE o.channel = $1 AND o.ordering_key = d.ordering_key
+            WHERE o.channel = $channel AND o.ordering_key = d.ordering_key
               AND o.newest_commit < (SELECT ${schema}.next_incoming_ordinal())) AS newest_commit,
          greatest(n.commit_ordinal, ${epochMicrosecondsSql('d.created_at')}) AS committed_us
-    FROM unnest($2::uuid[], $3::bigint[]) AS n (id, commit_ordinal) JOIN ${schema}.deliveries d ON ${byId('d', 'n.id')}
+    FROM unnest($ids::uuid[], $commitOrdinals::bigint[]) AS n (id, commit_ordinal)
+    JOIN ${schema}.deliveries d ON ${byId('d', 'n.id')}
    WHERE ${isLatestOnly('d')}
 ), overtaken AS MATERIALIZED (
   SELECT d.id FROM prepared d
-   WHERE d.retried_at IS NULL AND coalesce(d.commit_ordinal < d.newest_commit, $4 AND ${wasOvertaken(schema)})
+   WHERE d.retried_at IS NULL
+     AND coalesce(d.commit_ordinal < d.newest_commit, $hasSeveralTypes AND ${wasOvertaken(schema)})
 ), newest AS MATERIALIZED (
   SELECT ordering_key, max(greatest(commit_ordinal, newest_commit)) AS commit_ordinal FROM prepared
    WHERE id NOT IN (SELECT id FROM overtaken) GROUP BY ordering_key
@@ -244,7 +251,8 @@ WITH prepared AS MATERIALIZED (
   RETURNING d.id, d.attempts
 )
 INSERT INTO ${schema}.delivery_attempts (delivery_id, number, started_at, ended_at, outcome, error)
-SELECT id, attempts + 1, now(), now(), 'skipped', '${replacedError}' FROM replaced`;
+SELECT id, attempts + 1, now(), now(), 'skipped', '${replacedError}' FROM replaced`,
+);
 
 /**
  * Cancels retried `latestOnly` deliveries whose key has a newer event. A retried delivery has lost its position, and

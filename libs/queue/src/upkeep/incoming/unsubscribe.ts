@@ -1,6 +1,6 @@
 import { cancelLocked, lockedColumns } from '../change/change.sql';
-import type { WorkerStatement } from '../../database/connections/worker-database';
 import { incomingOfSql } from '../../core/delivery/handler-rows';
+import type { SqlRunner } from '../../database/connections/named-sql';
 
 /** What `unsubscribe` did. */
 export interface Unsubscribed {
@@ -42,7 +42,7 @@ SELECT (SELECT count(*) FROM changed)::integer AS cancelled,
  *
  * @param schema the schema, quoted for SQL
  */
-export async function unsubscribe(run: WorkerStatement, schema: string, name: string): Promise<Unsubscribed> {
+export async function unsubscribe(run: SqlRunner, schema: string, name: string): Promise<Unsubscribed> {
   const ended = await run<{ type: string }>(
     `SELECT type FROM ${schema}.unsubscribe_handler($1) AS type ORDER BY type`,
     [name],

@@ -19,7 +19,6 @@ import {
 export class OffSchedules {
   constructor(
     private readonly database: WorkerDatabase,
-    private readonly schema: string,
     private readonly reports: ProcessReports,
   ) {}
 
@@ -39,8 +38,12 @@ export class OffSchedules {
       return offBy && cursor?.offAt === null ? { schedule: { channel, name, offBy }, cursor } : [];
     });
     if (unmarked.length === 0) return [];
-    const values = [this.reports.id, JSON.stringify(unmarked.map(({ schedule }) => schedule)), clock.now];
-    const peers = await this.database.query<Peer & ScheduleId>('deliveries_peers', peersSql(this.schema), values, {
+    const values = {
+      processId: this.reports.id,
+      schedules: JSON.stringify(unmarked.map(({ schedule }) => schedule)),
+      nowMs: clock.now,
+    };
+    const peers: (Peer & ScheduleId)[] = await this.database.query('deliveries_peers', peersSql, values, {
       mayRepeat: true,
     });
     // The first report of this process may not be stored yet.

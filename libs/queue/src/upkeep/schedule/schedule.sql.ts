@@ -2,6 +2,7 @@ import type { OffBy } from '../../channels/registry/known-handlers';
 import { isUncheckedCopy } from '../../database/connections/copies.sql';
 import { incomingOfSql, scheduleDestinationSql } from '../../core/delivery/handler-rows';
 import { channelPaused, everyChannel, isPauseInForce, lanePaused } from '../../channels/pause/channel-pauses';
+import { NamedSql } from '../../database/connections/named-sql';
 
 /** The type of the events that schedules record. */
 export const tickType = 'delivery_tick';
@@ -132,12 +133,10 @@ export interface DatabaseClock {
 export const clockSql = `SELECT ${millisecondsSql('now()')} AS now,
                                 ${millisecondsSql('now()')} - $1::float8 AS "startedAt"`;
 
-/**
- * Selects the stored cursors of this process's schedules, together with a {@link DatabaseClock}.
- *
- * $1 the age of this process in ms · $2 its id · $3 its schedules
- */
-export const cursorsSql = (schema: string): string => `
+/** Selects the stored cursors of this process's schedules, together with a {@link DatabaseClock}. */
+export const cursorsSql = new NamedSql(
+  ['processAgeMs', 'processId', 'schedules'],
+  (schema) => `
 SELECT ${millisecondsSql('now()')} AS now, ${millisecondsSql('own.started_at')} AS "startedAt",
        (SELECT coalesce(json_agg(c), '[]') FROM (
   SELECT s.channel, s.name, s.version, s.expression, s.time_zone AS "timeZone",
@@ -155,11 +154,12 @@ SELECT ${millisecondsSql('now()')} AS now, ${millisecondsSql('own.started_at')} 
               WHERE p.started_at > own.started_at AND p.live_until > own.seen_at - ${abandonedAfterSql}
                 AND ${runsSchedule} AND NOT ${hasScheduleOff}) AS "isOutdated"
     FROM ${schema}.stored_schedules() s
-    JOIN json_to_recordset($3::text::json) AS n (channel text, name text, expression text, zone text)
+    JOIN json_to_recordset($schedules::text::json) AS n (channel text, name text, expression text, zone text)
    USING (channel, name)) c) AS cursors
-  FROM (SELECT coalesce(min(p.started_at), now() - $1::float8 * interval '1 ms') AS started_at,
+  FROM (SELECT coalesce(min(p.started_at), now() - $processAgeMs::float8 * interval '1 ms') AS started_at,
                coalesce(min(p.seen_at), now()) AS seen_at
-          FROM ${schema}.delivery_processes p WHERE p.id = $2::uuid) own`;
+          FROM ${schema}.delivery_processes p WHERE p.id = $processId::uuid) own`,
+);
 
 /**
  * How many other processes are read to decide whether a schedule is off, most recently live first. Serverless
@@ -170,21 +170,22 @@ const maxPeers = 500;
 /**
  * Selects the other processes that run the handlers of these schedules, as {@link Peer} rows with the schedule's name
  * and channel.
- *
- * $1 the id of this process · $2 schedules · $3 `DatabaseClock.now`
  */
-export const peersSql = (schema: string): string => `
+export const peersSql = new NamedSql(
+  ['processId', 'schedules', 'nowMs'],
+  (schema) => `
 SELECT s.channel, s.name, p.application, ${millisecondsSql('p.started_at')} AS "startedAt",
-       CASE WHEN p.stopped_at IS NULL AND p.live_until > now() THEN $3::float8
+       CASE WHEN p.stopped_at IS NULL AND p.live_until > now() THEN $nowMs::float8
             ELSE ${millisecondsSql('coalesce(p.stopped_at, p.live_until)')} END AS until,
        p.live_until > now() AS "isLive", p.stopped_at IS NULL AND p.live_until <= now() AS "isSilent",
        p.has_shutdown_hooks IS TRUE AS "hasHooks",
        (SELECT o."offBy" FROM jsonb_to_recordset(p.off_schedules) AS o (channel text, name text, "offBy" text)
          WHERE o.channel = s.channel AND o.name = s.name) AS "offBy"
-  FROM json_to_recordset($2::text::json) AS s (channel text, name text)
+  FROM json_to_recordset($schedules::text::json) AS s (channel text, name text)
   JOIN (SELECT * FROM ${schema}.delivery_processes p
-         WHERE p.id <> $1::uuid AND p.may_send ORDER BY p.live_until DESC LIMIT ${maxPeers}) p
-    ON ${runsSchedule}`;
+         WHERE p.id <> $processId::uuid AND p.may_send ORDER BY p.live_until DESC LIMIT ${maxPeers}) p
+    ON ${runsSchedule}`,
+);
 
 /**
  * Stores a list of {@link ScheduleMark}s on their schedules.
@@ -223,16 +224,17 @@ export const recordTicksSql = (schema: string): string => `numbered AS MATERIALI
 /**
  * Moves the cursors that no other process has moved, records their ticks, and returns those schedules. It is one
  * statement, so that a crash can't separate a move from its ticks.
- *
- * $1 cursors · $2 application · $3 ticks
  */
-export const advanceCursorsSql = (schema: string): string => `
+export const advanceCursorsSql = new NamedSql(
+  ['cursors', 'application', 'ticks'],
+  (schema) => `
 WITH saved AS MATERIALIZED (
-  SELECT channel, name FROM ${schema}.save_schedules($1::text::jsonb, $2)
+  SELECT channel, name FROM ${schema}.save_schedules($cursors::text::jsonb, $application)
 ), tick AS (
   SELECT *
-    FROM json_to_recordset($3::text::json)
+    FROM json_to_recordset($ticks::text::json)
       AS t (channel text, name text, at timestamptz, actor text, event uuid, delivery uuid)
     JOIN saved USING (channel, name)
 ), ${recordTicksSql(schema)}
-SELECT channel, name FROM saved`;
+SELECT channel, name FROM saved`,
+);

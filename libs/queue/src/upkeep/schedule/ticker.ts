@@ -72,7 +72,7 @@ export class Ticker {
     private readonly wakeUps: WakeUps,
     private readonly queue: Queue,
   ) {
-    this.offSchedules = new OffSchedules(database, queue.schema, reports);
+    this.offSchedules = new OffSchedules(database, reports);
   }
 
   /** Records the ticks of these channels from now on. Never rejects. */
@@ -213,10 +213,10 @@ export class Ticker {
       expression,
       zone: zone.name,
     }));
-    const [row] = await this.database.query<DatabaseClock & { cursors: StoredCursor[] }>(
+    const [row]: (DatabaseClock & { cursors: StoredCursor[] })[] = await this.database.query(
       'deliveries_schedules',
-      cursorsSql(this.queue.schema),
-      [this.reports.age, this.reports.id, JSON.stringify(declared)],
+      cursorsSql,
+      { processAgeMs: this.reports.age, processId: this.reports.id, schedules: JSON.stringify(declared) },
       { mayRepeat: true },
     );
     return row!;
@@ -227,11 +227,11 @@ export class Ticker {
     const rows = moves.flatMap(({ cursor: { channel, name }, ticks }) =>
       ticks.map((at) => ({ channel, name, at: new Date(at), event: uuidv7(), delivery: uuidv7() })),
     );
-    const saved = await this.database.query<ScheduleId>('deliveries_tick', advanceCursorsSql(this.queue.schema), [
-      JSON.stringify(moves.map(({ cursor }) => cursor)),
-      this.reports.application.name,
-      JSON.stringify(rows),
-    ]);
+    const saved: ScheduleId[] = await this.database.query('deliveries_tick', advanceCursorsSql, {
+      cursors: JSON.stringify(moves.map(({ cursor }) => cursor)),
+      application: this.reports.application.name,
+      ticks: JSON.stringify(rows),
+    });
     const won = new Set(saved.map(scheduleKey));
     for (const move of moves) if (won.has(scheduleKey(move.cursor))) this.announce(move);
   }

@@ -1,5 +1,6 @@
 import { byId, claimable, claimedColumnsWithoutPosition, stillPending } from '../../core/delivery/row';
 import { channelPaused, lanePaused } from '../../channels/pause/channel-pauses';
+import { NamedSql } from '../../database/connections/named-sql';
 import { asyncCommit, dueColumns, leaseDueRowsSql } from './claim.sql';
 import { toTimestamp } from './floor-ranges.sql';
 import { readyInLane } from './ready.sql';
@@ -130,18 +131,21 @@ SELECT count(*)::integer AS deferred FROM deferred`;
 
 /**
  * Renews the leases of the deliveries that {@link claimBatchSql} has claimed, if their token still matches. It skips
- * locked rows, so that one open `purge` can't make all other leases expire. $1 ids · $2 token · $3 lease in ms
+ * locked rows, so that one open `purge` can't make all other leases expire.
  */
-export const renewBatchSql = (schema: string): string => `
+export const renewBatchSql = new NamedSql(
+  ['ids', 'token', 'leaseMs'],
+  (schema) => `
 WITH locked AS MATERIALIZED (
   SELECT d.id
-    FROM unnest($1::uuid[]) AS given (id)
+    FROM unnest($ids::uuid[]) AS given (id)
     JOIN ${schema}.deliveries d ON ${byId('d', 'given.id')}
-   WHERE d.claim_token = $2::uuid
+   WHERE d.claim_token = $token::uuid
      AND ${stillPending('d')}
      FOR UPDATE OF d SKIP LOCKED
 )
 UPDATE ${schema}.deliveries d
-   SET lease_expires_at = clock_timestamp() + $3::float8 * interval '1 ms'
+   SET lease_expires_at = clock_timestamp() + $leaseMs::float8 * interval '1 ms'
   FROM locked
- WHERE ${byId('d', 'locked.id')}`;
+ WHERE ${byId('d', 'locked.id')}`,
+);

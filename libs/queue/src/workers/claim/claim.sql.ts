@@ -9,6 +9,7 @@ import {
 } from '../../core/delivery/row';
 import { channelPaused, everyChannel, isPauseInForce } from '../../channels/pause/channel-pauses';
 import { anyLaneDue } from '../../channels/pause/lane-holds.sql';
+import { NamedSql } from '../../database/connections/named-sql';
 import { toTimestamp } from './floor-ranges.sql';
 import { anyBecameDue, readyInKey, readyInLane } from './ready.sql';
 
@@ -157,23 +158,24 @@ SELECT json_agg(c.n) AS valid
   JOIN ${schema}.deliveries d ON ${byId('d', 'c.id')} AND d.claim_token = c.token
  WHERE d.lease_expires_at > clock_timestamp() AND (d.deadline IS NULL OR d.deadline > clock_timestamp())`;
 
-/** Renews the lease of a claim from now on, if its token still matches. $1 id · $2 token · $3 lease in ms */
-export const renewSql = (schema: string): string => `
-UPDATE ${schema}.deliveries d SET lease_expires_at = clock_timestamp() + $3::float8 * interval '1 ms'
- WHERE ${byId('d', '$1::uuid')} AND d.claim_token = $2::uuid AND ${stillPending('d')}
-RETURNING d.id`;
+/** Renews the lease of a claim from now on, if its token still matches. */
+export const renewSql = new NamedSql(
+  ['id', 'token', 'leaseMs'],
+  (schema) => `
+UPDATE ${schema}.deliveries d SET lease_expires_at = clock_timestamp() + $leaseMs::float8 * interval '1 ms'
+ WHERE ${byId('d', '$id::uuid')} AND d.claim_token = $token::uuid AND ${stillPending('d')}
+RETURNING d.id`,
+);
 
 /**
  * Gives claims back as if they had not been made: one attempt fewer, and due again. Like every write after a claim, it
  * checks the token. Like every statement that locks several rows, it locks them in id order.
  *
- * $1 ids · $2 tokens · $3 due times in microseconds since 1970
- *
  * @param others further assignments, each after a comma
  */
-export const giveBackSql = (schema: string, others = ''): string => `
+const returnClaimsSql = (schema: string, others = ''): string => `
 WITH given AS (
-  SELECT * FROM unnest($1::uuid[], $2::uuid[], $3::float8[]) AS g (id, token, due_us)
+  SELECT * FROM unnest($ids::uuid[], $tokens::uuid[], $dueUs::float8[]) AS g (id, token, due_us)
 ), locked AS MATERIALIZED (
   SELECT d.id, g.token, g.due_us
     FROM ${schema}.deliveries d JOIN given g ON ${byId('d', 'g.id')} AND g.token = d.claim_token
@@ -188,11 +190,16 @@ UPDATE ${schema}.deliveries d
  WHERE ${byId('d', 'locked.id')}
 RETURNING d.id, locked.token`;
 
+/** Gives claims back, and keeps their last errors. */
+export const giveBackSql = new NamedSql(['ids', 'tokens', 'dueUs'], returnClaimsSql);
+
 /**
  * Gives back the claim of a delivery that has asked to wait, and clears its last error. The delivery is no longer
  * failing, so no alert may count it by an earlier error.
  */
-export const postponeSql = (schema: string): string => giveBackSql(schema, ', last_error = NULL');
+export const postponeSql = new NamedSql(['ids', 'tokens', 'dueUs'], (schema) =>
+  returnClaimsSql(schema, ', last_error = NULL'),
+);
 
 /**
  * Undoes the crash that a later claim counted when it took over the attempt. Run it after that claim was noticed, so

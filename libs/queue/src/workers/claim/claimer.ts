@@ -167,7 +167,7 @@ export class Claimer {
   ) {
     this.cachedText = statementTextCache(schema);
     this.refusedClaims = new RefusedClaims(database.obstacles);
-    this.copyCheck = new CopyCheck(database, this.refusedClaims, schema, startPaused);
+    this.copyCheck = new CopyCheck(database, this.refusedClaims, startPaused);
   }
 
   /**
@@ -453,14 +453,10 @@ export class Claimer {
   async renew({ delivery, token }: Claim, leaseMs: number, others: readonly Claim[]): Promise<boolean> {
     if (others.length > 0) {
       const ids = toArrayLiteral(others.map((other) => other.delivery.id));
-      const values = [ids, others[0]!.token, leaseMs];
-      await this.database.query('deliveries_renew_batch', this.cachedText(renewBatchSql), values);
+      const values = { ids, token: others[0]!.token, leaseMs };
+      await this.database.query('deliveries_renew_batch', renewBatchSql, values);
     }
-    const renewed = await this.database.query('deliveries_renew', this.cachedText(renewSql), [
-      delivery.id,
-      token,
-      leaseMs,
-    ]);
+    const renewed = await this.database.query('deliveries_renew', renewSql, { id: delivery.id, token, leaseMs });
     return renewed.length > 0;
   }
 
@@ -483,24 +479,28 @@ export class Claimer {
    * @param dueAt when each delivery is due again, in microseconds since 1970
    */
   giveBack(claims: readonly Claim[], dueAt: (claim: Claim) => number): Promise<void> {
-    return this.returnClaims('deliveries_give_back', this.cachedText(giveBackSql), claims, dueAt);
+    return this.returnClaims('deliveries_give_back', giveBackSql, claims, dueAt);
   }
 
   /** Gives back claims whose deliveries have asked to wait until `dueAt`, and clears their last errors. */
   postpone(claims: readonly Claim[], dueAt: (claim: Claim) => number): Promise<void> {
-    return this.returnClaims('deliveries_postpone', this.cachedText(postponeSql), claims, dueAt);
+    return this.returnClaims('deliveries_postpone', postponeSql, claims, dueAt);
   }
 
   /** Runs a statement that gives claims back, and undoes the crash counted for those that were taken over. */
   private async returnClaims(
     name: string,
-    text: string,
+    sql: typeof giveBackSql,
     claims: readonly Claim[],
     dueAt: (claim: Claim) => number,
   ): Promise<void> {
-    const values = [claims.map(({ delivery }) => delivery.id), claims.map(({ token }) => token), claims.map(dueAt)];
+    const values = {
+      ids: claims.map(({ delivery }) => delivery.id),
+      tokens: claims.map(({ token }) => token),
+      dueUs: claims.map(dueAt),
+    };
     await this.writeWithRetries(async () => {
-      const returnedRows = await this.database.query<{ id: string; token: string }>(name, text, values);
+      const returnedRows: { id: string; token: string }[] = await this.database.query(name, sql, values);
       // The token is compared too, because this process may have claimed a delivery again after its lease expired.
       const returned = new Set(returnedRows.map(({ id, token }) => `${id} ${token}`));
       for (const { delivery, token, attempt } of claims) {

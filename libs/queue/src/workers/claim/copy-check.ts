@@ -11,6 +11,7 @@ import type { WorkerDatabase } from '../../database/connections/worker-database'
 import { everyChannel, pausedAsCopy, pausedByOption } from '../../channels/pause/channel-pauses';
 import { type Obstacle, obstacleInWords } from '../../database/connections/obstacles';
 import { SchemaBehindError } from '../../core/errors';
+import { NamedSql } from '../../database/connections/named-sql';
 import type { RefusedClaims } from './refused-claims';
 
 /** How long the result of a copy check is trusted by callers that send without workers. */
@@ -44,7 +45,6 @@ export class CopyCheck {
   constructor(
     private readonly database: WorkerDatabase,
     private readonly refusedClaims: RefusedClaims,
-    private readonly schema: string,
     /** Whether the option `paused` is set, which pauses all channels at the start. */
     private readonly startPaused: boolean,
   ) {}
@@ -84,9 +84,9 @@ export class CopyCheck {
     const identifier = await readSystemIdentifier((text) =>
       this.database.query('deliveries_system_identifier', text, [], { mayRepeat: true }),
     );
-    const values = [identifier, isStart, this.pausesCopies, isStart && this.startPaused];
-    const [row] = await this.refusedClaims.watch('deliveries_copy_check', everyChannel, () =>
-      this.database.query<{ subscribed: boolean }>('deliveries_copy_check', storeIdentitySql(this.schema), values),
+    const values = { identifier, isStart, mayPause: this.pausesCopies, startsPaused: isStart && this.startPaused };
+    const [row]: { subscribed: boolean }[] = await this.refusedClaims.watch('deliveries_copy_check', everyChannel, () =>
+      this.database.query('deliveries_copy_check', storeIdentitySql, values),
     );
     if (!row) {
       this.database.obstacles.report('copy', copyObstacles.restoring);
@@ -110,19 +110,22 @@ const requiredTables = ['database_identity', 'delivery_pauses', 'deliveries'];
  * - At the start, a database without deliveries and events is not paused: it comes from a test template on which an
  *   application was started, not from production. Later it is, because its deliveries may still be loading.
  *
- * $1 system identifier, null if unknown · $2 whether the process is starting · $3 whether to pause at all · $4 the
- * option `paused`
+ * `$identifier` is the system identifier, or null if it is unknown.
  */
-const storeIdentitySql = (schema: string): string => `
+const storeIdentitySql = new NamedSql(
+  ['identifier', 'isStart', 'mayPause', 'startsPaused'],
+  (schema) => `
 WITH here AS MATERIALIZED (
-  SELECT $1::text AS system_identifier, '${schema}.database_identity'::regclass::oid AS table_oid,
+  SELECT $identifier::text AS system_identifier, '${schema}.database_identity'::regclass::oid AS table_oid,
          ${databaseOid} AS database_oid,
          ${isSubscribed(schema)} AS subscribed,
-         EXISTS (SELECT FROM ${schema}.database_identity i WHERE i.only_row AND ${isCopy('$1::text')}) AS is_copy
+         EXISTS (SELECT FROM ${schema}.database_identity i
+                  WHERE i.only_row AND ${isCopy('$identifier::text')}) AS is_copy
    WHERE NOT (${requiredTables.map((table) => isBeingRestored(schema, table)).join(' OR ')})
 ), first AS (
   INSERT INTO ${schema}.database_identity (system_identifier, database_oid, table_oid)
-  SELECT system_identifier, database_oid, table_oid FROM here WHERE $2::boolean AND $3::boolean AND NOT subscribed
+  SELECT system_identifier, database_oid, table_oid FROM here
+   WHERE $isStart::boolean AND $mayPause::boolean AND NOT subscribed
   ON CONFLICT DO NOTHING
 ), moved AS (
   UPDATE ${schema}.database_identity i
@@ -133,12 +136,13 @@ WITH here AS MATERIALIZED (
 ), reasons (reason) AS (
   SELECT '${pausedAsCopy}' FROM here
    WHERE subscribed OR is_copy AND EXISTS (SELECT FROM moved)
-     AND (NOT $2::boolean OR EXISTS (SELECT FROM ${schema}.deliveries) OR EXISTS (SELECT FROM ${schema}.events))
+     AND (NOT $isStart::boolean OR EXISTS (SELECT FROM ${schema}.deliveries) OR EXISTS (SELECT FROM ${schema}.events))
    UNION ALL
-  SELECT '${pausedByOption}' FROM here WHERE $4::boolean
+  SELECT '${pausedByOption}' FROM here WHERE $startsPaused::boolean
 ), paused AS (
   INSERT INTO ${schema}.delivery_pauses (channel, lane, reason, since)
-  SELECT '${everyChannel}', '', reason, clock_timestamp() FROM reasons WHERE $3::boolean
+  SELECT '${everyChannel}', '', reason, clock_timestamp() FROM reasons WHERE $mayPause::boolean
   ON CONFLICT DO NOTHING
 )
-SELECT subscribed FROM here`;
+SELECT subscribed FROM here`,
+);

@@ -160,9 +160,15 @@ export class HandlerSeats {
    */
   private async requestSeat(seats: SeatState, { delivery, token }: Claim, maxSeats: number): Promise<number> {
     const endedTokens = [...seats.endedTokens];
-    const values = [delivery.lane, maxSeats, delivery.id, token, JSON.stringify(Object.fromEntries(endedTokens))];
+    const values = {
+      handler: delivery.lane,
+      maxSeats,
+      id: delivery.id,
+      token,
+      endedTokens: JSON.stringify(Object.fromEntries(endedTokens)),
+    };
     try {
-      const [row] = await this.database.query<{ free: number }>('deliveries_seat', takeSeatSql(this.schema), values);
+      const [row]: { free: number }[] = await this.database.query('deliveries_seat', takeSeatSql, values);
       seats.isFailing = false;
       return row!.free;
     } catch (error) {

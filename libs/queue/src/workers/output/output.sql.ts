@@ -1,3 +1,5 @@
+import { NamedSql } from '../../database/connections/named-sql';
+
 /**
  * The result of writing an output. `locked` means that the row was skipped, and says nothing about the claim token.
  * `gone` means that the token no longer matches, which is final, because tokens are never reused.
@@ -7,12 +9,12 @@ export type OutputWriteResult = 'stored' | 'locked' | 'gone';
 /**
  * Stores the outputs of running attempts, and returns an {@link OutputWriteResult} for each. It skips locked rows,
  * because a purge in a long transaction would otherwise block the outputs of all other deliveries.
- *
- * $1 ids · $2 tokens · $3 outputs as JSON
  */
-export const storeOutputsSql = (schema: string): string => `
+export const storeOutputsSql = new NamedSql(
+  ['ids', 'tokens', 'outputs'],
+  (schema) => `
 WITH given AS MATERIALIZED (
-  SELECT * FROM unnest($1::uuid[], $2::uuid[], $3::text[]) WITH ORDINALITY AS o (id, token, output, n)
+  SELECT * FROM unnest($ids::uuid[], $tokens::uuid[], $outputs::text[]) WITH ORDINALITY AS o (id, token, output, n)
 ), locked AS MATERIALIZED (
   SELECT d.ctid, o.n, o.output FROM given o CROSS JOIN LATERAL (
     SELECT d.ctid FROM ${schema}.deliveries d WHERE d.id = o.id AND d.claim_token = o.token FOR UPDATE SKIP LOCKED) d
@@ -23,4 +25,5 @@ SELECT CASE WHEN o.n IN (SELECT n FROM stored) THEN 'stored'
             WHEN (SELECT count(*) FROM ${schema}.deliveries d WHERE d.id = o.id AND d.claim_token = o.token) = 0
             THEN 'gone'
             ELSE 'locked' END AS answer
-  FROM given o ORDER BY o.n`;
+  FROM given o ORDER BY o.n`,
+);

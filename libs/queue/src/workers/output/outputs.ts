@@ -5,7 +5,6 @@ import { WorkerDatabase } from '../../database/connections/worker-database';
 import type { Attempt, Delivery } from '../../core/delivery/delivery';
 import { toArrayLiteral, type Claim } from '../../core/delivery/row';
 import { InvalidRequestError } from '../../core/errors';
-import { Queue } from '../../database/queue';
 import { maxPayloadBytes } from '../../recording/record/check-draft';
 import { strictJson } from '../../recording/record/strict-json';
 import { callOf, deliveriesOfCall, endOfAttempt } from '../send/running-attempt';
@@ -50,13 +49,12 @@ export class Outputs {
   /** Combines the outputs of all running attempts into one statement at a time. */
   private readonly writes: BatchLoader<OutputWrite, OutputWriteResult>;
 
-  constructor({ schema }: Queue, database: WorkerDatabase) {
-    const text = storeOutputsSql(schema);
+  constructor(database: WorkerDatabase) {
     this.writes = new BatchLoader(async (writes) => {
       const ids = toArrayLiteral(writes.map(({ claim }) => claim.delivery.id));
       const tokens = toArrayLiteral(writes.map(({ claim }) => claim.token));
-      const values = [ids, tokens, writes.map(({ json }) => json)];
-      const rows = await database.query<{ answer: OutputWriteResult }>('deliveries_outputs', text, values);
+      const values = { ids, tokens, outputs: writes.map(({ json }) => json) };
+      const rows: { answer: OutputWriteResult }[] = await database.query('deliveries_outputs', storeOutputsSql, values);
       return rows.map(({ answer }) => answer);
     });
   }

@@ -288,41 +288,48 @@ SELECT coalesce(json_agg(id), '[]') AS ids FROM settled`;
 /**
  * Writes a batch of plain successes like {@link settleSuccessesSql}, and stores the times of handlers' runs.
  *
- * $1 ids · $2 tokens · $3 starts in ms since 1970 · $4 durations in ms, null for other channels · $5 this process
+ * A duration is null for the deliveries of other channels.
  */
-export const settleRunsSql = (schema: string): string => `
+export const settleRunsSql = new NamedSql(
+  ['ids', 'tokens', 'startsMs', 'durationsMs', 'process'],
+  (schema) => `
 WITH locked AS MATERIALIZED (
   SELECT d.ctid, o.started, o.took
-    FROM unnest($1::uuid[], $2::uuid[], $3::float8[], $4::float8[]) AS o (id, token, started, took)
+    FROM unnest($ids::uuid[], $tokens::uuid[], $startsMs::float8[], $durationsMs::float8[])
+      AS o (id, token, started, took)
    ${lockClaimedSql(schema)}
 ), settled AS (
   UPDATE ${schema}.deliveries d
-     SET ${setSucceededSql},${storeRun('to_timestamp(l.started / 1000)', 'l.took', '$5::text')}
+     SET ${setSucceededSql},${storeRun('to_timestamp(l.started / 1000)', 'l.took', '$process::text')}
     FROM locked l
    WHERE d.ctid = l.ctid
   RETURNING d.id
 )
-SELECT coalesce(json_agg(id), '[]') AS ids FROM settled`;
+SELECT coalesce(json_agg(id), '[]') AS ids FROM settled`,
+);
 
 /**
  * Whether the outcome of an attempt was written before the connection broke. A plain success ends its delivery. Every
  * other outcome leaves an attempt row, which remains even if the delivery has been claimed again since.
  *
- * $1 id · $2 number of the attempt · $3 outcome of the attempt and $4 its error, null for a plain success
+ * For a plain success, `$outcome` and `$error` are null.
  */
-export const wroteBeforeSql = (schema: string): string => `
+export const wroteBeforeSql = new NamedSql(
+  ['id', 'attempt', 'outcome', 'error'],
+  (schema) => `
 SELECT CASE
-  WHEN $3::text IS NULL THEN EXISTS (
+  WHEN $outcome::text IS NULL THEN EXISTS (
     SELECT 1
       FROM ${schema}.deliveries d
-     WHERE d.id = $1
-       AND d.attempts = $2
+     WHERE d.id = $id
+       AND d.attempts = $attempt
        AND d.status = 'succeeded')
   ELSE EXISTS (
     SELECT 1
       FROM ${schema}.delivery_attempts a
-     WHERE a.delivery_id = $1
-       AND a.number = $2
-       AND a.outcome = $3
-       AND a.error = $4)
-  END AS wrote`;
+     WHERE a.delivery_id = $id
+       AND a.number = $attempt
+       AND a.outcome = $outcome
+       AND a.error = $error)
+  END AS wrote`,
+);

@@ -1,5 +1,5 @@
 import { matchChoice, cleanPasted, parseUuid } from '../../../../options/src';
-import { numberParameters, type WorkerStatement } from '../../../../queue/src';
+import { numberParameters, type SqlRunner } from '../../../../queue/src';
 import { read } from '../../core/read';
 
 /** The terms of a message search. A message matches if one of these columns has its value. Each column has an index. */
@@ -45,7 +45,7 @@ export interface MessageRange {
  * would read all matches, or all messages.
  */
 export async function findMessages(
-  run: WorkerStatement,
+  run: SqlRunner,
   schema: string,
   { tenant, last, first, limit }: MessageRange,
   matches: SearchTerms,

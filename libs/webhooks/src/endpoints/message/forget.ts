@@ -1,5 +1,5 @@
 import { NIL } from 'uuid';
-import { paceKeys, tenantActions, type WorkerStatement } from '../../../../queue/src';
+import { paceKeys, type SqlRunner, tenantActions } from '../../../../queue/src';
 import { type AttemptKey, forceIndexScansSql, lowestAttemptKey, lastOfAttemptsSql } from './batches';
 import type { TenantTables } from './tenant-tables';
 
@@ -101,7 +101,7 @@ UPDATE ${schema}.events e SET payload = e.payload - 'tenant'
  * call are left to clean-up.
  */
 export async function forgetTenant({ database, schema }: TenantTables, tenant: string): Promise<void> {
-  const transaction = <T>(work: (run: WorkerStatement) => Promise<T>): Promise<T> =>
+  const transaction = <T>(work: (run: SqlRunner) => Promise<T>): Promise<T> =>
     database.transaction(async (run) => {
       await run(forceIndexScansSql);
       return work(run);

@@ -1,11 +1,5 @@
 import type { Backlogs } from '../../../../../monitoring/src';
-import {
-  handlerNameOf,
-  hasHandlers,
-  hasLanePerHandler,
-  preparedOf,
-  type WorkerStatement,
-} from '../../../../../queue/src';
+import { handlerNameOf, hasHandlers, hasLanePerHandler, preparedOf, type SqlRunner } from '../../../../../queue/src';
 import { secondMs } from '../../../../../utils/src';
 import { lateAfterMs } from '../thresholds';
 import type { ChannelFacts, Facts, LostWork, WaitingWork, Work } from './facts';
@@ -23,11 +17,7 @@ export function handlerGrouping(channel: string): HandlerGrouping {
 }
 
 /** Reads what each handler, and each channel without lanes, has given up. A healthy queue needs no statement. */
-export function readLostWork(
-  run: WorkerStatement,
-  schema: string,
-  channels: readonly ChannelFacts[],
-): Promise<LostWork[]> {
+export function readLostWork(run: SqlRunner, schema: string, channels: readonly ChannelFacts[]): Promise<LostWork[]> {
   const withFailed = channels.filter(({ failed }) => failed > 0);
   return readByGrouping(withFailed, (grouping, names) => run<LostWork>(lostWorkSql(schema, grouping), [names]));
 }
@@ -39,8 +29,8 @@ export function readLostWork(
  * @param runCount runs the statement that counts emails by their destinations
  */
 export async function readWaitingWork(
-  run: WorkerStatement,
-  runCount: WorkerStatement,
+  run: SqlRunner,
+  runCount: SqlRunner,
   schema: string,
   { channels, now }: Pick<Facts, 'channels' | 'now'>,
   backlogs: Backlogs,

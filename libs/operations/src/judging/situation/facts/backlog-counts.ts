@@ -1,6 +1,6 @@
 import type { Backlog, Backlogs } from '../../../../../monitoring/src';
-import type { WorkerStatement } from '../../../../../queue/src';
 import type { ReceiverKey } from '../../../core/receiver';
+import type { SqlRunner } from '../../../../../queue/src';
 import type { ChannelFacts, FailingFacts } from './facts';
 import { waitingInLanesSql } from './facts.sql';
 
@@ -29,7 +29,7 @@ export function channelCountsOf(backlog: Backlog | undefined, nextLaneCheck: Dat
 
 /** Adds to each receiver what waits for it. That takes a statement only if the count of its channel may lack its lane. */
 export async function addLaneCounts<Row extends ReceiverKey>(
-  run: WorkerStatement,
+  run: SqlRunner,
   schema: string,
   backlogs: Backlogs,
   receivers: readonly Row[],

@@ -24,7 +24,7 @@ import {
   type OwnDatabase,
   preparedOf,
   RequestTimeoutError,
-  type WorkerStatement,
+  type SqlRunner,
 } from '../../../../../queue/src';
 import { minuteMs, secondMs } from '../../../../../utils/src';
 import { readPauses } from '../../../reading/channels/pause-list';
@@ -238,12 +238,12 @@ export class FactsReading {
    * Returns the function that runs the statements that count a backlog. A large backlog is read in bulk, because until
    * a vacuum its index alone can't tell which rows are visible.
    */
-  private backlogRunner(run: WorkerStatement): WorkerStatement {
-    return this.hasLargeBacklog ? (text, values = []) => readInBulk(run, text, values) : run;
+  private backlogRunner(run: SqlRunner): SqlRunner {
+    return this.hasLargeBacklog ? (sql, values) => readInBulk(run, sql, values) : run;
   }
 
   /** Reads the channels, the last hour and the pauses, on which all checks depend. */
-  private async readOverview(run: WorkerStatement): Promise<void> {
+  private async readOverview(run: SqlRunner): Promise<void> {
     const { facts, schema } = this;
     const localChannels = this.registry.all();
     const values = [localChannels.map(({ name }) => name), `${schema}.webhook_senders`];
@@ -269,7 +269,7 @@ export class FactsReading {
   }
 
   /** Counts the pending deliveries of the channels that neither this reading nor the metrics' counter has counted. */
-  private async countBacklogs(run: WorkerStatement, { isRough }: { isRough: boolean }): Promise<void> {
+  private async countBacklogs(run: SqlRunner, { isRough }: { isRough: boolean }): Promise<void> {
     const { backlogs } = this;
     const channels = this.facts.channels.filter(
       ({ channel, hasPending }) => hasPending && !backlogs.ofChannel(channel),
@@ -287,10 +287,7 @@ export class FactsReading {
   }
 
   /** Adds to each of these receivers what waits for it. */
-  private withCounts<Row extends ReceiverKey>(
-    run: WorkerStatement,
-    rows: readonly Row[],
-  ): Promise<(Row & LaneCounts)[]> {
+  private withCounts<Row extends ReceiverKey>(run: SqlRunner, rows: readonly Row[]): Promise<(Row & LaneCounts)[]> {
     return addLaneCounts(this.backlogRunner(run), this.schema, this.backlogs, rows);
   }
 
@@ -298,7 +295,7 @@ export class FactsReading {
    * Reads how long each channel has kept a due delivery waiting, and whether it is sending. That reads the first
    * delivery of each lane, which is only worth it if something may be late.
    */
-  private async readOverdue(run: WorkerStatement): Promise<void> {
+  private async readOverdue(run: SqlRunner): Promise<void> {
     const readSeconds = async (channel: string): Promise<number> => {
       const [late] = await run<{ overdue: number | null }>(overdueSql(this.schema), [channel]);
       return Math.max(0, late!.overdue ?? 0);
@@ -314,7 +311,7 @@ export class FactsReading {
   }
 
   /** Reads the receivers that are down or refuse messages. Where many are down, it also reads how the others do. */
-  private async readFailing(run: WorkerStatement): Promise<void> {
+  private async readFailing(run: SqlRunner): Promise<void> {
     const { facts, schema } = this;
     const rows = await this.withCounts(run, await run<FailingRow>(failingSql(schema)));
     const largestFirst = rows.toSorted((a, b) => b.waiting - a.waiting);
@@ -342,7 +339,7 @@ export class FactsReading {
   }
 
   /** Counts the deliveries that wait in paused lanes. */
-  private async readPaused(run: WorkerStatement): Promise<void> {
+  private async readPaused(run: SqlRunner): Promise<void> {
     const { facts } = this;
     const lanes = facts.pauses
       .filter(({ lane, reason }) => lane !== null && !isHold(reason))
@@ -356,7 +353,7 @@ export class FactsReading {
   }
 
   /** Reads the receivers that are behind, in channels whose lanes may have waited for over a minute. */
-  private async readLagging(run: WorkerStatement): Promise<void> {
+  private async readLagging(run: SqlRunner): Promise<void> {
     const { facts, schema } = this;
     const mayLag = ({ channel, oldest, waiting }: ChannelFacts): boolean => {
       const withoutLane = facts.waiting.find((work) => work.channel === channel && work.key === '');
@@ -373,7 +370,7 @@ export class FactsReading {
   }
 
   /** Reads which of the receivers that are behind wait for a rate limit. */
-  private async readPaced(run: WorkerStatement): Promise<void> {
+  private async readPaced(run: SqlRunner): Promise<void> {
     const { facts, schema } = this;
     const withoutLane = facts.waiting.filter(({ key }) => key === '').map(({ channel }) => ({ channel, lane: null }));
     const receivers = [...facts.lagging, ...withoutLane];
@@ -382,7 +379,7 @@ export class FactsReading {
   }
 
   /** Reads the stuck deliveries of the channels that may have some, unless the counter has just read them. */
-  private async readStuck(run: WorkerStatement): Promise<void> {
+  private async readStuck(run: SqlRunner): Promise<void> {
     const { facts, schema } = this;
     const counted = this.counterResults?.stuck;
     if (counted && !counted.rows) {
@@ -399,7 +396,7 @@ export class FactsReading {
   }
 
   /** Reads where in their code the handlers throw the errors that the earlier checks have found. */
-  private async readErrorPlaces(run: WorkerStatement): Promise<void> {
+  private async readErrorPlaces(run: SqlRunner): Promise<void> {
     const { facts, schema } = this;
     const failures = [...facts.lost, ...facts.failing, ...facts.stuck].filter(({ channel }) =>
       handlerChannels.includes(channel),
