@@ -7,7 +7,9 @@ import { pipeline } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import { createTestCa } from '../support/certificates';
 import { useApp } from '../support/fixture';
+import { isLongRun } from '../support/long-run';
 import { runTs } from '../support/ts-child';
+import { type CommandResult, runBin } from './support';
 
 const { database } = useApp({ database: 'shared' });
 let folder: string;
@@ -16,12 +18,10 @@ beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'command-'))));
 afterEach(() => rmSync(folder, { recursive: true }));
 
 const inherited = Object.keys(process.env).filter((name) => /^(PG|DATABASE_URL$)/.test(name));
-const run = (args: string[], env: Record<string, string> = {}) =>
-  runTs('libs/commands/src/bin.ts', {
-    args,
-    cwd: folder,
-    env: { ...Object.fromEntries(inherited.map((name) => [name, undefined])), ...env },
-  });
+function run(args: string[], given: Record<string, string> = {}): Promise<CommandResult> {
+  const env = { ...Object.fromEntries(inherited.map((name) => [name, undefined])), ...given };
+  return isLongRun ? runTs('libs/commands/src/bin.ts', { args, cwd: folder, env }) : runBin(args, env, folder);
+}
 
 function variables(): Record<string, string> {
   const { hostname, port, username, password } = new URL(database.url);

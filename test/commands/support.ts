@@ -1,5 +1,7 @@
 import type { Type } from '@nestjs/common';
 import { runCommands } from 'nest-deliveries/commands';
+import { reportFailure } from '../../libs/commands/src/output';
+import { runStandalone } from '../../libs/commands/src/run-standalone';
 import { CliModule } from '../../src/cli';
 import { endOf, spawnTs, type TsChildEnd } from '../support/ts-child';
 
@@ -12,10 +14,30 @@ export type CommandResult = Pick<TsChildEnd, 'code' | 'stdout' | 'stderr'>;
  *
  * @param url Database URL; undefined to leave it unset
  */
-export async function runCommand(
+export function runCommand(
   args: readonly string[],
   url: string | undefined,
   module: Type = CliModule,
+): Promise<CommandResult> {
+  return runInThisProcess(() => runCommands(module), args, { DATABASE_URL: url });
+}
+
+/** Like {@link runCommand}, but runs `npx nest-deliveries` in the folder `cwd`. */
+export async function runBin(args: readonly string[], variables: NodeJS.ProcessEnv, cwd = '.'): Promise<CommandResult> {
+  const previous = process.cwd();
+  process.chdir(cwd);
+  try {
+    return await runInThisProcess(() => runStandalone().catch(reportFailure), args, variables);
+  } finally {
+    process.chdir(previous);
+  }
+}
+
+/** @param variables Added to the environment; undefined removes a variable */
+async function runInThisProcess(
+  main: () => Promise<void>,
+  args: readonly string[],
+  variables: NodeJS.ProcessEnv,
 ): Promise<CommandResult> {
   const { argv, env, stdout } = process;
   const result = { code: undefined as number | undefined, stdout: '', stderr: '' };
@@ -32,10 +54,9 @@ export async function runCommand(
   const listeners = stdout.listeners('error');
   const symbols = Object.getOwnPropertySymbols(globalThis);
   process.argv = ['node', 'deliveries', ...args];
-  process.env = { ...env, DATABASE_URL: url };
-  if (url === undefined) delete process.env.DATABASE_URL;
+  process.env = Object.fromEntries(Object.entries({ ...env, ...variables }).filter(([, value]) => value !== undefined));
   try {
-    await runCommands(module);
+    await main();
     return { ...result, code: result.code ?? Number(process.exitCode ?? 0) };
   } finally {
     for (const spy of spies) spy.mockRestore();

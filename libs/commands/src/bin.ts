@@ -1,38 +1,5 @@
 // `npx nest-deliveries`: the command line without an application. It only needs a database.
-import { parseArgs } from 'node:util';
-import { Module } from '@nestjs/common';
-import { defaultSchema } from 'nest-deliveries/migrations';
-import { DeliveriesModule } from '../../deliveries/src';
-import { DeliveriesCommandModule } from './deliveries-command.module';
-import { describeWebhooks } from './describe-webhooks';
-import { loadEnvFile } from './env-file';
-import { findDatabase } from './find-database';
 import { reportFailure } from './output';
-import { runCommands } from './run-commands';
+import { runStandalone } from './run-standalone';
 
-/** Finds the database, and runs the command from `process.argv` in a minimal Nest application. */
-async function main(): Promise<void> {
-  const fromFile = loadEnvFile('.env', process.env);
-  // The module needs these before commander parses the arguments.
-  const options = { schema: { type: 'string' }, url: { type: 'string' } } as const;
-  const { schema, url } = parseArgs({ options, strict: false }).values;
-  const connection = await findDatabase(url?.toString(), process.env, fromFile);
-
-  @Module({
-    imports: [
-      DeliveriesModule.forRoot({ connection, ...(typeof schema === 'string' && { schema }) }),
-      DeliveriesCommandModule.forRoot(),
-    ],
-    providers: [describeWebhooks],
-  })
-  class BinModule {}
-
-  await runCommands(BinModule, (program) =>
-    program
-      .name('nest-deliveries')
-      .option('--url <url>', 'the database (default: DATABASE_URL, or else PGHOST and the other variables of psql)')
-      .option('--schema <name>', 'the option schema of DeliveriesModule', defaultSchema),
-  );
-}
-
-main().catch(reportFailure);
+runStandalone().catch(reportFailure);
