@@ -6,6 +6,7 @@ import { copyFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileS
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
+import { bundleLibraries } from './bundle-libraries.mjs';
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const build = join(root, 'build');
@@ -17,6 +18,9 @@ if (status !== 0) process.exit(status ?? 1);
 
 const collection = 'libs/schematics/src/collection.json';
 copyFileSync(join(root, collection), join(build, collection));
+
+const libraries = readdirSync(join(build, 'libs')).map((name) => join(build, 'libs', name, 'src'));
+bundleLibraries([...libraries, join(build, 'migrations')], entryScripts());
 
 // With `skipLibCheck: false`, TypeScript would report the types of packages that the application doesn't need. `pg` has
 // its types in `@types/pg`, which may be missing as well.
@@ -37,6 +41,18 @@ for (const file of reachable) {
 for (const name of readdirSync(build, { recursive: true })) {
   const file = join(build, name);
   if (file.endsWith('.d.ts') && !reachable.has(file)) rmSync(file);
+}
+
+/** Returns the paths of the scripts that applications, the command and the Nest CLI load. */
+function entryScripts() {
+  const { schematics } = JSON.parse(readFileSync(join(root, collection), 'utf8'));
+  const factories = new Set(Object.values(schematics).map(({ factory }) => factory.replace(/#.*/, '.js')));
+  return [
+    ...Object.values(exports).flatMap((entryPoint) => (entryPoint.default ? [join(root, entryPoint.default)] : [])),
+    // These import the webhooks, which an application's bundler would otherwise add to `nest-deliveries/commands`.
+    ...['bin', 'run-standalone', 'describe-webhooks'].map((name) => join(build, `libs/commands/src/${name}.js`)),
+    ...[...factories].map((name) => join(build, dirname(collection), name)),
+  ];
 }
 
 /** Returns the paths of the entry points' declaration files, and of all that they import. */

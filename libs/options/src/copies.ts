@@ -7,15 +7,15 @@ export function recognizeAcrossCopies(type: abstract new (...args: never[]) => o
   });
 }
 
-/** Matches the path of this file in any installed copy of the package. */
-const thisFilePattern = /[\\/]build[\\/]libs[\\/]options[\\/]src[\\/]copies\.js$/;
+/** Matches the path of this code in any installed copy of the package. Releases up to 1.6.0 have no bundles. */
+const thisFilePattern = /[\\/]build[\\/]libs[\\/]options[\\/]src[\\/](?:bundle|copies)\.js$/;
 
 /**
  * Warns if another copy of this package is already loaded. The check can't wait for startup, because Nest stops before
  * any hook if a provider injects the other copy's class, and Nest's error suggests a missing import.
  */
 export function warnOfOtherCopy(): void {
-  // A bundle has no paths in its cache, or no cache.
+  // An application's bundle has no paths in its cache, or no cache.
   const files = Object.keys(require.cache ?? {}).filter((path) => thisFilePattern.test(path));
   const folders = files.map((path) => path.replace(thisFilePattern, ''));
   if (folders.length > 1) {
