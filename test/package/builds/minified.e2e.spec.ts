@@ -4,12 +4,17 @@ import { spawn } from 'node:child_process';
 import { resolve } from 'node:path';
 import { createTestDatabase } from '../../support/test-database';
 import { endOf } from '../../support/ts-child';
+import { packPackage } from '../consumer/support/tarball';
 
 test('a minified bundle without ScheduleModule sends webhooks, and keeps tokens and the names of errors', async () => {
   const outfile = resolve('.data/builds/minified.cjs');
   const options = { ...require('../../../scripts/swc-options.cjs'), sourceMaps: false };
+  // esbuild writes no decorator metadata, so it gets a compiled file.
+  const { code: contents } = transformFileSync(resolve(__dirname, 'minified.child.ts'), options);
   await build({
-    entryPoints: [resolve(__dirname, 'minified.child.ts')],
+    stdin: { contents, resolveDir: (await packPackage()).source },
+    // The paths of our tsconfig.json would lead to the source instead of the package.
+    tsconfigRaw: {},
     outfile,
     bundle: true,
     minify: true,
@@ -23,14 +28,6 @@ test('a minified bundle without ScheduleModule sends webhooks, and keeps tokens 
       '@nestjs-modules/mailer',
       'class-*',
       'typeorm',
-    ],
-    plugins: [
-      {
-        // esbuild writes no decorator metadata, so it gets compiled files, as it does from the package.
-        name: 'compile',
-        setup: (bundler) =>
-          bundler.onLoad({ filter: /\.ts$/ }, ({ path }) => ({ contents: transformFileSync(path, options).code })),
-      },
     ],
   });
   const database = await createTestDatabase();
@@ -46,4 +43,4 @@ test('a minified bundle without ScheduleModule sends webhooks, and keeps tokens 
     nextHour: 6,
     errorName: 'TransactionRequiredError',
   });
-}, 120_000);
+});

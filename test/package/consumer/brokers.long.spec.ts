@@ -23,7 +23,7 @@ const isSkipped = buses.some((bus) => isMissing(bus.programName, bus.program, "t
 
   beforeAll(async () => {
     folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-clients-'));
-    [tarball, rabbit, nats] = await Promise.all([packPackage(folder), rabbitBus.start(), natsBus.start()]);
+    [tarball, rabbit, nats] = await Promise.all([packPackage(), rabbitBus.start(), natsBus.start()]);
     await Promise.all([rabbitBus.declare(rabbit, 'peers'), natsBus.declare(nats, 'peers')]);
   });
 

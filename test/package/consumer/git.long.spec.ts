@@ -6,22 +6,22 @@ import { join, relative } from 'node:path';
 import { nest12 } from './support/combinations';
 import { installPnpm } from './support/install-pnpm';
 import { makeApplication } from './support/make-application';
-import { packPackage, type Tarball } from './support/tarball';
+import { copyRepository, packPackage, type Tarball } from './support/tarball';
 import { useApplication, whatIsSeen } from './support/use-application';
 
 const folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-git-'));
+const repository = join(folder, 'repository');
 let tarball: Tarball;
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 beforeAll(async () => {
-  tarball = await packPackage(folder);
-  const git = (...args: string[]) => execFileSync('git', args, { cwd: tarball.source, stdio: 'pipe' });
-  rmSync(join(tarball.source, 'node_modules'));
+  tarball = await packPackage();
+  const git = (...args: string[]) => execFileSync('git', args, { cwd: repository, stdio: 'pipe' });
+  copyRepository(repository);
   git('init');
   git('add', '--all');
   git('-c', 'user.name=test', '-c', 'user.email=test@example.com', 'commit', '--no-gpg-sign', '--message=Test');
-  if (git('ls-files', 'build').length > 0) throw new Error('The repository must not contain the build.');
 });
 
 function installedFiles(application: string): string[] {
@@ -35,7 +35,7 @@ function installedFiles(application: string): string[] {
 
 test('installed from a git URL with npm, the package has the files of the tarball, and delivers', async () => {
   const application = join(folder, 'with-npm');
-  await makeApplication(application, `git+file://${tarball.source}`, nest12('commonjs'));
+  await makeApplication(application, `git+file://${repository}`, nest12('commonjs'));
   expect(installedFiles(application)).toEqual(tarball.files);
   expect(await useApplication(application)).toMatchObject(whatIsSeen);
 });
@@ -44,7 +44,7 @@ test('installed from a git URL with npm, the package has the files of the tarbal
 test('the lines of the manual do the same with pnpm 10', async () => {
   const pnpm = await installPnpm(join(folder, 'pnpm'), '10');
   const application = join(folder, 'with-pnpm');
-  await makeApplication(application, `git+file://${tarball.source}`, { ...nest12('commonjs'), locked: false }, pnpm);
+  await makeApplication(application, `git+file://${repository}`, { ...nest12('commonjs'), locked: false }, pnpm);
   expect(installedFiles(application)).toEqual(tarball.files);
   expect(await useApplication(application)).toMatchObject(whatIsSeen);
 });

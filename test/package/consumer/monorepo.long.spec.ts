@@ -87,7 +87,7 @@ async function stopWorker() {
 
 beforeAll(async () => {
   database = await createTestDatabase({ empty: true });
-  await makeApplication(cwd, (await packPackage(folder)).path, nest12('commonjs'));
+  await makeApplication(cwd, (await packPackage()).path, nest12('commonjs'));
   for (const [path, content] of Object.entries(files)) {
     mkdirSync(dirname(join(cwd, path)), { recursive: true });
     writeFileSync(join(cwd, path), typeof content === 'string' ? content : JSON.stringify(content));

@@ -16,7 +16,7 @@ let tarball: Tarball;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-nest-10-'));
-  tarball = await packPackage(folder);
+  tarball = await packPackage();
 });
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

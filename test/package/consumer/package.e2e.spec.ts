@@ -1,13 +1,16 @@
 // @starts-first
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
   readdirSync,
+  realpathSync,
   rmSync,
   statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -25,8 +28,8 @@ let tarball: Tarball;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-consumer-'));
-  tarball = await packPackage(folder);
-}, 120_000);
+  tarball = await packPackage();
+});
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
@@ -49,7 +52,10 @@ describe('the tarball', () => {
         'libraries',
         /^build\/libs\/[a-z-]+\/src\/[a-z0-9./-]+(\.js|\.d\.ts)$|^build\/libs\/schematics\/src\/collection\.json$/,
       ],
-      ['migrations', /^build\/migrations\/(index|errors|(deliveries|webhooks)\/[a-z0-9-]+(\.sql)?)(\.js|\.d\.ts)$/],
+      [
+        'migrations',
+        /^build\/migrations\/(index|bundle|errors|(deliveries|webhooks)\/[a-z0-9-]+(\.sql)?)(\.js|\.d\.ts)$/,
+      ],
       ['written by `nest generate`', /^templates\/(channel|handler)\/example\.\1(\.test)?\.ts$/],
       ['parts of emails', /^templates\/email\/parts\/[a-z]+\.(html|text)\.hbs$/],
       ['to import into Grafana and Prometheus', /^docs\/observability\/(alert-rules\.yml|grafana-dashboard\.json)$/],
@@ -110,6 +116,27 @@ describe('the tarball', () => {
       Object.fromEntries(doors.slice(1).map(([door, { types }]) => [door.slice(2), [types]])),
     );
     expect([packageJson.main, packageJson.types]).toEqual([doors[0]![1].default, doors[0]![1].types]);
+  });
+
+  test('has the code of each library in one file, beside the entry points', () => {
+    const scripts = tarball.files.filter((path) => /^build\/.*\.js$/.test(path));
+    const expected = [
+      ...readdirSync(join(root, 'libs')).map((name) => `build/libs/${name}/src/bundle.js`),
+      'build/migrations/bundle.js',
+      ...doors.map(([, door]) => door.default.slice(2)),
+      ...['bin', 'run-standalone', 'describe-webhooks'].map((name) => `build/libs/commands/src/${name}.js`),
+      ...['add', 'generate'].map((name) => `build/libs/schematics/src/${name}.js`),
+    ];
+    expect(scripts).toEqual(expected.toSorted());
+  });
+
+  test('warns if a second copy is loaded', () => {
+    const copy = join(folder, 'copy');
+    for (const name of ['package.json', 'build'])
+      cpSync(join(tarball.source, name), join(copy, name), { recursive: true });
+    symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
+    const { stderr } = spawnSync(process.execPath, ['-r', tarball.source, '-r', copy, '-e', ''], { encoding: 'utf8' });
+    expect(stderr).toContain(`nest-deliveries is installed twice, in ${tarball.source} and in ${realpathSync(copy)}.`);
   });
 
   test('exports the same names to require() and import', () => {
@@ -242,17 +269,12 @@ test('a NestJS 12 application in CommonJS can be built with the package, and del
     ['backchannel-logout'],
     ['', 'webhooks', 'outbound-http', 'migrations', 'commands', 'email', 'brokers'],
   ];
-  const load = (door: string): string =>
-    execFileSync(
-      process.execPath,
-      [
-        '-e',
-        `try { require('nest-deliveries/${door}'.replace(/\\/$/, '')); console.log('fine') } catch (error) { console.log(error.code) }`,
-      ],
-      { cwd: application, encoding: 'utf8' },
-    ).trim();
-  expect(rest.map(load)).toEqual(rest.map(() => 'fine'));
-  expect(needy.map(load)).toEqual(needy.map(() => 'MODULE_NOT_FOUND'));
+  const loadEach = `
+    for (const name of ${JSON.stringify([...rest, ...needy].map(nameOf))}) {
+      try { require(name); console.log('fine') } catch (error) { console.log(error.code) }
+    }`;
+  const results = execFileSync(process.execPath, ['-e', loadEach], { cwd: application, encoding: 'utf8' });
+  expect(results.trim().split('\n')).toEqual([...rest.map(() => 'fine'), ...needy.map(() => 'MODULE_NOT_FOUND')]);
 
   // The application has the peers already, so this installs nothing.
   const nest = (...args: string[]): string =>
@@ -285,14 +307,15 @@ export class AppModule {}
   );
 
   const database = await createTestDatabase({ empty: true });
+  const run = (command: string, ...args: string[]): string =>
+    execFileSync(command, args, { cwd: application, encoding: 'utf8' });
   const deliveries = (...args: string[]): string =>
-    execFileSync('npx', ['--no', '--', 'nest-deliveries', ...args], { cwd: application, encoding: 'utf8' });
+    run(join(application, 'node_modules/.bin/nest-deliveries'), ...args);
   writeFileSync(join(application, '.env'), `DATABASE_URL=${database.url}\n`);
-  expect(deliveries('--help')).toMatch(/migrate .*Create or update the tables/);
   // By its path, because npx would fetch another package of this name if the command were missing.
   const earlierName = join(application, 'node_modules/.bin/deliveries');
-  expect(execFileSync(earlierName, ['--help'], { encoding: 'utf8' })).toMatch(/^Usage: nest-deliveries /);
-  expect(deliveries('migrate')).toMatch(/^Applied version 1/);
+  expect(run(earlierName, '--help')).toMatch(/^Usage: nest-deliveries [^]*migrate .*Create or update the tables/);
+  expect(run('npx', '--no', '--', 'nest-deliveries', 'migrate')).toMatch(/^Applied version 1/);
   expect(deliveries('migrate', '--status')).toContain('up to date');
   expect(JSON.parse(deliveries('list', '--json'))).toEqual({ deliveries: [] });
   await database.drop();

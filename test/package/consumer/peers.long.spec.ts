@@ -21,7 +21,7 @@ let database: TestDatabase;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-peers-'));
-  tarball = await packPackage(folder);
+  tarball = await packPackage();
   relay = await startRelay();
   database = await createTestDatabase();
 });

@@ -14,7 +14,7 @@ let tarball: Tarball;
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-shops-'));
-  tarball = await packPackage(folder);
+  tarball = await packPackage();
 });
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

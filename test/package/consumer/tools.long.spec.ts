@@ -83,7 +83,7 @@ const seen = {
 
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-tools-'));
-  tarball = await packPackage(folder);
+  tarball = await packPackage();
   const devDependencies = { '@nestjs/cli': '^11', '@types/node': '^20', 'ts-loader': '^9', typescript: '^5.9' };
   installed = await npmInstall('npm', { dependencies: dependenciesOf(11), devDependencies });
   for (const name of ['main.ts', 'jobs.ts', 'shared.ts']) {
@@ -205,6 +205,27 @@ test('runs from a minified esbuild bundle', async () => {
   });
   expect(readFileSync(outfile, 'utf8')).not.toContain('class CardDeclinedError');
   expect(await startAlone(outfile)).toEqual({ seen, stderr: '' });
+});
+
+describe("an application's tests", () => {
+  let cwd: string;
+
+  beforeAll(async () => {
+    const devDependencies = { '@nestjs/testing': '^11', jest: '^30', vitest: '^4' };
+    cwd = await npmInstall('runners', { dependencies: dependenciesOf(11), devDependencies });
+    cpSync(join(installed, 'compiled'), join(cwd, 'compiled'), { recursive: true });
+    const source = join(__dirname, 'tools/orders.test.mjs');
+    cpSync(source, join(cwd, 'orders.test.mjs'));
+    await build({ entryPoints: [source], outfile: join(cwd, 'orders.test.js'), format: 'cjs' });
+  });
+
+  test.each([
+    ['jest', ['--json', 'orders.test.js']],
+    ['vitest', ['run', '--globals', '--silent', '--reporter=json', 'orders.test.mjs']],
+  ])('pass under %s', async (runner, args) => {
+    const result = await start(cwd, [join('node_modules/.bin', runner), ...args, '--testTimeout=120000']);
+    expect(result.seen).toMatchObject({ success: true, numPassedTests: 3 });
+  });
 });
 
 test('a peer below its range causes a warning that names it', async () => {

@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { packPackage } from '../consumer/support/tarball';
 
 const root = join(__dirname, '../../..');
 const folder = join(root, '.data/type-mistakes');
@@ -41,13 +42,22 @@ const head = [
 
 let errors: { line: number; column: number; text: string }[];
 
-beforeAll(() => {
+beforeAll(async () => {
+  const libraries = join((await packPackage()).source, 'build/libs');
+  const paths = {
+    'nest-deliveries': [join(libraries, 'deliveries/src')],
+    'nest-deliveries/migrations': [join(libraries, '../migrations')],
+    'nest-deliveries/*': [join(libraries, '*/src')],
+  };
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, 'mistakes.ts'), [...head, ...cases.map(({ call }) => call)].join('\n'));
-  const config = { extends: join(root, 'tsconfig.json'), compilerOptions: { incremental: false } };
+  const config = { extends: join(root, 'tsconfig.json'), compilerOptions: { incremental: false, paths } };
   const files = ['mistakes.ts', join(__dirname, 'batch-handlers.ts')];
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ ...config, include: [], files }));
-  const { stdout } = spawnSync(join(root, 'node_modules/.bin/tsc'), ['--noEmit'], { cwd: folder, encoding: 'utf8' });
+  const { stdout } = spawnSync(join(root, 'node_modules/.bin/tsc'), ['--noEmit', '--checkers', '1'], {
+    cwd: folder,
+    encoding: 'utf8',
+  });
   errors = stdout.split(/^(?=\S)/m).map((text) => {
     const [, line, column] = /^mistakes\.ts\((\d+),(\d+)\)/.exec(text) ?? [];
     return { line: Number(line), column: Number(column), text };
