@@ -1,5 +1,6 @@
 import { inspect } from 'node:util';
 import { EmailHealthIndicator } from 'nest-deliveries/email';
+import { isLongRun } from '../support/long-run';
 import { until } from '../support/until';
 import { useMail } from './support/harness';
 import { type Answer, startProvider } from './support/provider';
@@ -153,7 +154,15 @@ const expectationOf = ({ expected }: Situation) => ({
   end: expected.isRetried ? 'succeeded, 1' : 'failed, 0',
 });
 
-describe.each(Object.entries(ways))('%s', (_, way) => {
+/** CI has each version of nodemailer once. */
+const testedWays = Object.entries(ways).filter(
+  ([name]) => isLongRun || !['nodemailer 8 with kinds', 'nodemailer 11'].includes(name),
+);
+/** CI lets one transport of each kind time out. */
+const timedOutInCi = ['the relay in url', 'MailerService', 'the SDK of ses', '@nestjs/mail with resend'];
+const timedOutWays = Object.entries(ways).filter(([name]) => isLongRun || timedOutInCi.includes(name));
+
+describe.each(testedWays)('%s', (_, way) => {
   it('accepts an email, and meets each refusal as all other transports do', async () => {
     const { meet, send, accepted } = await start(way, 10_000);
     const known = Object.entries(situations).filter(([, situation]) => situation[way.server]);
@@ -169,9 +178,9 @@ describe.each(Object.entries(ways))('%s', (_, way) => {
     expect(accepted()).toBe(acceptedBefore + 1);
     expect(await mail.everythingKept()).not.toContain('CANARY');
   });
+});
 
-  it('retries after a timeout, and is degraded meanwhile', async () => {
-    const { meet } = await start(way, 300);
-    expect(await meet(timeout)).toEqual(expectationOf(timeout));
-  });
+it.each(timedOutWays)('%s retries after a timeout, and is degraded meanwhile', async (_, way) => {
+  const { meet } = await start(way, 300);
+  expect(await meet(timeout)).toEqual(expectationOf(timeout));
 });

@@ -13,6 +13,7 @@ import { I18nService } from '../docs/existing-application/i18n.service';
 import { WelcomeEmail } from '../docs/existing-application/welcome-email';
 import { captureLog } from '../queue/faults/support/captured-log';
 import { startDeliveriesApp, type DeliveriesApp, type TestOptions } from '../support/deliveries-app';
+import { isLongRun } from '../support/long-run';
 import { runTs } from '../support/ts-child';
 import { until } from '../support/until';
 import { receiptTo, statuses, useMail } from './support/harness';
@@ -88,7 +89,9 @@ it('sends the guide’s email with the mailer’s helpers, partials and inlined 
 });
 
 it('delivers generated emails as plain nodemailer does, and no input adds a header [MAIL-27]', async () => {
-  const all = fc.sample(letters, { seed: 54, numRuns: 40 }).map((each) => ({ replyTo: '', ...asSendMail(each) }));
+  const all = fc
+    .sample(letters, { seed: 54, numRuns: isLongRun ? 40 : 20 })
+    .map((each) => ({ replyTo: '', ...asSendMail(each) }));
   const [ours, plain] = [mail.keep(await startRelay()), mail.keep(await startRelay())];
   const mailer = MailerModule.forRoot({ transport: { host: '127.0.0.1', port: ours.port } });
   resultFor = (index) => all[Number(index)];

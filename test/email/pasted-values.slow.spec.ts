@@ -5,6 +5,7 @@ import { succeeded } from 'nest-deliveries';
 import { email, emailAddress, emailKind, field, type Email } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
 import { resolveEmailOptions } from '../../libs/email/src/email.options';
+import { isLongRun } from '../support/long-run';
 import { receiptTo, readers, statuses, useMail } from './support/harness';
 import { from, receipt } from './support/kinds';
 import { asRead, asSendMail, letters } from './support/letters';
@@ -86,7 +87,7 @@ describe('with a relay', () => {
   });
 
   it('delivers generated emails as plain nodemailer does, and no input adds a header [MAIL-27]', async () => {
-    const all = fc.sample(letters, { seed: 53, numRuns: 100 });
+    const all = fc.sample(letters, { seed: 53, numRuns: isLongRun ? 100 : 30 });
     const own = emailKind(
       'own',
       { subject: field.text, index: field.number },

@@ -3,6 +3,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { DeliveriesHealthIndicator, failed, retry } from 'nest-deliveries';
 import { EmailHealthIndicator, outcomeOfSmtpError } from 'nest-deliveries/email';
+import { longOnly } from '../support/long-run';
 import { until } from '../support/until';
 import { readers, receiptTo, statuses, useMail } from './support/harness';
 import { startRawRelay, type Behaviour, type Step } from './support/raw-relay';
@@ -61,19 +62,21 @@ describe('with a relay', () => {
 
   it.each<[Step, Behaviour, string]>([
     ['greeting', 554, 'relay_refuses'],
-    ['EHLO', 550, 'relay_refuses'],
-    ['AUTH', 550, 'relay_refuses'],
     ['MAIL', 550, 'relay_refuses'],
-    ['RCPT', '554 5.7.1 <CANARY>: Relay access denied', 'relay_refuses'],
     ['RCPT', 530, 'login_rejected'],
-    ['DATA', quota, 'relay_refuses'],
     ['dot', quota, 'relay_refuses'],
-    ['dot', '454 Throttling failure: Daily message quota exceeded', 'relay_refuses'],
-    [
-      'dot',
-      '554 Message rejected: Email address is not verified. Failed in region EU: hello@shop.example',
-      'relay_refuses',
-    ],
+    ...longOnly<[Step, Behaviour, string]>(
+      ['EHLO', 550, 'relay_refuses'],
+      ['AUTH', 550, 'relay_refuses'],
+      ['RCPT', '554 5.7.1 <CANARY>: Relay access denied', 'relay_refuses'],
+      ['DATA', quota, 'relay_refuses'],
+      ['dot', '454 Throttling failure: Daily message quota exceeded', 'relay_refuses'],
+      [
+        'dot',
+        '554 Message rejected: Email address is not verified. Failed in region EU: hello@shop.example',
+        'relay_refuses',
+      ],
+    ),
   ])(
     'a refusal of the account at %s with %j pauses; all wait, and arrive afterwards [MAIL-23]',
     async (step, refusal, reason) => {
@@ -117,7 +120,7 @@ describe('with a relay', () => {
     expect(mail.log().join()).not.toContain('Paused');
   });
 
-  it.each([1, 3])(
+  it.each([3, ...longOnly(1)])(
     'messages that always look like a refusal of the account do not hold back later ones (%i of them)',
     async (oddCount) => {
       const odd = readers(oddCount).map((to) => `odd-${to}`);

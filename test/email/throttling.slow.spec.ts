@@ -3,6 +3,7 @@ import { EmailHealthIndicator } from 'nest-deliveries/email';
 import { overdueSql } from '../../libs/monitoring/src/overdue.sql';
 import { firstLine, plainLine } from '../../libs/operations/src/judging/situation/text/first-line';
 import type { DeliveriesApp } from '../support/deliveries-app';
+import { longOnly } from '../support/long-run';
 import { until } from '../support/until';
 import { readers, statuses, useMail } from './support/harness';
 import { type RelayRules, reply, startRelay } from './support/relay';
@@ -44,8 +45,10 @@ it('slows down for a relay that throttles, stays up, and warns once', async () =
 
 it.each([
   ['Gmail', '421 4.3.0 Temporary System Problem. Try again later.'],
-  ['Exchange', '421 4.4.2 Message submission rate for this client has exceeded the configured limit'],
-  ['Microsoft 365', '432 4.3.2 STOREDRV.ClientSubmit; sender thread limit exceeded'],
+  ...longOnly<[string, string]>(
+    ['Exchange', '421 4.4.2 Message submission rate for this client has exceeded the configured limit'],
+    ['Microsoft 365', '432 4.3.2 STOREDRV.ClientSubmit; sender thread limit exceeded'],
+  ),
 ])('slows down and stays up for a relay that accepts some emails, and defers others as %s does', async (_, answer) => {
   let isOpen = true;
   const { app, send } = await startAt({ onMessage: () => (isOpen ? undefined : answer) }, noRetrySoon);

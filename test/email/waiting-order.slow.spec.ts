@@ -4,6 +4,7 @@ import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { MailerModule } from '@nestjs-modules/mailer';
 import { useHandlers } from '../handlers/support';
 import { record } from '../support/fixture';
+import { longOnly } from '../support/long-run';
 import { until } from '../support/until';
 import { readers, useMail } from './support/harness';
 
@@ -31,7 +32,7 @@ describe('an email of a channel', () => {
 
   it.each([
     ['the rate', { perSecond: 8 }, 0],
-    ['a connection', { connections: 1 }, 120],
+    ...longOnly<[string, object, number]>(['a connection', { connections: 1 }, 120]),
   ])('keeps its place while it waits for %s', async (_, limit, sendTakes) => {
     const sent: string[] = [];
     const transport = {
@@ -70,8 +71,8 @@ describe('an email of a tenant', () => {
   }
 
   it.each([
-    ['the rate', { perSecond: 8 }, 0],
     ['a connection', { connections: 1 }, 120],
+    ...longOnly<[string, object, number]>(['the rate', { perSecond: 8 }, 0]),
   ])("keeps its place while it waits for %s, and doesn't wait for another queue's backlog", async (_, limit, ms) => {
     const sent: string[] = [];
     const send = ({ data }: any, done: (error: null, info: object) => void) => {

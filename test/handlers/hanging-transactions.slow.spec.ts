@@ -4,9 +4,11 @@ import { Client } from 'pg';
 import { openers } from '../queue/database/transactions/clients/clients';
 import { startPgBouncer, testWithPgBouncer } from '../queue/database/pooler/pgbouncer';
 import { record } from '../support/fixture';
+import { firstInCi, longOnly } from '../support/long-run';
 import { startTcpProxy } from '../support/tcp-proxy';
 import { gate, until } from '../support/until';
 import { controlSendTimeout } from '../support/waits';
+import { allClients, driverCount } from './all-clients';
 import { type ApplicationName, startApplication } from './applications';
 import { runIn, startWith } from './clients';
 import { handlerOf, increment, orderPaid, orders, useHandlers } from './support';
@@ -56,10 +58,9 @@ const endedOnce = { late: 'refused', counter: 1 };
 
 it.each<ApplicationName>([
   'TypeORM',
-  'Prisma',
-  'TypeORM and @nestjs-cls/transactional',
   'Prisma and @nestjs-cls/transactional',
   'typeorm-transactional',
+  ...longOnly('Prisma', 'TypeORM and @nestjs-cls/transactional'),
 ])('frees its lock and its place, and can no longer write, with %s', async (name) => {
   expect(await hangsOnce(name, fixture.database.url)).toEqual(endedOnce);
   expect(fixture.warnings[0]).toMatch(/^Handler "credits" timed out .*60000 ms.*sendTimeout/);
@@ -83,7 +84,7 @@ async function endsBehindPgBouncer() {
 
 testWithPgBouncer('ends behind PgBouncer, and leaves no setting on its connections', endsBehindPgBouncer);
 
-it.each(Object.entries(openers(require)))(
+it.each(firstInCi(allClients, driverCount))(
   'returns the only connection of %s, and its tx writes nothing later',
   async (_, open) => {
     const client = fixture.keep(await open(fixture.database.url));
@@ -157,9 +158,8 @@ it('goes on with new connections when its open ones have fallen silent', async (
 
 it.each<[ApplicationName, number]>([
   ['TypeORM', 5],
-  ['TypeORM and @nestjs-cls/transactional', 5],
-  ['typeorm-transactional', 5],
   ['pg', 5],
+  ...longOnly<[ApplicationName, number]>(['TypeORM and @nestjs-cls/transactional', 5], ['typeorm-transactional', 5]),
 ])('takes one round trip for its time limit, with %s', async (name, expected) => {
   let used: any;
   const handler = handlerOf(orderPaid, { ...settings, sendTimeout: '20s' }, async (_, { tx }) => {

@@ -1,11 +1,12 @@
 import { DeliveryRecorder, TransactionRequiredError } from 'nest-deliveries';
 import { TransactionHost } from '@nestjs-cls/transactional';
 import { runOnTransactionCommit, runOnTransactionRollback } from 'typeorm-transactional';
-import { openers } from '../queue/database/transactions/clients/clients';
 import { rarePolls } from '../support/deliveries-app';
 import { record } from '../support/fixture';
+import { firstInCi } from '../support/long-run';
 import { createTestDatabase } from '../support/test-database';
 import { gate, until } from '../support/until';
+import { allClients, driverCount } from './all-clients';
 import { type ApplicationName, applications, startApplication } from './applications';
 import { runIn, startWith } from './clients';
 import { handlerOf, increment, orderPaid, orders, useHandlers } from './support';
@@ -111,7 +112,7 @@ describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) 
   });
 });
 
-it.each(Object.entries(openers(require)))('a service joins a transaction of %s in a savepoint', async (_, open) => {
+it.each(firstInCi(allClients, driverCount))('a service joins a transaction of %s in a savepoint', async (_, open) => {
   const client = fixture.keep(await open(fixture.database.url));
   const app = fixture.keep(
     await startWith(fixture.database.url, [], { transaction: (run) => client.transaction(run) }),

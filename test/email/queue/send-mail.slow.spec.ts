@@ -18,6 +18,7 @@ import {
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { type ApplicationName, applications, Credits } from '../../handlers/applications';
 import { startApp, testPace } from '../../support/deliveries-app';
+import { longOnly } from '../../support/long-run';
 import { until } from '../../support/until';
 import { receipt, templates } from '../support/kinds';
 import { ada, from, keys, queueImports, reset, useQueue } from './support';
@@ -172,11 +173,9 @@ it('fails the delivery of a bad address, and commits the transaction', async () 
 
 it.each<ApplicationName>([
   'TypeORM',
-  'Prisma',
-  'pg',
   'Prisma and @nestjs-cls/transactional',
-  'Drizzle and @nestjs-cls/transactional',
   'typeorm-transactional',
+  ...longOnly('Prisma', 'pg', 'Drizzle and @nestjs-cls/transactional'),
 ])('commits and rolls back with the surrounding transaction of %s', async (name) => {
   const { credits, imports = [], options, close }: any = applications[name](fixture.database.url);
   const subjects: string[] = [];

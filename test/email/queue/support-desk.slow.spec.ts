@@ -3,6 +3,7 @@ import { emailSent, nodemailerTransport, queuedEmail } from 'nest-deliveries/ema
 import { createTransport } from 'nodemailer';
 import { runCommand } from '../../commands/support';
 import { handlerOf } from '../../handlers/support';
+import { longOnly } from '../../support/long-run';
 import { until } from '../../support/until';
 import { startRelay } from '../support/relay';
 import { ada, from, refusal, reset, useQueue } from './support';
@@ -126,8 +127,8 @@ it('cuts and escapes a key of context in an error', async () => {
 });
 
 it.each([
-  ['random', () => require('node:crypto').randomBytes(9 * 1_024 * 1_024)],
   ['compressible', () => Buffer.alloc(9 * 1_024 * 1_024)],
+  ...longOnly<[string, () => Buffer]>(['random', () => require('node:crypto').randomBytes(9 * 1_024 * 1_024)]),
 ])('loads only few large emails with %s attachments at once', async (_, content) => {
   const recording = await fixture.start({ workers: 0 });
   for (let n = 0; n < 4; n++) await recording.emails.sendMail({ ...reset, attachments: [{ content: content() }] });

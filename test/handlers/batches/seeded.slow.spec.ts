@@ -5,6 +5,7 @@ import { type AroundHandler, type Handling, retry } from 'nest-deliveries';
 import type { EntityManager } from 'typeorm';
 import { Random } from '../../queue/simulation/random';
 import { record } from '../../support/fixture';
+import { longOnly } from '../../support/long-run';
 import { until } from '../../support/until';
 import { noWorkers } from '../jobs/support';
 import { handlerOf, useHandlers } from '../support';
@@ -12,7 +13,7 @@ import { pageViewed, type View } from './support';
 
 const fixture = useHandlers();
 const { database } = fixture;
-const seeds = (process.env.TEST_SEED ?? '1,2').split(',').map(Number);
+const seeds = process.env.TEST_SEED?.split(',').map(Number) ?? [2, ...longOnly(1)];
 
 /** What a payload does to each call that has it. All but `bad` do that only once. */
 type Mishap = 'bad' | 'fails' | 'throttles' | 'crashes' | 'shutsDown';

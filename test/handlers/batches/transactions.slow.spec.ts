@@ -1,10 +1,11 @@
 // A transactional batch commits its writes together with the success of all its deliveries.
 import { DeliveryRecorder, skipped } from 'nest-deliveries';
 import { Client } from 'pg';
-import { openers } from '../../queue/database/transactions/clients/clients';
 import { shortLease } from '../../support/deliveries-app';
 import { record } from '../../support/fixture';
+import { firstInCi } from '../../support/long-run';
 import { gate, until } from '../../support/until';
+import { allClients, driverCount } from '../all-clients';
 import { runIn, startWith } from '../clients';
 import { useHandlers } from '../support';
 import { batchHandler, createViewsTable, insertViews, views } from './support';
@@ -17,7 +18,7 @@ afterEach(() => database.query('DELETE FROM views'));
 
 const stored = async () => (await database.query<{ n: number }>('SELECT n FROM views ORDER BY n')).map(({ n }) => n);
 
-it.each([...Object.entries(openers(require)), ['no client', undefined] as const])(
+it.each([...firstInCi(allClients, driverCount), ['no client', undefined] as const])(
   'writes each row once with %s, although the first call throws',
   async (_, open) => {
     const client = open && fixture.keep(await open(database.url));

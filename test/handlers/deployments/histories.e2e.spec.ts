@@ -1,4 +1,5 @@
 // One history of business events ends the same in an application that never stops, and in an API and a worker that keep being deployed.
+import { firstInCi } from '../../support/long-run';
 import { deployments, History } from './support/history';
 import { useSetUps } from './support/play';
 
@@ -9,7 +10,7 @@ it('the usual seeds have every kind of deployment', () => {
   expect(new Set(usualSeeds.flatMap((seed) => new History(seed).deployments))).toEqual(new Set(deployments));
 });
 
-it.each(process.env.TEST_SEED?.split(',').map(Number) ?? usualSeeds)(
+it.each(process.env.TEST_SEED?.split(',').map(Number) ?? firstInCi(usualSeeds))(
   'deployments change nothing but the time (seed %d)',
   async (seed) => {
     expect(await differencesOf(seed)).toEqual([]);

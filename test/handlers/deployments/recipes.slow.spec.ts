@@ -2,6 +2,7 @@ import { deliveryEvent, skipped } from 'nest-deliveries';
 import { changeAll } from '../../support/change-all';
 import type { DeliveriesApp } from '../../support/deliveries-app';
 import { record } from '../../support/fixture';
+import { longOnly } from '../../support/long-run';
 import { until } from '../../support/until';
 import { emailHandlerOf, report, subscribe, useApplications } from '../subscriptions/support';
 import { handlerOf, orderPaid, orders } from '../support';
@@ -78,7 +79,7 @@ describe('replacing a handler', () => {
     expect(await printed('situation')).not.toContain('points');
   });
 
-  it.each(['7d', 0] as const)(
+  it.each([0, ...longOnly('7d')] as const)(
     'and going back as advised handles each event once, with a retention of %s',
     async (succeeded) => {
       const options = {
@@ -300,8 +301,8 @@ describe('an API without handlers', () => {
   it.each([
     ['keeps', 'a running subscriber that has turned clean-up off', { ...subscribe, ...off }, false],
     ['keeps', 'a stopped subscriber that has turned clean-up off', { ...subscribe, ...off }, true],
-    ['keeps', 'a stopped worker that has turned clean-up off', off, true],
-    ['deletes', 'a stopped subscriber that cleans up', { ...subscribe, cleanUpInterval: '10m' }, true],
+    ...longOnly(['keeps', 'a stopped worker that has turned clean-up off', off, true]),
+    ...longOnly(['deletes', 'a stopped subscriber that cleans up', { ...subscribe, cleanUpInterval: '10m' }, true]),
     ['deletes', 'a stopped worker that cleans up', { cleanUpInterval: '10m' }, true],
   ] as const)('%s the deliveries of %s', async (does, _, options, stops) => {
     const worker = await workerWith(options);

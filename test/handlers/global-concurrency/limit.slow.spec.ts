@@ -3,6 +3,7 @@ import { DeliveryDrainer, HandlerDefinitionError, postponed, retry } from 'nest-
 import { Client } from 'pg';
 import { shortLease, type TestOptions } from '../../support/deliveries-app';
 import { record } from '../../support/fixture';
+import { longOnly } from '../../support/long-run';
 import { gate, until } from '../../support/until';
 import { edit, edited, editsOf, latestOnly, mostInASecond, noWorkers, sendAll, tenant } from '../jobs/support';
 import { handlerOf, orderPaid, orders, useHandlers } from '../support';
@@ -50,10 +51,9 @@ const allSucceeded = (count: number) => Array(count).fill({ status: 'succeeded',
 describe('the limit', () => {
   it.each([
     ['no other option', {}],
-    ['tenants', { tenant }],
     ['ordering keys', { orderingKey: latestOnly }],
-    ['latestOnly', { latestOnly }],
     ['transactions', { transactional: true }],
+    ...longOnly<[string, object]>(['tenants', { tenant }], ['latestOnly', { latestOnly }]),
   ])('holds over two applications with %s, and waiting uses up no attempt', async (_, more) => {
     const options = { globalConcurrency: 3, concurrency: 2, maxAttempts: 1, ...more };
     const app = await fixture.start([jobs.handler(options)]);
@@ -121,7 +121,7 @@ describe('the limit', () => {
     expect(jobs.most).toBe(100);
   });
 
-  it.each([0, 101, 1.5, -1, 'two', true])('cannot be %j', async (globalConcurrency: any) => {
+  it.each([0, 101, 'two', ...longOnly<unknown>(1.5, -1, true)])('cannot be %j', async (globalConcurrency: any) => {
     const start = fixture.start([jobs.handler({ globalConcurrency })]);
     await expect(start).rejects.toThrow(HandlerDefinitionError);
     await expect(start).rejects.toThrow('globalConcurrency must be a whole number from 1 to 100');

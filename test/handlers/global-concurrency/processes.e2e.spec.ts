@@ -13,7 +13,7 @@ import { record } from '../../support/fixture';
 import { endOf, spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
 import { handlerOf } from '../support';
-import { longTest } from '../../support/long-run';
+import { isLongRun, longTest } from '../../support/long-run';
 
 jest.setTimeout(240_000);
 
@@ -132,7 +132,7 @@ it('keeps the limit through kills and a crash of PostgreSQL, and then uses all s
   await until('the API is connected again', () => query('SELECT 1').catch(() => false));
   // Time for the waiting process to reconnect, and to ask for a seat.
   await sleep(3_500);
-  for (let kills = 0; kills < 2; kills += 1) {
+  for (let kills = 0; kills < (isLongRun ? 2 : 1); kills += 1) {
     await replaceHolder(workers);
     await flow(workers, 15);
     await fillSeats(workers);

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { retry } from 'nest-deliveries';
+import { longOnly } from '../../support/long-run';
 import { handlerOf, orderPaid, orders, useHandlers } from '../support';
 import { record } from '../../support/fixture';
 import { until } from '../../support/until';
@@ -10,8 +11,8 @@ const oneEach = (shops: number) => Array.from({ length: shops }, (_, n) => edits
 
 describe.each([
   ['without a key', {}],
-  ['with latestOnly', { latestOnly }],
   ['with orderingKey', { orderingKey: latestOnly }],
+  ...longOnly<[string, object]>(['with latestOnly', { latestOnly }]),
 ])('%s', (_, keyed) => {
   it('runs 5 events of one tenant long before 2,000 earlier ones of another', async () => {
     const ran: string[] = [];

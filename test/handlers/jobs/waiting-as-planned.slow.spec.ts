@@ -6,6 +6,7 @@ import { workloadSql } from '../../../libs/monitoring/src/due.sql';
 import { overdueSql } from '../../../libs/monitoring/src/overdue.sql';
 import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import { runCommand } from '../../commands/support';
+import { longOnly } from '../../support/long-run';
 import { handlerOf, useHandlers } from '../support';
 import { asked, priority, type Quote, quotes } from './priority-support';
 import { clockOf, noWorkers, sendAll } from './support';
@@ -86,7 +87,11 @@ describe('postponed deliveries', () => {
   it.each<[string, Partial<DeliveryHandlerOptions<Quote>>, number]>([
     ['without a key, after errors', {}, 3],
     ['with ordering keys', { orderingKey: key }, 0],
-    ['with latestOnly, after errors', { latestOnly: key }, 3],
+    ...longOnly<[string, Partial<DeliveryHandlerOptions<Quote>>, number]>([
+      'with latestOnly, after errors',
+      { latestOnly: key },
+      3,
+    ]),
   ])('%s: no backlog, failure or missing worker until they are late', async (_, options, errors) => {
     await fixture.database.truncate('deliveries.delivery_receivers');
     const handler = handlerOf(

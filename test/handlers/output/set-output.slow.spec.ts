@@ -12,9 +12,10 @@ import {
 } from 'nest-deliveries';
 import { received } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
+import { firstInCi, longOnly } from '../../support/long-run';
 import { memoryInUse } from '../../support/memory';
 import { gate, until } from '../../support/until';
-import { openers } from '../../queue/database/transactions/clients/clients';
+import { allClients, driverCount } from '../all-clients';
 import { startWith } from '../clients';
 import { invoicePaid, post, startInboxApp } from '../inbox-app';
 import { clockOf } from '../jobs/support';
@@ -236,7 +237,7 @@ describe('a write that fails', () => {
 describe('a transactional handler', () => {
   const transactional = { transactional: true };
 
-  it.each(['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'] as const)(
+  it.each(['READ COMMITTED', 'SERIALIZABLE', ...longOnly('REPEATABLE READ')] as const)(
     'has a result but no progress with %s',
     async (isolation) => {
       const { app, eventId, job, end } = await runningJob({ ...transactional, isolation });
@@ -286,7 +287,7 @@ describe('a transactional handler', () => {
     expect(await app.endOf(await app.ask())).toMatchObject({ status: 'succeeded', attempts: 1, output: 'result' });
   });
 
-  it.each(Object.entries(openers(require)))('stores any text with %s', async (_, open) => {
+  it.each(firstInCi(allClients, driverCount))('stores any text with %s', async (_, open) => {
     const output = { text: `'; -- \\' $1 $& ? :name "ü" \\u0000`, list: [1.5] };
     const client = fixture.keep(await open(fixture.database.url));
     const handler = handlerOf(exportAsked, { name: 'export', ...transactional }, (__, { delivery }): Promise<void> =>

@@ -3,6 +3,7 @@ import { EmailHandler } from 'nest-deliveries/email';
 import { Client } from 'pg';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
+import { longOnly } from '../../support/long-run';
 import { createTestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { mailer } from '../integrations/support';
@@ -216,7 +217,7 @@ describe('a changed expression', () => {
 });
 
 describe('no ticks are recorded, and one on resuming,', () => {
-  it.each([{ channel: 'handlers', lane: 'report' }, { channel: 'handlers' }, { channel: '*' }])(
+  it.each([{ channel: 'handlers', lane: 'report' }, { channel: '*' }, ...longOnly({ channel: 'handlers' })])(
     'during a pause of %j',
     async (target) => {
       const { operations, tester } = await start([report(ordered)]);
