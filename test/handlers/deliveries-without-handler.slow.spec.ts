@@ -2,12 +2,14 @@ import { deliveryEvent, postponed } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { Client } from 'pg';
 import { record } from '../support/fixture';
+import { isLongRun } from '../support/long-run';
 import { until } from '../support/until';
 import { handlerOf, orderPaid, orders, useHandlers } from './support';
 
 // A process claims only the deliveries that it has a handler for.
 
 const fixture = useHandlers();
+const backlogSize = isLongRun ? 1_000 : 500;
 const paidV2 = deliveryEvent<{ orderId: string }>('order_paid_v2');
 const newOrders = (count: number) => Array.from({ length: count }, (_, n) => paidV2({ orderId: `new ${n}` }));
 const byOrder = { orderingKey: ({ orderId }: { orderId: string }) => orderId };
@@ -18,16 +20,16 @@ async function leave(count: number, options: object = {}) {
   await record(old, ...orders(count));
 }
 
-/** The claims, and the statements that return a claim or hold a lane, while a backlog of 1,000 is worked off. */
+/** The claims, and the statements that return a claim or hold a lane, while a backlog is worked off. */
 async function costOfBacklog(options: object, beside: () => Promise<unknown>) {
   await fixture.database.truncate('deliveries.deliveries');
   let ran = 0;
   const handler = handlerOf(paidV2, { name: 'crm', ...options }, () => (ran += 1));
   await beside();
-  await record(await fixture.start([handler], { run: [] }), ...newOrders(1_000));
+  await record(await fixture.start([handler], { run: [] }), ...newOrders(backlogSize));
   const spy = jest.spyOn(Client.prototype, 'query');
   const app = await fixture.start([handler], { pollInterval: '1s' });
-  await until('the backlog is gone', () => ran === 1_000, 60_000);
+  await until('the backlog is gone', () => ran === backlogSize, 60_000);
   const names = spy.mock.calls.map(([query]) => (query as { name?: string }).name ?? '');
   spy.mockRestore();
   await app.close();

@@ -6,7 +6,9 @@ import {
   type Handled,
   type Handling,
 } from 'nest-deliveries';
+import type { DeliveriesApp } from '../support/deliveries-app';
 import { useApp } from '../support/fixture';
+import { until } from '../support/until';
 
 export const orderPaid = deliveryEvent<{ orderId: string; accountId?: string }>('order_paid');
 
@@ -55,5 +57,25 @@ export function useHandlers() {
     errors.length = warnings.length = attempts.length = 0;
   });
   const counter = async () => (await database.query<{ value: number }>('SELECT value FROM counter'))[0]!.value;
-  return { ...fixture, errors, warnings, attempts, counter };
+
+  /**
+   * Starts one application for the tests of this file or `describe` block. If it has workers, no test of that block may
+   * start another one with the same handler.
+   *
+   * @param start gets the function that its handler must call
+   * @returns a function with which a test sets what the handler does, and gets the application
+   */
+  function shareHandler<Args extends unknown[], App extends DeliveriesApp>(
+    start: (run: (...args: Args) => unknown) => Promise<App>,
+  ) {
+    let current: ((...args: Args) => unknown) | undefined;
+    const app = fixture.share(() => start((...args) => current?.(...args)));
+    afterEach(() => until('the shared handler has returned', () => app().workers.inFlight === 0));
+    return (run?: (...args: Args) => unknown): App => {
+      current = run;
+      return app();
+    };
+  }
+
+  return { ...fixture, errors, warnings, attempts, counter, shareHandler };
 }

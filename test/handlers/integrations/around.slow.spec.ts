@@ -14,7 +14,7 @@ import { Pool } from 'pg';
 import { DataSource } from 'typeorm';
 import { keyringOf } from '../inbox-app';
 import { handlerOf, increment, orderPaid, orders, useHandlers } from '../support';
-import { hostDatabase, startApp, testPace } from '../../support/deliveries-app';
+import { hostDatabase, rarePolls, startApp, testPace } from '../../support/deliveries-app';
 import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { controlSendTimeout } from '../../support/waits';
@@ -60,21 +60,41 @@ it('wraps plain, transactional, email and inbox handlers, and sees what they thr
 
 const bug = () => Promise.reject(new TypeError('a bug'));
 
-it.each<[string, AroundHandler, () => unknown, number, string, string | null]>([
-  ['drops the result', async (_, run) => void (await run()), () => failed('no'), 1, 'failed', 'no'],
-  ['does not wait', (_, run) => void run(), bug, 1, 'pending', 'TypeError'],
-  ['calls run twice', (_, run) => run().then(run), () => 0, 1, 'succeeded', null],
-  ['never calls run', () => undefined, bug, 0, 'pending', 'DeliveriesOptionsError'],
-  ['calls run too late', (_, run) => void setImmediate(() => void run()), bug, 0, 'pending', 'DeliveriesOptionsError'],
-  ['skips', () => skipped('tenant_gone'), bug, 0, 'succeeded', 'tenant_gone'],
-  ['turns an error into an outcome', (_, run) => run().catch(() => failed('bug')), bug, 1, 'failed', 'bug'],
-  ['throws first', () => JSON.parse('{'), bug, 0, 'pending', 'SyntaxError'],
-])('stores what happened if around %s', async (_, around, work, calls, status, error) => {
-  const handle = jest.fn(work);
-  const app = await fixture.start([handlerOf(orderPaid, { name: 'crm' }, handle)], { ...once, handlers: { around } });
-  await record(app, ...orders(1));
-  expect(await attempted()).toMatchObject([{ status, error }]);
-  expect(handle).toHaveBeenCalledTimes(calls);
+describe('a plain handler', () => {
+  let current: AroundHandler;
+  const callCurrent: AroundHandler = (attempt, run) => current(attempt, run);
+  const withHandler = fixture.shareHandler((run) =>
+    fixture.start([handlerOf(orderPaid, { name: 'crm' }, run)], {
+      ...once,
+      ...rarePolls,
+      handlers: { around: callCurrent },
+    }),
+  );
+
+  it.each<[string, AroundHandler, () => unknown, number, string, string | null]>([
+    ['drops the result', async (_, run) => void (await run()), () => failed('no'), 1, 'failed', 'no'],
+    ['does not wait', (_, run) => void run(), bug, 1, 'pending', 'TypeError'],
+    ['calls run twice', (_, run) => run().then(run), () => 0, 1, 'succeeded', null],
+    ['never calls run', () => undefined, bug, 0, 'pending', 'DeliveriesOptionsError'],
+    [
+      'calls run too late',
+      (_, run) => void setImmediate(() => void run()),
+      bug,
+      0,
+      'pending',
+      'DeliveriesOptionsError',
+    ],
+    ['skips', () => skipped('tenant_gone'), bug, 0, 'succeeded', 'tenant_gone'],
+    ['turns an error into an outcome', (_, run) => run().catch(() => failed('bug')), bug, 1, 'failed', 'bug'],
+    ['throws first', () => JSON.parse('{'), bug, 0, 'pending', 'SyntaxError'],
+  ])('stores what happened if around %s', async (_, around, work, calls, status, error) => {
+    const handle = jest.fn(work);
+    const app = withHandler(handle);
+    current = around;
+    await record(app, ...orders(1));
+    expect(await attempted()).toMatchObject([{ status, error }]);
+    expect(handle).toHaveBeenCalledTimes(calls);
+  });
 });
 
 it('repeats neither a commit nor an email if around throws afterwards', async () => {

@@ -9,6 +9,7 @@ import { Pool } from 'pg';
 import { Subject } from 'rxjs';
 import { Lease } from '../../../libs/queue/src/workers/send/call-lease';
 import { openPrisma } from '../../queue/database/transactions/clients/prisma';
+import { rarePolls } from '../../support/deliveries-app';
 import { handlerOf, orderPaid, orders, useHandlers } from '../support';
 import { record } from '../../support/fixture';
 import { until } from '../../support/until';
@@ -29,6 +30,10 @@ function openPool(options = {}): Pool {
 }
 
 describe('a thrown value', () => {
+  const withHandlers = fixture.shareHandler((work) => {
+    const handlers = [handlerOf(orderPaid, { name: 'crm' }, work), emailHandlerOf('receipt', work)];
+    return fixture.start(handlers, { ...once, ...rarePolls, errorDetails: true, imports: mailer() });
+  });
   const throwing = (value: unknown) => () => Promise.reject(value);
   const saying = (...lines: string[]) => throwing(new Error(lines.join('\n')));
 
@@ -70,8 +75,7 @@ describe('a thrown value', () => {
     ['a socket of an older nodemailer', withOlderNodemailer, /ECONNRESET/, 'ECONNRESET'],
     ['a deep cause', throwing(wrappedTwice), /No sync \(code ENOTFOUND\)/, 'ENOTFOUND'],
   ])('with %s is reported briefly, with its code and without secrets', async (_, work, line, error) => {
-    const handlers = [handlerOf(orderPaid, { name: 'crm' }, work), emailHandlerOf('receipt', work)];
-    const app = await fixture.start(handlers, { ...once, errorDetails: true, imports: mailer() });
+    const app = withHandlers(work);
     await record(app, ...orders(1));
     expect(await storedErrors(2)).toMatchObject([{ error }, { error }]);
     expect(fixture.errors.join().length).toBeLessThan(12_000);

@@ -28,9 +28,10 @@ const index = (run: (edit: Edit) => unknown = () => undefined) =>
 const states = async () => (await fixture.deliveries()).map(({ status, error }) => error ?? status);
 const failsFirst = ({ version }: Edit) => version === 1 && failed('refused');
 const withoutPolls = { pollInterval: '1h', wakeUps: true } as const;
+const withoutWorkers = fixture.shareHandler((run: (edit: Edit) => unknown) => fixture.start([index(run)], noWorkers));
 
 it('runs only the last of three edits, and a later one again', async () => {
-  const app = await fixture.start([index()], noWorkers);
+  const app = withoutWorkers();
   for (const version of [1, 2, 3]) await record(app, edit(version));
   await sendAll(app);
   await record(app, edit(4));
@@ -48,27 +49,31 @@ it('keeps keys and handlers apart, and replaces nothing without a key', async ()
   expect(await states()).toEqual(['replaced', ...Array(5).fill('succeeded')]);
 });
 
-it.each([
-  ['succeeds', undefined, 'succeeded'],
-  ['fails', failed('refused'), 'replaced'],
-  ['asks for a retry', retry('busy'), 'replaced'],
-])('runs the newest edit without a poll after a running one %s', async (_, outcome, state) => {
-  const { opened, open } = gate();
-  const app = await fixture.start([index(({ version }) => version === 1 && opened.then(() => outcome))], withoutPolls);
-  await record(app, edit(1));
-  await until('the first runs', () => ran.length === 1);
-  await record(app, edit(2));
-  await record(app, edit(3));
-  await until('the second is replaced', async () => (await states())[1] === 'replaced');
-  expect(await fixture.deliveries()).toMatchObject([{ status: 'pending' }, { attempts: 0 }, { attempts: 0 }]);
-  open();
-  await fixture.ended();
-  expect(ran).toEqual([1, 3]);
-  expect(await states()).toEqual([state, 'replaced', 'succeeded']);
+describe('with workers', () => {
+  const withHandler = fixture.shareHandler((run: (edit: Edit) => unknown) => fixture.start([index(run)], withoutPolls));
+
+  it.each([
+    ['succeeds', undefined, 'succeeded'],
+    ['fails', failed('refused'), 'replaced'],
+    ['asks for a retry', retry('busy'), 'replaced'],
+  ])('runs the newest edit without a poll after a running one %s', async (_, outcome, state) => {
+    const { opened, open } = gate();
+    const app = withHandler(({ version }) => version === 1 && opened.then(() => outcome));
+    await record(app, edit(1));
+    await until('the first runs', () => ran.length === 1);
+    await record(app, edit(2));
+    await record(app, edit(3));
+    await until('the second is replaced', async () => (await states())[1] === 'replaced');
+    expect(await fixture.deliveries()).toMatchObject([{ status: 'pending' }, { attempts: 0 }, { attempts: 0 }]);
+    open();
+    await fixture.ended();
+    expect(ran).toEqual([1, 3]);
+    expect(await states()).toEqual([state, 'replaced', 'succeeded']);
+  });
 });
 
 it('runs the older edit if the newer one is rolled back', async () => {
-  const app = await fixture.start([index()], noWorkers);
+  const app = withoutWorkers();
   await record(app, edit(1));
   const undone = app.dataSource.transaction(async (tx) => {
     await app.recorder.record(tx, edit(2));
@@ -80,7 +85,7 @@ it('runs the older edit if the newer one is rolled back', async () => {
 });
 
 it('waits while another session has locked an older delivery', async () => {
-  const app = await fixture.start([index()], noWorkers);
+  const app = withoutWorkers();
   await record(app, edit(1), edit(2), edit(3));
   await app.dataSource.transaction(async (tx) => {
     await tx.query('SELECT FROM deliveries.deliveries ORDER BY ordinal LIMIT 1 FOR UPDATE');
@@ -92,7 +97,7 @@ it('waits while another session has locked an older delivery', async () => {
 });
 
 it('replaces more deliveries than one claim may, also those of another tenant', async () => {
-  const app = await fixture.start([index()], noWorkers);
+  const app = withoutWorkers();
   await record(app, ...Array.from({ length: 1_100 }, (_, n) => edit(n, { shop: n % 2 ? 'a' : 'b' })));
   await sendAll(app);
   expect(ran).toEqual([1_099]);
@@ -103,7 +108,7 @@ it.each([
   [5, 3],
   [0, 3],
 ])('moves a reminder from hour %d to hour %d', async (from, to) => {
-  const app = await fixture.start([index()], noWorkers);
+  const app = withoutWorkers();
   await record(app, edit(1, { at: inHours(from) }), edit(2, { at: inHours(to) }));
   await clockOf(app).advance('179m');
   await sendAll(app);
@@ -114,7 +119,7 @@ it.each([
 });
 
 it('does not run an older failure that an operator retries', async () => {
-  const app = await fixture.start([index(failsFirst)], noWorkers);
+  const app = withoutWorkers(failsFirst);
   await record(app, edit(1));
   await sendAll(app);
   await record(app, edit(2, { at: inHours(1) }));
@@ -125,7 +130,7 @@ it('does not run an older failure that an operator retries', async () => {
 });
 
 it('does not bring back an older reminder when the newest is cancelled', async () => {
-  const app = await fixture.start([index()], noWorkers);
+  const app = withoutWorkers();
   await record(app, edit(1, { at: inHours(1) }), edit(2, { at: inHours(2) }));
   await app.operations.cancel((await fixture.deliveries())[1]!.id, { actor: 'operator' });
   expect(await states()).toEqual(['replaced', 'cancelled']);
@@ -133,7 +138,7 @@ it('does not bring back an older reminder when the newest is cancelled', async (
 
 it.each(['was cancelled', 'has crashed'])('waits for the lease of an attempt that %s', async (how) => {
   const { opened, open } = gate();
-  const app = await fixture.start([index(({ version }) => version === 1 && opened)], noWorkers);
+  const app = withoutWorkers(({ version }) => version === 1 && opened);
   await record(app, edit(1));
   const first = app.workers.sendDue();
   await until('the first runs', () => ran.length === 1);
@@ -149,7 +154,7 @@ it.each(['was cancelled', 'has crashed'])('waits for the lease of an attempt tha
 });
 
 it('keeps a distant reminder when clean-up deletes the failure before it', async () => {
-  const app = await fixture.start([index(failsFirst)], noWorkers);
+  const app = withoutWorkers(failsFirst);
   await record(app, edit(1));
   await sendAll(app);
   await record(app, edit(2, { at: inHours(60 * 24) }));
@@ -162,7 +167,7 @@ it('keeps a distant reminder when clean-up deletes the failure before it', async
 });
 
 it('lets a purge delete the deliveries of a key', async () => {
-  const app = await fixture.start([index()], noWorkers);
+  const app = withoutWorkers();
   await record(app, edit(1), edit(2), edit(3, { id: 'desk' }));
   await app.dataSource.transaction((tx) => app.operations.purge(tx, 'handlers', { recipient: { id: 'lamp' } }));
   await sendAll(app);

@@ -2,7 +2,7 @@
 import { deliveryEvent, type DeliveryEvent, retry } from 'nest-deliveries';
 import { RecordedLeases } from '../../../libs/queue/src/recording/lease/recorded-leases';
 import { useRelease } from '../../releases/support/release-process';
-import { longOnly } from '../../support/long-run';
+import { isLongRun, longOnly } from '../../support/long-run';
 import { until } from '../../support/until';
 import { handlerOf, orderPaid } from '../support';
 import { order, ranOnce, untouched, useLeases } from './fixture';
@@ -79,12 +79,12 @@ it('shares a check only if each handler of the event has one, and takes the age 
 });
 
 describe('an event that has shared a check does not start after a pause', () => {
-  const startInRelease = useRelease('1.5.0');
+  const startInRelease = isLongRun ? useRelease('1.5.0') : undefined;
 
   it.each(['is being written', ...longOnly('of a process of 1.5.0 follows')])('that %s', async (when) => {
     const operator = await connect();
     const released = when.includes('1.5.0')
-      ? await startInRelease('operator.hosted.ts', [fixture.database.url])
+      ? await startInRelease!('operator.hosted.ts', [fixture.database.url])
       : undefined;
     const { record, commit, end } = await startStopped();
     await commit(order(1));

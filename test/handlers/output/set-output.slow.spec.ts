@@ -20,7 +20,7 @@ import { startWith } from '../clients';
 import { invoicePaid, post, startInboxApp } from '../inbox-app';
 import { clockOf } from '../jobs/support';
 import { handlerOf, increment, orderPaid } from '../support';
-import { by, exportAsked, type Job, outputWrites, useExports, useStatements } from './support';
+import { by, type ExportApp, exportAsked, type Job, outputWrites, useExports, useStatements } from './support';
 
 const fixture = useExports();
 const writes = useStatements(outputWrites);
@@ -28,61 +28,152 @@ beforeEach(() => void jest.spyOn(Logger.prototype, 'warn').mockClear());
 const warnings = () => jest.spyOn(Logger.prototype, 'warn').mock.calls.map(([text]) => String(text));
 
 /** Starts an export that runs until the test ends it. */
-async function runningJob(
-  ...options: Parameters<typeof fixture.startExports> extends [unknown, ...infer R] ? R : never
-) {
+async function runningJob(start: (run: (job: Job) => unknown) => ExportApp | Promise<ExportApp>) {
   const jobs: Job[] = [];
   const end = gate();
-  const app = await fixture.startExports((job) => (jobs.push(job), end.passed), ...options);
+  const app = await start((job) => (jobs.push(job), end.passed));
   const eventId = await app.ask();
   return { app, eventId, jobs, job: await until('the handler runs', () => jobs[0]), end: end.open };
 }
 
-it('shows each value while the handler runs, and keeps the last one as the result', async () => {
-  const { app, eventId, job, end } = await runningJob();
-  expect(await app.statusOf(eventId)).toMatchObject({ state: 'running', output: null });
-  for (const output of [{ percent: 40, note: 'only now' }, 0, false, '', 'it\'s "ü" \\ $1 {a,b}', null, [1, null]]) {
-    await job.set(output);
-    expect((await app.statusOf(eventId)).output).toEqual(output);
-  }
-  expect(writes.count).toBe(7);
-  await job.set({ at: new Date(0), file: undefined });
-  end();
-  const { status, output } = await app.endOf(eventId);
-  expect({ status, output }).toEqual({ status: 'succeeded', output: { at: '1970-01-01T00:00:00.000Z' } });
-});
+describe('with the default options, setOutput', () => {
+  const withHandler = fixture.shareExports();
 
-it('stores no return value, and sends no statement without an output', async () => {
-  const app = await fixture.startExports(() => ({ token: 'secret' }));
-  expect(await app.endOf(await app.ask())).toMatchObject({ status: 'succeeded', output: null });
-  expect(writes.count).toBe(0);
-});
-
-it.each([
-  ['returns', () => undefined, { status: 'succeeded' }],
-  ['fails', () => failed('no_orders'), { status: 'failed', error: 'no_orders' }],
-  ['throws', () => Promise.reject(new Error('bug')), { status: 'failed' }],
-  ['postpones', () => postponed('1h'), { status: 'pending' }],
-])('stores the last value, as it was at the call, before the outcome of a handler that %s', async (_, result, ends) => {
-  writes.before = () => delay(100);
-  const app = await fixture.startExports(
-    async ({ set }) => {
-      const output = { step: 1 };
-      void set(output);
-      await until('the first write is under way', () => writes.underWay);
-      void set(Object.assign(output, { step: 2 }));
-      output.step = 3;
-      return result();
-    },
-    { maxAttempts: 1 },
-  );
-  const eventId = await app.ask();
-  await until('the handler runs', () => writes.count);
-  const found = await until('the attempt has ended', async () => {
-    const status = await app.statusOf(eventId);
-    return status.state !== 'running' && status;
+  it('shows each value while the handler runs, and keeps the last one as the result', async () => {
+    const { app, eventId, job, end } = await runningJob(withHandler);
+    expect(await app.statusOf(eventId)).toMatchObject({ state: 'running', output: null });
+    for (const output of [{ percent: 40, note: 'only now' }, 0, false, '', 'it\'s "ü" \\ $1 {a,b}', null, [1, null]]) {
+      await job.set(output);
+      expect((await app.statusOf(eventId)).output).toEqual(output);
+    }
+    expect(writes.count).toBe(7);
+    await job.set({ at: new Date(0), file: undefined });
+    end();
+    const { status, output } = await app.endOf(eventId);
+    expect({ status, output }).toEqual({ status: 'succeeded', output: { at: '1970-01-01T00:00:00.000Z' } });
   });
-  expect(found).toMatchObject({ ...ends, output: { step: 2 } });
+
+  it('stores no return value, and sends no statement without an output', async () => {
+    const app = withHandler(() => ({ token: 'secret' }));
+    expect(await app.endOf(await app.ask())).toMatchObject({ status: 'succeeded', output: null });
+    expect(writes.count).toBe(0);
+  });
+
+  it('does nothing after a cancel', async () => {
+    const { app, eventId, job, end } = await runningJob(withHandler);
+    await job.set('before');
+    await app.operations.cancel(job.delivery.id, by);
+    for (let n = 0; n < 5; n += 1) await job.set('after');
+    expect(await app.statusOf(eventId)).toMatchObject({ status: 'cancelled', output: 'before' });
+    expect(writes.count).toBe(2);
+    end();
+  });
+
+  it('does nothing after a takeover, even by the same process', async () => {
+    const { app, job, jobs, end } = await runningJob(withHandler);
+    await clockOf(app).advance('1m');
+    await (await until('the second attempt runs', () => jobs[1])).set('new');
+    await job.set('old');
+    expect(await fixture.storedOutput(job.delivery)).toBe('new');
+    end();
+  });
+
+  it('does nothing after the handler has returned', async () => {
+    const { app, eventId, job, end } = await runningJob(withHandler);
+    end();
+    await app.endOf(eventId);
+    await job.set('late');
+    expect(writes.count).toBe(0);
+  });
+
+  it('refuses what is too large or no JSON, and keeps the earlier value', async () => {
+    const { job, end } = await runningJob(withHandler);
+    const circle: Record<string, unknown> = {};
+    circle.self = circle;
+    const largest = 'x'.repeat(256 * 1_024 - 2);
+    await job.set(largest);
+    for (const [output, message] of [
+      [`${largest}x`, 'output must be at most 262144 bytes of JSON; got 262145'],
+      [undefined, 'output must be JSON; got undefined (use null for no value)'],
+      [{ percent: 0 / 0 }, 'output.percent must be a finite number; got NaN'],
+      [{ rows: [1n] }, 'output.rows[0] must be JSON; got a bigint'],
+      [{ seen: new Set() }, 'output.seen must be a plain object or an array'],
+      ['a\0', 'output must not contain U+0000'],
+      [circle, 'output.self must not contain itself'],
+    ] as const) {
+      await expect(job.set(output)).rejects.toThrow(InvalidRequestError);
+      await expect(job.set(output)).rejects.toThrow(message);
+    }
+    expect(await fixture.storedOutput(job.delivery)).toBe(largest);
+    end();
+  });
+
+  it('refuses anything but the delivery that the handler got', async () => {
+    const { app, job, end } = await runningJob(withHandler);
+    for (const given of [{ ...job.delivery }, job.delivery.id, job, undefined]) {
+      await expect(app.operations.setOutput(given as never, 1)).rejects.toThrow('delivery must be the object that');
+    }
+    end();
+  });
+
+  it('on a locked row blocks neither its handler nor the outputs of others', async () => {
+    const { app, eventId, job, jobs, end } = await runningJob(withHandler);
+    const locker = new Client(fixture.database.url);
+    await locker.connect();
+    fixture.keep({ close: () => locker.end() });
+    await locker.query(`BEGIN; SELECT FROM deliveries.deliveries FOR UPDATE`);
+    await app.ask();
+    const other = await until('the other handler runs', () => jobs[1]);
+    await Promise.all([job.set('locked'), other.set('free')]);
+    expect([await fixture.storedOutput(job.delivery), await fixture.storedOutput(other.delivery)]).toEqual([
+      null,
+      'free',
+    ]);
+    end();
+    await locker.query('COMMIT');
+    expect(await app.endOf(eventId)).toMatchObject({ status: 'succeeded', output: 'locked' });
+  });
+
+  it('under load takes one connection for all handlers, and stores the last value of each', async () => {
+    const app = withHandler(async ({ set, payload }) => {
+      for (let row = 1; row <= 50; row += 1, await delay(1)) void set({ ...payload, row });
+    });
+    const versions = Array.from({ length: 20 }, (_, version) => version);
+    const ends = await Promise.all(versions.map(async (version) => app.endOf(await app.ask({ version }))));
+    expect(ends).toMatchObject(versions.map((version) => ({ output: { version, row: 50 } })));
+    expect(writes.mostAtOnce).toBe(1);
+  });
+});
+
+describe('with one attempt, setOutput', () => {
+  const withHandler = fixture.shareExports({ maxAttempts: 1 });
+
+  it.each([
+    ['returns', () => undefined, { status: 'succeeded' }],
+    ['fails', () => failed('no_orders'), { status: 'failed', error: 'no_orders' }],
+    ['throws', () => Promise.reject(new Error('bug')), { status: 'failed' }],
+    ['postpones', () => postponed('1h'), { status: 'pending' }],
+  ])(
+    'stores the last value, as it was at the call, before the outcome of a handler that %s',
+    async (_, result, ends) => {
+      writes.before = () => delay(100);
+      const app = withHandler(async ({ set }) => {
+        const output = { step: 1 };
+        void set(output);
+        await until('the first write is under way', () => writes.underWay);
+        void set(Object.assign(output, { step: 2 }));
+        output.step = 3;
+        return result();
+      });
+      const eventId = await app.ask();
+      await until('the handler runs', () => writes.count);
+      const found = await until('the attempt has ended', async () => {
+        const status = await app.statusOf(eventId);
+        return status.state !== 'running' && status;
+      });
+      expect(found).toMatchObject({ ...ends, output: { step: 2 } });
+    },
+  );
 });
 
 it('lets the next attempt resume, after an error, a shutdown and a retry by an operator', async () => {
@@ -111,59 +202,7 @@ it('lets the next attempt resume, after an error, a shutdown and a retry by an o
   expect(began).toEqual([null, { done: 1 }, { done: 2 }, { done: 3 }]);
 });
 
-describe('does nothing', () => {
-  it('after a cancel', async () => {
-    const { app, eventId, job, end } = await runningJob();
-    await job.set('before');
-    await app.operations.cancel(job.delivery.id, by);
-    for (let n = 0; n < 5; n += 1) await job.set('after');
-    expect(await app.statusOf(eventId)).toMatchObject({ status: 'cancelled', output: 'before' });
-    expect(writes.count).toBe(2);
-    end();
-  });
-
-  it('after a takeover, even by the same process', async () => {
-    const { app, job, jobs, end } = await runningJob();
-    await clockOf(app).advance('1m');
-    await (await until('the second attempt runs', () => jobs[1])).set('new');
-    await job.set('old');
-    expect(await fixture.storedOutput(job.delivery)).toBe('new');
-    end();
-  });
-
-  it('after the handler has returned', async () => {
-    const { app, eventId, job, end } = await runningJob();
-    end();
-    await app.endOf(eventId);
-    await job.set('late');
-    expect(writes.count).toBe(0);
-  });
-});
-
 describe('refuses', () => {
-  const circle: Record<string, unknown> = {};
-  circle.self = circle;
-
-  it('what is too large or no JSON, and keeps the earlier value', async () => {
-    const { job, end } = await runningJob();
-    const largest = 'x'.repeat(256 * 1_024 - 2);
-    await job.set(largest);
-    for (const [output, message] of [
-      [`${largest}x`, 'output must be at most 262144 bytes of JSON; got 262145'],
-      [undefined, 'output must be JSON; got undefined (use null for no value)'],
-      [{ percent: 0 / 0 }, 'output.percent must be a finite number; got NaN'],
-      [{ rows: [1n] }, 'output.rows[0] must be JSON; got a bigint'],
-      [{ seen: new Set() }, 'output.seen must be a plain object or an array'],
-      ['a\0', 'output must not contain U+0000'],
-      [circle, 'output.self must not contain itself'],
-    ] as const) {
-      await expect(job.set(output)).rejects.toThrow(InvalidRequestError);
-      await expect(job.set(output)).rejects.toThrow(message);
-    }
-    expect(await fixture.storedOutput(job.delivery)).toBe(largest);
-    end();
-  });
-
   it('a value that is not awaited with one warning, which has nothing of the value', async () => {
     const app = await fixture.startExports(async ({ set }) => {
       for (let n = 0; n < 3; n += 1) void set({ 'ada@example.com': Number.NaN });
@@ -174,14 +213,6 @@ describe('refuses', () => {
     expect(warnings().filter((text) => text.includes('setOutput'))).toEqual([
       `setOutput stored nothing for delivery ${id}: the value must be a finite number; got NaN.`,
     ]);
-  });
-
-  it('anything but the delivery that the handler got', async () => {
-    const { app, job, end } = await runningJob();
-    for (const given of [{ ...job.delivery }, job.delivery.id, job, undefined]) {
-      await expect(app.operations.setOutput(given as never, 1)).rejects.toThrow('delivery must be the object that');
-    }
-    end();
   });
 
   it('a message of the inbox', async () => {
@@ -214,24 +245,6 @@ describe('a write that fails', () => {
     await app.close();
     expect(await fixture.deliveries()).toMatchObject([{ status: 'pending', error: 'shutdown' }]);
   });
-
-  it('on a locked row blocks neither its handler nor the outputs of others', async () => {
-    const { app, eventId, job, jobs, end } = await runningJob();
-    const locker = new Client(fixture.database.url);
-    await locker.connect();
-    fixture.keep({ close: () => locker.end() });
-    await locker.query(`BEGIN; SELECT FROM deliveries.deliveries FOR UPDATE`);
-    await app.ask();
-    const other = await until('the other handler runs', () => jobs[1]);
-    await Promise.all([job.set('locked'), other.set('free')]);
-    expect([await fixture.storedOutput(job.delivery), await fixture.storedOutput(other.delivery)]).toEqual([
-      null,
-      'free',
-    ]);
-    end();
-    await locker.query('COMMIT');
-    expect(await app.endOf(eventId)).toMatchObject({ status: 'succeeded', output: 'locked' });
-  });
 });
 
 describe('a transactional handler', () => {
@@ -240,7 +253,9 @@ describe('a transactional handler', () => {
   it.each(['READ COMMITTED', 'SERIALIZABLE', ...longOnly('REPEATABLE READ')] as const)(
     'has a result but no progress with %s',
     async (isolation) => {
-      const { app, eventId, job, end } = await runningJob({ ...transactional, isolation });
+      const { app, eventId, job, end } = await runningJob((run) =>
+        fixture.startExports(run, { ...transactional, isolation }),
+      );
       await job.tx.query(increment);
       await job.set({ percent: 40 });
       expect(await app.statusOf(eventId)).toMatchObject({ state: 'running', output: null });
@@ -251,20 +266,32 @@ describe('a transactional handler', () => {
     },
   );
 
-  it('stores its output with a skip, and drops that of an attempt that is rolled back', async () => {
-    const app = await fixture.startExports(async ({ set, payload, attempt }) => {
-      if (attempt === 2) return undefined;
-      await set('first');
-      if (payload.version === 1) return skipped('empty');
-      if (payload.version === 2) return failed('broken');
-      throw new Error('once');
-    }, transactional);
-    const ends = await Promise.all([1, 2, 3].map(async (version) => app.endOf(await app.ask({ version }))));
-    expect(ends).toMatchObject([
-      { status: 'succeeded', error: 'empty', output: 'first' },
-      { status: 'failed', output: null },
-      { status: 'succeeded', output: null },
-    ]);
+  describe('of TypeORM', () => {
+    const withHandler = fixture.shareExports(transactional);
+
+    it('stores its output with a skip, and drops that of an attempt that is rolled back', async () => {
+      const app = withHandler(async ({ set, payload, attempt }) => {
+        if (attempt === 2) return undefined;
+        await set('first');
+        if (payload.version === 1) return skipped('empty');
+        if (payload.version === 2) return failed('broken');
+        throw new Error('once');
+      });
+      const ends = await Promise.all([1, 2, 3].map(async (version) => app.endOf(await app.ask({ version }))));
+      expect(ends).toMatchObject([
+        { status: 'succeeded', error: 'empty', output: 'first' },
+        { status: 'failed', output: null },
+        { status: 'succeeded', output: null },
+      ]);
+    });
+
+    it('stores its output after it has switched to a role without rights on the queue', async () => {
+      const app = withHandler(async ({ set, tx }) => {
+        await tx.query('SET LOCAL ROLE pg_monitor');
+        await set('result');
+      });
+      expect(await app.endOf(await app.ask())).toMatchObject({ status: 'succeeded', attempts: 1, output: 'result' });
+    });
   });
 
   it('drops the output of a transaction that the option `transaction` has run again', async () => {
@@ -277,14 +304,6 @@ describe('a transactional handler', () => {
     );
     expect(await app.endOf(await app.ask())).toMatchObject({ status: 'succeeded', attempts: 1, output: null });
     expect(runs).toBe(2);
-  });
-
-  it('stores its output after it has switched to a role without rights on the queue', async () => {
-    const app = await fixture.startExports(async ({ set, tx }) => {
-      await tx.query('SET LOCAL ROLE pg_monitor');
-      await set('result');
-    }, transactional);
-    expect(await app.endOf(await app.ask())).toMatchObject({ status: 'succeeded', attempts: 1, output: 'result' });
   });
 
   it.each(firstInCi(allClients, driverCount))('stores any text with %s', async (_, open) => {
@@ -304,9 +323,8 @@ describe('a transactional handler', () => {
 
 describe('under load', () => {
   it('keeps only the newest of 100,000 calls, while other handlers run', async () => {
-    const { app, eventId, job, end } = await runningJob(
-      { sendTimeout: '5m' },
-      { providers: [handlerOf(orderPaid, { name: 'other' })] },
+    const { app, eventId, job, end } = await runningJob((run) =>
+      fixture.startExports(run, { sendTimeout: '5m' }, { providers: [handlerOf(orderPaid, { name: 'other' })] }),
     );
     const slowWrite = gate();
     writes.before = () => slowWrite.passed;
@@ -327,16 +345,6 @@ describe('under load', () => {
     expect(await app.endOf(eventId)).toMatchObject({ status: 'succeeded', output: { row: 100_000 } });
     expect(writes.count).toBe(2);
   });
-
-  it('takes one connection for all handlers, and stores the last value of each', async () => {
-    const app = await fixture.startExports(async ({ set, payload }) => {
-      for (let row = 1; row <= 50; row += 1, await delay(1)) void set({ ...payload, row });
-    });
-    const versions = Array.from({ length: 20 }, (_, version) => version);
-    const ends = await Promise.all(versions.map(async (version) => app.endOf(await app.ask({ version }))));
-    expect(ends).toMatchObject(versions.map((version) => ({ output: { version, row: 50 } })));
-    expect(writes.mostAtOnce).toBe(1);
-  });
 });
 
 describe('no table has the output', () => {
@@ -353,7 +361,7 @@ describe('no table has the output', () => {
   const reaction = handlerOf(gaveUp(exportAsked, 'export'), { name: 'apology' });
 
   it('after a purge, also while the handler goes on', async () => {
-    const { app, job, end } = await runningJob({ recipient });
+    const { app, job, end } = await runningJob((run) => fixture.startExports(run, { recipient }));
     await job.set('personal');
     expect(await tablesWith('personal')).toEqual(['deliveries']);
     await app.recorder.transaction((tx) => app.operations.purge(tx, 'handlers', { recipient: { accountId: 'ada' } }));
@@ -380,9 +388,8 @@ describe('no table has the output', () => {
 });
 
 it('says to pass the delivery if it gets its id', async () => {
-  const warn = jest.spyOn(Logger.prototype, 'warn').mockImplementation();
   const { operations } = await fixture.startExports(() => undefined);
   const refused = operations.setOutput(randomUUID() as never, { percent: 1 });
-  warn.mockRestore();
+
   await expect(refused).rejects.toThrow('not its id. Write setOutput(delivery, …)');
 });

@@ -49,9 +49,12 @@ export function useExports() {
       endOf: (eventId) => statusOf(eventId, 30_000),
     };
   }
+  /** `shareHandler` for the handler `export`. */
+  const shareExports = (options?: Partial<DeliveryHandlerOptions<Asked>>, moduleOptions?: TestOptions) =>
+    fixture.shareHandler((run: (job: Job) => unknown) => start(run, options, moduleOptions));
   const storedOutput = async ({ id }: Pick<Delivery, 'id'>) =>
     (await fixture.database.query('SELECT output FROM deliveries.deliveries WHERE id = $1', [id]))[0]!.output;
-  return Object.assign(fixture, { startExports: start, storedOutput });
+  return Object.assign(fixture, { startExports: start, shareExports, storedOutput });
 }
 
 /**

@@ -10,6 +10,7 @@ import { type ExportApp, statusReads, useExports, useStatements } from './suppor
 
 const fixture = useExports();
 const reads = useStatements(statusReads);
+const sharedWorker = fixture.shareExports({}, { ...noWorkers, runsOperations: false });
 
 const seenPending = { status: 'pending', state: 'due', payload: { accountId: 'ada' } };
 const unknownStatus = { status: 'pending', state: null, attempts: 0, error: null, output: null };
@@ -24,7 +25,7 @@ interface OutageSetup {
 }
 
 async function setUpOutage(): Promise<OutageSetup> {
-  const worker = await fixture.startExports(() => undefined, {}, noWorkers);
+  const worker = sharedWorker();
   const url = new URL(fixture.database.url);
   const proxy = fixture.keep(await startTcpProxy({ host: url.hostname, port: Number(url.port) }));
   url.port = String(proxy.port);

@@ -13,7 +13,7 @@ import {
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { Waits } from '../../../libs/operations/src/reading/wait/waits';
 import { startRelay } from '../../email/support/relay';
-import { compileDeliveriesApp } from '../../support/deliveries-app';
+import { compileDeliveriesApp, rarePolls } from '../../support/deliveries-app';
 import { gate, until } from '../../support/until';
 import { clockOf, noWorkers, sendAll } from '../jobs/support';
 import { handlerOf, orderPaid } from '../support';
@@ -32,6 +32,7 @@ beforeAll(() => {
 });
 const echo = ({ set, payload }: Job) => set(payload);
 const recipient = ({ accountId }: Asked) => ({ accountId });
+const withoutWorkers = fixture.shareExports({}, { ...noWorkers, runsOperations: false });
 
 it('resolves with exactly these fields when the handler has ended', async () => {
   const app = await fixture.startExports(echo, {}, { providers: [handlerOf(exportAsked, { name: 'export-audit' })] });
@@ -75,7 +76,7 @@ it('has no error after an interruption, but that of a failed attempt while it wa
 
 it('resolves when the delivery is cancelled, and never runs the handler', async () => {
   const run = jest.fn();
-  const app = await fixture.startExports(run, {}, noWorkers);
+  const app = withoutWorkers(run);
   const eventId = await app.ask();
   const waiting = app.endOf(eventId);
   await until('it has polled', () => reads.count > 2);
@@ -85,18 +86,20 @@ it('resolves when the delivery is cancelled, and never runs the handler', async 
 });
 
 it('takes one statement with a timeout of 0, and reads an id as people paste it', async () => {
-  const app = await fixture.startExports(echo, {}, noWorkers);
+  const app = withoutWorkers(echo);
   const pasted = ` ${(await app.ask()).toUpperCase()}\n`;
   expect(await app.statusOf(pasted)).toMatchObject({ status: 'pending', state: 'due', payload: { accountId: 'ada' } });
   expect(reads.count).toBe(1);
 });
 
 describe('resolves with `pending` and the newest progress', () => {
+  const withHandler = fixture.shareExports({}, rarePolls);
+
   async function start() {
     const end = gate();
     fixture.keep({ close: async () => end.open() });
     const jobs: Job[] = [];
-    const app = await fixture.startExports((job) => (jobs.push(job), end.passed));
+    const app = withHandler((job) => (jobs.push(job), end.passed));
     const eventId = await app.ask();
     const job = await until('the handler runs', () => jobs[0]);
     return { app, eventId, job, end: end.open };
@@ -156,7 +159,7 @@ describe('if PostgreSQL fails', () => {
   const reset = () => Promise.reject(Object.assign(new Error('reset'), { code: 'ECONNRESET' }));
 
   it('goes on waiting, and resolves with what it last saw at the timeout', async () => {
-    const app = await fixture.startExports(echo, {}, noWorkers);
+    const app = withoutWorkers(echo);
     const eventId = await app.ask();
     reads.before = async () => reads.count > 1 && reset();
     expect(await app.statusOf(eventId, 200)).toMatchObject({ status: 'pending', payload: { accountId: 'ada' } });
@@ -170,7 +173,7 @@ describe('if PostgreSQL fails', () => {
   });
 
   it('throws with a timeout of 0', async () => {
-    const app = await fixture.startExports(echo, {}, noWorkers);
+    const app = withoutWorkers(echo);
     reads.before = reset;
     await expect(app.statusOf(await app.ask())).rejects.toThrow('reset');
   });
@@ -178,7 +181,7 @@ describe('if PostgreSQL fails', () => {
 
 describe('throws DeliveryNotFoundError', () => {
   it('for unknown events and handlers and for text that is no id, without failing the others of its poll', async () => {
-    const app = await fixture.startExports(echo, {}, noWorkers);
+    const app = withoutWorkers(echo);
     const eventId = await app.ask();
     const { id: deliveryId } = await app.statusOf(eventId);
     const wrong = [randomUUID(), deliveryId, '', 'latest', `'; --`, 'a\0', undefined as never];
@@ -216,7 +219,7 @@ describe('throws DeliveryNotFoundError', () => {
 });
 
 it('refuses invalid arguments before any statement', async () => {
-  const { operations } = await fixture.startExports(echo, {}, noWorkers);
+  const { operations } = withoutWorkers(echo);
   for (const [handler, options, message] of [
     ['export', undefined, 'timeout must be milliseconds or a string'],
     ['export', { timeout: -1 }, 'timeout must be'],

@@ -31,8 +31,11 @@ async function clocksOf(database: TestDatabase, zone: string) {
        FROM generate_series($2::bigint, $3::bigint, ${halfHour}) time`,
     [zone, yearBegins, yearEnds],
   );
-  const shows = (wall: number, pattern: RegExp) =>
-    pattern.test(new Date(wall).toISOString().slice(8, 16).replace('T', ' '));
+  const texts = new Map<number, string>();
+  function shows(wall: number, pattern: RegExp): boolean {
+    if (!texts.has(wall)) texts.set(wall, new Date(wall).toISOString().slice(8, 16).replace('T', ' '));
+    return pattern.test(texts.get(wall)!);
+  }
   return {
     changes: readings
       .filter(({ wall }, n) => n > 0 && wall - readings[n - 1]!.wall !== halfHour)

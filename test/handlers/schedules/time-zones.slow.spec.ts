@@ -1,4 +1,5 @@
 import { Schedule, TimeZone } from '../../../libs/queue/src';
+import { isLongRun } from '../../support/long-run';
 import { between, ticksIn, yearBegins, yearEnds, zones } from './expected-ticks';
 import { testRestartsIn } from './restarts';
 import { day, useSchedules } from './support';
@@ -7,7 +8,7 @@ import { day, useSchedules } from './support';
 
 const schedules = useSchedules();
 
-it.each(zones)(
+it.each(zones.filter((zone) => isLongRun || zone !== 'America/New_York'))(
   'ticks in %s are right around both changes of the clocks, and monthly ones all year',
   async (timeZone) => {
     const { changes, expected } = await ticksIn(schedules.fixture.database, timeZone);
