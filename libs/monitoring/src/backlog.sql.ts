@@ -37,7 +37,7 @@ export interface CountOptions {
   readonly limit?: number;
   /** Takes the handler in each destination as the lane. No index has that column, so this reads the table. */
   readonly byDestination?: boolean;
-  /** Skips what can be slow: blocked deliveries count as due, and only the lanes of handlers are told apart. */
+  /** Skips what can be slow: blocked deliveries count as due, and only the lanes of handlers are counted separately. */
   readonly isRough?: boolean;
 }
 

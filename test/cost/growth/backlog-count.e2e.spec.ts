@@ -30,7 +30,7 @@ const behindRetries = { ...inKeysOf('crm', 500), last_error: ofHeads(`'503'`) };
 const behindFailures = { ...behindRetries, status: ofHeads(`'failed'`, `'pending'`), settled_at: ofHeads('at') };
 const retries = { ...retrying, attempts: '0', due_at: `now() + interval '20 minutes'` };
 
-/** The rows that the searches for causes may read. Each stops after 500 or 1,000, whatever the backlog. */
+/** The rows that the searches for causes may read. Each stops after 500 or 1,000, regardless of the backlog. */
 const maxSampledRows = 9_000;
 
 type Case = [what: string, count: number, passes: number, columns: Columns];

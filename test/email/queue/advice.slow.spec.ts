@@ -1,4 +1,4 @@
-// What operators are told about an email's error: on its page, and in the dashboard's first line.
+// The advice that operators get for an email's error: on its page, and in the dashboard's first line.
 import { EmailQueue } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
 import { startDashboardApp } from '../../admin/browser/support/dashboard-app';

@@ -4,7 +4,7 @@ import { useApp } from '../../support/fixture';
 
 const { start } = useApp({ empty: true, tearDown: () => jest.restoreAllMocks() });
 
-it('only the start that has created the tables says so, and the modules in the log name the package', async () => {
+it('logs the creation of the tables only at the first start, and the modules in the log name the package', async () => {
   const log = jest.spyOn(Logger.prototype, 'log');
 
   const [app] = await Promise.all([1, 2].map(() => start([], { schema: 'jobs', migrate: true })));

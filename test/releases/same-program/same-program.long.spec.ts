@@ -38,7 +38,7 @@ const intended: Partial<Record<CaseName, Differences>> = {
       `${behindLine} It is sent as fast as its rate limit allows.`,
     ],
   },
-  // A stored tenant that differs from the current one may stand for several customers. A warning says so.
+  // A stored tenant that differs from the current one may stand for several customers. The log warns of it.
   "a batch handler whose tenant comes from the request's context": { calls: [1, 12] },
   'migrations beside an open transaction': { whileOpen: ['55P03', 'applied'] },
 };

@@ -2,7 +2,7 @@
 export interface WaitingBehind {
   /**
    * How many later deliveries of the same ordering keys are past their `maxAge`, and expire without `restartAgeBehind`.
-   * Missing if there are none, or if counting took too long.
+   * Missing if the count is zero, or if counting took too long.
    */
   readonly expiringBehind?: number;
   /** How many later deliveries belong to a channel whose `maxAge` this process doesn't know, if there are any. */

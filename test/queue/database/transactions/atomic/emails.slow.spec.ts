@@ -1,4 +1,4 @@
-// What becomes of `sendMail` in each client's own transactions: the manual's table, and random programs. TEST_SEED
+// The results of `sendMail` in each client's own transactions: the manual's table, and random programs. TEST_SEED
 // chooses other programs.
 import type { INestApplicationContext } from '@nestjs/common';
 import { TypeOrmModule } from '@nestjs/typeorm';
