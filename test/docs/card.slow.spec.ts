@@ -6,10 +6,9 @@ import { useApp } from '../support/fixture';
 import { startTestReceiver } from '../support/receiver';
 import { until } from '../support/until';
 import { EnvelopeInterceptor, withoutEnvelope } from './admin-api/envelope.interceptor';
-import { OperationsModule } from './admin-api/operations.module';
 import { curlCommandsIn } from './curl-commands';
 
-// Runs the application and the `curl` commands of the README, and the modules of docs/operations/admin-api.md.
+// Runs the application and the `curl` commands of the README, and the interceptor of docs/operations/admin-api.md.
 
 const fixture = useApp({ empty: true });
 
@@ -47,17 +46,6 @@ it("runs the README's application: a channel, the admin controller and the healt
   expect((await get('api/deliveries', 'wrong')).status).toBe(403);
   delete process.env.ADMIN_TOKEN;
   expect((await get('api/deliveries', 'undefined')).status).toBe(403);
-});
-
-it('serves the admin routes, health checks and metrics with the module of docs/operations/admin-api.md', async () => {
-  @Module({ imports: [hostDatabase(fixture.database.url), OperationsModule] })
-  class AppModule {}
-  const { url } = await serve(AppModule);
-
-  const statusOf = async (path: string) => (await fetch(url + path)).status;
-  const paths = ['/health/live', '/health/ready', '/admin/deliveries/api/deliveries'];
-  expect(await Promise.all(paths.map(statusOf))).toEqual([200, 200, 401]);
-  expect(await (await fetch(`${url}/metrics`)).text()).toContain('deliveries_listen_state');
 });
 
 it('a global interceptor leaves the admin routes alone if they are marked as the page shows', async () => {

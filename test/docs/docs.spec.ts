@@ -6,6 +6,7 @@ import type { Result } from '../bench/report/result';
 import { diskCells, walCells } from '../bench/report/sizing';
 import { adminFilterCells, adminRouteCells } from './admin-routes';
 import { messageKinds } from './email/message-kinds';
+import { applyBlock, fileOf, guideBlocks, guidePages, withoutIndent } from './guide-blocks';
 import { handlerOptionCells } from './handler-options';
 import { cellsOf, headlineFigures } from './headline-figures';
 import { documentedOptions, optionRows, uncommented } from './option-tables';
@@ -47,15 +48,21 @@ test('there are pages to check', () => {
   expect(pages).toEqual(expect.arrayContaining(['README.md', 'CHANGELOG.md', 'docs/reference/options.md']));
 });
 
-test.each(pages)('every file that %s links to or mentions exists', (page) => {
-  const text = read(page);
-  const links = [...text.matchAll(/\]\((?!https?:|#|mailto:)([^)#\s]+)/g)].map((match) =>
-    resolve(root, dirname(page), match[1]!),
-  );
-  // Paths such as `libs/…` and `src/…` in code spans. Placeholders and patterns are excluded.
-  const named = [...text.matchAll(/`((?:libs|src|test|migrations|templates|docs|scripts|\.ci)\/[^`\s<>*{}…]+)`/g)];
-  const files = [...links, ...named.map((match) => resolve(root, match[1]!))];
-  expect(files.filter((file) => !existsSync(file))).toEqual([]);
+/** Lists what a check finds in the pages, each with its page. */
+const findInPages = (find: (text: string, page: string) => string[]): string[] =>
+  pages.flatMap((page) => find(read(page), page).map((found) => `${page}: ${found}`));
+
+test('every file that a page links to or mentions exists', () => {
+  const missing = findInPages((text, page) => {
+    const links = [...text.matchAll(/\]\((?!https?:|#|mailto:)([^)#\s]+)/g)].map((match) =>
+      resolve(root, dirname(page), match[1]!),
+    );
+    // Paths such as `libs/…` and `src/…` in code spans. Placeholders and patterns are excluded.
+    const named = [...text.matchAll(/`((?:libs|src|test|migrations|templates|docs|scripts|\.ci)\/[^`\s<>*{}…]+)`/g)];
+    const files = [...links, ...named.map((match) => resolve(root, match[1]!))];
+    return files.filter((file) => !existsSync(file));
+  });
+  expect(missing).toEqual([]);
 });
 
 /** Anchors of a page's headings, as GitHub generates them. */
@@ -63,15 +70,18 @@ function anchorsOf(page: string): string[] {
   const text = read(page).replaceAll(/^```.*?^```$/gms, '');
   return [...text.matchAll(/^#+ (.+)$/gm)].map(([, heading]) =>
     heading!
+      .replace(/\]\(.*\)/, '')
       .toLowerCase()
       .replaceAll(/[^\p{L}\p{N}_ -]/gu, '')
       .replaceAll(' ', '-'),
   );
 }
 
+const anchorsByPage = new Map(pages.map((page) => [page, anchorsOf(page)]));
+
 const leadsNowhere = (link: string): boolean => {
   const [page, anchor] = link.split('#') as [string, string?];
-  return !existsSync(join(root, page)) || (anchor !== undefined && !anchorsOf(page).includes(anchor));
+  return !existsSync(join(root, page)) || (anchor !== undefined && !anchorsByPage.get(page)?.includes(anchor));
 };
 
 test('the sections that the alert rules and messages of earlier releases link to exist', () => {
@@ -104,17 +114,22 @@ test('the pages and sections that messages, comments and alerts name exist', () 
   expect(links.filter(leadsNowhere)).toEqual([]);
 });
 
-test.each(pages)('every section that %s links to exists', (page) => {
-  const links = [...read(page).matchAll(/\]\(([^)#\s:]*)#([^)\s]+)\)/g)];
-  const missing = links.filter(
-    ([, path, anchor]) => !anchorsOf(path ? join(dirname(page), path) : page).includes(anchor!),
+test('every section that a page links to exists', () => {
+  const missing = findInPages((text, page) =>
+    [...text.matchAll(/\]\(([^)#\s:]*)#([^)\s]+)\)/g)]
+      .map(([, path, anchor]) => `${path ? join(dirname(page), path) : page}#${anchor}`)
+      .filter(leadsNowhere),
   );
-  expect(missing.map(([link]) => link)).toEqual([]);
+  expect(missing).toEqual([]);
 });
 
-test.each(pages)('every npm script that %s names exists', (page) => {
-  const scripts = [...read(page).matchAll(/npm run (?:--silent )?([a-z][a-z0-9:-]*)/g)].map((match) => match[1]!);
-  expect(scripts.filter((name) => !(name in packageJson.scripts))).toEqual([]);
+test('every npm script that a page names exists', () => {
+  const missing = findInPages((text) =>
+    [...text.matchAll(/npm run (?:--silent )?([a-z][a-z0-9:-]*)/g)]
+      .map((match) => match[1]!)
+      .filter((name) => !(name in packageJson.scripts)),
+  );
+  expect(missing).toEqual([]);
 });
 
 test.each(documentedOptions)('the options table of $page ($name) is generated from the code', (options) => {
@@ -153,7 +168,7 @@ test.each(documentedOptions)('editors show a comment for each option of $name', 
 
 test('the first page of the docs links to all others', () => {
   const linked = [...read('docs/README.md').matchAll(/\]\(([a-z/-]+\.md)/g)].map((match) => match[1]!);
-  const unlisted = /^(README|operate|runbooks|channels\/email)\.md$|^(generated|observability)\//;
+  const unlisted = /^(README|operate|runbooks)\.md$|^(generated|observability)\//;
   const own = markdownIn('docs')
     .map((page) => page.slice('docs/'.length))
     .filter((name) => !unlisted.test(name));
@@ -170,39 +185,63 @@ const codeOfDocs = readdirSync(join(root, 'test/docs'), { recursive: true, encod
   .filter((name) => name.endsWith('.ts') && name.includes('/'))
   .map((name) => ({ name: basename(name), text: read(join('test/docs', name)) }));
 
-const withoutIndent = (code: string): string => code.replaceAll(/^[ \t]+/gm, '');
+const unindentedCode = codeOfDocs.map(({ text }) => `\n${withoutIndent(text)}`);
 
-test.each(pages)('the code in %s is part of compiled files', (page) => {
-  const named = namedCode(page).filter(
-    ([name, code]) => !codeOfDocs.some((file) => file.name === name && file.text === code),
+// Blocks that change a file of the guide are left to the test of the guide's application.
+
+test('the code in each page is part of compiled files', () => {
+  const files = findInPages((_, page) =>
+    namedCode(page)
+      .filter(([name, code]) => !codeOfDocs.some((file) => file.name === name && file.text === code))
+      .map(([name]) => name!),
   );
-  expect(named.map(([name]) => name)).toEqual([]);
-  const parts = [...read(page).matchAll(/^```ts\n(?!\/\/ \S+\.ts\n)(.*?)^```$/gms)].flatMap(([, code]) =>
-    withoutIndent(code!).split(/\n{2,}/),
+  expect(files).toEqual([]);
+  const parts = findInPages((text) =>
+    [...text.matchAll(/^```ts\n(?!\/\/ (?:Add to )?\S+\.ts\n)(.*?)^```$/gms)]
+      .flatMap(([, code]) => withoutIndent(code!).split(/\n{2,}/))
+      .filter((part) => !unindentedCode.some((file) => file.includes(`\n${part.trimEnd()}\n`))),
   );
-  const files = codeOfDocs.map(({ text }) => `\n${withoutIndent(text)}`);
-  expect(parts.filter((part) => !files.some((file) => file.includes(`\n${part.trimEnd()}\n`)))).toEqual([]);
+  expect(parts).toEqual([]);
 });
 
-test.each(pages)('the lines that a diff in %s leaves are part of compiled files', (page) => {
-  const results = [...read(page).matchAll(/^```diff\n(.*?)^```$/gms)].map(([, diff]) =>
-    withoutIndent(diff!.replaceAll(/^-.*\n/gm, '').replaceAll(/^\+/gm, '')),
+test('the lines that a diff leaves are part of compiled files', () => {
+  const results = findInPages((text) =>
+    [...text.matchAll(/^```diff\n(?! \/\/ \S+\.ts\n)(.*?)^```$/gms)]
+      .map(([, diff]) => withoutIndent(diff!.replaceAll(/^-.*\n/gm, '').replaceAll(/^\+/gm, '')))
+      .filter((code) => !unindentedCode.some((file) => file.includes(code))),
   );
-  expect(results.filter((code) => !codeOfDocs.some(({ text }) => withoutIndent(text).includes(code)))).toEqual([]);
+  expect(results).toEqual([]);
 });
-
-const guide = [...read('docs/README.md').matchAll(/^- \[.+?\]\(guide\/(\S+\.md)\)/gm)].map(([, page]) => page!);
 
 test('each page of the guide ends with a link to the next one', () => {
   const nextOf = (page: string) => /\*\*Next:\*\* \[.+\]\((\S+)\)\.\n$/.exec(read(`docs/guide/${page}`))?.[1];
-  expect(guide).toHaveLength(8);
-  expect(guide.slice(0, -1).map(nextOf)).toEqual(guide.slice(1));
+  expect(guidePages).toHaveLength(10);
+  expect(guidePages.slice(0, -1).map(nextOf)).toEqual(guidePages.slice(1));
 });
 
-test('the guide shows the complete application', () => {
-  const shown = new Set(guide.flatMap((page) => namedCode(`docs/guide/${page}`).map(([name]) => name!)));
-  // `nest new` writes main.ts.
-  expect([...shown, 'main.ts'].toSorted()).toEqual(readdirSync(join(root, 'test/docs/guide')).toSorted());
+/** A file's code without its layout and the order of its imports. */
+function normalized(source: string) {
+  const namedImports = /^import {([^}]*)} from (.*)$/gm;
+  const imports = [...source.matchAll(namedImports)].flatMap(([, names, from]) =>
+    names!.split(',').map((name) => `${name.trim()} from ${from}`),
+  );
+  return { imports: imports.toSorted(), code: source.replaceAll(namedImports, '').replaceAll(/\s|,(?=\s*[\]}])/g, '') };
+}
+
+test('the files and changes of the guide add up to the application in test/docs/guide', () => {
+  // `nest add` writes this line.
+  const written = new Map([['src/main.ts', 'app.enableShutdownHooks();\n']]);
+  for (const block of guideBlocks) {
+    const file = fileOf(block);
+    if (file?.startsWith('src/')) written.set(file, applyBlock(block, written.get(file) ?? ''));
+  }
+
+  const compiled = readdirSync(join(root, 'test/docs/guide')).map((name) => {
+    const source = read(`test/docs/guide/${name}`);
+    const reexported = /^export .* from '(.*)'/.exec(source)?.[1];
+    return [`src/${name}`, normalized(reexported ? read(`test/docs/guide/${reexported}.ts`) : source)] as const;
+  });
+  expect(new Map([...written].map(([file, source]) => [file, normalized(source)]))).toEqual(new Map(compiled));
 });
 
 test('the templates in the email guide match their message kinds', () => {

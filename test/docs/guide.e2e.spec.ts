@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { connect } from 'node:net';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
 import { startReceiver } from 'nest-deliveries/testing';
 import { freePorts } from '../brokers/support/servers';
 import { command, commandsIn } from '../handlers/deployments/support/guide';
@@ -10,43 +10,39 @@ import { useApp } from '../support/fixture';
 import { endOf, runTs, spawnTs } from '../support/ts-child';
 import { until } from '../support/until';
 import { curlCommandsIn } from './curl-commands';
+import { fileOf, guideBlocks } from './guide-blocks';
+import dataSource from './guide/data-source';
+import { accepts } from './shell';
 
 // Follows docs/guide with its own code, its test relay, and the commands and requests that it prints. The application
-// of the first handler is in quick-start/, and the finished one in guide/.
+// of the first handler is in quick-start/, and the finished one in guide/. guide.long.spec.ts types the whole guide
+// into a shell.
 
 const fixture = useApp({ empty: true });
 const { database } = fixture;
 
-async function accepts(port: number): Promise<boolean> {
-  const socket = connect(port, '127.0.0.1').resume();
-  return once(socket, 'connect').then(
-    () => Boolean(socket.end()),
-    () => false,
-  );
-}
+const newKey = () => `1:${randomBytes(32).toString('base64')}`;
+const keys = { EMAIL_KEYS: newKey(), WEBHOOK_KEYS: newKey() };
 
-/** Prepares the guide's test relay. Each `start` replaces its earlier process. */
-async function useRelay() {
+async function startRelay() {
   const [port] = (await freePorts(1)) as [number];
-  const source = /^```js\n(.*?)^```$/ms.exec(readFileSync('docs/guide/email.md', 'utf8'))![1]!;
-  const code = source.replace('2525', String(port));
+  const code = guideBlocks.find((block) => fileOf(block) === 'relay.cjs')!.code.replace('2525', String(port));
+  const cwd = mkdtempSync(join(tmpdir(), 'nest-deliveries-guide-'));
+  const child = spawn(process.execPath, ['-e', code], { cwd, env: { NODE_PATH: resolve('node_modules') } });
+  const ended = endOf(child);
+  fixture.onCleanup(async () => {
+    child.kill();
+    await ended;
+    rmSync(cwd, { recursive: true });
+  });
   let printed = '';
-  let stop = async (): Promise<void> => undefined;
-  fixture.onCleanup(() => stop());
+  child.stdout.on('data', (text: string) => (printed += text));
+  await until('the relay listens', () => accepts(port));
   return {
-    env: { SMTP_URL: `smtp://127.0.0.1:${port}`, EMAIL_KEYS: `1:${randomBytes(32).toString('base64')}` },
+    url: `smtp://127.0.0.1:${port}`,
     emailsTo: (address: string) => printed.split(`To: ${address}`).length - 1,
-    async start(...args: string[]) {
-      await stop();
-      const child = spawn(process.execPath, ['-e', code, 'relay.cjs', ...args]);
-      const closed = once(child, 'close');
-      stop = async () => {
-        child.kill();
-        await closed;
-      };
-      child.stdout.on('data', (text: Buffer) => (printed += String(text)));
-      await until('the relay listens', () => accepts(port));
-    },
+    refuse: () => writeFileSync(join(cwd, 'refuse'), ''),
+    accept: () => rmSync(join(cwd, 'refuse')),
   };
 }
 
@@ -109,50 +105,59 @@ test('the first handler delivers after a failed attempt, and its application shu
 }, 120_000);
 
 test("the guide's tests pass with Node’s test runner", async () => {
-  const relay = await useRelay();
-  await relay.start();
-
   // The tests refuse a URL that doesn't end with _test.
-  const env = { ...relay.env, DATABASE_URL: `${database.url}?application_name=shop_test`, NODE_ENV: undefined };
+  const env = {
+    ...keys,
+    SMTP_URL: 'smtp://localhost?jsonTransport=true',
+    DATABASE_URL: `${database.url}?application_name=shop_test`,
+    NODE_ENV: undefined,
+  };
   const { code, stdout } = await runTs('test/docs/guide/accounts.test.ts', { env });
 
   expect({ code, stdout }).toEqual({ code: 0, stdout: expect.stringMatching(/^(#|ℹ) pass 2$/m) as string });
 }, 120_000);
 
-test('the application is deployed with migrations, and its failed emails are found and retried', async () => {
-  const ownMigration = await runTs(require.resolve('typeorm/cli.js'), {
-    args: ['migration:run', '-d', 'test/docs/guide/data-source.ts'],
-    env: { DATABASE_URL: database.url },
-  });
-  expect(ownMigration).toMatchObject({ code: 0 });
+test('the application is deployed with migrations, retries its failed emails, and reports an outage', async () => {
+  await dataSource.setOptions({ url: database.url }).initialize();
+  await dataSource.runMigrations().finally(() => dataSource.destroy());
   const [migrate] = printedCommands('deployment.md', 'Tables');
   await migrate!();
-  const relay = await useRelay();
-  await relay.start();
-  const env = { ...relay.env, NODE_ENV: 'production', OPERATORS_PASSWORD: 'secret' };
+  const relay = await startRelay();
+  const warehouse = fixture.keep(await startReceiver());
+  const env = {
+    ...keys,
+    SMTP_URL: relay.url,
+    WAREHOUSE_URL: warehouse.url,
+    NODE_ENV: 'production',
+    OPERATORS_PASSWORD: 'secret',
+  };
   const { crm, url, stop } = await startApplication('guide', env);
-  const get = (path: string) =>
-    fetch(`${url}/admin/deliveries/${path}`, { headers: { authorization: `Basic ${btoa('ada:secret')}` } });
+  const headers = { authorization: `Basic ${btoa('ada:secret')}`, 'content-type': 'application/json' };
+  const get = (path: string) => fetch(`${url}/admin/deliveries/${path}`, { headers });
+  const post = (path: string, body: object) =>
+    fetch(`${url}/${path}`, { method: 'POST', headers, body: JSON.stringify(body) });
+  const statusOf = async (path: string) => (await fetch(url + path)).status;
 
   const [createAda] = curlCommandsIn('docs/guide/email.md', url);
   const ada = await createAda!();
   await fixture.reach(2, 'succeeded');
   await until('the relay has printed the email', () => relay.emailsTo('ada@example.com') === 1);
   expect(crm.requests.map((request) => request.json())).toEqual([{ accountId: ada.id }]);
-  expect((await fetch(`${url}/health/ready`)).status).toBe(200);
+  const paths = ['/health/live', '/health/ready', '/health/warehouse', '/admin/deliveries/api/deliveries'];
+  expect(await Promise.all(paths.map(statusOf))).toEqual([200, 200, 200, 401]);
   const [doctor] = printedCommands('deployment.md', 'Check the result');
   await doctor!();
 
   const [createGrace, ...requests] = curlCommandsIn('docs/guide/operating.md', url);
   async function failEmails(count: number): Promise<void> {
-    await relay.start('refuse');
+    relay.refuse();
     for (let created = 0; created < count; created++) await createGrace!();
     await emailsAre(count, 'failed');
-    await relay.start();
+    relay.accept();
   }
 
   // With commands
-  const [situation, list, show, retryOne, countAll, retryAll, pause, resume] = printedCommands(
+  const [situation, list, , show, retryOne, countAll, retryAll, pause, resume] = printedCommands(
     'operating.md',
     'With commands',
   );
@@ -173,7 +178,7 @@ test('the application is deployed with migrations, and its failed emails are fou
   expect(await isPaused()).toBe(false);
 
   // With the admin controller
-  const [getFailed, getByAddress, postRetry, postCancel, getCount, postOperation] = requests;
+  const [getFailed, getByAddress, postRetry, getCount, postOperation] = requests;
   await failEmails(3);
   const { deliveries } = await getFailed!();
   expect(deliveries).toMatchObject([1, 2, 3].map(() => ({ status: 'failed', lastError: '550' })));
@@ -181,7 +186,7 @@ test('the application is deployed with migrations, and its failed emails are fou
   expect(deliveries.filter((delivery: { id: string }) => !found.includes(delivery.id))).toEqual([]);
   await postRetry!(deliveries[0].id);
   await emailsAre(4, 'succeeded');
-  await postCancel!(deliveries[1].id);
+  await post(`admin/deliveries/api/deliveries/${deliveries[1].id}/cancel`, {});
   expect(await fixture.rows(`status = 'cancelled'`)).toMatchObject([{ id: deliveries[1].id }]);
   expect(await getCount!()).toMatchObject({ count: 1 });
   expect(await postOperation!()).toMatchObject({ kind: 'retry', actor: 'ada' });
@@ -192,5 +197,20 @@ test('the application is deployed with migrations, and its failed emails are fou
   expect(await (await get(`search?q=${ada.id}`)).text()).toMatch(/The story of[^]*account_created[^]*>crm</);
   const handlers = (await (await get('api/handlers')).json()) as { name: string }[];
   expect(handlers.find(({ name }) => name === 'email-queue')).toMatchObject({ settings: { maxAge: 3 * 86_400_000 } });
+
+  // An outage of the warehouse
+  const [pay] = curlCommandsIn('docs/guide/channel.md', url);
+  warehouse.always(503);
+  const order = await pay!();
+  await until('the check reports the outage', async () => (await statusOf('/health/warehouse')) === 503);
+  expect(warehouse.requests[0]!.json()).toEqual(order);
+  expect(await statusOf('/health/ready')).toBe(200);
+  const metrics = await (await fetch(`${url}/metrics`)).text();
+  expect(metrics).toContain('deliveries_listen_state');
+  expect(metrics).toMatch(/^deliveries_attempts_total{channel="warehouse",outcome="retried"} [1-9]/m);
+
+  // In production, webhooks don't go to this machine.
+  const refused = await post('api/webhooks/endpoints', { url: warehouse.url, eventTypes: ['order.shipped'] });
+  expect(await refused.json()).toMatchObject({ field: 'url' });
   expect(await stop()).toMatchObject({ code: 0 });
 }, 180_000);

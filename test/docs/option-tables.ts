@@ -1,4 +1,5 @@
-import { join, resolve } from 'node:path';
+import { existsSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
 import { inspect } from 'node:util';
 import * as ts from 'typescript';
 import type { Shape } from '../../libs/options/src';
@@ -81,7 +82,10 @@ export const documentedOptions: readonly DocumentedOptions[] = [
 
 const root = resolve(__dirname, '../..');
 
-/** Reads comments only, so packages and the types of JavaScript itself are not loaded. */
+/** The files that declare options and their rules, and the indexes that export them. */
+const declaresOptions = /libs\/options\/|(options|settings|index)\.ts$/;
+
+/** Reads comments only, so packages, the types of JavaScript itself and the rest of the libraries are not loaded. */
 function parse(files: string[]): ts.Program {
   const options: ts.CompilerOptions = {
     noLib: true,
@@ -92,9 +96,11 @@ function parse(files: string[]): ts.Program {
   };
   const host = ts.createCompilerHost(options);
   host.resolveModuleNameLiterals = (names, from) =>
-    names.map(({ text }) =>
-      text.startsWith('.') ? ts.resolveModuleName(text, from, options, host) : { resolvedModule: undefined },
-    );
+    names.map(({ text }) => {
+      const path = resolve(dirname(from), text);
+      const file = [`${path}.ts`, `${path}/index.ts`].find((each) => declaresOptions.test(each) && existsSync(each));
+      return { resolvedModule: file ? { resolvedFileName: file, extension: ts.Extension.Ts } : undefined };
+    });
   return ts.createProgram(files, options, host);
 }
 
@@ -127,5 +133,5 @@ export function uncommented({ file, name }: DocumentedOptions): string[] {
   let declarations = '';
   program.emit(program.getSourceFile(join(root, file)), (_, text) => (declarations = text), undefined, true);
   const names = Object.keys((require(join(root, file)) as Readonly<Record<string, Shape>>)[name]!);
-  return names.filter((option) => new RegExp(`(?<!\\*/)\\n {4}${option}: Rule<`).test(declarations));
+  return names.filter((option) => new RegExp(`(?<!\\*/)\\n {4}${option}: (Rule<|any;)`).test(declarations));
 }

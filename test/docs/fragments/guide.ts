@@ -1,4 +1,4 @@
-import { DeliveriesModule, DeliveryHandler, type Handling, type PayloadOf } from 'nest-deliveries';
+import { DeliveryHandler, type Handling, type PayloadOf } from 'nest-deliveries';
 import type { EntityManager } from 'typeorm';
 import { accountCreated } from '../quick-start/events';
 
@@ -8,8 +8,3 @@ export class Credits {
     await tx.query('INSERT INTO credits (account_id, amount) VALUES ($1, 100)', [accountId]);
   }
 }
-
-export const withLongerEmailRetries = () => [
-  // In the imports of AppModule:
-  DeliveriesModule.forRoot({ channels: { 'email.handlers': { maxAge: '3d' } } }),
-];

@@ -1,8 +1,12 @@
 import { Logger, Module } from '@nestjs/common';
+import { ConfigModule } from '@nestjs/config';
+import { ApiBasicAuth } from '@nestjs/swagger';
 import { TerminusModule } from '@nestjs/terminus';
 import { TypeOrmModule } from '@nestjs/typeorm';
+import { PrometheusModule } from '@willsoto/nestjs-prometheus';
 import { DeliveriesModule } from 'nest-deliveries';
 import { EmailModule, nodemailerTransport } from 'nest-deliveries/email';
+import { WebhookKeyring, WebhooksModule } from 'nest-deliveries/webhooks';
 import { createTransport } from 'nodemailer';
 import { Account } from './account.entity';
 import { AccountsController } from './accounts.controller';
@@ -10,11 +14,16 @@ import { AccountsService } from './accounts.service';
 import { Crm } from './crm';
 import { HealthController } from './health.controller';
 import { OperatorsGuard } from './operators.guard';
+import { OrdersController } from './orders.controller';
+import { eventTypes, ShipmentsController } from './shipments.controller';
+import { WarehouseHealthController } from './warehouse-health.controller';
+import { WarehouseChannel } from './warehouse.channel';
 
 const isDev = process.env.NODE_ENV !== 'production';
 
 @Module({
   imports: [
+    ConfigModule.forRoot(),
     TypeOrmModule.forRoot({
       type: 'postgres',
       url: process.env.DATABASE_URL,
@@ -24,7 +33,7 @@ const isDev = process.env.NODE_ENV !== 'production';
     }),
     DeliveriesModule.forRoot({
       channels: { 'email.handlers': { maxAge: '3d' } },
-      admin: { guards: [OperatorsGuard], canSeePayload: () => true },
+      admin: { guards: [OperatorsGuard], canSeePayload: () => true, decorators: [ApiBasicAuth()] },
       errorDetails: isDev,
     }),
     EmailModule.forRoot({
@@ -34,8 +43,19 @@ const isDev = process.env.NODE_ENV !== 'production';
       onSendError: (error, { id }) => Logger.warn(`Delivery ${id}: ${error.message}`, 'Relay'),
     }),
     TerminusModule,
+    PrometheusModule.register(),
+    WebhooksModule.forRoot({
+      keyring: WebhookKeyring.from(process.env.WEBHOOK_KEYS),
+      eventTypes,
+      api: {
+        guards: [OperatorsGuard],
+        decorators: [ApiBasicAuth()],
+        tenantOf: (request: { user: { name: string } }) => request.user.name,
+      },
+      http: { testMode: isDev },
+    }),
   ],
-  controllers: [AccountsController, HealthController],
-  providers: [AccountsService, Crm],
+  controllers: [AccountsController, HealthController, OrdersController, WarehouseHealthController, ShipmentsController],
+  providers: [AccountsService, Crm, WarehouseChannel],
 })
 export class AppModule {}

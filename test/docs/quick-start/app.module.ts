@@ -1,4 +1,5 @@
 import { Module } from '@nestjs/common';
+import { ConfigModule } from '@nestjs/config';
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesModule } from 'nest-deliveries';
 import { Account } from './account.entity';
@@ -10,6 +11,7 @@ const isDev = process.env.NODE_ENV !== 'production';
 
 @Module({
   imports: [
+    ConfigModule.forRoot(),
     TypeOrmModule.forRoot({ type: 'postgres', url: process.env.DATABASE_URL, entities: [Account], synchronize: isDev }),
     DeliveriesModule.forRoot(),
   ],

@@ -27,7 +27,7 @@ async function startOld() {
 }
 
 async function endSubscription(): Promise<void> {
-  const [unsubscribe, ...counts] = commandsIn('operations/upgrade-notes.md', 'Roll back to 1.0.0');
+  const [unsubscribe, ...counts] = commandsIn('operations/upgrading-older.md', 'Roll back to 1.0.0');
   const unsubscribed = await fixture.start('shop', [index]);
   expect(await command(fixture.database.url, unsubscribe!)).toMatchObject({ code: 0 });
   for (const args of counts) {

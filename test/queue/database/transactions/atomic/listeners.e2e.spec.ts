@@ -108,6 +108,6 @@ longTest.each<[string, Run['client'], (listener: Listener) => boolean]>([
 });
 
 it('the upgrade guide lists every exception', () => {
-  const guide = readFileSync('docs/operations/upgrade-notes.md', 'utf8');
+  const guide = readFileSync('docs/operations/upgrading-older.md', 'utf8');
   expect(Object.keys(exceptions).filter((words) => !guide.includes(words))).toEqual([]);
 });

@@ -1,1 +1,0 @@
-export { HealthController } from '../guides/health.controller';

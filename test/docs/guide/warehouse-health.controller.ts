@@ -1,0 +1,22 @@
+import { Controller, Get } from '@nestjs/common';
+import { HealthCheck, HealthCheckService, type HealthIndicatorResult } from '@nestjs/terminus';
+import { DeliveryOperations } from 'nest-deliveries';
+
+@Controller('health/warehouse')
+export class WarehouseHealthController {
+  constructor(
+    private readonly health: HealthCheckService,
+    private readonly operations: DeliveryOperations,
+  ) {}
+
+  @Get()
+  @HealthCheck()
+  check() {
+    return this.health.check([() => this.warehouse()]);
+  }
+
+  private async warehouse(): Promise<HealthIndicatorResult> {
+    const { failingSince, lastError, waiting } = await this.operations.receiver({ channel: 'warehouse' });
+    return { warehouse: failingSince ? { status: 'down', failingSince, lastError, waiting } : { status: 'up' } };
+  }
+}
