@@ -12,6 +12,7 @@ import { type Message, openMessage, SealBrokenError, type WebhookKeyring } from 
 import { postWebhook, signedHeaders, type SigningKeys, webhookOutcome } from '../core/send/post-webhook';
 import { messageIdOf } from '../core/sign/values';
 import { WebhookConfig } from './webhook-config';
+import { continueWith, endWith, type StageResult } from '../core/send/stage';
 
 /** Sends the events of one namespace to its destination. */
 export class NamespaceChannel implements RuntimeHandler {
@@ -28,8 +29,9 @@ export class NamespaceChannel implements RuntimeHandler {
 
   /** Decrypts an event, signs it and posts it to the namespace's destination. */
   async send(delivery: Delivery, attempt: Attempt): Promise<Outcome> {
-    const message = this.decryptMessage(delivery);
-    if ('type' in message) return message;
+    const decrypted = this.decryptMessage(delivery);
+    if (decrypted.isEnd) return decrypted.outcome;
+    const message = decrypted.value;
     // An offline key causes no DNS lookup and no connection.
     if (this.offline) return skipped('offline');
     const headers = signedHeaders(this.keys, { ...message, id: messageIdOf(delivery.id) }, Date.now());
@@ -44,16 +46,16 @@ export class NamespaceChannel implements RuntimeHandler {
     return this.acceptedStatuses.get(delivery);
   }
 
-  /** Decrypts a delivery's message, or returns the outcome of the attempt if that fails. */
-  private decryptMessage({ id, payload }: Delivery): Message | Outcome {
+  /** Decrypts a delivery's message, or ends the attempt if that fails. */
+  private decryptMessage({ id, payload }: Delivery): StageResult<Message> {
     try {
-      return openMessage(this.keyring, [this.config.channel, id], payload);
+      return continueWith(openMessage(this.keyring, [this.config.channel, id], payload));
     } catch (error) {
       if (!(error instanceof SealBrokenError)) throw error;
-      if (error.reason === 'unknown_key') return retry('storage_key_missing');
+      if (error.reason === 'unknown_key') return endWith(retry('storage_key_missing'));
       // The namespace's control record proves that the primary key is right, so a row under that key was changed. An
       // older key may be the wrong one, so its rows are retried.
-      return Object(payload).key === this.keyring.primary.id ? failed('seal_broken') : retry('seal_broken');
+      return endWith(Object(payload).key === this.keyring.primary.id ? failed('seal_broken') : retry('seal_broken'));
     }
   }
 }
