@@ -422,7 +422,7 @@ export const mutants = [
     rule: 'Concurrent calls share the quota of a namespace',
     file: 'libs/webhooks/src/outbox/namespace-store.ts',
     test: 'test/webhooks/outbox/outbox.slow.spec.ts',
-    changes: [['(place < $2::integer % 32)', '(place <= $2::integer % 32)']],
+    changes: [['(place < $quota::integer % 32)', '(place <= $quota::integer % 32)']],
   },
   {
     rule: 'A webhook is sent only after its claim was confirmed',

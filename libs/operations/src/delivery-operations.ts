@@ -8,6 +8,7 @@ import {
   type Delivery,
   type GuardedStatement,
   InvalidRequestError,
+  notePurgeSql,
   OrderedPurgeError,
   OwnDatabase,
   handlerChannels,
@@ -16,6 +17,7 @@ import {
   purgeHook,
   Queue,
   setOutput,
+  type SqlRunner,
   type Transaction,
   type Unsubscribed,
 } from '../../queue/src';
@@ -25,7 +27,13 @@ import { readActor, type DeliveryConditions, recipientJson } from './core/condit
 import { deleteChannelDeliveriesSql, forgetChannelSql } from './changing/immediate/delete-channel.sql';
 import { outboxPrefix } from './core/outbox-prefix';
 import { type DeliveryFilter, DeliveryFinder } from './reading/list/delivery-finder';
-import { type CancelledDelivery, OneDelivery, purge, type RetriedDelivery } from './changing/immediate/one-delivery';
+import {
+  type CancelledDelivery,
+  OneDelivery,
+  purge,
+  purgeSql,
+  type RetriedDelivery,
+} from './changing/immediate/one-delivery';
 import { Descriptions } from './reading/describe/descriptions';
 import { DeprecatedOperations } from './deprecated/deprecated-operations';
 import { type FailureFilter, type FailureGroup, Failures } from './reading/failures/failures';
@@ -507,11 +515,15 @@ export class DeliveryOperations extends DeprecatedOperations {
   ): Promise<number> {
     return this.transactions.join(tx, async (joined) => {
       const { name, instance } = this.resolvePurgeChannel(channel);
-      const values = [joined.token, name, recipientJson((Object(options) as { recipient?: unknown }).recipient)];
+      const recipient = recipientJson((Object(options) as { recipient?: unknown }).recipient);
+      const values = { token: joined.token, channel: name, recipient };
       await this.transactions.beforePurge(joined, name);
       const erasedByChannel = (await instance?.[purgeHook]?.(joined, options.recipient)) ?? 0;
-      if (handlerChannels.includes(name)) await joined.query(notePurge(this.queue.schema), values);
-      const rows = await joined.query<{ erased: number; ordered: number }>(this.purgeStatement, values);
+      if (handlerChannels.includes(name)) await joined.query(notePurge(this.queue.schema), notePurgeSql.values(values));
+      const rows = await joined.query<{ erased: number; ordered: number }>(
+        this.purgeStatement,
+        purgeSql.values(values),
+      );
       const { erased, ordered } = onlyRow(rows);
       if (ordered > 0) throw new OrderedPurgeError(name, ordered);
       return erasedByChannel + erased;
@@ -553,17 +565,16 @@ export class DeliveryOperations extends DeprecatedOperations {
         'must be one that this application no longer has: remove its class first',
       );
     }
-    const change = (text: string, values: unknown[]): Promise<{ count: number }[]> =>
-      this.database.transaction((run) => run(text, values));
+    const change: SqlRunner = (sql, values) => this.database.transaction((run) => run(sql, values));
     let deleted = 0;
     for (;;) {
       const { count } = onlyRow(
-        await change(deleteChannelDeliveriesSql(this.queue.schema), [channel, deleteBatchSize]),
+        await change<{ count: number }>(deleteChannelDeliveriesSql(this.queue.schema), [channel, deleteBatchSize]),
       );
       deleted += count;
       if (count < deleteBatchSize) break;
     }
-    if (deleted > 0) await change(forgetChannelSql(this.queue.schema), [channel, actor, uuidv7(), deleted]);
+    if (deleted > 0) await change(forgetChannelSql, { channel, actor, auditEventId: uuidv7(), deletedCount: deleted });
     this.queueState.forget();
     return deleted;
   }

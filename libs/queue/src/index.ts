@@ -27,7 +27,7 @@ export {
   type LocalSource,
   type StoredHandler,
 } from './channels/registry/known-handlers';
-export { eraseSql, notePurge } from './upkeep/clean-up/purge.sql';
+export { eraseSql, notePurge, notePurgeSql } from './upkeep/clean-up/purge.sql';
 export { Schedule } from './core/calendar/schedule';
 export {
   hasSchedule,
@@ -89,9 +89,9 @@ export { openTransaction } from './database/clients/registry';
 export { citusObstacle, warnOfCitus } from './database/connections/citus-check';
 export {
   NamedSql,
-  numberParameters,
   orderValues,
   type Sql,
+  type SqlQuery,
   type SqlRunner,
   type SqlValues,
   toQuery,

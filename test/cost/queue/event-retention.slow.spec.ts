@@ -79,7 +79,7 @@ it('keeps an event to which a replay adds a delivery during the clean-up', async
   fixture.onCleanup(() => replay.end());
   await replay.query('BEGIN');
   const ids = [event!.eventId];
-  await replay.query(queueSql('deliveries'), [
+  await replay.query(queueSql.text('deliveries'), [
     ids,
     ids,
     'handlers.incoming',

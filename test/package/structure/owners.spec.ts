@@ -75,7 +75,7 @@ const handlerFormats: Record<string, RegExp> = {
       String.raw`(?:destination|orderingKey|ordering_key|\.key)[!?]?\.(?:split|slice|substring|match|replace|indexOf|startsWith|endsWith)\(`,
       String.raw`\.exec\([^)]*destination`,
       String.raw`\b(?:split_part|substr|substring|left|strpos|starts_with|regexp_\w+)\((?:\S+\.)?(?:destination|ordering_key|key|tenant)\b`,
-      String.raw`destination (?:LIKE|~) (?!\$\d)`,
+      String.raw`destination (?:LIKE|~) (?!\$\w)`,
     ].join('|'),
     'i',
   ),

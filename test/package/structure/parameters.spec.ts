@@ -12,8 +12,8 @@ const filesWith = (pattern: RegExp): string[] =>
   sources.filter(({ text }) => pattern.test(text)).map(({ path }) => path);
 
 // If one of these fails, name the statement's parameters; see libs/queue/src/database/connections/named-sql.ts.
-test('no statement has a sixth numbered parameter', () => {
-  expect(filesWith(/\$(?:[6-9]|\d{2,})\b/)).toEqual([]);
+test('no statement has a third numbered parameter', () => {
+  expect(filesWith(/\$(?:[3-9]|\d{2,})\b/)).toEqual([]);
 });
 
 test('only these files compute the number of a parameter', () => {

@@ -1,6 +1,14 @@
 import { Injectable } from '@nestjs/common';
 import { milliseconds } from '../../../options/src';
-import { ChannelRegistry, inEachIndex, InvalidRequestError, isInFlight, OwnDatabase, Queue } from '../../../queue/src';
+import {
+  ChannelRegistry,
+  inEachIndex,
+  InvalidRequestError,
+  isInFlight,
+  NamedSql,
+  OwnDatabase,
+  Queue,
+} from '../../../queue/src';
 import { dayMs, minuteMs } from '../../../utils/src';
 import { Pauses } from '../changing/immediate/pauses';
 import { refuseUnknownKeys } from '../core/conditions';
@@ -48,18 +56,18 @@ SELECT ${shownChannelSql('channel.name')} AS channel, sum(pending.pending)::inte
 
 /**
  * Ended deliveries by channel, status and bucket. If a part has more than its sample, the rate of the sample is
- * projected onto it. $1 start of the first bucket · $2 length of a part in ms · $3 number of parts
+ * projected onto it.
  */
-function throughputSql(schema: string): string {
+const throughputSql = new NamedSql(['since', 'partMs', 'partCount'], (schema) => {
   const fromEndedDeliveries = `FROM ${schema}.deliveries d
     WHERE d.status <> 'pending' AND d.channel = pair.channel AND d.status = pair.status`;
-  const partStartSql = (nth: string): string => `$1::timestamptz + ${nth} * $2::float8 * interval '1 ms'`;
+  const partStartSql = (nth: string): string => `$since::timestamptz + ${nth} * $partMs::float8 * interval '1 ms'`;
   return `
 WITH RECURSIVE ${endedPairsSql(schema)}, pair AS MATERIALIZED (
   SELECT pair.*, CASE WHEN seen.count > ${maxExactCount} THEN ${sampleSizePerPart} ELSE ${maxExactCount + 1} END AS most
     FROM ended pair
    CROSS JOIN LATERAL (
-      SELECT count(*) FROM (SELECT ${fromEndedDeliveries} AND d.settled_at >= $1 LIMIT ${maxExactCount + 1}) d) seen
+      SELECT count(*) FROM (SELECT ${fromEndedDeliveries} AND d.settled_at >= $since LIMIT ${maxExactCount + 1}) d) seen
    WHERE seen.count > 0
 )
 SELECT ${shownChannelSql('pair.channel')} AS channel, pair.status, part.nth / ${partsPerBucket} AS bucket,
@@ -69,14 +77,14 @@ SELECT ${shownChannelSql('pair.channel')} AS channel, pair.status, part.nth / ${
                                 / extract(epoch FROM seen.reached - part.since) END)::float8 AS count
   FROM pair
  CROSS JOIN (SELECT nth, ${partStartSql('nth')} AS since, ${partStartSql('(nth + 1)')} AS until
-               FROM generate_series(0, $3::integer - 1) nth) part
+               FROM generate_series(0, $partCount::integer - 1) nth) part
  CROSS JOIN LATERAL (
     SELECT count(*), max(settled_at) AS reached
       FROM (SELECT d.settled_at ${fromEndedDeliveries} AND d.settled_at >= part.since AND d.settled_at < part.until
              ORDER BY d.settled_at LIMIT pair.most) d) seen
  WHERE seen.count > 0
  GROUP BY 1, 2, 3`;
-}
+});
 
 /** One channel's counts of deliveries, for `stats`. */
 interface StatsRow {
@@ -139,8 +147,8 @@ export class Statistics {
     const start = (Math.floor(until.getTime() / bucketMs) - length + 1) * bucketMs;
     const buckets = Array.from({ length }, (_, nth) => new Date(start + nth * bucketMs));
     const since = new Date(start);
-    const values = [since, bucketMs / partsPerBucket, length * partsPerBucket];
-    const rows = await this.database.rows<BucketRow>(throughputSql(this.queue.schema), values);
+    const values = { since, partMs: bucketMs / partsPerBucket, partCount: length * partsPerBucket };
+    const rows: BucketRow[] = await this.database.rows(throughputSql, values);
     const names = [...new Set(rows.map(({ channel }) => channel))].toSorted();
     const channels = names.map((channel): ChannelThroughput => {
       const channelRows = rows.filter((row) => row.channel === channel);

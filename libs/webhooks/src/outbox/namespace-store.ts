@@ -20,18 +20,21 @@ ON CONFLICT (namespace) DO NOTHING`;
 
 /**
  * Spreads the quota over 32 counters, unless the namespace has them. It counts existing events too, because the
- * namespace may be from release 0.1.0, or its control record may have been deleted by hand. $1 namespace · $2 quota ·
- * $3 channel
+ * namespace may be from release 0.1.0, or its control record may have been deleted by hand.
  */
-const insertCountersSql = (schema: string): string => `
+const insertCountersSql = new NamedSql(
+  ['namespace', 'quota', 'channel'],
+  (schema) => `
 WITH counter AS (
-  SELECT place, $2::integer / 32 + (place < $2::integer % 32)::integer AS room FROM generate_series(0, 31) AS place
+  SELECT place, $quota::integer / 32 + (place < $quota::integer % 32)::integer AS room
+    FROM generate_series(0, 31) AS place
 )
 INSERT INTO ${schema}.webhook_places (namespace, place, room, used)
-SELECT $1::text, place, room, greatest(0, least(room, there - (sum(room) OVER (ORDER BY place) - room)))
+SELECT $namespace::text, place, room, greatest(0, least(room, there - (sum(room) OVER (ORDER BY place) - room)))
   FROM counter
- CROSS JOIN (SELECT count(*) AS there FROM ${schema}.deliveries d WHERE d.channel = $3) retained
- WHERE room > 0 AND NOT EXISTS (SELECT FROM ${schema}.webhook_places p WHERE p.namespace = $1::text)`;
+ CROSS JOIN (SELECT count(*) AS there FROM ${schema}.deliveries d WHERE d.channel = $channel) retained
+ WHERE room > 0 AND NOT EXISTS (SELECT FROM ${schema}.webhook_places p WHERE p.namespace = $namespace::text)`,
+);
 
 /** Locks and returns a namespace's control record: its fixed settings, encrypted. $1 namespace */
 const lockNamespaceSql = (schema: string): string =>
@@ -88,18 +91,20 @@ const isPastWindowSql = `SELECT $1::timestamptz <= clock_timestamp() - $2::float
 
 /**
  * Deletes ended events that were created before a given time, and frees their quota. It skips rows and counters that
- * other transactions have locked, because waiting for one counter would block enqueues on those already locked. $1
- * channel · $2 time · $3 limit · $4 namespace
+ * other transactions have locked, because waiting for one counter would block enqueues on those already locked.
  */
-const purgeTerminalSql = (schema: string): string => `
+const purgeTerminalSql = new NamedSql(
+  ['channel', 'before', 'limit', 'namespace'],
+  (schema) => `
 WITH counter AS MATERIALIZED (
-  SELECT place, used FROM ${schema}.webhook_places WHERE namespace = $4 AND used > 0 FOR UPDATE SKIP LOCKED
+  SELECT place, used FROM ${schema}.webhook_places WHERE namespace = $namespace AND used > 0 FOR UPDATE SKIP LOCKED
 ), past AS MATERIALIZED (
   SELECT d.id
     FROM ${schema}.deliveries d
-   WHERE d.channel = $1 AND d.status IN ('succeeded', 'failed', 'cancelled') AND d.created_at < $2::timestamptz
+   WHERE d.channel = $channel AND d.status IN ('succeeded', 'failed', 'cancelled')
+     AND d.created_at < $before::timestamptz
    ORDER BY d.created_at
-   LIMIT least($3::integer, (SELECT coalesce(sum(used), 0) FROM counter))
+   LIMIT least($limit::integer, (SELECT coalesce(sum(used), 0) FROM counter))
      FOR UPDATE SKIP LOCKED
 ), deleted AS (
   DELETE FROM ${schema}.deliveries d WHERE d.id = ANY (ARRAY (SELECT id FROM past)) RETURNING d.id
@@ -107,9 +112,10 @@ WITH counter AS MATERIALIZED (
   UPDATE ${schema}.webhook_places p
      SET used = p.used - least(c.used, (SELECT count(*) FROM deleted) - c.before)
     FROM (SELECT place, used, sum(used) OVER (ORDER BY place) - used AS before FROM counter) c
-   WHERE p.namespace = $4 AND p.place = c.place AND c.before < (SELECT count(*) FROM deleted)
+   WHERE p.namespace = $namespace AND p.place = c.place AND c.before < (SELECT count(*) FROM deleted)
 )
-SELECT count(*)::integer AS count FROM deleted`;
+SELECT count(*)::integer AS count FROM deleted`,
+);
 
 /** A failed event of a namespace, as its row in `deliveries`. */
 interface FailedEventRow {
@@ -186,7 +192,7 @@ export class NamespaceStore {
       await run(insertNamespaceSql(this.schema), [this.namespace, JSON.stringify(initialControl)]);
       const [row] = await run<{ control: Sealed }>(lockNamespaceSql(this.schema), [this.namespace]);
       const resealedControl = check(row!.control);
-      await run(insertCountersSql(this.schema), [this.namespace, quota, this.channel]);
+      await run(insertCountersSql, { namespace: this.namespace, quota, channel: this.channel });
       if (resealedControl) await run(resealControlSql(this.schema), [this.namespace, JSON.stringify(resealedControl)]);
     }, statementTimeoutMs);
   }
@@ -235,8 +241,8 @@ export class NamespaceStore {
     return this.seam.database.transaction(async (run) => {
       const [answer] = await run<{ past: boolean }>(isPastWindowSql, [before, window]);
       if (!answer?.past) return undefined;
-      const values = [this.channel, before, limit, this.namespace];
-      const [purged] = await run<{ count: number }>(purgeTerminalSql(this.schema), values);
+      const values = { channel: this.channel, before, limit, namespace: this.namespace };
+      const [purged]: { count: number }[] = await run(purgeTerminalSql, values);
       return purged!.count;
     }, statementTimeoutMs);
   }

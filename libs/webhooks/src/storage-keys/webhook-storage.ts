@@ -1,4 +1,4 @@
-import type { QueueSeam } from '../../../queue/src';
+import { NamedSql, type QueueSeam } from '../../../queue/src';
 import { type EndpointRow, openContent, sealContent } from '../endpoints/endpoint/endpoint-store';
 import { WebhookConfigurationError } from '../core/errors';
 import { resealInbox } from '../receiving/inbox/reseal-inbox';
@@ -101,7 +101,10 @@ SELECT *, ${name}::text AS name, ${seal} AS seal FROM ${from}
  WHERE ${seal}->>'key' <> $1 AND ${name}::text COLLATE "C" > $2
  ORDER BY ${name}::text COLLATE "C" LIMIT ${rowsPerPage}`;
     // Skips a row that was changed concurrently: the change has already sealed it again.
-    const resealSql = `UPDATE ${from} SET ${seal} = $3::jsonb WHERE ${name} = $1 AND ${seal} = $2::jsonb`;
+    const resealSql = new NamedSql(
+      ['name', 'previous', 'renewed'],
+      () => `UPDATE ${from} SET ${seal} = $renewed::jsonb WHERE ${name} = $name AND ${seal} = $previous::jsonb`,
+    );
     let page: ResealableRow[];
     let after = '';
     do {
@@ -112,7 +115,7 @@ SELECT *, ${name}::text AS name, ${seal} AS seal FROM ${from}
         const renewed = tryReseal(() => reseal(keyring, row));
         if (!renewed) continue;
         // Each row gets its own transaction, so that sends and calls never wait for a whole page.
-        const change = [row.name, JSON.stringify(row.seal), renewed];
+        const change = { name: row.name, previous: JSON.stringify(row.seal), renewed };
         await this.seam.database.transaction((run) => run(resealSql, change), 10_000);
       }
     } while (page.length === rowsPerPage);

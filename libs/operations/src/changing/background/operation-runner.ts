@@ -11,6 +11,7 @@ import {
   Queue,
   RequestTimeoutError,
   type SqlRunner,
+  type ValuesOf,
   WakeUps,
 } from '../../../../queue/src';
 import { withTimeout } from '../../../../utils/src';
@@ -177,19 +178,19 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
     const asOf = new Date(operation.started_at.getTime() + 1);
     if (kind === 'retry' || kind === 'send') await evaluateProbes(run, this.queue.schema, { id, kind, asOf });
     const maxBatchSize = restartAgeBehind ? batchSizeWithRestartAge : partSize;
-    const slices = await run<SliceRow>(nextIdsSql(this.queue.schema, kind), [id, share, maxBatchSize, asOf]);
+    const slices: SliceRow[] = await run(nextIdsSql(kind), { operation: id, share, limit: maxBatchSize, asOf });
     const ids = slices.flatMap((slice) => slice.ids);
     const change = { kind, ids, asOf, restartAgeBehind };
     const { text, values } = changeSql(this.queue.schema, change, this.channels.all());
     const result = ids.length === 0 ? emptyBatchResult : onlyRow(await run<BatchResult>(text, values));
     const { changed, busy, arrived } = result;
     if (slices.length > 0) {
-      await run(storeProgressSql.text(this.queue.schema), progressValues(id, slices, result));
+      await run(storeProgressSql, progressValues(id, slices, result));
     }
     const delayMs = nextStepDelayMs({ status, share, slices, batchSize: ids.length, result });
     const doneCount = changed.length + arrived;
     const skippedCount = ids.length - doneCount - busy.length;
-    await run(scheduleNextStepSql(this.queue.schema), [id, doneCount, skippedCount, delayMs]);
+    await run(scheduleNextStepSql, { operation: id, doneCount, skippedCount, delayMs });
     return result;
   }
 }
@@ -236,11 +237,15 @@ function lockRetryDelayMs({ batchSize, result: { busy } }: FinishedStep): number
 const emptyBatchResult: BatchResult = { changed: [], channels: [], busy: [], arrived: 0 };
 
 /** Returns the values of {@link storeProgressSql} for a step of an operation. */
-function progressValues(operation: string, slices: readonly SliceRow[], { changed, busy }: BatchResult): unknown[] {
+function progressValues(
+  operation: string,
+  slices: readonly SliceRow[],
+  { changed, busy }: BatchResult,
+): ValuesOf<typeof storeProgressSql> {
   const changedIds = new Set(changed);
   const busyIds = new Set(busy);
   const toArrayLiteral = (ids: readonly string[]): string => `{${ids.join()}}`;
-  return storeProgressSql.values({
+  return {
     operation,
     channels: slices.map(({ channel }) => channel),
     lanes: slices.map(({ lane }) => lane),
@@ -249,7 +254,7 @@ function progressValues(operation: string, slices: readonly SliceRow[], { change
     skippedIds: slices.map(({ ids }) => toArrayLiteral(ids.filter((id) => !changedIds.has(id)))),
     busyIds: slices.map(({ ids }) => toArrayLiteral(ids.filter((id) => busyIds.has(id)))),
     probeIds: slices.map(({ tries, ids }) => (tries ? (ids.findLast((id) => changedIds.has(id)) ?? null) : null)),
-  });
+  };
 }
 
 /** The operation that this process has locked for a step. */

@@ -135,16 +135,19 @@ SELECT (extract(epoch FROM least(min(o.next_at), ${schema}.next_replay_at()) - c
  * that spreads them evenly over the remaining time. The share is rounded at random, so that small numbers are spread
  * too.
  *
- * $1 operation · $2 the fraction of the remaining time that this step covers, 1 for all · $3 maximum number of
- * deliveries over all receivers · $4 `asOf`
+ * `$share` is the fraction of the remaining time that this step covers. `$limit` applies to all receivers together.
  */
-export const nextIdsSql = (schema: string, kind: OperationKind): string => `
+export const nextIdsSql = (kind: OperationKind): NamedSql<'operation' | 'share' | 'limit' | 'asOf'> =>
+  new NamedSql(
+    ['operation', 'share', 'limit', 'asOf'],
+    (schema) => `
 WITH wanted AS (
   SELECT r.channel, r.lane, r.state,
          CASE r.state WHEN 'trying' THEN 1
-              ELSE floor((r.expected - r.taken) * $2::float8 + CASE WHEN $2 < 1 THEN random() ELSE 0 END) END AS n
+              ELSE floor((r.expected - r.taken) * $share::float8
+                         + CASE WHEN $share < 1 THEN random() ELSE 0 END) END AS n
     FROM ${schema}.delivery_operation_receivers r
-   WHERE r.operation = $1
+   WHERE r.operation = $operation
      AND r.taken < r.expected
      AND r.state IN ('trying', 'open')
      AND r.probe IS NULL
@@ -157,25 +160,26 @@ SELECT w.channel, w.lane, w.state = 'trying' AS tries, w.total::float8 AS total,
        to_jsonb(CASE w.state WHEN 'trying' THEN next.ids[1 : coalesce((
          SELECT a.n::integer
            FROM unnest(next.ids) WITH ORDINALITY AS a (id, n)
-          WHERE (SELECT ${isChangeableSql(kind, '$4::timestamptz')} AND ${isWaiting}
+          WHERE (SELECT ${isChangeableSql(kind, '$asOf::timestamptz')} AND ${isWaiting}
                    FROM ${schema}.deliveries d
                   WHERE d.id = a.id)
           ORDER BY a.n
-          LIMIT 1), $3::integer)] ELSE next.ids END) AS ids
+          LIMIT 1), $limit::integer)] ELSE next.ids END) AS ids
   FROM limited w
  CROSS JOIN LATERAL (
     SELECT *
       FROM ${schema}.delivery_operation_parts p
-     WHERE p.operation = $1
+     WHERE p.operation = $operation
        AND p.channel = w.channel
        AND p.lane = w.lane
        AND p.taken < cardinality(p.ids)
      ORDER BY p.part
      LIMIT 1) p
  CROSS JOIN LATERAL (
-    SELECT p.ids[p.taken + 1 : p.taken + CASE w.state WHEN 'trying' THEN greatest(1, $3::integer / w.total)
-                                              ELSE least(w.n, $3::integer - w.before) END::integer] AS ids) next
- WHERE w.before < $3::integer`;
+    SELECT p.ids[p.taken + 1 : p.taken + CASE w.state WHEN 'trying' THEN greatest(1, $limit::integer / w.total)
+                                              ELSE least(w.n, $limit::integer - w.before) END::integer] AS ids) next
+ WHERE w.before < $limit::integer`,
+  );
 
 /**
  * Stores the progress of an operation after a step. Deliveries that were locked are appended as a new part.
@@ -233,29 +237,30 @@ UPDATE ${schema}.delivery_operation_receivers r
 /**
  * Updates an operation's counts, and schedules its next step or ends it. Time spent waiting for probes doesn't count
  * toward its planned duration.
- *
- * $1 operation · $2 changed · $3 skipped · $4 ms until the next step
  */
-export const scheduleNextStepSql = (schema: string): string => `
+export const scheduleNextStepSql = new NamedSql(
+  ['operation', 'doneCount', 'skippedCount', 'delayMs'],
+  (schema) => `
 WITH state AS (
   SELECT bool_or(r.state IN ('trying', 'open') AND r.taken < r.expected) AS more,
          bool_or(r.state = 'open' AND r.taken < r.expected) AS opened,
          bool_and(r.state = 'gave_up') AS gave_up
     FROM ${schema}.delivery_operation_receivers r
-   WHERE r.operation = $1
+   WHERE r.operation = $operation
 )
 UPDATE ${schema}.delivery_operations o
-   SET done = o.done + $2::integer,
-       skipped = o.skipped + $3::integer,
-       next_at = clock_timestamp() + $4::float8 * interval '1 ms',
+   SET done = o.done + $doneCount::integer,
+       skipped = o.skipped + $skippedCount::integer,
+       next_at = clock_timestamp() + $delayMs::float8 * interval '1 ms',
        status = CASE WHEN state.more THEN CASE WHEN state.opened THEN 'running' ELSE 'trying' END
                      WHEN state.gave_up THEN 'stopped'
                      ELSE 'done' END,
        ended_at = CASE WHEN NOT state.more THEN clock_timestamp() END,
        ends_at = CASE WHEN state.opened THEN o.ends_at
-                      ELSE o.ends_at + (clock_timestamp() - o.next_at) + $4::float8 * interval '1 ms' END
+                      ELSE o.ends_at + (clock_timestamp() - o.next_at) + $delayMs::float8 * interval '1 ms' END
   FROM state
- WHERE o.id = $1`;
+ WHERE o.id = $operation`,
+);
 
 /**
  * Stops an operation. If it is a `cancel` that has not started, this also stops other unstarted cancels that contain
@@ -295,9 +300,11 @@ UPDATE ${schema}.delivery_operations o
 /**
  * Lists operations, newest first.
  *
- * $1 id, or null · $2 only active ones · $3 only those that changed this delivery, or null · $4 maximum number
+ * A filter that is null matches all.
  */
-export const operationsSql = (schema: string): string => `
+export const operationsSql = new NamedSql(
+  ['id', 'onlyActive', 'deliveryId', 'limit'],
+  (schema) => `
 SELECT o.id, o.kind, o.conditions, o.actor, o.status, o.expected, o.ordered, o.done, o.skipped,
        o.started_at AS "startedAt",
        CASE o.status WHEN 'starting' THEN o.next_at ELSE o.ends_at END AS "endsAt",
@@ -313,8 +320,9 @@ SELECT o.id, o.kind, o.conditions, o.actor, o.status, o.expected, o.ordered, o.d
          WHERE r.operation = o.id
            AND r.state = 'gave_up') AS "gaveUp"
   FROM ${schema}.delivery_operations o
- WHERE ($1::uuid IS NULL OR o.id = $1)
-   AND (NOT $2::boolean OR o.ended_at IS NULL)
-   AND ($3::uuid IS NULL OR o.id IN (${operationsOfDeliverySql(schema, '$3')}))
+ WHERE ($id::uuid IS NULL OR o.id = $id)
+   AND (NOT $onlyActive::boolean OR o.ended_at IS NULL)
+   AND ($deliveryId::uuid IS NULL OR o.id IN (${operationsOfDeliverySql(schema, '$deliveryId')}))
  ORDER BY o.started_at DESC, o.id DESC
- LIMIT $4`;
+ LIMIT $limit`,
+);

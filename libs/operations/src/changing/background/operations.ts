@@ -148,12 +148,12 @@ export class Operations {
     deliveryId: string | null,
     limit: number,
   ): Promise<Operation[]> {
-    const rows = await this.database.rows<Omit<Operation, 'canRestore'>>(operationsSql(this.queue.schema), [
+    const rows: Omit<Operation, 'canRestore'>[] = await this.database.rows(operationsSql, {
       id,
-      active,
+      onlyActive: active,
       deliveryId,
       limit,
-    ]);
+    });
     const names = await this.names.of(rows.flatMap(({ gaveUp }) => gaveUp));
     const revivable = rows.some(({ kind }) => kind === 'cancel') ? await this.revivable.names() : [];
     const results = await this.readResults(rows.slice(0, 5), id === null);

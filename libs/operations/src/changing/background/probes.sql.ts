@@ -1,5 +1,5 @@
 import { isFaultOf } from '../../../../monitoring/src';
-import { emailHandlersChannel, isBehind, isScheduled, isWaiting } from '../../../../queue/src';
+import { emailHandlersChannel, isBehind, isScheduled, isWaiting, NamedSql } from '../../../../queue/src';
 import { isChangeableSql } from './change.sql';
 import type { OperationKind } from './operation';
 
@@ -40,24 +40,27 @@ WITH judged AS (
 )
 SELECT channel, lane, failures, error FROM tried WHERE outcome = 'failed'`;
 
-/**
- * Marks receivers as given up, so that the operation leaves their other deliveries. $1 operation · $2 channels · $3
- * lanes
- */
-export const giveUpSql = (schema: string): string => `
+/** Marks receivers as given up, so that the operation leaves their other deliveries. */
+export const giveUpSql = new NamedSql(
+  ['operation', 'channels', 'lanes'],
+  (schema) => `
 UPDATE ${schema}.delivery_operation_receivers r
    SET state = 'gave_up'
-  FROM unnest($2::text[], $3::text[]) AS given (channel, lane)
- WHERE r.operation = $1 AND r.channel = given.channel AND r.lane = given.lane`;
+  FROM unnest($channels::text[], $lanes::text[]) AS given (channel, lane)
+ WHERE r.operation = $operation AND r.channel = given.channel AND r.lane = given.lane`,
+);
 
 /**
  * Selects what is needed to choose the next probes, with one row per receiver in the given order. `candidates` is an
  * even sample of the remaining deliveries, which always includes the newest. `errors` has the errors of the latest
  * probes, each of which is the last delivery taken from its part.
- *
- * $1 operation · $2 channels · $3 lanes · $4 size of a sample · $5 `asOf`
  */
-export const candidatesSql = (schema: string, kind: OperationKind): string => `
+export const candidatesSql = (
+  kind: OperationKind,
+): NamedSql<'operation' | 'channels' | 'lanes' | 'sampleSize' | 'asOf'> =>
+  new NamedSql(
+    ['operation', 'channels', 'lanes', 'sampleSize', 'asOf'],
+    (schema) => `
 SELECT (SELECT coalesce(jsonb_agg(
                   jsonb_build_object('id', d.id, 'part', rest.part, 'error', d.last_error, 'attempts', d.attempts)
                   ORDER BY rest.part, at), '[]')
@@ -65,44 +68,47 @@ SELECT (SELECT coalesce(jsonb_agg(
                        sum(cardinality(p.ids) - p.taken) OVER (ORDER BY p.part DESC)
                          - (cardinality(p.ids) - p.taken) AS newer
                   FROM ${schema}.delivery_operation_parts p
-                 WHERE p.operation = $1 AND p.channel = r.channel AND p.lane = r.lane
+                 WHERE p.operation = $operation AND p.channel = r.channel AND p.lane = r.lane
                    AND p.taken < cardinality(p.ids)) rest
          CROSS JOIN generate_series(cardinality(rest.ids) - ((step - rest.newer % step) % step)::integer,
                                     1, -step) AS at
          CROSS JOIN LATERAL (
             SELECT d.id, d.last_error, d.attempts FROM ${schema}.deliveries d
-             WHERE d.id = rest.ids[at] AND ${isChangeableSql(kind, '$5::timestamptz')}
+             WHERE d.id = rest.ids[at] AND ${isChangeableSql(kind, '$asOf::timestamptz')}
                AND ${isWaiting} AND NOT ${isBehind(schema)}
              LIMIT 1) d) AS candidates,
        to_jsonb(ARRAY (
          SELECT (SELECT d.last_error FROM ${schema}.deliveries d WHERE d.id = p.ids[p.taken])
            FROM ${schema}.delivery_operation_parts p
-          WHERE p.operation = $1 AND p.channel = r.channel AND p.lane = r.lane AND p.taken > 0
+          WHERE p.operation = $operation AND p.channel = r.channel AND p.lane = r.lane AND p.taken > 0
             AND (p.part < 0 OR p.taken < cardinality(p.ids)))) AS errors
-  FROM unnest($2::text[], $3::text[]) WITH ORDINALITY AS given (channel, lane, n)
+  FROM unnest($channels::text[], $lanes::text[]) WITH ORDINALITY AS given (channel, lane, n)
   JOIN ${schema}.delivery_operation_receivers r
-    ON r.operation = $1 AND r.channel = given.channel AND r.lane = given.lane
- CROSS JOIN greatest(1, ceil((r.expected - r.taken)::float8 / $4::integer)::integer) AS step
- ORDER BY given.n`;
+    ON r.operation = $operation AND r.channel = given.channel AND r.lane = given.lane
+ CROSS JOIN greatest(1, ceil((r.expected - r.taken)::float8 / $sampleSize::integer)::integer) AS step
+ ORDER BY given.n`,
+  );
 
 /**
  * Moves the next probe of each receiver into a new part before all others. Such parts are numbered below 0. Processes
  * of earlier releases take the parts in the same order, so they can continue the operation.
- *
- * $1 operation · $2 channels · $3 lanes · $4 ids · $5 the parts that list them
  */
-export const moveProbesToFrontSql = (schema: string): string => `
+export const moveProbesToFrontSql = new NamedSql(
+  ['operation', 'channels', 'lanes', 'ids', 'parts'],
+  (schema) => `
 WITH chosen AS (
-  SELECT * FROM unnest($2::text[], $3::text[], $4::uuid[], $5::integer[]) AS c (channel, lane, id, part)
+  SELECT * FROM unnest($channels::text[], $lanes::text[], $ids::uuid[], $parts::integer[])
+    AS c (channel, lane, id, part)
 ), removed AS (
   UPDATE ${schema}.delivery_operation_parts p
      SET ids = array_remove(p.ids, c.id)
     FROM chosen c
-   WHERE p.operation = $1 AND p.channel = c.channel AND p.lane = c.lane AND p.part = c.part
+   WHERE p.operation = $operation AND p.channel = c.channel AND p.lane = c.lane AND p.part = c.part
 )
 INSERT INTO ${schema}.delivery_operation_parts (operation, channel, lane, part, first_id, last_id, ids)
-SELECT $1, c.channel, c.lane,
+SELECT $operation, c.channel, c.lane,
        (SELECT min(p.part) - 1 FROM ${schema}.delivery_operation_parts p
-         WHERE p.operation = $1 AND p.channel = c.channel AND p.lane = c.lane),
+         WHERE p.operation = $operation AND p.channel = c.channel AND p.lane = c.lane),
        c.id, c.id, ARRAY[c.id]
-  FROM chosen c`;
+  FROM chosen c`,
+);

@@ -1,7 +1,7 @@
 import { type ProbeCandidate, maxProbeFailures, chooseNextProbe } from './next-probe';
 import type { OperationKind } from './operation';
 import { moveProbesToFrontSql, candidatesSql, giveUpSql, evaluateProbesSql } from './probes.sql';
-import type { SqlRunner } from '../../../../queue/src';
+import type { SqlRunner, ValuesOf } from '../../../../queue/src';
 
 /** How many deliveries a step samples to choose the next probes. */
 const probeSampleSizes = { total: 5_000, minPerReceiver: 10, maxPerReceiver: 1_000 };
@@ -33,20 +33,24 @@ export async function evaluateProbes(
   schema: string,
   { id, kind, asOf }: { readonly id: string; readonly kind: OperationKind; readonly asOf: Date },
 ): Promise<void> {
-  const receiverParameters = (rows: readonly FailedProbeRow[]): unknown[] => [
-    id,
-    rows.map(({ channel }) => channel),
-    rows.map(({ lane }) => lane),
-  ];
+  const receiverParameters = (rows: readonly FailedProbeRow[]): ValuesOf<typeof giveUpSql> => ({
+    operation: id,
+    channels: rows.map(({ channel }) => channel),
+    lanes: rows.map(({ lane }) => lane),
+  });
   const failed = await run<FailedProbeRow>(evaluateProbesSql(schema), [id]);
   const down = failed.filter(hasExhaustedProbes);
-  if (down.length > 0) await run(giveUpSql(schema), receiverParameters(down));
+  if (down.length > 0) await run(giveUpSql, receiverParameters(down));
 
   const trying = failed.filter((row) => !hasExhaustedProbes(row));
   if (trying.length === 0) return;
   const evenShare = Math.floor(probeSampleSizes.total / trying.length);
   const size = Math.min(probeSampleSizes.maxPerReceiver, Math.max(probeSampleSizes.minPerReceiver, evenShare));
-  const samples = await run<CandidatesRow>(candidatesSql(schema, kind), [...receiverParameters(trying), size, asOf]);
+  const samples: CandidatesRow[] = await run(candidatesSql(kind), {
+    ...receiverParameters(trying),
+    sampleSize: size,
+    asOf,
+  });
   const chosen = trying.flatMap((receiver, index) => {
     const { candidates, errors } = samples[index]!;
     const probe = chooseNextProbe(candidates, receiver.failures, [receiver.error, ...errors]);
@@ -55,7 +59,7 @@ export async function evaluateProbes(
   });
   const ids = chosen.map(({ probe }) => probe.id);
   const parts = chosen.map(({ probe }) => probe.part);
-  if (chosen.length > 0) await run(moveProbesToFrontSql(schema), [...receiverParameters(chosen), ids, parts]);
+  if (chosen.length > 0) await run(moveProbesToFrontSql, { ...receiverParameters(chosen), ids, parts });
 }
 
 /** Whether so many trial deliveries to a receiver have failed that a bulk operation gives up on it. */

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
-import { OwnDatabase, Queue } from '../../../../queue/src';
+import { OwnDatabase } from '../../../../queue/src';
 import { optionalDelay } from './delay';
 import { OperationRunner } from './operation-runner';
 import { readActor, checkLimit, isUuid, optionalText, refuseUnknownKeys } from '../../core/conditions';
@@ -22,7 +22,6 @@ export class Replays {
     private readonly planner: ReplayPlanner,
     private readonly steps: ReplaySteps,
     private readonly runner: OperationRunner,
-    private readonly queue: Queue,
   ) {}
 
   async preview(request: ReplayRequest): Promise<ReplayPreview> {
@@ -39,7 +38,7 @@ export class Replays {
     if (capped && over > 0) {
       read.refuse('over', 'needs the number of events, and there are too many to count. Choose a shorter period');
     }
-    const values = beginSql.values({
+    const values = {
       ...range,
       id: uuidv7(),
       handler,
@@ -50,11 +49,8 @@ export class Replays {
       gapMs: over / Math.max(1, count),
       skipped: JSON.stringify(noSkips),
       eventId,
-    });
-    const rows = await this.database.transaction(
-      (run) => run<Replay>(beginSql.text(this.queue.schema), values),
-      changeTimeoutMs,
-    );
+    };
+    const rows: Replay[] = await this.database.transaction((run) => run(beginSql, values), changeTimeoutMs);
     // Run a step now, so that a drain right after this call finds the first events. If the step fails, the runner
     // repeats it and logs the error.
     await this.steps.step().catch(() => undefined);
@@ -65,18 +61,22 @@ export class Replays {
   async stop(id: string, options: { readonly actor: string }): Promise<Replay> {
     const actor = readActor(options);
     await this.getById(id);
-    await this.database.transaction((run) => run(stopSql(this.queue.schema), [id, actor, uuidv7()]), changeTimeoutMs);
+    await this.database.transaction((run) => run(stopSql, { id, actor, auditEventId: uuidv7() }), changeTimeoutMs);
     return this.getById(id);
   }
 
   async getById(id: string): Promise<Replay> {
-    const [found] = isUuid(id) ? await this.database.rows<Replay>(replaysSql(this.queue.schema), [id, null, 1]) : [];
+    const [found]: Replay[] = isUuid(id) ? await this.database.rows(replaysSql, { id, handler: null, limit: 1 }) : [];
     return found ?? read.refuse('id', 'must be that of a replay');
   }
 
   async list(filter: { readonly handler?: string; readonly limit?: number }): Promise<Replay[]> {
     refuseUnknownKeys(filter, ['handler', 'limit']);
-    const values = [null, optionalText(filter.handler, 'handler'), checkLimit(filter.limit, 20, 1_000)];
-    return this.database.rows<Replay>(replaysSql(this.queue.schema), values);
+    const values = {
+      id: null,
+      handler: optionalText(filter.handler, 'handler'),
+      limit: checkLimit(filter.limit, 20, 1_000),
+    };
+    return this.database.rows(replaysSql, values);
   }
 }

@@ -1,4 +1,5 @@
 import { waitingSql } from '../../core/sql/pairs.sql';
+import { NamedSql } from '../../../../queue/src';
 
 /**
  * Deletes deliveries of a channel, in any status, and returns their number.
@@ -17,19 +18,19 @@ WITH found AS MATERIALIZED (
 )
 SELECT count(*)::integer AS count FROM deleted`;
 
-/**
- * Deletes the remaining rows of a channel and records who deleted it.
- *
- * $1 channel · $2 actor · $3 id for the event · $4 number of deleted deliveries
- */
-export const forgetChannelSql = (schema: string): string => `
+/** Deletes the remaining rows of a channel and records who deleted it. */
+export const forgetChannelSql = new NamedSql(
+  ['channel', 'actor', 'auditEventId', 'deletedCount'],
+  (schema) => `
 WITH orderings AS (
-  DELETE FROM ${schema}.delivery_orderings o WHERE o.channel = $1
+  DELETE FROM ${schema}.delivery_orderings o WHERE o.channel = $channel
 ), pauses AS (
-  DELETE FROM ${schema}.delivery_pauses p WHERE p.channel = $1
+  DELETE FROM ${schema}.delivery_pauses p WHERE p.channel = $channel
 ), lanes AS (
-  DELETE FROM ${schema}.delivery_lanes l WHERE l.channel = $1
+  DELETE FROM ${schema}.delivery_lanes l WHERE l.channel = $channel
 )
 INSERT INTO ${schema}.events (id, type, payload, actor, audit, occurred_at)
-VALUES ($3, 'channel_deleted', jsonb_build_object('channel', $1::text, 'deliveries', $4::integer),
-        $2, true, clock_timestamp())`;
+VALUES ($auditEventId, 'channel_deleted',
+        jsonb_build_object('channel', $channel::text, 'deliveries', $deletedCount::integer),
+        $actor, true, clock_timestamp())`,
+);

@@ -11,12 +11,14 @@ import {
   lockedColumns,
   isLatestOnly,
   isOpen,
+  NamedSql,
   OwnDatabase,
   Queue,
   restartAgeBehindSql,
   retryLocked,
   retryRefusal,
   skippedError,
+  type SqlValues,
   WakeUps,
 } from '../../../../queue/src';
 import { readActor, isUuid, optionalFlag } from '../../core/conditions';
@@ -29,8 +31,6 @@ import { throwNotFound } from '../../reading/list/delivery-detail';
  * Builds the statement that retries or cancels one delivery. It waits for the row's lock and checks the locked version,
  * so that only one of several concurrent changes succeeds. It returns no row if the delivery doesn't exist, and a
  * `refusal` if nothing was changed.
- *
- * $1 id · $2 actor · $3 id for the event
  */
 const changeOneDeliverySql = (
   schema: string,
@@ -40,10 +40,11 @@ const changeOneDeliverySql = (
   more = '',
 ): string => `
 WITH target AS MATERIALIZED (
-  SELECT ${lockedColumns}, d.deadline FROM ${schema}.deliveries d WHERE d.id = $1 FOR UPDATE
+  SELECT ${lockedColumns}, d.deadline FROM ${schema}.deliveries d WHERE d.id = $id FOR UPDATE
 ), judged AS MATERIALIZED (
   SELECT d.*, ${refusal} AS refusal FROM target d
-), locked AS (SELECT * FROM judged WHERE refusal IS NULL), ${change}, ${auditEntriesSql(schema, kind, '$2', '$3')}
+), locked AS (SELECT * FROM judged WHERE refusal IS NULL), ${change},
+${auditEntriesSql(schema, kind, '$actor', '$auditEventId')}
 SELECT d.channel, d.status, d.claim_token IS NOT NULL AS in_flight, d.refusal, d.ordering_key, changed.due_at${more}
   FROM judged d LEFT JOIN changed ON true`;
 
@@ -52,26 +53,33 @@ const restartedBehindColumn = ', (SELECT count(*)::integer FROM behind) AS resta
 /**
  * Cancels one pending or failed delivery, with an audit entry.
  *
- * $1 id · $2 actor · $3 id for the event · $4 the lease of each channel · $5 a new last error, or null
+ * `$leases` has the lease of each channel. If `$lastError` is null, the delivery keeps its error.
  */
-export function cancelSql(schema: string, { restartAgeBehind = false } = {}): string {
-  const refusal = `CASE WHEN d.status NOT IN ('pending', 'failed') THEN 'ended' END`;
-  const cancel = cancelLocked(schema, '$4::jsonb', '$5::text');
-  if (!restartAgeBehind) return changeOneDeliverySql(schema, 'cancel', refusal, cancel);
-  const change = `${cancel}, ${restartAgeBehindSql(schema, 'true', '')}`;
-  return changeOneDeliverySql(schema, 'cancel', refusal, change, restartedBehindColumn);
-}
+export const cancelSql = ({ restartAgeBehind = false } = {}): NamedSql<
+  'id' | 'actor' | 'auditEventId' | 'leases' | 'lastError'
+> =>
+  new NamedSql(['id', 'actor', 'auditEventId', 'leases', 'lastError'], (schema) => {
+    const refusal = `CASE WHEN d.status NOT IN ('pending', 'failed') THEN 'ended' END`;
+    const cancel = cancelLocked(schema, '$leases::jsonb', '$lastError::text');
+    if (!restartAgeBehind) return changeOneDeliverySql(schema, 'cancel', refusal, cancel);
+    const change = `${cancel}, ${restartAgeBehindSql(schema, 'true', '')}`;
+    return changeOneDeliverySql(schema, 'cancel', refusal, change, restartedBehindColumn);
+  });
 
-/**
- * Retries one failed or cancelled delivery, with an audit entry.
- *
- * $1 id · $2 actor · $3 id for the event · $4 channels whose cancelled deliveries can be retried · $5 whether to
- * restart the age of the deliveries behind it
- */
-export function retrySql(schema: string): string {
-  const change = retryLocked(schema, { isNamed: true, behind: '$5::boolean' });
-  return changeOneDeliverySql(schema, 'retry', retryRefusal('$4::text[]'), change, restartedBehindColumn);
-}
+/** Retries one failed or cancelled delivery, with an audit entry. */
+export const retrySql = new NamedSql(
+  ['id', 'actor', 'auditEventId', 'revivableChannels', 'restartAgeBehind'],
+  (schema) => {
+    const change = retryLocked(schema, { isNamed: true, behind: '$restartAgeBehind::boolean' });
+    return changeOneDeliverySql(
+      schema,
+      'retry',
+      retryRefusal('$revivableChannels::text[]'),
+      change,
+      restartedBehindColumn,
+    );
+  },
+);
 
 /** The key of the internal option of `cancel` that marks a delivery as skipped by its receiver. */
 const skippedOptionKey = Symbol('skips');
@@ -116,9 +124,15 @@ export class OneDelivery {
   async retry(id: string, options: { actor: string; restartAgeBehind?: boolean }): Promise<RetriedDelivery> {
     const actor = readActor(options);
     const behind = optionalFlag(options.restartAgeBehind, 'restartAgeBehind');
-    const values = [id, actor, uuidv7(), await this.revivable.names(), behind];
+    const values = {
+      id,
+      actor,
+      auditEventId: uuidv7(),
+      revivableChannels: await this.revivable.names(),
+      restartAgeBehind: behind,
+    };
     // No timeout: there may be a million deliveries behind it.
-    const row = await this.change('retry', id, retrySql(this.queue.schema), values, behind ? 0 : changeTimeoutMs);
+    const row = await this.change('retry', id, retrySql, values, behind ? 0 : changeTimeoutMs);
     this.wakeUps.changed(row.channel);
     return { dueAt: row.due_at, restartedBehind: row.restarted_behind };
   }
@@ -127,9 +141,20 @@ export class OneDelivery {
     const actor = readActor(options);
     const restartAgeBehind = optionalFlag(options.restartAgeBehind, 'restartAgeBehind');
     const leases = settingByChannelJson(this.channels.all(), 'lease');
-    const values = [id, actor, uuidv7(), leases, skippedOptionKey in options ? skippedError : null];
-    const text = cancelSql(this.queue.schema, { restartAgeBehind });
-    const row = await this.change('cancel', id, text, values, restartAgeBehind ? 0 : changeTimeoutMs);
+    const values = {
+      id,
+      actor,
+      auditEventId: uuidv7(),
+      leases,
+      lastError: skippedOptionKey in options ? skippedError : null,
+    };
+    const row = await this.change(
+      'cancel',
+      id,
+      cancelSql({ restartAgeBehind }),
+      values,
+      restartAgeBehind ? 0 : changeTimeoutMs,
+    );
     if (row.ordering_key !== null) this.wakeUps.changed(row.channel);
     return {
       was: row.status,
@@ -143,16 +168,16 @@ export class OneDelivery {
    *
    * @param timeoutMs 0 for no timeout
    */
-  private async change(
+  private async change<Name extends string>(
     kind: 'retry' | 'cancel',
     id: string,
-    text: string,
-    values: unknown[],
+    sql: NamedSql<Name>,
+    values: SqlValues<Name>,
     timeoutMs: number,
   ): Promise<ChangedRow> {
     if (!isUuid(id)) throw new DeliveryNotFoundError(String(id), false);
     const row = await this.database.transaction(
-      async (run) => (await run<ChangedRow>(text, values))[0] ?? throwNotFound(run, this.queue.schema, id),
+      async (run) => (await run<ChangedRow, Name>(sql, values))[0] ?? throwNotFound(run, this.queue.schema, id),
       timeoutMs,
     );
     if (row.refusal === null) return row;
@@ -191,19 +216,22 @@ interface ChangedRow {
  * The ids are sorted as text, which gives the same order. Otherwise, statistics that call the table empty make the
  * planner read the whole primary key to save the sort.
  *
- * $2 channel · $3 JSON that the recipient must contain
+ * `$recipient` is JSON that the recipient must contain.
  */
-export const purge = (schema: string): GuardedStatement =>
-  new GuardedStatement(
-    `found AS MATERIALIZED (
+export const purgeSql = new NamedSql(
+  ['token', 'channel', 'recipient'],
+  (schema) => `found AS MATERIALIZED (
   SELECT d.id, d.ordering_key IS NOT NULL AND NOT ${isLatestOnly('d')} AS is_ordered
     FROM ${schema}.deliveries d
-   WHERE d.channel = $2::text AND d.recipient @> $3::text::jsonb AND ${isOpen()}
+   WHERE d.channel = $channel::text AND d.recipient @> $recipient::text::jsonb AND ${isOpen('$token')}
    ORDER BY d.id::text COLLATE "C"
      FOR UPDATE
 ), ${eraseSql(schema, 'SELECT id FROM found WHERE NOT EXISTS (SELECT FROM found WHERE found.is_ordered)')}`,
-    {
-      rows: `SELECT (SELECT count(*) FROM erased)::integer AS erased,
+);
+
+/** Builds the statement that runs {@link purgeSql} in the caller's transaction. */
+export const purge = (schema: string): GuardedStatement =>
+  new GuardedStatement(purgeSql.text(schema), {
+    rows: `SELECT (SELECT count(*) FROM erased)::integer AS erased,
                     (SELECT count(*) FROM found WHERE is_ordered)::integer AS ordered`,
-    },
-  );
+  });

@@ -11,6 +11,7 @@ import {
   NamedSql,
   OwnDatabase,
   Queue,
+  type SqlValues,
   WakeUps,
 } from '../../../../queue/src';
 import { readActor, optionalDuration, optionalInstant, optionalText, refuseUnknownKeys } from '../../core/conditions';
@@ -72,19 +73,21 @@ SELECT channel, lane, reason, actor, since, until FROM paused`,
  * Removes all pauses of a channel or a lane, regardless of their reason. Records an event if one of them was in force.
  * A channel's pauses include those that it has set for a part of itself.
  *
- * $1 channel · $2 lane, empty for the whole channel · $3 actor · $4 id for the event
+ * `$lane` is empty for the whole channel.
  */
-const resumeSql = (schema: string): string => `
+const resumeSql = new NamedSql(
+  ['channel', 'lane', 'actor', 'auditEventId'],
+  (schema) => `
 WITH resumed AS (
   DELETE FROM ${schema}.delivery_pauses p
-   WHERE p.channel = $1
-     AND (p.lane = $2 OR $2 = '' AND p.problem IS NOT NULL)
+   WHERE p.channel = $channel
+     AND (p.lane = $lane OR $lane = '' AND p.problem IS NOT NULL)
   RETURNING channel, lane, reason, actor, since, until
 ), lane AS MATERIALIZED (
   SELECT ${holdAsPauseColumns}
     FROM ${schema}.delivery_lanes l
-   WHERE l.channel = $1
-     AND l.lane = $2
+   WHERE l.channel = $channel
+     AND l.lane = $lane
      FOR UPDATE
 ), freed AS (
   ${endHolds(schema, 'l.channel = lane.channel AND l.lane = lane.lane', 'FROM lane')}
@@ -92,14 +95,15 @@ WITH resumed AS (
   SELECT * FROM (SELECT * FROM resumed UNION ALL SELECT * FROM lane) p WHERE until IS NULL OR until > now()
 ), remembered AS (
   INSERT INTO ${schema}.events (id, type, payload, actor, audit, occurred_at)
-  SELECT $4, 'channel_resumed',
-         jsonb_build_object('channel', $1::text, 'lane', nullif($2::text, ''),
+  SELECT $auditEventId, 'channel_resumed',
+         jsonb_build_object('channel', $channel::text, 'lane', nullif($lane::text, ''),
                             'reasons', jsonb_agg(reason ORDER BY reason)),
-         $3, true, clock_timestamp()
+         $actor, true, clock_timestamp()
     FROM found
   HAVING count(*) > 0
 )
-SELECT channel, lane, reason, actor, since, until FROM found ORDER BY reason`;
+SELECT channel, lane, reason, actor, since, until FROM found ORDER BY reason`,
+);
 
 /** Whether a channel has deliveries. $1 channel */
 const hasDeliveriesSql = (schema: string): string => `
@@ -136,8 +140,8 @@ export class Pauses {
     const handler = lane !== '' && hasHandlers(channel) ? await this.handlers.one(channel, lane) : undefined;
     const missedEmailsWarning =
       handler && (await this.database.read((run) => describeMissedEmails(run, this.queue.schema, handler)));
-    const values = pauseSql.values({ channel, lane, actor, until, durationMs: length, auditEventId: uuidv7() });
-    const [row] = await this.runInTransaction(pauseSql.text(this.queue.schema), values);
+    const values = { channel, lane, actor, until, durationMs: length, auditEventId: uuidv7() };
+    const [row] = await this.runInTransaction(pauseSql, values);
     if (!row) throw new InvalidRequestError('until', 'must be in the future');
     if (lane === '') return toPauseView(row);
     if (handler) {
@@ -158,7 +162,7 @@ export class Pauses {
     const { channel, lane } = checkTarget(target);
     const actor = readActor(options);
     const removePauses = (pausedLane: string): Promise<PauseRow[]> =>
-      this.runInTransaction(resumeSql(this.queue.schema), [channel, pausedLane, actor, uuidv7()]);
+      this.runInTransaction(resumeSql, { channel, lane: pausedLane, actor, auditEventId: uuidv7() });
     // A pause with exactly this text comes first, even if the text has become the name of a receiver since.
     const rows = await removePauses(lane);
     const resolvedLane = rows.length > 0 ? lane : (await this.receivers.withResolvedLane({ channel, lane })).lane;
@@ -168,8 +172,8 @@ export class Pauses {
     return rows.map(toPauseView);
   }
 
-  private runInTransaction(text: string, values: unknown[]): Promise<PauseRow[]> {
-    return this.database.transaction((run) => run<PauseRow>(text, values));
+  private runInTransaction<Name extends string>(sql: NamedSql<Name>, values: SqlValues<Name>): Promise<PauseRow[]> {
+    return this.database.transaction((run) => run(sql, values));
   }
 
   /** Rejects unknown channels: pausing a misspelled name would silently have no effect. */

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
-import { OwnDatabase, Queue, unsubscribe, type Unsubscribed } from '../../../../queue/src';
+import { NamedSql, OwnDatabase, Queue, unsubscribe, type Unsubscribed } from '../../../../queue/src';
 import { readActor } from '../../core/conditions';
 import { read } from '../../core/read';
 import { HandlerList } from '../../reading/processes/handler-list';
@@ -10,10 +10,13 @@ import { processesSql } from '../../reading/processes/processes.sql';
 /** The timeout for ending a handler's subscriptions, which includes cancelling the deliveries that have piled up. */
 const unsubscribeTimeoutMs = 120_000;
 
-/** Writes the audit event for a handler that an operator has unsubscribed. $1 id · $2 payload · $3 actor */
-const auditUnsubscribeSql = (schema: string): string => `
+/** Writes the audit event for a handler that an operator has unsubscribed. */
+const auditUnsubscribeSql = new NamedSql(
+  ['auditEventId', 'payload', 'actor'],
+  (schema) => `
 INSERT INTO ${schema}.events (id, type, payload, actor, audit, occurred_at)
-VALUES ($1, 'handler_unsubscribed', $2, $3, true, clock_timestamp())`;
+VALUES ($auditEventId, 'handler_unsubscribed', $payload, $actor, true, clock_timestamp())`,
+);
 
 /** Lists what processes have reported, and ends the subscriptions that they left behind. */
 @Injectable()
@@ -40,11 +43,11 @@ export class Processes {
           'is still subscribed by a live process. Stop that process, or deploy it without the handler first';
         read.refuse('handler', `"${handler}" ${result.kept.length > 0 ? stillLive : 'has no subscription'}`);
       }
-      await run(auditUnsubscribeSql(this.queue.schema), [
-        uuidv7(),
-        JSON.stringify({ channel, handler, ...result }),
+      await run(auditUnsubscribeSql, {
+        auditEventId: uuidv7(),
+        payload: JSON.stringify({ channel, handler, ...result }),
         actor,
-      ]);
+      });
       return result;
     }, unsubscribeTimeoutMs);
   }

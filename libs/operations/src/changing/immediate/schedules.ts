@@ -38,9 +38,9 @@ export class Schedules {
     const listed = paused ? await this.handlers.one(channel, handler) : undefined;
     const eventId = uuidv7();
     const deliveryId = uuidv7();
-    const values = runNowSql.values({ channel, handler, actor, eventId, deliveryId, auditEventId: uuidv7() });
-    const rows = await this.database.transaction(
-      (run) => run<{ isRun: boolean; isChannelPaused: boolean }>(runNowSql.text(this.queue.schema), values),
+    const values = { channel, handler, actor, eventId, deliveryId, auditEventId: uuidv7() };
+    const rows: { isRun: boolean; isChannelPaused: boolean }[] = await this.database.transaction(
+      (run) => run(runNowSql, values),
       runNowTimeoutMs,
     );
     this.wakeUps.committed([{ channel: incomingOf(channel), path: 'ordered', count: 1 }]);

@@ -14,6 +14,7 @@ import {
   isOutdated,
   isPaused,
   isWaiting,
+  NamedSql,
   OwnDatabase,
   Queue,
   pendingIndexes,
@@ -58,12 +59,12 @@ SELECT id FROM (${first(pendingIndexes.plain.where)}
 /**
  * Requests an immediate extra attempt of a delivery, and leaves its schedule unchanged. If the delivery can't be sent,
  * nothing changes and `refusal` says why.
- *
- * $1 id · $2 actor · $3 id for the event
  */
-const sendNowSql = (schema: string): string => `
+const sendNowSql = new NamedSql(
+  ['id', 'actor', 'auditEventId'],
+  (schema) => `
 WITH target AS MATERIALIZED (
-  SELECT d.* FROM ${schema}.deliveries d WHERE d.id = $1 FOR UPDATE
+  SELECT d.* FROM ${schema}.deliveries d WHERE d.id = $id FOR UPDATE
 ), judged AS MATERIALIZED (
   SELECT d.*, ${isInFlight} AS in_flight,
          CASE WHEN d.status <> 'pending' THEN 'ended' WHEN ${isIncomingSql('d.channel')} THEN 'incoming'
@@ -73,10 +74,11 @@ WITH target AS MATERIALIZED (
   SELECT id, channel, lane FROM judged WHERE refusal IS NULL AND NOT in_flight
 ), ${hurrySql(schema, 'chosen')}, remembered AS (
   INSERT INTO ${schema}.events (id, type, payload, actor, delivery_id, audit, occurred_at)
-  SELECT $3, 'delivery_sent_now', jsonb_build_object('channel', channel), $2, id, true, clock_timestamp()
+  SELECT $auditEventId, 'delivery_sent_now', jsonb_build_object('channel', channel), $actor, id, true, clock_timestamp()
     FROM judged WHERE refusal IS NULL
 )
-SELECT channel, status, attempts, in_flight, refusal FROM judged`;
+SELECT channel, status, attempts, in_flight, refusal FROM judged`,
+);
 
 /** Reads the state of a delivery, to see how its extra attempt ended. $1 id */
 const outcomeSql = (schema: string): string => `
@@ -123,8 +125,8 @@ export class SendNow {
     const actor = readActor(options);
     const id = await this.findDeliveryId(target);
     if (id === undefined) return { id: null, outcome: 'nothing', error: null, nextAttemptAt: null };
-    const [row] = await this.database.transaction(
-      (run) => run<SendRequestRow>(sendNowSql(this.queue.schema), [id, actor, uuidv7()]),
+    const [row]: SendRequestRow[] = await this.database.transaction(
+      (run) => run(sendNowSql, { id, actor, auditEventId: uuidv7() }),
       10_000,
     );
     if (!row) throw new DeliveryNotFoundError(id, false);

@@ -76,12 +76,11 @@ const subjectPageSql = new NamedSql([...pageSql.parameters, 'subject'], (schema)
  */
 export async function nextEvents(
   run: SqlRunner,
-  schema: string,
   { afterId, beforeId, destinations, from, until, subject }: EventRange,
   limit: number,
 ): Promise<{ ids: string[]; next: string | undefined }> {
   const sql = subject === null ? pageSql : subjectPageSql;
-  const values = sql.values({
+  const values = {
     afterId,
     beforeId,
     types: Object.keys(destinations),
@@ -89,8 +88,8 @@ export async function nextEvents(
     until,
     limit,
     subject: subject === null ? null : storedName(subject),
-  });
-  const rows = await run<{ id: string; fits: boolean; last: boolean }>(sql.text(schema), values);
+  };
+  const rows: { id: string; fits: boolean; last: boolean }[] = await run(sql, values);
   const end = rows.at(-1);
   return {
     ids: rows.filter(({ fits }) => fits).map(({ id }) => id),
@@ -108,13 +107,13 @@ export const isPayloadErased = `(e.empty_payload IS NULL AND e.payload = '{}')`;
  * Decides for each event whether a replay gives it to the handler, or why not. A handler provably never got an event if
  * each id in `delivery_ids` is accounted for, by a delivery or by the record of its removal, and none was the
  * handler's. A delivery that `unsubscribe` cancelled never reached the handler.
- *
- * $1 events · $2 channel · $3 destinations by type · $4 again
  */
-const verdictsSql = (schema: string): string => `
+const verdictsSql = new NamedSql(
+  ['eventIds', 'channel', 'destinations', 'again'],
+  (schema) => `
 SELECT e.id, CASE WHEN ${isPayloadErased} OR removed.is_marked THEN 'purged'
                   WHEN kept.statuses && '{pending,failed}' THEN 'unfinished'
-                  WHEN $4::boolean THEN 'replay'
+                  WHEN $again::boolean THEN 'replay'
                   WHEN kept.statuses IS NOT NULL OR removed.was_own THEN 'handled'
                   WHEN cardinality(e.delivery_ids) = coalesce(cardinality(kept.ids), 0) OR NOT EXISTS (
                     SELECT unnest(e.delivery_ids)
@@ -125,19 +124,20 @@ SELECT e.id, CASE WHEN ${isPayloadErased} OR removed.is_marked THEN 'purged'
   FROM ${schema}.events e
  CROSS JOIN LATERAL (
     SELECT array_agg(d.id) AS ids, array_agg(d.status) FILTER (
-             WHERE d.destination = $3::jsonb->>e.type
-               AND (d.channel = $2
-                    OR d.channel = ${incomingOfSql('$2')}
+             WHERE d.destination = $destinations::jsonb->>e.type
+               AND (d.channel = $channel
+                    OR d.channel = ${incomingOfSql('$channel')}
                        AND (d.status, d.last_error) IS DISTINCT FROM ('cancelled', 'unsubscribed'))) AS statuses
       FROM ${schema}.deliveries d
      WHERE d.id = ANY (e.delivery_ids)) kept
  CROSS JOIN LATERAL (
     SELECT bool_or(r.removed_at = ${purgeMark}) AS is_marked,
-           bool_or($3::jsonb->>e.type = ANY (r.handlers)) AS was_own
+           bool_or($destinations::jsonb->>e.type = ANY (r.handlers)) AS was_own
       FROM ${schema}.delivery_removals r
      WHERE r.event_id = e.id) removed
- WHERE e.id = ANY ($1::uuid[])
- ORDER BY e.id`;
+ WHERE e.id = ANY ($eventIds::uuid[])
+ ORDER BY e.id`,
+);
 
 /** An event with the decision whether to replay it, or the reason to skip it. */
 export interface JudgedEvent {
@@ -148,13 +148,12 @@ export interface JudgedEvent {
 /** Decides for each event whether the handler gets it. */
 export async function judgeEvents(
   run: SqlRunner,
-  schema: string,
   { channel, destinations, again }: EventRange,
   ids: readonly string[],
 ): Promise<JudgedEvent[]> {
   return ids.length === 0
     ? []
-    : run<JudgedEvent>(verdictsSql(schema), [ids, channel, JSON.stringify(destinations), again]);
+    : run(verdictsSql, { eventIds: ids, channel, destinations: JSON.stringify(destinations), again });
 }
 
 /** Returns a replay's counts of skipped events, increased by those among `events`. */

@@ -116,15 +116,14 @@ export class ReplayPlanner {
 
   /** Counts the events that a replay would give to the handler and those that it would skip, for up to ten seconds. */
   private count(range: EventRange): Promise<Pick<ReplayPreview, 'count' | 'capped' | 'skipped'>> {
-    const { schema } = this.queue;
     return this.database.read(async (run) => {
       const end = performance.now() + countBudgetMs;
       let count = 0;
       let skipped = noSkips;
       let afterId: string | undefined = range.afterId;
       while (afterId !== undefined && performance.now() < end) {
-        const { ids, next } = await nextEvents(run, schema, { ...range, afterId }, maxScannedEvents);
-        const judged = await judgeEvents(run, schema, range, ids);
+        const { ids, next } = await nextEvents(run, { ...range, afterId }, maxScannedEvents);
+        const judged = await judgeEvents(run, range, ids);
         count += judged.filter(({ verdict }) => verdict === 'replay').length;
         skipped = addSkips(skipped, judged);
         afterId = next;

@@ -66,20 +66,24 @@ export class ReplaySteps {
 
   /** Queues the next events of a locked replay, and stores its position. Returns the number of new deliveries. */
   private async advance(run: SqlRunner, replay: LockedReplay): Promise<number> {
-    const { schema } = this.queue;
     if (replay.waiting > maxDeliveriesPerStep) return this.postpone(run, replay, minDelaysMs.handler);
-    const page = await nextEvents(run, schema, replay, maxDeliveriesPerStep);
+    const page = await nextEvents(run, replay, maxDeliveriesPerStep);
     if (page.ids.length > 0 && !(await this.lockHandler(run, replay))) {
       return this.postpone(run, replay, minDelaysMs.lock);
     }
-    const judged = await judgeEvents(run, schema, replay, page.ids);
+    const judged = await judgeEvents(run, replay, page.ids);
     const wanted = judged.filter(({ verdict }) => verdict === 'replay').map(({ id }) => id);
     const events = wanted.slice(0, Math.ceil(stepIntervalMs / replay.gap));
     const deliveries = await this.enqueue(run, replay, events);
     if (!deliveries) return this.postpone(run, replay, minDelaysMs.lock);
     const next = events.length < wanted.length ? events.at(-1) : page.next;
     const passed = judged.filter(({ id }) => next === undefined || id <= next);
-    await run(advanceSql(schema), [replay.id, deliveries, JSON.stringify(addSkips(replay.skipped, passed)), next]);
+    await run(advanceSql, {
+      id: replay.id,
+      deliveryIds: deliveries,
+      skipped: JSON.stringify(addSkips(replay.skipped, passed)),
+      afterId: next,
+    });
     return deliveries.length;
   }
 
@@ -109,13 +113,19 @@ export class ReplaySteps {
     const { locked } = onlyRow(await run<{ locked: number }>(lockEventsSql(this.queue.schema), [events]));
     if (locked < events.length) return undefined;
     const ids = events.map(() => uuidv7());
-    await run(queueSql(this.queue.schema), [events, ids, incomingOf(channel), handler, JSON.stringify(destinations)]);
+    await run(queueSql, {
+      eventIds: events,
+      deliveryIds: ids,
+      channel: incomingOf(channel),
+      handler,
+      destinations: JSON.stringify(destinations),
+    });
     return ids;
   }
 
   /** Postpones a replay's next step by at least `ms`. Returns 0, the number of deliveries that this step has queued. */
   private async postpone(run: SqlRunner, { id, waiting }: LockedReplay, ms: number): Promise<0> {
-    await run(postponeReplaySql(this.queue.schema), [id, waiting, ms]);
+    await run(postponeReplaySql, { id, waiting, minDelayMs: ms });
     return 0;
   }
 }

@@ -10,12 +10,19 @@ const replayColumns = `r.id, r.channel, r.handler, r.since AS "from", r.until, r
          AND r.moved_at < now() - interval '10 s' AS stalled,
        r.started_at AS "startedAt", r.ended_at AS "endedAt", r.stopped_by AS "stoppedBy"`;
 
-/** Lists replays: running ones first, then the newest. $1 id and $2 handler, which may be null · $3 maximum number */
-export const replaysSql = (schema: string): string => `
+/**
+ * Lists replays: running ones first, then the newest.
+ *
+ * A filter that is null matches all.
+ */
+export const replaysSql = new NamedSql(
+  ['id', 'handler', 'limit'],
+  (schema) => `
 SELECT ${replayColumns} FROM ${schema}.delivery_replays r
- WHERE ($1::uuid IS NULL OR r.id = $1) AND ($2::text IS NULL OR r.handler = $2)
+ WHERE ($id::uuid IS NULL OR r.id = $id) AND ($handler::text IS NULL OR r.handler = $handler)
  ORDER BY r.ended_at IS NOT NULL, r.id DESC
- LIMIT $3`;
+ LIMIT $limit`,
+);
 
 /** Stores a replay, and its entry in the audit trail under the same id. `$eventId` is set if it replays one event. */
 export const beginSql = new NamedSql(
@@ -59,24 +66,25 @@ remembered AS (
 SELECT ${replayColumns} FROM r`,
 );
 
-/**
- * Stops a replay, with an audit entry. It waits for a step that is under way. $1 replay · $2 actor · $3 id for the
- * event
- */
-export const stopSql = (schema: string): string => `
+/** Stops a replay, with an audit entry. It waits for a step that is under way. */
+export const stopSql = new NamedSql(
+  ['id', 'actor', 'auditEventId'],
+  (schema) => `
 WITH stopped AS (
   UPDATE ${schema}.delivery_replays
-     SET stopped_by = $2,
+     SET stopped_by = $actor,
          ended_at = clock_timestamp(),
          latest = '{}'
-   WHERE id = $1
+   WHERE id = $id
      AND ended_at IS NULL
   RETURNING *
 )
 INSERT INTO ${schema}.events (id, type, payload, actor, audit, occurred_at)
-SELECT $3, 'replay_stopped', jsonb_build_object('channel', channel, 'handler', handler, 'replay', id, 'events', queued),
-       $2, true, ended_at
-  FROM stopped`;
+SELECT $auditEventId, 'replay_stopped',
+       jsonb_build_object('channel', channel, 'handler', handler, 'replay', id, 'events', queued),
+       $actor, true, ended_at
+  FROM stopped`,
+);
 
 /**
  * Locks the replay that is due longest, and counts its waiting deliveries. Those that the handler has scheduled for
@@ -93,19 +101,18 @@ SELECT r.id, r.channel, r.handler, r.destinations, r.since AS "from", r.until, r
  LIMIT 1
    FOR UPDATE OF r SKIP LOCKED`;
 
-/**
- * Postpones a replay's next step. The longer the handler has made no progress, the longer the delay.
- *
- * $1 replay · $2 waiting deliveries · $3 minimum delay in ms
- */
-export const postponeReplaySql = (schema: string): string => `
+/** Postpones a replay's next step. The longer the handler has made no progress, the longer the delay. */
+export const postponeReplaySql = new NamedSql(
+  ['id', 'waiting', 'minDelayMs'],
+  (schema) => `
 UPDATE ${schema}.delivery_replays r
-   SET waiting = $2,
-       moved_at = CASE r.waiting WHEN $2 THEN r.moved_at ELSE clock_timestamp() END,
+   SET waiting = $waiting,
+       moved_at = CASE r.waiting WHEN $waiting THEN r.moved_at ELSE clock_timestamp() END,
        next_at = clock_timestamp() + greatest(
-         $3::float8 * interval '1 ms',
-         CASE r.waiting WHEN $2 THEN least((now() - r.moved_at) / 4, interval '5 s') END)
- WHERE r.id = $1`;
+         $minDelayMs::float8 * interval '1 ms',
+         CASE r.waiting WHEN $waiting THEN least((now() - r.moved_at) / 4, interval '5 s') END)
+ WHERE r.id = $id`,
+);
 
 /**
  * Locks the events of a replay's step, and returns how many it got. It skips locked ones, so that it can't deadlock
@@ -118,15 +125,13 @@ SELECT count(*)::integer AS locked
            AND NOT ${isPayloadErased}
            FOR UPDATE SKIP LOCKED) free`;
 
-/**
- * Inserts incoming deliveries, as the trigger `fan_out` does for subscribers. Payloads don't leave PostgreSQL.
- *
- * $1 events · $2 ids for their deliveries · $3 incoming channel · $4 handler · $5 destinations by type
- */
-export const queueSql = (schema: string): string => `
+/** Inserts incoming deliveries, as the trigger `fan_out` does for subscribers. Payloads don't leave PostgreSQL. */
+export const queueSql = new NamedSql(
+  ['eventIds', 'deliveryIds', 'channel', 'handler', 'destinations'],
+  (schema) => `
 WITH given AS MATERIALIZED (
   SELECT n.event_id, n.id, ${schema}.next_incoming_ordinal() AS ordinal
-    FROM unnest($1::uuid[], $2::uuid[]) AS n (event_id, id)
+    FROM unnest($eventIds::uuid[], $deliveryIds::uuid[]) AS n (event_id, id)
 ), listed AS (
   UPDATE ${schema}.events e
      SET delivery_ids = e.delivery_ids || given.id
@@ -137,24 +142,29 @@ WITH given AS MATERIALIZED (
 INSERT INTO ${schema}.deliveries
        (id, event_id, channel, destination, lane, tenant, ordering_key, ordinal, payload, due_at, waiting_since,
         created_at)
-SELECT id, event_id, $3, $5::jsonb->>type, $4::text, $4::text, $4::text, ordinal, payload, now(), now(), now()
-  FROM listed`;
+SELECT id, event_id, $channel, $destinations::jsonb->>type, $handler::text, $handler::text, $handler::text,
+       ordinal, payload, now(), now(), now()
+  FROM listed`,
+);
 
 /**
  * Stores a replay's position and counts after a step, and schedules its next step or ends it.
  *
- * $1 replay · $2 new deliveries · $3 all skips · $4 the last event that was read; null if none is left
+ * `$afterId` is the last event that was read, or null if none is left.
  */
-export const advanceSql = (schema: string): string => `
+export const advanceSql = new NamedSql(
+  ['id', 'deliveryIds', 'skipped', 'afterId'],
+  (schema) => `
 UPDATE ${schema}.delivery_replays r
-   SET queued = r.queued + cardinality($2::uuid[]),
-       skipped = $3,
-       after_id = coalesce($4::uuid, r.after_id),
+   SET queued = r.queued + cardinality($deliveryIds::uuid[]),
+       skipped = $skipped,
+       after_id = coalesce($afterId::uuid, r.after_id),
        waiting = 0,
-       latest = CASE WHEN $4 IS NULL THEN '{}'
-                     WHEN $2 = '{}' THEN r.latest
-                     ELSE ($2 || r.latest)[:${2 * maxDeliveriesPerStep}] END,
+       latest = CASE WHEN $afterId IS NULL THEN '{}'
+                     WHEN $deliveryIds = '{}' THEN r.latest
+                     ELSE ($deliveryIds || r.latest)[:${2 * maxDeliveriesPerStep}] END,
        moved_at = clock_timestamp(),
-       next_at = now() + cardinality($2) * r.gap_ms * interval '1 ms',
-       ended_at = CASE WHEN $4 IS NULL THEN clock_timestamp() END
- WHERE r.id = $1`;
+       next_at = now() + cardinality($deliveryIds) * r.gap_ms * interval '1 ms',
+       ended_at = CASE WHEN $afterId IS NULL THEN clock_timestamp() END
+ WHERE r.id = $id`,
+);

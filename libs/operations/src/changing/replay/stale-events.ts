@@ -135,8 +135,8 @@ export class StaleEvents {
     const { run, schema } = this;
     let afterId: string | undefined = range.afterId;
     while (afterId !== undefined && performance.now() < this.endsAt) {
-      const { ids, next } = await nextEvents(run, schema, { ...range, afterId }, pageSize);
-      const wanted = (await judgeEvents(run, schema, range, ids)).filter(isWanted).map(({ id }) => id);
+      const { ids, next } = await nextEvents(run, { ...range, afterId }, pageSize);
+      const wanted = (await judgeEvents(run, range, ids)).filter(isWanted).map(({ id }) => id);
       if (wanted.length > 0) yield* await run<EventRow>(eventsSql(schema), [wanted, this.sources !== undefined]);
       afterId = next;
     }

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { isDown } from '../../../../monitoring/src';
 import { type Duration, milliseconds } from '../../../../options/src';
-import { InvalidRequestError, OwnDatabase, Queue } from '../../../../queue/src';
+import { InvalidRequestError, NamedSql, OwnDatabase } from '../../../../queue/src';
 import { dayMs, minuteMs } from '../../../../utils/src';
 import { Cached } from '../../core/cached';
 import { ReceiverFinder } from '../../reading/describe/receiver-finder';
@@ -68,26 +68,32 @@ const cacheMaxAgeMs = 15_000;
  * Sums up the attempts in each bucket of a chart. Without durations, which the index of charts lacks, it doesn't read
  * the table.
  *
- * $1 channel, null for all · $2 lane, null for whole channels · $3 start in ms since 1970 · $4 length of a bucket in ms
+ * `$channel` is null for all channels, and `$lane` for whole channels.
  */
-const bucketsSql = (schema: string, withDurations: boolean): string => `
-SELECT floor((date_part('epoch', c.at) * 1000 - $3::float8) / $4::float8)::integer AS bucket,
+const bucketsSql = (withDurations: boolean): NamedSql<'channel' | 'lane' | 'startMs' | 'bucketMs'> =>
+  new NamedSql(
+    ['channel', 'lane', 'startMs', 'bucketMs'],
+    (schema) => `
+SELECT floor((date_part('epoch', c.at) * 1000 - $startMs::float8) / $bucketMs::float8)::integer AS bucket,
        sum(c.succeeded)::integer AS succeeded, sum(c.retried)::integer AS retried, sum(c.failed)::integer AS failed,
        ${withDurations ? 'sum(c.took_ms)' : 'NULL'}::float8 AS took
   FROM ${schema}.delivery_counts c
- WHERE c.lane = coalesce($2::text, '') AND ($1::text IS NULL OR c.channel = $1)
-   AND c.at >= timestamptz 'epoch' + $3::float8 * interval '1 ms'
- GROUP BY bucket`;
+ WHERE c.lane = coalesce($lane::text, '') AND ($channel::text IS NULL OR c.channel = $channel)
+   AND c.at >= timestamptz 'epoch' + $startMs::float8 * interval '1 ms'
+ GROUP BY bucket`,
+  );
 
 /**
  * Selects the outages of a chart, with what failed in them, the largest first. That includes outages that still last.
  *
- * $1 channel and $2 lane, null for all · $3 earliest end, in ms since 1970
+ * `$channel` and `$lane` are null for all.
  */
-const outagesSql = (schema: string): string => `
+const outagesSql = new NamedSql(
+  ['channel', 'lane', 'startMs'],
+  (schema) => `
 WITH outage AS (
   SELECT o.channel, o.lane, o.since, o.until, o.error FROM ${schema}.delivery_outages o
-   WHERE o.until >= timestamptz 'epoch' + $3::float8 * interval '1 ms'
+   WHERE o.until >= timestamptz 'epoch' + $startMs::float8 * interval '1 ms'
    UNION ALL
   SELECT r.channel, r.lane, r.failing_since, NULL, r.last_error FROM ${schema}.delivery_receivers r
    WHERE ${isDown('r')}
@@ -97,9 +103,10 @@ SELECT o.channel, o.lane, o.since AS "from", o.until, o.error, f.failed
     SELECT count(*)::integer AS failed FROM ${schema}.deliveries d
      WHERE d.status = 'failed' AND d.channel = o.channel AND d.lane = o.lane
        AND d.settled_at >= o.since - interval '1 s' AND d.settled_at <= coalesce(o.until, 'infinity')) f
- WHERE ($1::text IS NULL OR o.channel = $1) AND ($2::text IS NULL OR o.lane = $2)
+ WHERE ($channel::text IS NULL OR o.channel = $channel) AND ($lane::text IS NULL OR o.lane = $lane)
  ORDER BY f.failed DESC, o.since DESC
- LIMIT 50`;
+ LIMIT 50`,
+);
 
 /** A row of `bucketsSql`: the attempts in one bucket, and their total duration in ms. */
 interface BucketRow {
@@ -116,18 +123,13 @@ type OutageRow = Omit<Outage, 'name' | 'lane'> & { readonly lane: string };
 /** Reads the counts that workers write, for charts. */
 @Injectable()
 export class Charts {
-  /** The SQL for the buckets of all channels, for those of one channel or receiver, and for the outages. */
-  private readonly statements: Record<'all' | 'one' | 'outages', string>;
   private readonly cache = new Cached<Chart>(cacheFreshMs, cacheMaxAgeMs);
 
   constructor(
     private readonly database: OwnDatabase,
     private readonly names: ReceiverNames,
     private readonly receivers: ReceiverFinder,
-    { schema }: Queue,
-  ) {
-    this.statements = { all: bucketsSql(schema, false), one: bucketsSql(schema, true), outages: outagesSql(schema) };
-  }
+  ) {}
 
   /** Validates the options, and returns the chart from the cache or the database. */
   async read(options: ChartOptions): Promise<Chart> {
@@ -151,16 +153,14 @@ export class Charts {
       const [clock] = await run<{ now: Date }>('SELECT clock_timestamp() AS now');
       const databaseNow = clock!.now;
       const start = firstBucketStart(databaseNow, windowMs, bucketMs);
-      return {
-        now: databaseNow,
-        buckets: await run<BucketRow>(this.statements[channel === null ? 'all' : 'one'], [
-          channel,
-          lane,
-          start,
-          bucketMs,
-        ]),
-        outages: await run<OutageRow>(this.statements.outages, [channel, lane, start]),
-      };
+      const bucketRows: BucketRow[] = await run(bucketsSql(channel !== null), {
+        channel,
+        lane,
+        startMs: start,
+        bucketMs,
+      });
+      const outageRows: OutageRow[] = await run(outagesSql, { channel, lane, startMs: start });
+      return { now: databaseNow, buckets: bucketRows, outages: outageRows };
     });
     const start = firstBucketStart(now, windowMs, bucketMs);
     const unnamedOutages = outages.map((outage) => ({ ...outage, lane: outage.lane || null }));

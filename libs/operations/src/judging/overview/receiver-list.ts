@@ -6,9 +6,11 @@ import {
   inEachIndex,
   InvalidRequestError,
   isWaiting,
+  NamedSql,
   OwnDatabase,
   Queue,
   pendingIndexes,
+  type ValuesOf,
 } from '../../../../queue/src';
 import { allEmailHandlersSql, causeOf, maxCountedDeliveries, withWaiting } from '../../../../monitoring/src';
 import { checkLimit, optionalFlag, optionalText, refuseUnknownKeys } from '../../core/conditions';
@@ -42,21 +44,24 @@ const healthColumns = `r.failing_since AS "failingSince", r.last_error AS "lastE
  * Selects receivers with what waits for them and what failed: first those that have failed longest, then those with the
  * latest attempt. A receiver requested by name is returned even if nothing has been sent to it.
  *
- * $1 channel · $2 lane, empty for what has none · $3 only those that fail · $4 maximum number. $1 and $2 may be null
+ * `$channel` and `$lane` are null for all. An empty `$lane` selects the deliveries that have none.
  */
-const receiversSql = (schema: string): string => `
+const receiversSql = new NamedSql(
+  ['channel', 'lane', 'onlyFailing', 'limit'],
+  (schema) => `
 WITH known AS MATERIALIZED (
   SELECT * FROM ${schema}.delivery_receivers r
-   WHERE ($1::text IS NULL OR r.channel = $1) AND ($2::text IS NULL OR r.lane = $2)
-     AND (NOT $3::boolean OR r.failing_since IS NOT NULL)
+   WHERE ($channel::text IS NULL OR r.channel = $channel) AND ($lane::text IS NULL OR r.lane = $lane)
+     AND (NOT $onlyFailing::boolean OR r.failing_since IS NOT NULL)
    ORDER BY r.failing_since, greatest(r.last_success_at, r.last_failure_at) DESC
-   LIMIT $4
+   LIMIT $limit
 ), listed AS (
   SELECT * FROM known
    UNION ALL
   SELECT (jsonb_populate_record(NULL::${schema}.delivery_receivers, jsonb_build_object(
-           'channel', $1, 'lane', $2, 'tenant', ${tenantOfLaneSql(schema, '$1', '$2')}, 'errors_differ', false))).*
-   WHERE $2::text IS NOT NULL AND NOT EXISTS (SELECT FROM known)
+           'channel', $channel, 'lane', $lane, 'tenant', ${tenantOfLaneSql(schema, '$channel', '$lane')},
+           'errors_differ', false))).*
+   WHERE $lane::text IS NOT NULL AND NOT EXISTS (SELECT FROM known)
 )
 SELECT r.channel, nullif(r.lane, '') AS lane, ${healthColumns}, r.waiting + incoming.waiting AS waiting,
        f.failed + incoming.failed AS failed,
@@ -66,7 +71,8 @@ SELECT r.channel, nullif(r.lane, '') AS lane, ${healthColumns}, r.waiting + inco
    SELECT count(*)::integer AS failed FROM ${schema}.deliveries d
     WHERE d.status = 'failed' AND d.channel = r.channel AND d.lane = r.lane) f
  CROSS JOIN LATERAL (${incomingSql(schema)}) incoming
- ORDER BY r.failing_since, greatest(r.last_success_at, r.last_failure_at) DESC`;
+ ORDER BY r.failing_since, greatest(r.last_success_at, r.last_failure_at) DESC`,
+);
 
 /** Selects all email handlers together as one `ReceiverRow`, including their incoming deliveries. */
 function emailHandlersSql(schema: string): string {
@@ -89,7 +95,7 @@ SELECT '${emailHandlersChannel}' AS channel, NULL AS lane, ${healthColumns}, w.*
 type ReceiverRow = Omit<ReceiverHealth, 'name' | 'cause' | 'pauses'>;
 
 /** The parameters of `receiversSql`. */
-type ReceiverQuery = [channel: string | null, lane: string | null, onlyFailing: boolean, limit: number];
+type ReceiverQuery = ValuesOf<typeof receiversSql>;
 
 /** Reads the health of receivers, for any number of viewers at most every two seconds. */
 @Injectable()
@@ -111,7 +117,12 @@ export class ReceiverList {
   list(filter: ReceiverFilter): Promise<ReceiverHealth[]> {
     refuseUnknownKeys(filter, ['channel', 'failing', 'limit']);
     const failing = optionalFlag(filter.failing, 'failing');
-    return this.read([optionalText(filter.channel, 'channel'), null, failing, checkLimit(filter.limit, 100, 1_000)]);
+    return this.read({
+      channel: optionalText(filter.channel, 'channel'),
+      lane: null,
+      onlyFailing: failing,
+      limit: checkLimit(filter.limit, 100, 1_000),
+    });
   }
 
   /** Returns the health of one receiver, even if nothing has been sent to it. All email handlers together are one. */
@@ -120,7 +131,7 @@ export class ReceiverList {
     const channel = optionalText(target.channel, 'channel');
     if (!channel) throw new InvalidRequestError('channel', 'must name a channel');
     const { lane } = await this.finder.withResolvedLane({ channel, lane: optionalText(target.lane, 'lane') ?? '' });
-    const [found] = await this.read([channel, lane, false, 1]);
+    const [found] = await this.read({ channel, lane, onlyFailing: false, limit: 1 });
     return found!;
   }
 
@@ -130,10 +141,10 @@ export class ReceiverList {
   }
 
   private loadRows(values: ReceiverQuery): Promise<ReceiverRow[]> {
-    const [channel, lane] = values;
+    const { channel, lane } = values;
     const { schema } = this.queue;
     if (channel === emailHandlersChannel && lane === '') return this.database.rows(emailHandlersSql(schema), []);
-    return this.database.rows(receiversSql(schema), values);
+    return this.database.rows(receiversSql, values);
   }
 
   /** Reads receivers from the database, and adds their names, their pauses and the cause of their failure. */

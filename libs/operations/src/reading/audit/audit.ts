@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { InvalidRequestError, NamedSql, OwnDatabase, Queue } from '../../../../queue/src';
+import { InvalidRequestError, NamedSql, OwnDatabase } from '../../../../queue/src';
 import { checkLimit, isUuid, optionalText, readCursor, refuseUnknownKeys, formatCursor } from '../../core/conditions';
 import { read } from '../../core/read';
 import { cleanPasted } from '../../../../options/src';
@@ -61,10 +61,7 @@ interface AuditRow extends AuditEvent {
 /** Reads the audit trail. */
 @Injectable()
 export class AuditTrail {
-  constructor(
-    private readonly database: OwnDatabase,
-    private readonly queue: Queue,
-  ) {}
+  constructor(private readonly database: OwnDatabase) {}
 
   async page(filter: AuditFilter): Promise<AuditPage> {
     refuseUnknownKeys(filter, ['deliveryId', 'actor', 'type', 'limit', 'after']);
@@ -73,7 +70,7 @@ export class AuditTrail {
     const limit = checkLimit(filter.limit, 100, 1_000);
     const from = readCursor(filter.after);
     const sql = deliveryId === undefined ? auditSql : deliveryAuditSql;
-    const values = sql.values({
+    const values = {
       deliveryId: deliveryId ?? null,
       actor: optionalText(filter.actor, 'actor'),
       type: filter.type === undefined ? null : cleanPasted(read.text(filter.type, 'type')).toLowerCase(),
@@ -81,8 +78,8 @@ export class AuditTrail {
       afterId: from?.id ?? null,
       scanLimit: maxScannedEvents,
       limit: limit + 1,
-    });
-    const rows = await this.database.rows<AuditRow>(sql.text(this.queue.schema), values);
+    };
+    const rows: AuditRow[] = await this.database.rows(sql, values);
     const events = rows.filter(({ fits }) => fits).slice(0, limit);
     // Either the page is full and there are more events, or the search stopped early.
     const end = rows.length > limit ? events.at(-1) : rows.findLast(({ last }) => last);

@@ -1,4 +1,4 @@
-import { handlerNameSql, lastFailureSql, isHandlerChannelSql, shutdownKind } from '../../../../queue/src';
+import { handlerNameSql, lastFailureSql, isHandlerChannelSql, NamedSql, shutdownKind } from '../../../../queue/src';
 import { incomingChannelSql, shownChannelSql } from '../../core/sql/incoming.sql';
 import { pendingRanges } from '../../core/sql/pending.sql';
 
@@ -22,8 +22,8 @@ const handlerName = handlerNameSql('d.destination');
 const newestFirst = 'coalesce(d.settled_at, d.created_at) DESC';
 
 /**
- * Defines the CTE `seen` with the newest failures of the channel $1, or of all channels. Each error has a separate
- * limit, so that a flood of one doesn't hide the others.
+ * Defines the CTE `seen` with the newest failures of the channel `$channel`, or of all channels. Each error has a
+ * separate limit, so that a flood of one doesn't hide the others.
  */
 function channelFailuresCtes(schema: string): string {
   const next = (status: string, channel: string, after: string): string => `
@@ -32,7 +32,7 @@ function channelFailuresCtes(schema: string): string {
      WHERE d.status = ${status}
        AND d.last_error IS NOT NULL
        AND ${after}
-       AND ($1::text IS NULL OR d.channel = ${channel})
+       AND ($channel::text IS NULL OR d.channel = ${channel})
      ORDER BY d.channel, d.last_error
      LIMIT 1`;
   const first = next('s.status', 'c.asked', 'true');
@@ -40,7 +40,7 @@ function channelFailuresCtes(schema: string): string {
   return `kind AS (
   SELECT n.*, 1 AS nth
     FROM unnest('{pending,failed}'::text[]) s (status)
-   CROSS JOIN (SELECT $1::text UNION SELECT ${incomingChannelSql('$1')}) c (asked)
+   CROSS JOIN (SELECT $channel::text UNION SELECT ${incomingChannelSql('$channel')}) c (asked)
    CROSS JOIN LATERAL (${first}) n
    UNION ALL
   SELECT n.*, kind.nth + 1
@@ -65,15 +65,15 @@ function channelFailuresCtes(schema: string): string {
 }
 
 /**
- * Defines the CTE `seen` with the failures of the lane $2. No index has the pending errors of a lane, so a short lane
- * is read whole. A long one is searched by error, because its errors may be far behind what is due.
+ * Defines the CTE `seen` with the failures of the lane `$lane`. No index has the pending errors of a lane, so a short
+ * lane is read whole. A long one is searched by error, because its errors may be far behind what is due.
  */
 function laneFailuresCtes(schema: string, isHandler: boolean): string {
-  const inLane = `d.channel = $1 AND d.lane = $2`;
+  const inLane = `d.channel = $channel AND d.lane = $lane`;
   const waiting = pendingRanges(schema, {
     states: undefined,
-    channel: '$1',
-    handler: isHandler ? '$2::text' : undefined,
+    channel: '$channel',
+    handler: isHandler ? '$lane::text' : undefined,
   })
     .map(({ where }) => `SELECT ${failureColumns} FROM ${schema}.deliveries d WHERE ${where} AND ${inLane}`)
     .join(' UNION ALL ');
@@ -83,7 +83,7 @@ function laneFailuresCtes(schema: string, isHandler: boolean): string {
       FROM ${schema}.deliveries d
      WHERE d.status = 'failed'
        AND d.channel = ${channel}
-       AND d.lane = $2
+       AND d.lane = $lane
      ORDER BY d.settled_at DESC
      LIMIT ${maxRowsPerState}`;
   const retryingInLongLane = `
@@ -92,15 +92,15 @@ function laneFailuresCtes(schema: string, isHandler: boolean): string {
      WHERE ${isLong}
        AND d.status = 'pending'
        AND d.last_error IS NOT NULL
-       AND d.channel = $1
-       AND d.lane || '' = $2
+       AND d.channel = $channel
+       AND d.lane || '' = $lane
      LIMIT ${maxRowsPerState}`;
   return `waiting AS MATERIALIZED (${waiting} LIMIT ${maxRowsPerState}), seen AS (
   SELECT d.*,
          count(*) OVER (PARTITION BY d.status) >= ${maxRowsPerState} AS capped
-    FROM ((${failedIn('$1')})
+    FROM ((${failedIn('$channel')})
            UNION ALL
-          (${failedIn(incomingChannelSql('$1'))})
+          (${failedIn(incomingChannelSql('$channel'))})
            UNION ALL
           (SELECT * FROM waiting WHERE NOT ${isLong})
            UNION ALL
@@ -114,23 +114,27 @@ function laneFailuresCtes(schema: string, isHandler: boolean): string {
  * first. Details are read only for the newest attempt of each. A delivery that a shutdown has only interrupted hasn't
  * failed.
  *
- * - $1 channel, null for all
- * - $2 lane, or null
- * - $3 maximum number of groups
- * - $4 whether to read message and stack
- * - $5 whether failures of handlers, of channels without lanes, and errors thrown by the application come first
+ * `$channel` and `$lane` are null for all. With `$isOwnFirst`, failures of handlers, of channels without lanes, and
+ * errors thrown by the application come first.
  */
-export const failuresSql = (schema: string, hasLane: boolean, isHandler = false): string => `
+export const failuresSql = (
+  hasLane: boolean,
+  isHandler = false,
+): NamedSql<'channel' | 'lane' | 'limit' | 'withDetails' | 'isOwnFirst'> =>
+  new NamedSql(
+    ['channel', 'lane', 'limit', 'withDetails', 'isOwnFirst'],
+    (schema) => `
 WITH RECURSIVE ${hasLane ? laneFailuresCtes(schema, isHandler) : channelFailuresCtes(schema)}, grouped AS (
   SELECT d.channel,
          d.last_error AS error,
          a.place,
          bool_or(d.capped) AS capped,
          max(a.ended_at) AS "lastAt",
-         coalesce($2::text, CASE WHEN min(d.lane) = max(d.lane) THEN nullif(min(d.lane), '') END) AS lane,
+         coalesce($lane::text, CASE WHEN min(d.lane) = max(d.lane) THEN nullif(min(d.lane), '') END) AS lane,
          CASE WHEN ${isHandlerChannelSql('d.channel')} AND min(${handlerName}) = max(${handlerName})
               THEN min(${handlerName}) END AS handler,
-         $5::boolean AND (${isHandlerChannelSql('d.channel')} OR a.place IS NOT NULL OR max(d.lane) = '') AS is_first,
+         $isOwnFirst::boolean
+           AND (${isHandlerChannelSql('d.channel')} OR a.place IS NOT NULL OR max(d.lane) = '') AS is_first,
          count(*) FILTER (WHERE d.status = 'pending')::integer AS retrying,
          count(*) FILTER (WHERE d.status = 'failed')::integer AS failed,
          (array_agg(d.id ORDER BY a.ended_at DESC NULLS LAST))[1] AS id
@@ -140,7 +144,7 @@ WITH RECURSIVE ${hasLane ? laneFailuresCtes(schema, isHandler) : channelFailures
       OR d.last_error <> '${shutdownKind}'
    GROUP BY d.channel, d.last_error, a.place
    ORDER BY is_first DESC, count(*) DESC, d.channel, d.last_error, a.place
-   LIMIT $3
+   LIMIT $limit
 )
 SELECT g.channel,
        g.lane,
@@ -153,8 +157,9 @@ SELECT g.channel,
        g."lastAt",
        g.id AS "deliveryId",
        a.error_class AS "errorClass",
-       CASE WHEN $4 THEN a.details ELSE a.details - 'message' - 'stack' END AS details
+       CASE WHEN $withDetails THEN a.details ELSE a.details - 'message' - 'stack' END AS details
   FROM grouped g
  CROSS JOIN LATERAL (SELECT g.id, g.error AS last_error) d
   LEFT JOIN LATERAL (${lastFailureSql(schema, 'a.error_class, a.details')}) a ON true
- ORDER BY g.is_first DESC, g.retrying + g.failed DESC, g.channel, g.error, g.place`;
+ ORDER BY g.is_first DESC, g.retrying + g.failed DESC, g.channel, g.error, g.place`,
+  );

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { handlersChannel, InvalidRequestError, OwnDatabase, Queue } from '../../../../queue/src';
+import { handlersChannel, InvalidRequestError, OwnDatabase } from '../../../../queue/src';
 import { ReceiverFinder } from '../describe/receiver-finder';
 import {
   checkLimit,
@@ -64,7 +64,6 @@ export class Failures {
     private readonly database: OwnDatabase,
     private readonly receivers: ReceiverFinder,
     private readonly names: ReceiverNames,
-    private readonly queue: Queue,
   ) {}
 
   /**
@@ -79,15 +78,15 @@ export class Failures {
       throw new InvalidRequestError('channel', 'must be given with a lane');
     }
     const { lane: resolvedLane } = await this.receivers.withResolvedLane(filter);
-    const values = [
-      requestedChannel,
-      resolvedLane ?? null,
-      checkLimit(filter.limit, 50, 1_000),
-      optionalFlag(filter.details, 'details'),
+    const values = {
+      channel: requestedChannel,
+      lane: resolvedLane ?? null,
+      limit: checkLimit(filter.limit, 50, 1_000),
+      withDetails: optionalFlag(filter.details, 'details'),
       isOwnFirst,
-    ];
-    const rows = await this.database.rows<FailureRow>(
-      failuresSql(this.queue.schema, resolvedLane !== undefined, requestedChannel === handlersChannel),
+    };
+    const rows: FailureRow[] = await this.database.rows(
+      failuresSql(resolvedLane !== undefined, requestedChannel === handlersChannel),
       values,
     );
     const names = await this.names.of(rows);

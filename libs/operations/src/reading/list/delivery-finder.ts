@@ -115,11 +115,11 @@ export class DeliveryFinder {
       if (walked && found.rows.length === 0 && found.next) {
         if (select().statuses.join() === 'pending') {
           const { us, id } = found.next;
-          const [skip] = await run<{ id: string }>(nextPendingIdSql(this.queue.schema), [
-            conditions.channel ?? null,
-            us,
-            id,
-          ]);
+          const [skip]: { id: string }[] = await run(nextPendingIdSql, {
+            channel: conditions.channel ?? null,
+            stoppedAtUs: us,
+            stoppedAtId: id,
+          });
           if (!skip) return { deliveries: [], next: undefined, searchedTo: null, asOf: found.asOf };
           found = await page({ us, id: skip.id });
         }

@@ -1,4 +1,4 @@
-import { byId, handlerNameSql, isHandlerChannelSql } from '../../../../queue/src';
+import { byId, handlerNameSql, isHandlerChannelSql, NamedSql } from '../../../../queue/src';
 import { shownChannelSql } from '../../core/sql/incoming.sql';
 import { waitingChannelsSql, waitingSql } from '../../core/sql/pairs.sql';
 import type { Selection } from './selection';
@@ -150,19 +150,22 @@ SELECT ${summaryColumns}, ${runColumns},
  * The time in an id comes from the clock of the recording process, `created_at` from PostgreSQL. Differences of up to
  * an hour are tolerated.
  *
- * $1 channel, null for all · $2 µs since 1970 and $3 id at which the search stopped
+ * `$channel` is null for all channels.
  */
-export const nextPendingIdSql = (schema: string): string => `
+export const nextPendingIdSql = new NamedSql(
+  ['channel', 'stoppedAtUs', 'stoppedAtId'],
+  (schema) => `
 WITH RECURSIVE ${waitingChannelsSql(schema)}
-SELECT least($3::uuid, (
+SELECT least($stoppedAtId::uuid, (
   lpad(to_hex((extract(epoch FROM max(d.created_at) + interval '1 hour') * 1000)::bigint), 12, '0')
   || repeat('0', 20))::uuid) AS id
   FROM waiting CROSS JOIN LATERAL (
           ${waitingSql(schema, 'd.created_at', 'waiting.channel')}) d
  WHERE waiting.channel IS NOT NULL
-   AND ($1::text IS NULL OR $1 IN (waiting.channel, ${shownChannelSql('waiting.channel')}))
-   AND d.created_at <= timestamptz 'epoch' + $2::float8 * interval '1 us' + interval '1 hour'
-HAVING count(*) > 0`;
+   AND ($channel::text IS NULL OR $channel IN (waiting.channel, ${shownChannelSql('waiting.channel')}))
+   AND d.created_at <= timestamptz 'epoch' + $stoppedAtUs::float8 * interval '1 us' + interval '1 hour'
+HAVING count(*) > 0`,
+);
 
 /** Builds the statement that counts matching deliveries, up to `maxRows`. */
 export function countSql(selection: Selection, maxRows: number): string {

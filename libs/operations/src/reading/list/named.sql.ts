@@ -1,23 +1,24 @@
-import { storedTenantSql, wholeEvent } from '../../../../queue/src';
+import { NamedSql, storedTenantSql, wholeEvent } from '../../../../queue/src';
 import { summaryColumns } from '../../core/views';
 
 /**
  * The newest deliveries with a name, or whose event has it as its subject. An event's id is lower than those of its
  * deliveries.
  *
- * $1 name · $2 its digest, as which the ordering key of a received message is stored · $3 before this delivery
+ * The ordering key of a received message is stored as the `$digest` of its name.
  */
-export function namedDeliveriesSql(schema: string, limit: number): string {
-  const newest = (where: string): string => `(
+export const namedDeliveriesSql = (limit: number): NamedSql<'name' | 'digest' | 'before'> =>
+  new NamedSql(['name', 'digest', 'before'], (schema) => {
+    const newest = (where: string): string => `(
   SELECT ${summaryColumns} FROM ${schema}.delivery_subjects s CROSS JOIN LATERAL (
     SELECT * FROM ${schema}.deliveries d
      WHERE d.id = ANY (CASE WHEN s.delivery_id <> '${wholeEvent}' THEN ARRAY[s.delivery_id]
                             ELSE (SELECT e.delivery_ids FROM ${schema}.events e WHERE e.id = s.event_id) END)
-       AND d.id < $3::uuid
+       AND d.id < $before::uuid
      ORDER BY d.id DESC LIMIT ${limit}) d
-   WHERE ${where} AND s.event_id < $3::uuid ORDER BY s.event_id DESC LIMIT ${limit})`;
-  return `${newest('s.name = $1')} UNION ALL ${newest(`s.name = $2 AND s.kind = 'ordering_key'`)}`;
-}
+   WHERE ${where} AND s.event_id < $before::uuid ORDER BY s.event_id DESC LIMIT ${limit})`;
+    return `${newest('s.name = $name')} UNION ALL ${newest(`s.name = $digest AND s.kind = 'ordering_key'`)}`;
+  });
 
 /**
  * A query for the ids of the deliveries to which a handler has given this tenant.

@@ -107,11 +107,8 @@ export class MessageSearch {
 
   /** Finds messages by the names, such as subjects and keys, that were indexed when they were recorded. */
   private async findByName({ text, customer, before = MAX }: MessageQuery): Promise<ChannelMessage[]> {
-    const values = [storedName(text), digestOf(text), before];
-    const deliveries = await this.database.rows<DeliverySummary>(
-      namedDeliveriesSql(this.queue.schema, maxNamedDeliveries),
-      values,
-    );
+    const values = { name: storedName(text), digest: digestOf(text), before };
+    const deliveries: DeliverySummary[] = await this.database.rows(namedDeliveriesSql(maxNamedDeliveries), values);
     const messages = await this.groupIntoMessages(deliveries, true);
     return messages.filter((message) => customer === undefined || message.customer === customer);
   }

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { cleanPasted, parseUuid } from '../../../../options/src';
-import { InvalidRequestError, OwnDatabase, Queue } from '../../../../queue/src';
+import { InvalidRequestError, NamedSql, OwnDatabase, Queue } from '../../../../queue/src';
 import { Descriptions } from '../describe/descriptions';
 import type { MessageView } from '../../core/messages';
 import { exactMatchesFirst, type FoundReceiver, ReceiverFinder } from '../describe/receiver-finder';
@@ -74,25 +74,26 @@ SELECT d.id, e.id FROM ${schema}.events e JOIN ${schema}.deliveries d ON d.id = 
 /**
  * Selects the ordering keys, lanes and failed destinations that begin with a text. It takes one index lookup for each
  * channel and kind.
- *
- * $1 channels · $2 text · $3 the pattern for LIKE
  */
-const byPrefixSql = (schema: string): string => `
+const byPrefixSql = new NamedSql(
+  ['channels', 'prefix', 'likePattern'],
+  (schema) => `
 SELECT channel.name AS channel, found.*
-  FROM unnest($1::text[]) AS channel (name)
+  FROM unnest($channels::text[]) AS channel (name)
  CROSS JOIN LATERAL (
    (SELECT 'ordering_key' AS kind, o.ordering_key AS value FROM ${schema}.delivery_orderings o
-     WHERE o.channel = channel.name AND o.ordering_key >= $2 AND o.ordering_key < $2 || chr(1114111)
+     WHERE o.channel = channel.name AND o.ordering_key >= $prefix AND o.ordering_key < $prefix || chr(1114111)
      ORDER BY o.ordering_key LIMIT ${maxSimilarHits + 1})
     UNION ALL
    (SELECT 'receiver', r.lane FROM ${schema}.delivery_receivers r
-     WHERE r.channel = channel.name AND r.lane >= $2 AND r.lane < $2 || chr(1114111)
+     WHERE r.channel = channel.name AND r.lane >= $prefix AND r.lane < $prefix || chr(1114111)
      ORDER BY r.lane LIMIT ${maxSimilarHits + 1})
     UNION ALL
    (SELECT DISTINCT 'destination', d.destination FROM (
       SELECT d.destination FROM ${schema}.deliveries d
-       WHERE d.status = 'failed' AND d.channel = channel.name AND d.destination LIKE $3 LIMIT 1000) d
-     ORDER BY 2 LIMIT ${maxSimilarHits + 1})) found`;
+       WHERE d.status = 'failed' AND d.channel = channel.name AND d.destination LIKE $likePattern LIMIT 1000) d
+     ORDER BY 2 LIMIT ${maxSimilarHits + 1})) found`,
+);
 
 /** An ordering key, lane or destination that begins with the searched text. */
 interface PrefixRow {
@@ -186,11 +187,11 @@ export class Search {
    */
   private async findByPrefix(normalized: string, channels: readonly string[], text: string): Promise<PrefixRow[]> {
     const read = (start: string): Promise<PrefixRow[]> =>
-      this.database.rows(byPrefixSql(this.queue.schema), [
+      this.database.rows(byPrefixSql, {
         channels,
-        start,
-        `${start.replaceAll(/[\\%_]/g, String.raw`\$&`)}%`,
-      ]);
+        prefix: start,
+        likePattern: `${start.replaceAll(/[\\%_]/g, String.raw`\$&`)}%`,
+      });
     return (await Promise.all([...new Set([text, normalized])].map(read))).flat();
   }
 

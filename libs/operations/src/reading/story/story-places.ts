@@ -83,10 +83,15 @@ export class StoryPlaces {
   private async findByName(text: string, before: string): Promise<StoryNode[]> {
     const { schema } = this.queue;
     const id = parseUuid(text);
-    return this.database.read(async (run) => [
-      ...(await run<StoryNode>(nodesByNameSql(schema, maxNameMatches), [storedName(text), digestOf(text), before])),
-      ...(id === undefined ? [] : await run<StoryNode>(nodeByIdSql(schema), [id, before])),
-    ]);
+    return this.database.read(async (run) => {
+      const byName: StoryNode[] = await run(nodesByNameSql(maxNameMatches), {
+        name: storedName(text),
+        digest: digestOf(text),
+        before,
+      });
+      const byId = id === undefined ? [] : await run<StoryNode>(nodeByIdSql(schema), [id, before]);
+      return [...byName, ...byId];
+    });
   }
 
   /** Finds the published messages whose id, subject or key is the text, through their channels' own search. */

@@ -2,6 +2,7 @@ import {
   type DeliveryStatus,
   deliveryStatuses,
   handlersChannel,
+  NamedSql,
   queuedEmailLabelSql,
   queuedEmailType,
   wholeEvent,
@@ -18,17 +19,16 @@ import { maxCauseDepth } from '../../core/sql/subject.sql';
 /**
  * Selects the events and deliveries that have a name, newest first. The ordering key of a received message is stored as
  * a digest.
- *
- * $1 name · $2 its digest · $3 before this event id
  */
-export const nodesByNameSql = (schema: string, limit: number): string => {
-  const newest = (where: string): string => `(
+export const nodesByNameSql = (limit: number): NamedSql<'name' | 'digest' | 'before'> =>
+  new NamedSql(['name', 'digest', 'before'], (schema) => {
+    const newest = (where: string): string => `(
   SELECT s.event_id, s.delivery_id FROM ${schema}.delivery_subjects s
-   WHERE ${where} AND s.event_id < $3::uuid ORDER BY s.event_id DESC LIMIT ${limit})`;
-  return `${newest('s.name = $1')}
-          UNION ALL ${newest(`s.name = $2 AND s.kind = 'ordering_key'`)}
+   WHERE ${where} AND s.event_id < $before::uuid ORDER BY s.event_id DESC LIMIT ${limit})`;
+    return `${newest('s.name = $name')}
+          UNION ALL ${newest(`s.name = $digest AND s.kind = 'ordering_key'`)}
           ORDER BY event_id DESC LIMIT ${limit}`;
-};
+  });
 
 /**
  * Selects the story node (the ids of an event and a delivery in a timeline) of the delivery or event with an id.

@@ -1,4 +1,4 @@
-import { BatchLoader, inOwnContext, type OwnDatabase, type WorkerDatabase } from '../../../../queue/src';
+import { BatchLoader, inOwnContext, type OwnDatabase, type ValuesOf, type WorkerDatabase } from '../../../../queue/src';
 import { withTimeout } from '../../../../utils/src';
 import type { JobStatus } from './job-status';
 import { statusSql } from './status.sql';
@@ -25,8 +25,6 @@ type StatusRow = JobStatus & { readonly n: number };
  * and its errors say what to do.
  */
 export class StatusReader {
-  /** The query that reads the status of the awaited deliveries. */
-  private readonly statement: string;
   /** Combines concurrent requests for a status into one query. */
   private readonly loader = new BatchLoader((questions: readonly StatusRequest[]) => this.readAll(questions));
   /**
@@ -41,12 +39,9 @@ export class StatusReader {
    * @param schema the quoted name of the schema
    */
   constructor(
-    schema: string,
     private readonly workerDatabase: WorkerDatabase,
     private readonly ownDatabase: OwnDatabase,
-  ) {
-    this.statement = statusSql(schema);
-  }
+  ) {}
 
   /** Reads the status of one job, batched with concurrent reads. Returns undefined if no such delivery is stored. */
   read(question: StatusRequest): Promise<JobStatus | undefined> {
@@ -55,20 +50,24 @@ export class StatusReader {
 
   /** Reads the statuses of a batch of requests with one statement, in the order of the requests. */
   private async readAll(questions: readonly StatusRequest[]): Promise<(JobStatus | undefined)[]> {
-    const values = (['eventId', 'handler', 'isWhole'] as const).map((key) => questions.map((request) => request[key]));
+    const values = {
+      eventIds: questions.map(({ eventId }) => eventId),
+      handlerNames: questions.map(({ handler }) => handler),
+      areWhole: questions.map(({ isWhole }) => isWhole),
+    };
     const rows = await inOwnContext(() => this.query(values));
     const statuses = new Map(rows.map(({ n, ...status }) => [n, status]));
     return questions.map((_, index) => statuses.get(index + 1));
   }
 
   /** Runs the status statement on a connection of the workers, and on one for operations if that fails or is late. */
-  private async query(values: unknown[]): Promise<StatusRow[]> {
+  private async query(values: ValuesOf<typeof statusSql>): Promise<StatusRow[]> {
     const prepared = this.queryPrepared(values);
     const rows = await withTimeout(fallbackDelayMs, prepared);
     if (rows) {
       return rows;
     }
-    const fallback = this.ownDatabase.rows<StatusRow>(this.statement, values);
+    const fallback: Promise<StatusRow[]> = this.ownDatabase.rows(statusSql, values);
     return Promise.race([fallback, prepared.then((lateRows) => lateRows ?? fallback)]);
   }
 
@@ -77,13 +76,13 @@ export class StatusReader {
    *
    * @returns undefined if the statement has failed, or if the workers can't spare a connection
    */
-  private async queryPrepared(values: unknown[]): Promise<StatusRow[] | undefined> {
+  private async queryPrepared(values: ValuesOf<typeof statusSql>): Promise<StatusRow[] | undefined> {
     if (this.isUsingWorkerConnection || !this.workerDatabase.hasSeveralConnections) {
       return undefined;
     }
     this.isUsingWorkerConnection = true;
     try {
-      return await this.workerDatabase.readQuietly<StatusRow>('deliveries_job_status', this.statement, values);
+      return await this.workerDatabase.readQuietly('deliveries_job_status', statusSql, values);
     } catch {
       return undefined;
     } finally {

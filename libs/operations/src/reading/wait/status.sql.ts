@@ -3,6 +3,7 @@ import {
   handlersChannel,
   incomingOf,
   isOfHandler,
+  NamedSql,
   replacedBySql,
   shutdownKind,
   stateSql,
@@ -15,12 +16,15 @@ import {
  * an `@EmailHandler` with the same name. `chain` follows replacements, which always lead to a later delivery, until one
  * is not replaced or not stored.
  *
- * $1 events · $2 handlers · $3 whether to read the output and the payload of a pending delivery, which may be large
+ * `$areWhole` says whether to read the output and the payload of a pending delivery, which may be large.
  */
-export const statusSql = (schema: string): string => `
+export const statusSql = new NamedSql(
+  ['eventIds', 'handlerNames', 'areWhole'],
+  (schema) => `
 WITH RECURSIVE chain AS (
   SELECT q.n, q.is_whole, 0 AS step, d.id, (${replacedBySql(schema)})::uuid AS newer
-    FROM unnest($1::uuid[], $2::text[], $3::boolean[]) WITH ORDINALITY AS q (event_id, handler, is_whole, n)
+    FROM unnest($eventIds::uuid[], $handlerNames::text[], $areWhole::boolean[])
+    WITH ORDINALITY AS q (event_id, handler, is_whole, n)
    CROSS JOIN LATERAL (
      SELECT d.* FROM ${schema}.events e CROSS JOIN unnest(e.delivery_ids) WITH ORDINALITY AS listed (id, place)
        JOIN ${schema}.deliveries d ON ${byId('d', 'listed.id')}
@@ -35,7 +39,8 @@ SELECT c.n::integer, d.id, d.status, ${stateSql} AS state, d.attempts,
        CASE WHEN c.is_whole OR d.status <> 'pending' THEN d.output END AS output,
        CASE WHEN c.is_whole OR d.status <> 'pending' THEN d.payload END AS payload
   FROM (SELECT DISTINCT ON (n) * FROM chain ORDER BY n, step DESC) c
- CROSS JOIN LATERAL (SELECT * FROM ${schema}.deliveries d WHERE d.id = c.id LIMIT 1) d`;
+ CROSS JOIN LATERAL (SELECT * FROM ${schema}.deliveries d WHERE d.id = c.id LIMIT 1) d`,
+);
 
 /** Which of the ids $1 are those of deliveries. */
 export const storedDeliveriesSql = (schema: string): string => `

@@ -68,7 +68,7 @@ export class Waits implements OnModuleDestroy {
     workerDatabase: WorkerDatabase,
     private readonly handlers: KnownHandlers,
   ) {
-    this.statuses = new StatusReader(schema, workerDatabase, database);
+    this.statuses = new StatusReader(workerDatabase, database);
     this.isDelivery = new BatchLoader(async (ids) => {
       const rows = await inOwnContext(() => database.rows<{ id: string }>(storedDeliveriesSql(schema), [ids]));
       const stored = new Set(rows.map(({ id }) => id));

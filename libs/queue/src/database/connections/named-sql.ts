@@ -114,7 +114,7 @@ export function orderValues<Name extends string, Values extends Readonly<Record<
   named: Values,
 ): Values[Name][] {
   return parameters.map((name) => {
-    if (!Object.hasOwn(named, name)) throw new Error(`The values of the statement lack $${name}.`);
+    if (!(name in named)) throw new Error(`The values of the statement lack $${name}.`);
     return named[name];
   });
 }

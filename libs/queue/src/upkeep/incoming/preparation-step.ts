@@ -61,8 +61,9 @@ export class PreparationStep {
     const { run, schema, handler } = this;
     const [lock] = await run<{ locked: boolean }>(lockHandlerSql(schema), [handler.channel, handler.name]);
     if (!lock!.locked) return undefined;
-    if (hasRetries)
+    if (hasRetries) {
       await run(requeueRetriedSql, { channel: handler.channel, handler: handler.name, limit: maxDeliveriesPerStep });
+    }
     const rows = await this.lockBacklogFront();
     const duplicates = rows.filter((row) => row.is_double);
     if (duplicates.length > 0) await run(deleteDuplicatesSql(schema), [toIds(duplicates)]);

@@ -6,6 +6,7 @@ import {
   maxBriefHoldMs,
   maxRequestedPauseMs,
   minPauseMs,
+  NamedSql,
   paceKeys,
   Pacer,
   type QueueSeam,
@@ -46,9 +47,11 @@ const maxRefusingEndpoints = 10_000;
  * Reads for each refused request when its endpoint last accepted one, and how often this message was throttled before.
  * The log of attempts has that count for all processes.
  *
- * $1 endpoints · $2 messages · $3 when each delivery was recorded or retried by hand
+ * `$since` says when each delivery was recorded or retried by hand.
  */
-const refusalHistorySql = (schema: string): string => `
+const refusalHistorySql = new NamedSql(
+  ['endpoints', 'messages', 'since'],
+  (schema) => `
 SELECT date_part('epoch', clock_timestamp() - greatest(
          (SELECT p.accepted_at FROM ${schema}.webhook_paces p WHERE p.id = wanted.endpoint::text),
          (SELECT r.last_success_at FROM ${schema}.delivery_receivers r
@@ -57,8 +60,10 @@ SELECT date_part('epoch', clock_timestamp() - greatest(
        (SELECT count(*)::integer FROM ${schema}.webhook_attempts a
          WHERE a.endpoint_id = wanted.endpoint AND a.message_id = wanted.message
            AND a.started_at >= wanted.since AND ${isThrottledSql}) AS refusals
-  FROM unnest($1::uuid[], $2::uuid[], $3::timestamptz[]) WITH ORDINALITY AS wanted (endpoint, message, since, number)
- ORDER BY wanted.number`;
+  FROM unnest($endpoints::uuid[], $messages::uuid[], $since::timestamptz[])
+  WITH ORDINALITY AS wanted (endpoint, message, since, number)
+ ORDER BY wanted.number`,
+);
 
 /** A row of {@link refusalHistorySql}. */
 interface RefusalHistory {
@@ -200,11 +205,11 @@ export class EndpointRates {
   }
 
   private readHistories(refused: readonly EndpointAttempt[]): Promise<RefusalHistory[]> {
-    return this.seam.queryForSend('webhooks_refusals', refusalHistorySql(this.seam.schema), [
-      refused.map(({ endpoint }) => endpoint.id),
-      refused.map(({ delivery }) => delivery.payload.message),
-      refused.map(({ delivery }) => (delivery.retriedAt ?? delivery.createdAt).toISOString()),
-    ]);
+    return this.seam.queryForSend('webhooks_refusals', refusalHistorySql, {
+      endpoints: refused.map(({ endpoint }) => endpoint.id),
+      messages: refused.map(({ delivery }) => delivery.payload.message),
+      since: refused.map(({ delivery }) => (delivery.retriedAt ?? delivery.createdAt).toISOString()),
+    });
   }
 }
 

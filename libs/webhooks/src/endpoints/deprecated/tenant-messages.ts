@@ -9,7 +9,7 @@ import {
 import type { EntityManager } from 'typeorm';
 import { checkedForApplication } from '../../core/errors';
 import { v7 as uuidv7, validate } from 'uuid';
-import { inSubjectKeys, type QueueSeam } from '../../../../queue/src';
+import { inSubjectKeys, NamedSql, type QueueSeam } from '../../../../queue/src';
 import { entriesFor } from '../catalog/entries';
 import { sealBody } from '../message/body';
 import type { WebhookKeyring } from '../../core/seal/keyring';
@@ -74,48 +74,69 @@ interface PurgedDelivery {
 /**
  * Deletes the deliveries of a tenant or an endpoint. It matches by tenant and lane, because deliveries of
  * `Webhooks.publish` have no recipient. Their ordering keys belong to one endpoint, so they are deleted whole. If any
- * delivery has another kind of ordering key (`ordered`), nothing is deleted. $2 channel · $3 tenant or null · $4
- * endpoint or null
+ * delivery has another kind of ordering key (`ordered`), nothing is deleted.
+ *
+ * `$tenant` or `$endpoint` may be null.
  */
-const purgeDeliveriesStatement = (schema: string): GuardedStatement =>
-  new GuardedStatement(
-    `found AS MATERIALIZED (
+const purgeDeliveriesSql = new NamedSql(
+  ['token', 'channel', 'tenant', 'endpoint'],
+  (schema) => `found AS MATERIALIZED (
   SELECT d.id, coalesce(NOT (${inSubjectKeys('d', 'd.lane')}), false) AS ordered, d.tenant,
          d.payload->>'message' AS message
     FROM ${schema}.deliveries d
-   WHERE d.channel = $2::text AND ($3::text IS NULL OR d.tenant = $3::text) AND ($4::text IS NULL OR d.lane = $4::text)
-     AND ${isOpen()}
+   WHERE d.channel = $channel::text AND ($tenant::text IS NULL OR d.tenant = $tenant::text)
+     AND ($endpoint::text IS NULL OR d.lane = $endpoint::text)
+     AND ${isOpen('$token')}
    ORDER BY d.id
      FOR UPDATE
 ), erased AS (
   DELETE FROM ${schema}.deliveries d
    WHERE d.id = ANY (ARRAY (SELECT id FROM found)) AND NOT EXISTS (SELECT FROM found WHERE found.ordered)
 )`,
-    { rows: 'SELECT tenant, message, ordered FROM found' },
-  );
+);
+
+/** Builds the statement that runs {@link purgeDeliveriesSql} in the caller's transaction. */
+const purgeDeliveriesStatement = (schema: string): GuardedStatement =>
+  new GuardedStatement(purgeDeliveriesSql.text(schema), { rows: 'SELECT tenant, message, ordered FROM found' });
 
 /**
- * Deletes the attempts of a tenant or an endpoint, and the messages that were sent to no other endpoint. $2 tenant · $3
- * endpoint or null · $4 messages of the deliveries that were just deleted
+ * Deletes the attempts of a tenant or an endpoint, and the messages that were sent to no other endpoint.
+ *
+ * `$endpoint` may be null. `$messageIds` are the messages of the deliveries that were just deleted.
  */
-const purgeMessagesStatement = (schema: string): GuardedStatement =>
-  new GuardedStatement(
-    `own AS MATERIALIZED (
-  SELECT e.id FROM ${schema}.webhook_endpoints e WHERE e.tenant = $2::text
+const purgeMessagesSql = new NamedSql(
+  ['token', 'tenant', 'endpoint', 'messageIds'],
+  (schema) => `own AS MATERIALIZED (
+  SELECT e.id FROM ${schema}.webhook_endpoints e WHERE e.tenant = $tenant::text
 ), attempts AS (
   DELETE FROM ${schema}.webhook_attempts a
-   WHERE a.endpoint_id = ANY (ARRAY (SELECT id FROM own WHERE $3::text IS NULL OR id::text = $3::text)) AND ${isOpen()}
+   WHERE a.endpoint_id = ANY (ARRAY (SELECT id FROM own WHERE $endpoint::text IS NULL OR id::text = $endpoint::text))
+     AND ${isOpen('$token')}
   RETURNING a.message_id
 ), messages AS (
   DELETE FROM ${schema}.webhook_messages m
-   WHERE m.tenant = $2::text AND ${isOpen()}
+   WHERE m.tenant = $tenant::text AND ${isOpen('$token')}
      AND NOT EXISTS (SELECT FROM ${schema}.deliveries d WHERE d.id = ANY (m.deliveries))
-     AND ($3::text IS NULL OR (
-           m.id IN (SELECT unnest($4::text::uuid[]) UNION SELECT message_id FROM attempts)
+     AND ($endpoint::text IS NULL OR (
+           m.id IN (SELECT unnest($messageIds::text::uuid[]) UNION SELECT message_id FROM attempts)
            AND NOT EXISTS (SELECT FROM own JOIN ${schema}.webhook_attempts a ON a.endpoint_id = own.id
-                            WHERE a.message_id = m.id AND own.id::text <> $3::text)))
+                            WHERE a.message_id = m.id AND own.id::text <> $endpoint::text)))
 )`,
-  );
+);
+
+/** Builds the statement that runs {@link purgeMessagesSql} in the caller's transaction. */
+const purgeMessagesStatement = (schema: string): GuardedStatement =>
+  new GuardedStatement(purgeMessagesSql.text(schema));
+
+/**
+ * Finds a message's endpoints in the caller's transaction. A semicolon separates the parts of the `GuardedStatement`
+ * from its rows, because both have parameters.
+ */
+const subscribedSql = new NamedSql(
+  ['token', 'tenant', 'entries'],
+  (schema) => `subscribed AS (${subscribedEndpointsSql(schema, '$tenant', '$entries')});
+SELECT id FROM subscribed WHERE ${isOpen('$token')} ORDER BY id`,
+);
 
 /** Selects the tenant that owns an endpoint. $2 endpoint */
 const endpointOwnerStatement = (schema: string): GuardedStatement =>
@@ -136,10 +157,8 @@ export class TenantMessages {
     private readonly keyring: WebhookKeyring,
     private readonly messagesOf: MessagesOf | undefined,
   ) {
-    const subscribed = `subscribed AS (${subscribedEndpointsSql(seam.schema, '$2', '$3')})`;
-    this.subscribedEndpoints = new GuardedStatement(subscribed, {
-      rows: `SELECT id FROM subscribed WHERE ${isOpen()} ORDER BY id`,
-    });
+    const [parts, rows] = subscribedSql.text(seam.schema).split(';\n') as [string, string];
+    this.subscribedEndpoints = new GuardedStatement(parts, { rows });
   }
 
   /** Creates the drafts for all messages that the option `endpoints.messages` derives from a recorded event. */
@@ -158,25 +177,27 @@ export class TenantMessages {
 
   /** Creates a draft for each endpoint that subscribes to the message, reading in the caller's transaction. */
   draftsIn(joined: CallerTransaction, message: TenantMessage): Promise<EndpointDraft[]> {
-    return this.fanOut(message, (values) => joined.query(this.subscribedEndpoints, [joined.token, ...values]));
+    return this.fanOut(message, (values) =>
+      joined.query(this.subscribedEndpoints, subscribedSql.values({ token: joined.token, ...values })),
+    );
   }
 
   /** Creates a draft for each endpoint that subscribes to the message. It needs no transaction. */
   drafts(manager: Pick<EntityManager, 'query'>, message: TenantMessage): Promise<EndpointDraft[]> {
-    return this.fanOut(message, (values) =>
-      manager.query(subscribedEndpointsSql(this.seam.schema, '$1', '$2'), values),
+    return this.fanOut(message, ({ tenant, entries }) =>
+      manager.query(subscribedEndpointsSql(this.seam.schema, '$1', '$2'), [tenant, entries]),
     );
   }
 
   /** Validates a message, and creates a draft for each endpoint that the given query finds for its tenant and kind. */
   private async fanOut(
     { tenant, kind, body }: TenantMessage,
-    findEndpoints: (values: string[]) => Promise<{ id: string }[]>,
+    findEndpoints: (values: { tenant: string; entries: string }) => Promise<{ id: string }[]>,
   ): Promise<EndpointDraft[]> {
     checkedForApplication(() => checkKind(kind));
     const bytes = checkBody(body);
     const quotedEntries = entriesFor(kind).map((entry) => `"${entry}"`);
-    const endpoints = await findEndpoints([tenant, `{${quotedEntries.join()}}`]);
+    const endpoints = await findEndpoints({ tenant, entries: `{${quotedEntries.join()}}` });
     return endpoints.map(({ id }) => this.draft({ id, tenant }, kind, bytes));
   }
 
@@ -212,7 +233,7 @@ export class TenantMessages {
     if (!isValidRecipient || Object.keys(others).length > 0) return 0;
     const { schema } = this.seam;
     const { token } = joined;
-    const values = [token, channel, tenant ?? null, endpointId ?? null];
+    const values = purgeDeliveriesSql.values({ token, channel, tenant: tenant ?? null, endpoint: endpointId ?? null });
     const erased = await joined.query<PurgedDelivery>(purgeDeliveriesStatement(schema), values);
     if (erased.some(({ ordered }) => ordered)) return 0;
     const [endpoint] = validate(endpointId)
@@ -220,12 +241,13 @@ export class TenantMessages {
       : [];
     const messages = endpointId === undefined ? [] : erased.map(({ message }) => message).filter(validate);
     const purgedTenant = tenant ?? endpoint?.tenant ?? erased[0]?.tenant ?? null;
-    await joined.query(purgeMessagesStatement(schema), [
+    const messageValues = purgeMessagesSql.values({
       token,
-      purgedTenant,
-      endpointId ?? null,
-      `{${messages.join()}}`,
-    ]);
+      tenant: purgedTenant,
+      endpoint: endpointId ?? null,
+      messageIds: `{${messages.join()}}`,
+    });
+    await joined.query(purgeMessagesStatement(schema), messageValues);
     return erased.length;
   }
 }

@@ -10,7 +10,7 @@ import {
   retry,
 } from 'nest-deliveries';
 import { DeliveriesLogger } from '../../../../options/src';
-import { BatchLoader, classNameOf, LaneControl, QueueSeam } from '../../../../queue/src';
+import { BatchLoader, classNameOf, LaneControl, QueueSeam, toQuery } from '../../../../queue/src';
 import { KeyedMutex, withTimeout } from '../../../../utils/src';
 import { endpointByIdSql } from '../message/endpoint-by-id.sql';
 import { endpointChannel, type EndpointIdentity } from './endpoint-store';
@@ -192,17 +192,17 @@ export class EndpointHealth {
    * @returns false if another process changed the health first
    */
   private async writeHealth(endpoint: EndpointIdentity, before: Health, after: Health): Promise<boolean> {
-    const text = changeHealthSql(this.seam.schema);
-    const values = [endpoint.id, JSON.stringify(before), JSON.stringify(after)];
+    const values = { id: endpoint.id, before: JSON.stringify(before), after: JSON.stringify(after) };
     const event = healthChangeEvent(endpoint, before, after, this.disableAfterMs);
     if (!event) {
-      const changedRows = await this.seam.database.transaction((run) => run(text, values), 10_000);
+      const changedRows = await this.seam.database.transaction((run) => run(changeHealthSql, values), 10_000);
       return changedRows.length > 0;
     }
     return this.recorder.transaction(async (tx) => {
       const open = openTransaction(tx);
       await open.query("SET LOCAL statement_timeout = '10s'", []);
-      if ((await open.query(text, values)).length === 0) return false;
+      const query = toQuery(this.seam.schema, changeHealthSql, values);
+      if ((await open.query(query.text, query.values as string[])).length === 0) return false;
       await this.recorder.record(tx, event);
       return true;
     });

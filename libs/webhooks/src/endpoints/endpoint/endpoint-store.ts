@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { parseUuid } from '../../../../options/src';
-import { type LaneControl, NamedSql } from '../../../../queue/src';
+import { type LaneControl, NamedSql, type SqlRunner } from '../../../../queue/src';
 import { WebhookNotFoundError } from '../../core/errors';
 import type { TenantTables } from '../message/tenant-tables';
 import { SealBrokenError, type WebhookKeyring } from '../../core/seal/keyring';
@@ -162,14 +162,17 @@ ON CONFLICT (id) DO NOTHING
 RETURNING ${endpointColumnsSql}`,
 );
 
-/** Reads a page of a tenant's endpoints. $1 tenant · $2 after this id · $3 limit */
-const listEndpointsSql = (schema: string): string => `
+/** Reads a page of a tenant's endpoints. */
+const listEndpointsSql = new NamedSql(
+  ['tenant', 'after', 'limit'],
+  (schema) => `
 SELECT ${endpointColumnsSql}
   FROM ${schema}.webhook_endpoints e
- WHERE e.tenant = $1
-   AND e.id > $2
+ WHERE e.tenant = $tenant
+   AND e.id > $after
  ORDER BY e.id
- LIMIT $3`;
+ LIMIT $limit`,
+);
 
 /** Reads one endpoint of a tenant. $1 tenant · $2 id */
 const selectEndpointSql = (schema: string): string => `
@@ -191,15 +194,14 @@ UPDATE ${schema}.webhook_endpoints e
 RETURNING ${endpointColumnsSql}`,
 );
 
-/** Stores the id of an endpoint's newest `resendFailed` operation. $1 tenant · $2 id · $3 operation */
-const saveLastResendSql = (schema: string): string =>
-  `UPDATE ${schema}.webhook_endpoints SET last_resend = $3 WHERE tenant = $1 AND id = $2`;
+/** Stores the id of an endpoint's newest `resendFailed` operation. */
+const saveLastResendSql = new NamedSql(
+  ['tenant', 'id', 'operation'],
+  (schema) => `UPDATE ${schema}.webhook_endpoints SET last_resend = $operation WHERE tenant = $tenant AND id = $id`,
+);
 
 /** Deletes an endpoint. $1 id */
 const deleteEndpointSql = (schema: string): string => `DELETE FROM ${schema}.webhook_endpoints WHERE id = $1`;
-
-/** Runs a statement of a transaction and returns its rows. */
-type Statement = <Row extends object>(text: string, values?: unknown[]) => Promise<Row[]>;
 
 /** The settings and content that an insert or update of an endpoint writes. */
 export interface EndpointValues extends Pick<
@@ -239,7 +241,7 @@ export class EndpointStore {
     maxPerTenant: number,
   ): Promise<CurrentRow | 'full' | 'taken'> {
     const sealed = sealContent(this.keyring, { id, tenant }, content);
-    const values = insertEndpointSql.values({
+    const values = {
       id,
       tenant,
       eventTypes: event_types,
@@ -249,7 +251,7 @@ export class EndpointStore {
       perSecond: per_second,
       sealed,
       ordered,
-    });
+    };
     const { schema } = this.tables;
     return this.transaction(async (run) => {
       await run(lockTenantSql, [tenant]);
@@ -257,14 +259,13 @@ export class EndpointStore {
       const { count, used } = rows[0]!;
       if (count >= maxPerTenant) return 'full';
       if (used) return 'taken';
-      const [row] = await run<CurrentRow>(insertEndpointSql.text(schema), values);
+      const [row]: CurrentRow[] = await run(insertEndpointSql, values);
       return row ?? 'taken';
     });
   }
 
   async list(tenant: string, after: string, limit: number): Promise<StoredEndpoint[]> {
-    const text = listEndpointsSql(this.tables.schema);
-    const rows = await this.tables.database.rows<CurrentRow>(text, [tenant, after, limit]);
+    const rows: CurrentRow[] = await this.tables.database.rows(listEndpointsSql, { tenant, after, limit });
     return rows.map((row) => ({ row, content: this.tryOpenContent(row) }));
   }
 
@@ -302,7 +303,7 @@ export class EndpointStore {
         await this.changeHealth(run, row, { type: 'moved' });
       }
       const sealed = sealContent(this.keyring, row, content);
-      const values = updateEndpointSql.values({
+      const values = {
         tenant,
         id: row.id,
         eventTypes: event_types,
@@ -311,8 +312,8 @@ export class EndpointStore {
         perSecond: per_second,
         sealed,
         ordered,
-      });
-      const [changed] = await run<CurrentRow>(updateEndpointSql.text(this.tables.schema), values);
+      };
+      const [changed]: CurrentRow[] = await run(updateEndpointSql, values);
       return { before: row, after: changed! };
     });
     // This also runs if order was off before, so that a repeated call finishes an interrupted one.
@@ -334,9 +335,9 @@ export class EndpointStore {
     await this.restartIfRepaired(before, after);
   }
 
-  private async changeHealth(run: Statement, { id, health, now }: CurrentRow, action: CustomerAction): Promise<Health> {
+  private async changeHealth(run: SqlRunner, { id, health, now }: CurrentRow, action: CustomerAction): Promise<Health> {
     const next = nextHealth(health, action, now);
-    await run(changeHealthSql(this.tables.schema), [id, JSON.stringify(health), JSON.stringify(next)]);
+    await run(changeHealthSql, { id, before: JSON.stringify(health), after: JSON.stringify(next) });
     return next;
   }
 
@@ -347,7 +348,7 @@ export class EndpointStore {
 
   /** Remembers the operation of `resendFailed`, so that its progress can be shown. */
   async saveLastResend({ id, tenant }: EndpointIdentity, operation: string): Promise<void> {
-    await this.transaction((run) => run(saveLastResendSql(this.tables.schema), [tenant, id, operation]));
+    await this.transaction((run) => run(saveLastResendSql, { tenant, id, operation }));
   }
 
   /**
@@ -379,7 +380,7 @@ export class EndpointStore {
   private async withLockedEndpoint<T>(
     tenant: string,
     rawId: string,
-    work: (row: CurrentRow, run: Statement) => Promise<T>,
+    work: (row: CurrentRow, run: SqlRunner) => Promise<T>,
   ): Promise<T> {
     const id = parseUuid(rawId) ?? throwEndpointNotFound(rawId);
     return this.transaction(async (run) => {
@@ -388,7 +389,7 @@ export class EndpointStore {
     });
   }
 
-  private transaction<T>(work: (run: Statement) => Promise<T>): Promise<T> {
+  private transaction<T>(work: (run: SqlRunner) => Promise<T>): Promise<T> {
     return this.tables.database.transaction(work, statementTimeoutMs);
   }
 

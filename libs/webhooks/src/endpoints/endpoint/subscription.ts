@@ -1,6 +1,6 @@
 import { Inject, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
-import { QueueSeam } from '../../../../queue/src';
+import { NamedSql, QueueSeam } from '../../../../queue/src';
 import { entriesFor } from '../catalog/entries';
 import { optionsToken } from '../../core/tokens';
 
@@ -44,20 +44,22 @@ export function shownSubscription(stored: readonly string[]): '*' | readonly str
 
 /**
  * Adds missing event types to the endpoints whose patterns match them. It locks them in the order of their ids, since
- * processes start together. $1 patterns and $2 types that they match · $3 distinct patterns
+ * processes start together.
+ *
+ * Each of `$patterns` matches the type at its position in `$types`.
  */
-const expandPatternsSql = (schema: string): string => {
-  const missing = `ARRAY (SELECT DISTINCT m.type FROM unnest($1::text[], $2::text[]) AS m (pattern, type)
+const expandPatternsSql = new NamedSql(['patterns', 'types', 'distinctPatterns'], (schema) => {
+  const missing = `ARRAY (SELECT DISTINCT m.type FROM unnest($patterns::text[], $types::text[]) AS m (pattern, type)
                            WHERE m.pattern = ANY (e.event_types) AND m.type <> ALL (e.event_types))`;
   return `
 WITH behind AS MATERIALIZED (
   SELECT e.id FROM ${schema}.webhook_endpoints e
-   WHERE e.event_types && $3::text[] AND ${missing} <> '{}'
+   WHERE e.event_types && $distinctPatterns::text[] AND ${missing} <> '{}'
    ORDER BY e.id
      FOR UPDATE
 )
 UPDATE ${schema}.webhook_endpoints e SET event_types = e.event_types || ${missing} FROM behind WHERE e.id = behind.id`;
-};
+});
 
 /** Adds the catalogue's new event types to the endpoints whose patterns match them, at startup. */
 @Injectable()
@@ -74,13 +76,13 @@ export class PatternExpander implements OnApplicationBootstrap {
     const types = Object.keys(this.options.eventTypes ?? {});
     const pairs = types.flatMap((type) => patternsMatchingType(type).map((pattern) => ({ pattern, type })));
     if (pairs.length === 0) return;
-    const values = [
-      pairs.map(({ pattern }) => pattern),
-      pairs.map(({ type }) => type),
-      [...patternsMatchingAny(types)],
-    ];
+    const values = {
+      patterns: pairs.map(({ pattern }) => pattern),
+      types: pairs.map(({ type }) => type),
+      distinctPatterns: [...patternsMatchingAny(types)],
+    };
     try {
-      await this.seam.database.transaction((run) => run(expandPatternsSql(this.seam.schema), values), 10_000);
+      await this.seam.database.transaction((run) => run(expandPatternsSql, values), 10_000);
     } catch (error) {
       const { code } = Object(error) as { code?: string };
       // 42501, insufficient_privilege: the role of a process that only publishes.

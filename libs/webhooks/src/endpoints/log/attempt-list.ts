@@ -21,15 +21,18 @@ const highestKey: AttemptPosition = [MAX, '9999-01-01T00:00:00Z'];
 /** A key below those of all attempts, where the last window ends. */
 const lowestKey: AttemptPosition = [NIL, '1970-01-01T00:00:00Z'];
 
-/** Finds the last attempt of a window of the index. $1 endpoint · $2 before this message · $3 and time · $4 rows */
-const windowEndSql = (schema: string): string => `
+/** Finds the last attempt of a window of the index. */
+const windowEndSql = new NamedSql(
+  ['endpoint', 'startMessage', 'startAt', 'size'],
+  (schema) => `
 SELECT a.message_id, a.started_at
   FROM ${schema}.webhook_attempts a
- WHERE a.endpoint_id = $1
-   AND (a.message_id, a.started_at) < ($2::uuid, $3::timestamptz)
+ WHERE a.endpoint_id = $endpoint
+   AND (a.message_id, a.started_at) < ($startMessage::uuid, $startAt::timestamptz)
  ORDER BY a.message_id DESC, a.started_at DESC
-OFFSET $4::integer - 1
- LIMIT 1`;
+OFFSET $size::integer - 1
+ LIMIT 1`,
+);
 
 /**
  * Reads a page of an endpoint's attempts within a window, newest first. The parameters have three positions: the
@@ -83,12 +86,14 @@ export class AttemptList {
     { failed = false, before }: { readonly failed?: boolean; readonly before?: string },
   ): Promise<WebhookPage<EndpointAttempt>> {
     const [start = highestKey, knownEnd, after = highestKey] = before === undefined ? [] : decodeCursor(before);
-    const { schema, database } = this.tables;
+    const { database } = this.tables;
     return database.read(async (run) => {
       const size = failed ? failedWindowSize : windowSize;
-      const [last] = knownEnd ? [] : await run<ListedAttemptRow>(windowEndSql(schema), [endpoint, ...start, size]);
+      const [last]: ListedAttemptRow[] = knownEnd
+        ? []
+        : await run(windowEndSql, { endpoint, startMessage: start[0], startAt: start[1], size });
       const end = knownEnd ?? (last ? attemptPosition(last) : lowestKey);
-      const values = attemptPageSql.values({
+      const values = {
         tenant,
         endpoint,
         onlyFailed: failed,
@@ -98,8 +103,8 @@ export class AttemptList {
         endAt: end[1],
         afterMessage: after[0],
         afterAt: after[1],
-      });
-      const rows = await run<ListedAttemptRow>(attemptPageSql.text(schema), values);
+      };
+      const rows: ListedAttemptRow[] = await run(attemptPageSql, values);
       const items = rows.slice(0, pageSize).map((row) => ({
         ...this.details.toAttemptView(row.attempt),
         messageId: messageIdOf(row.message_id),

@@ -2,6 +2,7 @@ import { dayMs, hourMs, minuteMs } from '../../../../utils/src';
 import { read } from '../../core/read';
 import { isThrottledSql } from './attempt-reason';
 import type { TenantTables } from '../message/tenant-tables';
+import { NamedSql } from '../../../../queue/src';
 
 export type StatisticsPeriod = '1h' | '24h' | '7d' | '30d';
 
@@ -45,23 +46,27 @@ export const isRequestSql = `(coalesce(a.error, '') NOT IN ('disabled', 'interru
 
 /**
  * Aggregates an endpoint's requests: a row for each bucket that has any, and a total with a null `step`. Times are in
- * ms. $1 endpoint · $2 step · $3 steps
+ * ms.
  */
-const statisticsSql = (schema: string): string => `
+const statisticsSql = new NamedSql(
+  ['endpoint', 'stepMs', 'steps'],
+  (schema) => `
 WITH newest AS MATERIALIZED (
   SELECT date_part('epoch', a.started_at) * 1000 AS at, a.duration, a.status, a.error, a.cause
     FROM ${schema}.webhook_attempts a
-   WHERE a.endpoint_id = $1 ORDER BY a.message_id DESC, a.started_at DESC LIMIT ${maxCountedAttempts}
+   WHERE a.endpoint_id = $endpoint ORDER BY a.message_id DESC, a.started_at DESC LIMIT ${maxCountedAttempts}
 ), clock AS MATERIALIZED (SELECT date_part('epoch', clock_timestamp()) * 1000 AS now)
-SELECT floor(a.at / $2::float8) AS step, (SELECT now FROM clock) AS now,
+SELECT floor(a.at / $stepMs::float8) AS step, (SELECT now FROM clock) AS now,
        (SELECT min(at) FROM newest HAVING count(*) = ${maxCountedAttempts}) AS cut_at,
        count(*)::integer AS requests, count(*) FILTER (WHERE a.status BETWEEN 200 AND 299)::integer AS accepted,
        percentile_disc(0.5) WITHIN GROUP (ORDER BY a.duration) AS median,
        percentile_disc(0.95) WITHIN GROUP (ORDER BY a.duration) AS p95
   FROM newest a
- WHERE ${isRequestSql} AND a.at >= (SELECT (floor(now / $2::float8) - $3::integer + 1) * $2::float8 FROM clock)
+ WHERE ${isRequestSql}
+   AND a.at >= (SELECT (floor(now / $stepMs::float8) - $steps::integer + 1) * $stepMs::float8 FROM clock)
    AND a.at <= (SELECT now FROM clock)
- GROUP BY GROUPING SETS ((1), ())`;
+ GROUP BY GROUPING SETS ((1), ())`,
+);
 
 /** The figures of one bucket of the statistics, or their total if `step` is null. */
 interface BucketRow {
@@ -80,13 +85,13 @@ interface BucketRow {
  * @throws WebhookInputError
  */
 export async function attemptStatistics(
-  { schema, database }: TenantTables,
+  { database }: TenantTables,
   endpoint: string,
   period: StatisticsPeriod = '24h',
 ): Promise<EndpointStatistics> {
   const { stepMs, steps } =
     bucketsByPeriod[read.choice(period, 'period', Object.keys(bucketsByPeriod) as StatisticsPeriod[])];
-  const rows = await database.rows<BucketRow>(statisticsSql(schema), [endpoint, stepMs, steps]);
+  const rows: BucketRow[] = await database.rows(statisticsSql, { endpoint, stepMs, steps });
   const byStep = new Map(rows.map((row) => [row.step, row]));
   const total = byStep.get(null)!;
   const last = Math.floor(total.now / stepMs);

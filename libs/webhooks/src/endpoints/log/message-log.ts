@@ -101,20 +101,20 @@ const listBlockingMessagesSql = new NamedSql(listMessagesSql.parameters, (schema
   buildListMessagesSql(schema, isBlockingSql(schema)),
 );
 
-/**
- * Finds the last message that {@link listMessagesSql} scanned, if there may be more. $1 tenant · $2 before this id · $3
- * from this id · $4 rows · $5 subject or null
- */
-const lastScannedSql = (schema: string): string => `
+/** Finds the last message that {@link listMessagesSql} scanned, if there may be more. */
+const lastScannedSql = new NamedSql(
+  ['tenant', 'last', 'first', 'scanLimit', 'subject'],
+  (schema) => `
 SELECT m.id
   FROM ${schema}.webhook_messages m
- WHERE m.tenant = $1
-   AND m.id < $2::uuid
-   AND m.id >= $3::uuid
-   AND ($5::text IS NULL OR m.subject = $5)
+ WHERE m.tenant = $tenant
+   AND m.id < $last::uuid
+   AND m.id >= $first::uuid
+   AND ($subject::text IS NULL OR m.subject = $subject)
  ORDER BY m.id DESC
-OFFSET $4::integer - 1
- LIMIT 1`;
+OFFSET $scanLimit::integer - 1
+ LIMIT 1`,
+);
 
 /** Reads one message with its body, states and attempts. */
 const messageDetailSql = new NamedSql(
@@ -231,7 +231,7 @@ export class MessageLog {
     return database.read(async (run) => {
       const ids = matches && (await findMessages(run, schema, { tenant, last, first, limit: scanLimit }, matches));
       const sql = blocking ? listBlockingMessagesSql : listMessagesSql;
-      const values = sql.values({
+      const values = {
         tenant,
         endpoint: endpoint ?? null,
         last,
@@ -242,8 +242,8 @@ export class MessageLog {
         limit: pageSize + 1,
         subject,
         ids: ids ?? null,
-      });
-      const rows = await run<MessageRow>(sql.text(schema), values);
+      };
+      const rows: MessageRow[] = await run(sql, values);
       const items = rows.slice(0, pageSize).map(toMessageSummary);
       if (rows.length > pageSize) return { items, next: items.at(-1)?.id };
       if (ids) {
@@ -251,13 +251,7 @@ export class MessageLog {
         return { items, next: lastScannedId && messageIdOf(lastScannedId) };
       }
       if (blocking) return { items, next: undefined };
-      const [lastScanned] = await run<{ id: string }>(lastScannedSql(schema), [
-        tenant,
-        last,
-        first,
-        scanLimit,
-        subject,
-      ]);
+      const [lastScanned]: { id: string }[] = await run(lastScannedSql, { tenant, last, first, scanLimit, subject });
       return { items, next: lastScanned && messageIdOf(lastScanned.id) };
     });
   }
@@ -269,9 +263,9 @@ export class MessageLog {
    */
   async readMessage(tenant: string, messageId: string): Promise<MessageDetail> {
     const id = parseUuid(messageId);
-    const values = messageDetailSql.values({ tenant, endpoint: null, id });
-    const { database, schema } = this.tables;
-    const [row] = id ? await database.rows<MessageDetailRow>(messageDetailSql.text(schema), values) : [];
+    const values = { tenant, endpoint: null, id };
+    const { database } = this.tables;
+    const [row]: MessageDetailRow[] = id ? await database.rows(messageDetailSql, values) : [];
     if (!row) throw new WebhookNotFoundError(`message ${messageId}`);
     const body = tryOpenBody(this.keyring, tenant, row.id, parseBytea(row.body));
     const summary = toMessageSummary(row);

@@ -1,5 +1,5 @@
 import { matchChoice, cleanPasted, parseUuid } from '../../../../options/src';
-import { numberParameters, type SqlRunner } from '../../../../queue/src';
+import { NamedSql, type SqlRunner } from '../../../../queue/src';
 import { read } from '../../core/read';
 
 /** The terms of a message search. A message matches if one of these columns has its value. Each column has an index. */
@@ -64,6 +64,6 @@ export async function findMessages(
   );
   const sql = `SELECT id FROM (${branches.join('\nUNION\n')}) found ORDER BY id DESC LIMIT $limit`;
   const values = { tenant, last, first, limit, ...terms };
-  const rows = await run<{ id: string }>(numberParameters(Object.keys(values), sql), Object.values(values));
+  const rows: { id: string }[] = await run(new NamedSql(Object.keys(values), () => sql), values);
   return rows.map(({ id }) => id);
 }

@@ -1,5 +1,5 @@
 import { MAX, NIL } from 'uuid';
-import type { CleanUpBatch } from '../../../../queue/src';
+import { type CleanUpBatch, NamedSql, type SqlQuery, toQuery } from '../../../../queue/src';
 import { forceIndexScansSql, lowestAttemptKey, lastOfAttemptsSql } from './batches';
 
 /** Maximum number of rows that one transaction looks at. */
@@ -7,12 +7,13 @@ const batchSize = 1_000;
 
 /**
  * Deletes a batch of old messages whose deliveries have been deleted. It follows the primary key, tenant by tenant, and
- * needs no further index. Returns the last message of a full batch. $1 age in ms · $2 after this tenant · $3 and
- * message
+ * needs no further index. Returns the last message of a full batch.
  */
-const deleteOldMessagesSql = (schema: string): string => `
+const deleteOldMessagesSql = new NamedSql(
+  ['retentionMs', 'afterTenant', 'afterId'],
+  (schema) => `
 WITH RECURSIVE t AS (
-  (SELECT m.tenant FROM ${schema}.webhook_messages m WHERE (m.tenant, m.id) > ($2::text, $3::uuid)
+  (SELECT m.tenant FROM ${schema}.webhook_messages m WHERE (m.tenant, m.id) > ($afterTenant::text, $afterId::uuid)
     ORDER BY m.tenant, m.id LIMIT 1)
   UNION ALL
   SELECT (SELECT m.tenant FROM ${schema}.webhook_messages m WHERE m.tenant > t.tenant ORDER BY m.tenant LIMIT 1)
@@ -20,8 +21,8 @@ WITH RECURSIVE t AS (
 ), old AS MATERIALIZED (
   SELECT o.* FROM t CROSS JOIN LATERAL (
     SELECT m.ctid, m.tenant, m.id, m.deliveries FROM ${schema}.webhook_messages m
-     WHERE m.tenant = t.tenant AND m.id > CASE t.tenant WHEN $2 THEN $3::uuid ELSE '${NIL}' END
-       AND m.id < ${uuidAtAgeSql('$1')}
+     WHERE m.tenant = t.tenant AND m.id > CASE t.tenant WHEN $afterTenant THEN $afterId::uuid ELSE '${NIL}' END
+       AND m.id < ${uuidAtAgeSql('$retentionMs')}
      ORDER BY m.id LIMIT ${batchSize}) o
    LIMIT ${batchSize}
 ), ended AS MATERIALIZED (
@@ -33,24 +34,26 @@ WITH RECURSIVE t AS (
 ), deleted AS (
   DELETE FROM ${schema}.webhook_messages m WHERE m.ctid = ANY (ARRAY (SELECT ctid FROM ended))
 )
-SELECT tenant, id FROM old ORDER BY tenant, id OFFSET ${batchSize - 1}`;
+SELECT tenant, id FROM old ORDER BY tenant, id OFFSET ${batchSize - 1}`,
+);
 
-/**
- * Deletes a batch of old attempts, and those of removed endpoints. Returns the last attempt of a full batch. $1 age in
- * ms · $2 after this endpoint · $3 message · $4 and time
- */
-const deleteOldAttemptsSql = (schema: string): string => `
+/** Deletes a batch of old attempts, and those of removed endpoints. Returns the last attempt of a full batch. */
+const deleteOldAttemptsSql = new NamedSql(
+  ['retentionMs', 'afterEndpoint', 'afterMessage', 'afterAt'],
+  (schema) => `
 WITH RECURSIVE e AS (
   (SELECT a.endpoint_id FROM ${schema}.webhook_attempts a
-    WHERE (a.endpoint_id, a.message_id, a.started_at) > ($2::uuid, $3::uuid, $4::timestamptz)
+    WHERE (a.endpoint_id, a.message_id, a.started_at)
+          > ($afterEndpoint::uuid, $afterMessage::uuid, $afterAt::timestamptz)
     ORDER BY a.endpoint_id LIMIT 1)
   UNION ALL
   SELECT (SELECT a.endpoint_id FROM ${schema}.webhook_attempts a WHERE a.endpoint_id > e.endpoint_id
            ORDER BY a.endpoint_id LIMIT 1)
     FROM e WHERE e.endpoint_id IS NOT NULL
 ), owner AS MATERIALIZED (
-  SELECT e.endpoint_id, CASE e.endpoint_id WHEN $2 THEN $3::uuid ELSE '${NIL}' END AS since,
-         coalesce((SELECT ${uuidAtAgeSql('$1')} FROM ${schema}.webhook_endpoints w WHERE w.id = e.endpoint_id),
+  SELECT e.endpoint_id, CASE e.endpoint_id WHEN $afterEndpoint THEN $afterMessage::uuid ELSE '${NIL}' END AS since,
+         coalesce((SELECT ${uuidAtAgeSql('$retentionMs')} FROM ${schema}.webhook_endpoints w
+                    WHERE w.id = e.endpoint_id),
                   '${MAX}') AS until
     FROM e WHERE e.endpoint_id IS NOT NULL
 ), old AS MATERIALIZED (
@@ -62,7 +65,8 @@ WITH RECURSIVE e AS (
 ), deleted AS (
   DELETE FROM ${schema}.webhook_attempts a WHERE a.ctid = ANY (ARRAY (SELECT ctid FROM old))
 )
-${lastOfAttemptsSql(batchSize)}`;
+${lastOfAttemptsSql(batchSize)}`,
+);
 
 /** Deletes a batch of rate limits that haven't been used for a day. They are full again, so they need no row. */
 const deleteIdleLimitsSql = (schema: string): string => `
@@ -87,11 +91,12 @@ function uuidAtAgeSql(age: string): string {
  * Returns a clean-up step that runs a statement with a keyset cursor. Each batch continues after the row that the last
  * one returned, so that rows which stay, and deleted ones in the index, are read once per pass.
  */
-function keysetCleanUpStep(text: string, retentionMs: number, start: object): CleanUpBatch {
+function keysetCleanUpStep<Key extends object>(start: Key, queryAfter: (key: Key) => SqlQuery): CleanUpBatch {
   let after = start;
   return async (run) => {
     await run(forceIndexScansSql);
-    const [last] = await run(text, [retentionMs, ...Object.values(after)]);
+    const { text, values } = queryAfter(after);
+    const [last] = await run<Key>(text, values);
     after = last ?? start;
     return last !== undefined;
   };
@@ -103,8 +108,17 @@ function keysetCleanUpStep(text: string, retentionMs: number, start: object): Cl
  * @param retentionMs how long messages and attempts are kept
  */
 export const messageCleanUpSteps = (schema: string, retentionMs: number): CleanUpBatch[] => [
-  keysetCleanUpStep(deleteOldMessagesSql(schema), retentionMs, { tenant: '', id: NIL }),
-  keysetCleanUpStep(deleteOldAttemptsSql(schema), retentionMs, lowestAttemptKey),
+  keysetCleanUpStep({ tenant: '', id: NIL }, ({ tenant, id }) =>
+    toQuery(schema, deleteOldMessagesSql, { retentionMs, afterTenant: tenant, afterId: id }),
+  ),
+  keysetCleanUpStep(lowestAttemptKey, (key) =>
+    toQuery(schema, deleteOldAttemptsSql, {
+      retentionMs,
+      afterEndpoint: key.endpoint_id,
+      afterMessage: key.message_id,
+      afterAt: key.started_at,
+    }),
+  ),
   async (run) => {
     const [deleted] = await run<{ count: number }>(deleteIdleLimitsSql(schema));
     return deleted?.count === batchSize;

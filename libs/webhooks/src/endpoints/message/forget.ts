@@ -1,5 +1,5 @@
 import { NIL } from 'uuid';
-import { paceKeys, type SqlRunner, tenantActions } from '../../../../queue/src';
+import { NamedSql, paceKeys, type SqlRunner, tenantActions } from '../../../../queue/src';
 import { type AttemptKey, forceIndexScansSql, lowestAttemptKey, lastOfAttemptsSql } from './batches';
 import type { TenantTables } from './tenant-tables';
 
@@ -68,16 +68,19 @@ WITH ids AS MATERIALIZED (SELECT lane::uuid AS id FROM unnest($1::text[]) AS lan
                            WHERE lane ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$')
 SELECT ids.id FROM ids WHERE (SELECT count(*) FROM ${schema}.webhook_endpoints e WHERE e.id = ids.id) = 0`;
 
-/** Deletes a batch of an erased endpoint's attempts. $1 endpoint · $2 after this message · $3 and time */
-const deleteAttemptsSql = (schema: string): string => `
+/** Deletes a batch of an erased endpoint's attempts. */
+const deleteAttemptsSql = new NamedSql(
+  ['endpoint', 'afterMessage', 'afterAt'],
+  (schema) => `
 WITH old AS MATERIALIZED (
   SELECT a.ctid, a.endpoint_id, a.message_id, a.started_at FROM ${schema}.webhook_attempts a
-   WHERE a.endpoint_id = $1 AND (a.message_id, a.started_at) > ($2::uuid, $3::timestamptz)
+   WHERE a.endpoint_id = $endpoint AND (a.message_id, a.started_at) > ($afterMessage::uuid, $afterAt::timestamptz)
    ORDER BY a.message_id, a.started_at LIMIT ${batchSize}
 ), deleted AS (
   DELETE FROM ${schema}.webhook_attempts a WHERE a.ctid = ANY (ARRAY (SELECT ctid FROM old))
 )
-${lastOfAttemptsSql(batchSize)}`;
+${lastOfAttemptsSql(batchSize)}`,
+);
 
 /** Deletes the queue's counts, holds, outages and receiver records of erased endpoints. $1 endpoints */
 const deleteLaneHistorySql = (schema: string): string => `
@@ -106,8 +109,7 @@ export async function forgetTenant({ database, schema }: TenantTables, tenant: s
       await run(forceIndexScansSql);
       return work(run);
     });
-  const rows = <Row extends object>(text: string, values: unknown[]): Promise<Row[]> =>
-    transaction((run) => run<Row>(text, values));
+  const rows: SqlRunner = (sql, values) => transaction((run) => run(sql, values));
   const lanes = new Set<string>();
   const deleteByTenant = async (text: string): Promise<number> => {
     const deleted = await rows<{ lane: string }>(text, [tenant]);
@@ -136,7 +138,12 @@ export async function forgetTenant({ database, schema }: TenantTables, tenant: s
   const endpoints = unusedIds.map(({ id }) => id);
   for (const endpoint of endpoints) {
     for (let after: AttemptKey | undefined = lowestAttemptKey; after;) {
-      [after] = await rows<AttemptKey>(deleteAttemptsSql(schema), [endpoint, after.message_id, after.started_at]);
+      const [last]: AttemptKey[] = await rows(deleteAttemptsSql, {
+        endpoint,
+        afterMessage: after.message_id,
+        afterAt: after.started_at,
+      });
+      after = last;
     }
   }
   await rows(deleteLaneHistorySql(schema), [endpoints]);

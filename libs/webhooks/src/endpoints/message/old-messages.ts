@@ -1,6 +1,6 @@
 import { Inject, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
-import { QueueSeam } from '../../../../queue/src';
+import { NamedSql, QueueSeam } from '../../../../queue/src';
 import { type Message, openMessage, SealBrokenError, type WebhookKeyring } from '../../core/seal/keyring';
 import { parseBytea, openBody, sealBody } from './body';
 import { endpointKeyringToken } from '../../core/tokens';
@@ -82,12 +82,16 @@ UPDATE ${schema}.webhook_messages m SET type = converted.type, body = decode(con
 const lockConversionSql = `SELECT pg_advisory_xact_lock(hashtextextended('webhook reseals of ' || $1, 0))`;
 
 /**
- * Removes messages from the list of those that are still in the format of 0.1.0. $1 tenants · $2 ids · $3 ids that stay
- * listed, because they couldn't be decrypted
+ * Removes messages from the list of those that are still in the format of 0.1.0.
+ *
+ * The ids in `$unopened` stay listed, because they couldn't be decrypted.
  */
-const markConvertedSql = (schema: string): string => `
-DELETE FROM ${schema}.webhook_reseals r USING unnest($1::text[], $2::uuid[]) AS listed (tenant, id)
- WHERE r.tenant = listed.tenant AND r.id = listed.id AND r.id <> ALL ($3::uuid[])`;
+const markConvertedSql = new NamedSql(
+  ['tenants', 'ids', 'unopened'],
+  (schema) => `
+DELETE FROM ${schema}.webhook_reseals r USING unnest($tenants::text[], $ids::uuid[]) AS listed (tenant, id)
+ WHERE r.tenant = listed.tenant AND r.id = listed.id AND r.id <> ALL ($unopened::uuid[])`,
+);
 
 type MessageKey = Pick<StoredMessage, 'tenant' | 'id'>;
 
@@ -136,12 +140,13 @@ export class OldMessages implements OnApplicationBootstrap {
       await run(lockConversionSql, [schema]);
       const listed = await run<MessageKey>(nextToConvertSql(schema), [after.tenant, after.id]);
       if (listed.length === 0) return { last: undefined, unopened: 0 };
-      const keys = [listed.map(({ tenant }) => tenant), listed.map(({ id }) => id)];
-      const rows = await run<StoredMessage>(lockOldMessagesSql(schema), keys);
+      const tenants = listed.map(({ tenant }) => tenant);
+      const ids = listed.map(({ id }) => id);
+      const rows = await run<StoredMessage>(lockOldMessagesSql(schema), [tenants, ids]);
       const converted = rows.map((row) => this.tryConvert(row));
       const unopened = rows.filter((_, index) => !converted[index]).map(({ id }) => id);
       await run(storeConvertedSql(schema), [JSON.stringify(converted.filter(Boolean))]);
-      await run(markConvertedSql(schema), [...keys, unopened]);
+      await run(markConvertedSql, { tenants, ids, unopened });
       return { last: listed.at(-1), unopened: unopened.length };
     });
   }

@@ -1,19 +1,23 @@
-import { paceKeys, type TenantAction } from '../../../../queue/src';
+import { NamedSql, paceKeys, type TenantAction } from '../../../../queue/src';
 import { type KeyedMutex, minuteMs } from '../../../../utils/src';
 import { WebhookLimitError } from '../../core/errors';
 import type { TenantTables } from './tenant-tables';
 
 /**
  * Takes a permit from a rate limit that all processes share. Returns no row if none is free. `next_at` is when the
- * permits that were taken have been earned, minus the burst. $1 the limit's id · $2 interval in ms · $3 burst in ms
+ * permits that were taken have been earned, minus the burst.
  */
-const takePermitSql = (schema: string): string => `
+const takePermitSql = new NamedSql(
+  ['key', 'intervalMs', 'burstMs'],
+  (schema) => `
 INSERT INTO ${schema}.webhook_paces AS p (id, next_at)
-VALUES ($1::text, clock_timestamp() - ($3::float8 - $2::float8) * interval '1 ms')
+VALUES ($key::text, clock_timestamp() - ($burstMs::float8 - $intervalMs::float8) * interval '1 ms')
 ON CONFLICT (id) DO UPDATE
-   SET next_at = greatest(p.next_at, clock_timestamp() - $3::float8 * interval '1 ms') + $2::float8 * interval '1 ms'
+   SET next_at = greatest(p.next_at, clock_timestamp() - $burstMs::float8 * interval '1 ms')
+                 + $intervalMs::float8 * interval '1 ms'
  WHERE p.next_at <= clock_timestamp()
-RETURNING 1 AS taken`;
+RETURNING 1 AS taken`,
+);
 
 /** How many calls of each kind a tenant may make per minute. */
 const callsPerMinute: Readonly<Record<TenantAction, number>> = { tests: 10, changes: 30, resends: 60 };
@@ -67,10 +71,10 @@ export class TenantPaces {
 
   /** Takes a permit from a rate limit in the database. Returns false if none is free. */
   private async tryTakePermit(key: string, perMinute: number): Promise<boolean> {
-    const { schema, database } = this.tables;
+    const { database } = this.tables;
     const intervalMs = minuteMs / perMinute;
     const burstMs = minuteMs - intervalMs;
-    const taken = await database.transaction((run) => run(takePermitSql(schema), [key, intervalMs, burstMs]), 10_000);
+    const taken = await database.transaction((run) => run(takePermitSql, { key, intervalMs, burstMs }), 10_000);
     return taken.length > 0;
   }
 }

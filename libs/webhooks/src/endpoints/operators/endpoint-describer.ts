@@ -96,8 +96,8 @@ export class EndpointDescriber implements ChannelDescriber {
 
   /** Finds the newest messages whose id, subject, key, type or tenant is the search text. */
   async find({ text, customer, before, limit }: MessageQuery): Promise<FoundMessage[]> {
-    const values = [text, parseUuid(text) ?? null, customer ?? null, before ?? MAX, limit];
-    const rows = await this.tables.database.rows<MessageRow>(findMessagesSql(this.tables.schema), values);
+    const values = { text, textAsId: parseUuid(text) ?? null, tenant: customer ?? null, before: before ?? MAX, limit };
+    const rows: MessageRow[] = await this.tables.database.rows(findMessagesSql, values);
     return rows.map(toFoundMessage);
   }
 
@@ -105,7 +105,7 @@ export class EndpointDescriber implements ChannelDescriber {
   findReceivers(text: string, limit: number): Promise<{ lane: string; isExact: boolean }[]> {
     // A name is "tenant: description (id)", so the tenant may end before any of these separators.
     const tenants = [text, ...Array.from(text.matchAll(/: | \(/g), ({ index }) => text.slice(0, index))];
-    return this.tables.database.rows(findEndpointsSql(this.tables.schema), [text, tenants, limit]);
+    return this.tables.database.rows(findEndpointsSql, { text, tenants, limit });
   }
 
   async receiverNames(lanes: readonly string[]): Promise<Map<string, string>> {

@@ -1,3 +1,5 @@
+import { NamedSql } from '../../../../queue/src';
+
 /** The columns of a message `m` that operators see in lists. */
 const messageColumnsSql = 'm.tenant, m.id, m.type, m.subject, m.key';
 /** The columns of a message `m`, with the ids of its deliveries and the outcomes of deleted ones. */
@@ -20,40 +22,43 @@ const distinctValuesCteSql = (schema: string, name: string, column: string, wher
 )`;
 
 /**
- * The newest messages with an id, subject, key, type or tenant. Each part follows an index and stops after $5 entries.
- * Indexes that begin with another column are probed once for each of its values: types for an id, and the tenants that
- * use a subject. With an equality on the tenant, the planner could walk the primary key in search of a rare type.
+ * The newest messages with an id, subject, key, type or tenant. Each part follows an index and stops after `$limit`
+ * entries. Indexes that begin with another column are probed once for each of its values: types for an id, and the
+ * tenants that use a subject. With an equality on the tenant, the planner could walk the primary key in search of a
+ * rare type.
  *
- * $1 text · $2 the text as an id, or null · $3 tenant, null for all · $4 before this id · $5 limit
+ * `$tenant` is null for all tenants.
  */
-export const findMessagesSql = (schema: string): string => {
+export const findMessagesSql = new NamedSql(['text', 'textAsId', 'tenant', 'before', 'limit'], (schema) => {
   const newest = (where: string): string =>
     `(SELECT m.tenant, m.id FROM ${schema}.webhook_messages m
-       WHERE ${where} AND m.id < $4::uuid AND ($3::text IS NULL OR m.tenant BETWEEN $3 AND $3)
-       ORDER BY m.id DESC LIMIT $5)`;
+       WHERE ${where} AND m.id < $before::uuid AND ($tenant::text IS NULL OR m.tenant BETWEEN $tenant AND $tenant)
+       ORDER BY m.id DESC LIMIT $limit)`;
+  const hasSubject = 'm.subject = $text AND ($tenant::text IS NULL OR m.tenant = $tenant)';
   return `
 WITH RECURSIVE ${distinctValuesCteSql(schema, 'types', 'type', `m.type <> ''`)},
-${distinctValuesCteSql(schema, 'tenants', 'tenant', 'm.subject = $1 AND ($3::text IS NULL OR m.tenant = $3)')},
+${distinctValuesCteSql(schema, 'tenants', 'tenant', hasSubject)},
 found AS MATERIALIZED (
-  SELECT m.* FROM types CROSS JOIN LATERAL ${newest(`m.type <> '' AND m.type = types.type AND m.id = $2::uuid`)} m
+  SELECT m.* FROM types
+   CROSS JOIN LATERAL ${newest(`m.type <> '' AND m.type = types.type AND m.id = $textAsId::uuid`)} m
    UNION
   SELECT m.* FROM types CROSS JOIN LATERAL ${newest(`m.type <> '' AND m.type = types.type`)} m
-   WHERE lower(types.type) = lower($1 COLLATE "C")
+   WHERE lower(types.type) = lower($text COLLATE "C")
    UNION
-  SELECT m.* FROM tenants CROSS JOIN LATERAL ${newest('m.subject = $1 AND m.tenant = tenants.tenant')} m
+  SELECT m.* FROM tenants CROSS JOIN LATERAL ${newest('m.subject = $text AND m.tenant = tenants.tenant')} m
    UNION
-  ${newest(`m.type <> '' AND m.key = $1`)}
+  ${newest(`m.type <> '' AND m.key = $text`)}
    UNION
-  ${newest('m.tenant = $1 AND ($3::text IS NULL OR $3 = $1)')}
+  ${newest('m.tenant = $text AND ($tenant::text IS NULL OR $tenant = $text)')}
    ORDER BY id DESC
-   LIMIT $5
+   LIMIT $limit
 )
 SELECT ${columnsWithDeliveriesSql}
   FROM found
  CROSS JOIN LATERAL (SELECT * FROM ${schema}.webhook_messages m
                       WHERE m.tenant = found.tenant AND m.id = found.id LIMIT 1) m
  ORDER BY m.id DESC`;
-};
+});
 
 /**
  * SQL for the name that operators see for the endpoint `e`: the customer and the description, but not the URL.
@@ -79,17 +84,21 @@ SELECT asked.id FROM unnest($1::uuid[]) AS asked (id)
  WHERE NOT EXISTS (SELECT FROM ${schema}.webhook_endpoints e WHERE e.id = asked.id)`;
 
 /**
- * Finds endpoints by their exact name or tenant, and by the start of their tenant. $1 text · $2 the tenants whose
- * endpoints could have it as their name · $3 limit
+ * Finds endpoints by their exact name or tenant, and by the start of their tenant.
+ *
+ * `$tenants` are those whose endpoints could have `$text` as their name.
  */
-export const findEndpointsSql = (schema: string): string => `
+export const findEndpointsSql = new NamedSql(
+  ['text', 'tenants', 'limit'],
+  (schema) => `
 (SELECT e.id AS lane, true AS "isExact" FROM ${schema}.webhook_endpoints e
-  WHERE e.tenant = ANY ($2::text[])
-    AND $1 IN (e.tenant, concat_ws(': ', e.tenant, e.description), ${endpointNameSql(schema)})
-  ORDER BY e.tenant, e.id LIMIT $3)
+  WHERE e.tenant = ANY ($tenants::text[])
+    AND $text IN (e.tenant, concat_ws(': ', e.tenant, e.description), ${endpointNameSql(schema)})
+  ORDER BY e.tenant, e.id LIMIT $limit)
  UNION ALL
 (SELECT e.id, false FROM ${schema}.webhook_endpoints e
-  WHERE e.tenant > $1 AND e.tenant < $1 || chr(1114111) ORDER BY e.tenant, e.id LIMIT $3)`;
+  WHERE e.tenant > $text AND e.tenant < $text || chr(1114111) ORDER BY e.tenant, e.id LIMIT $limit)`,
+);
 
 /** Reads the encrypted content of endpoints, which includes their format. $1 ids */
 export const sealedEndpointsSql = (schema: string): string =>

@@ -38,19 +38,19 @@ const storeMessageSql = new NamedSql(
 )`,
 );
 
-/**
- * Adds a delivery to a stored message. Returns no row if the message doesn't exist. $2 tenant · $3 id · $4 id of the
- * delivery
- */
-const addDeliveryStatement = (schema: string): GuardedStatement =>
-  new GuardedStatement(
-    `message AS (
-  UPDATE ${schema}.webhook_messages m SET deliveries = m.deliveries || $4::text::uuid
-   WHERE m.tenant = $2::text AND m.id = $3::text::uuid AND ${isOpen()}
+/** Adds a delivery to a stored message. Returns no row if the message doesn't exist. */
+const addDeliverySql = new NamedSql(
+  ['token', 'tenant', 'id', 'deliveryId'],
+  (schema) => `message AS (
+  UPDATE ${schema}.webhook_messages m SET deliveries = m.deliveries || $deliveryId::text::uuid
+   WHERE m.tenant = $tenant::text AND m.id = $id::text::uuid AND ${isOpen('$token')}
   RETURNING m.id
 )`,
-    { rows: 'SELECT id::text AS id FROM message' },
-  );
+);
+
+/** Builds the statement that runs {@link addDeliverySql} in the caller's transaction. */
+const addDeliveryStatement = (schema: string): GuardedStatement =>
+  new GuardedStatement(addDeliverySql.text(schema), { rows: 'SELECT id::text AS id FROM message' });
 
 /** Stores messages, and records their deliveries in the same transaction. */
 export class Publisher {
@@ -130,7 +130,8 @@ export class Publisher {
   sendAgain(endpoint: string, tenant: string, id: string, isTest: boolean): Promise<string | undefined> {
     return this.seam.joinSurrounding(async (joined) => {
       const { id: delivery } = await this.newId(joined);
-      const found = await joined.query(this.addDelivery, [joined.token, tenant, id, delivery]);
+      const values = addDeliverySql.values({ token: joined.token, tenant, id, deliveryId: delivery });
+      const found = await joined.query(this.addDelivery, values);
       if (found.length === 0) return undefined;
       const draft = deliveryDraft(delivery, tenant, endpoint, {
         message: id,

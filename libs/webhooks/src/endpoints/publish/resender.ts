@@ -1,5 +1,5 @@
 import { DeliveryNotFoundError, type DeliveryOperations, DeliveryStateError } from 'nest-deliveries';
-import type { DeliveryStatus, LaneControl } from '../../../../queue/src';
+import { type DeliveryStatus, type LaneControl, NamedSql } from '../../../../queue/src';
 import { parseUuid } from '../../../../options/src';
 import type { KeyedMutex } from '../../../../utils/src';
 import { WebhookNotFoundError, WebhookStateError } from '../../core/errors';
@@ -7,15 +7,18 @@ import { uuidOf } from '../../core/sign/values';
 import type { Publisher } from './publisher';
 import type { TenantTables } from '../message/tenant-tables';
 
-/** The newest delivery of a message to an endpoint. $1 tenant · $2 message · $3 endpoint */
-const newestDeliverySql = (schema: string): string => `
+/** The newest delivery of a message to an endpoint. */
+const newestDeliverySql = new NamedSql(
+  ['tenant', 'id', 'endpoint'],
+  (schema) => `
 SELECT d.id, d.status, cardinality(m.deliveries) AS deliveries,
        m.type = 'webhook.test' OR coalesce(d.payload ? 'test', false) AS is_test
   FROM ${schema}.webhook_messages m
-  LEFT JOIN ${schema}.deliveries d ON d.id = ANY (m.deliveries) AND d.lane = $3
- WHERE m.tenant = $1 AND m.id = $2
+  LEFT JOIN ${schema}.deliveries d ON d.id = ANY (m.deliveries) AND d.lane = $endpoint
+ WHERE m.tenant = $tenant AND m.id = $id
  ORDER BY d.id DESC NULLS LAST
- LIMIT 1`;
+ LIMIT 1`,
+);
 
 /** The newest delivery of a message to an endpoint. `id` and `status` are null if there is none. */
 type NewestDelivery = (
@@ -89,11 +92,7 @@ export class Resender {
   }
 
   private async readNewestDelivery(tenant: string, endpoint: string, id: string): Promise<NewestDelivery | undefined> {
-    const [row] = await this.tables.database.rows<NewestDelivery>(newestDeliverySql(this.tables.schema), [
-      tenant,
-      id,
-      endpoint,
-    ]);
+    const [row]: NewestDelivery[] = await this.tables.database.rows(newestDeliverySql, { tenant, id, endpoint });
     return row;
   }
 }

@@ -1,6 +1,6 @@
 import type { DeliveryConditions, DeliveryOperations, Duration } from 'nest-deliveries';
 import { causeOf, ofTenant } from '../../../../operations/src';
-import { isBehind } from '../../../../queue/src';
+import { isBehind, NamedSql } from '../../../../queue/src';
 import { hourMs } from '../../../../utils/src';
 import { endpointChannel, type EndpointIdentity } from '../endpoint/endpoint-store';
 import { toAttemptReason, toTlsProblem } from '../log/attempt-reason';
@@ -46,9 +46,13 @@ const msPerMessage = 40;
 /** The longest time over which a recovery is spread, unless the caller sets `spreadOver`. */
 const maxDefaultSpreadMs = hourMs;
 
-/** Stores the ids of the operations of an endpoint's newest recovery. $1 tenant · $2 endpoint · $3 operations */
-const saveLastRecoverySql = (schema: string): string =>
-  `UPDATE ${schema}.webhook_endpoints SET last_recovery = $3::uuid[] WHERE tenant = $1 AND id = $2`;
+/** Stores the ids of the operations of an endpoint's newest recovery. */
+const saveLastRecoverySql = new NamedSql(
+  ['tenant', 'endpoint', 'operations'],
+  (schema) =>
+    `UPDATE ${schema}.webhook_endpoints SET last_recovery = $operations::uuid[]
+      WHERE tenant = $tenant AND id = $endpoint`,
+);
 
 /**
  * Counts the results of an endpoint's last recovery. An operation only queues messages, so the query reads each of
@@ -139,8 +143,11 @@ export class Recoveries {
     const failed = failedDeliveryConditions(endpoint, { ...(from && { from }), ...(until && { until }) });
     const ids = await withInputErrors(() => this.beginOperations(waiting, failed, spreadOver));
     if (ids.length === 0) return emptyRecovery();
-    const { schema, database } = this.tables;
-    await database.transaction((run) => run(saveLastRecoverySql(schema), [endpoint.tenant, endpoint.id, ids]), 10_000);
+    const { database } = this.tables;
+    await database.transaction(
+      (run) => run(saveLastRecoverySql, { tenant: endpoint.tenant, endpoint: endpoint.id, operations: ids }),
+      10_000,
+    );
     return (await this.progress(endpoint)) ?? emptyRecovery();
   }
 

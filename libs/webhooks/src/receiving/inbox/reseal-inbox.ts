@@ -1,9 +1,16 @@
 import { NIL } from 'uuid';
-import type { QueueSeam } from '../../../../queue/src';
+import { NamedSql, type QueueSeam } from '../../../../queue/src';
 import { SealBrokenError, type WebhookKeyring } from '../../core/seal/keyring';
 import { selectMessageSql, headersEncryptionContext, bodyEncryptionContext, type SealedRow } from './inbox.sql';
 
 const messagesPerPage = 500;
+
+/** Replaces the encrypted parts of a message. */
+const storeResealedSql = new NamedSql(
+  ['id', 'keyId', 'body', 'headers'],
+  (schema) => `
+UPDATE ${schema}.webhook_inbox SET storage_key = $keyId, body = $body, headers = $headers WHERE id = $id`,
+);
 
 /**
  * Encrypts the stored inbox messages again under the primary storage key. It uses one transaction per message, because
@@ -25,12 +32,7 @@ export async function resealInbox({ database, schema }: QueueSeam, keyring: Webh
       if (!row) return;
       const body = resealBytes(bodyEncryptionContext(row.source, id), row.body);
       const headers = row.headers && resealBytes(headersEncryptionContext(row.source, id), row.headers);
-      await run(`UPDATE ${table} SET storage_key = $2, body = $3, headers = $4 WHERE id = $1`, [
-        id,
-        primary,
-        body,
-        headers,
-      ]);
+      await run(storeResealedSql, { id, keyId: primary, body, headers });
     }, 10_000);
   let page: { id: string }[] = [];
   do {
