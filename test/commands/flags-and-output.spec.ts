@@ -1,7 +1,7 @@
 // What commands make of their flags and of the services' answers. The services are stubs, so there is no database.
 import { Command } from 'commander';
 import { commands } from '../../libs/commands/src/deliveries-command.module';
-import { commandModuleToken } from '../../libs/commands/src/operations';
+import { commandModuleToken } from '../../libs/commands/src/base/operations-command';
 import { printTable, reportFailure, shellQuoted } from '../../libs/commands/src/output';
 import { stopClock } from '../support/waits';
 

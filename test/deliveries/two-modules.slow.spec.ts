@@ -32,7 +32,7 @@ import { WebhookConfig, WebhookDestination, WebhookOutboxes, Webhooks, WebhooksM
 import { Registry } from 'prom-client';
 import supertest from 'supertest';
 import { DataSource } from 'typeorm';
-import { StatsCommand } from '../../libs/commands/src/list-and-show';
+import { StatsCommand } from '../../libs/commands/src/commands/stats.command';
 import { TransportBreakers } from '../../libs/email/src/breaker/transport-breakers';
 import { until } from '../support/until';
 import { compileApp, hostDatabase, startApp, testPace } from '../support/deliveries-app';

@@ -26,7 +26,7 @@ import {
   type Queue,
   QueueSchema,
 } from '../../queue/src';
-import type { DeliveriesCommand } from './command';
+import type { DeliveriesCommand } from './base/command';
 import * as output from './output';
 
 /** @deprecated Use `runCommands`, which sets the exit code. */

@@ -1,6 +1,6 @@
 import { DeliveryOperations, DeliveryRecorder } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
-import { printStory } from '../../../libs/commands/src/story.command';
+import { printStory } from '../../../libs/commands/src/commands/story.command';
 import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import { handlerOf, useHandlers } from '../support';
 import { edit, edited, editsOf, inHours, latestOnly, notBefore, noWorkers, tenant } from './support';

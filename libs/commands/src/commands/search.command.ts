@@ -7,10 +7,10 @@ import {
   type SearchHit,
   searchLimit,
   type SearchOptions,
-} from '../../operations/src';
-import type { OneArgument } from './command';
-import { OperationsCommand } from './operations';
-import { print, printJson, printTable } from './output';
+} from '../../../operations/src';
+import type { OneArgument } from '../base/command';
+import { OperationsCommand } from '../base/operations-command';
+import { print, printJson, printTable } from '../output';
 import { addressLimitNote, printStory, deliveryStatusLabel } from './story.command';
 
 /** `search`: finds messages and receivers by the names that people know. */

@@ -6,10 +6,10 @@ import {
   lastHourText,
   otherTriggerTexts,
   timingTexts,
-} from '../../operations/src';
-import { durationText, emailHandlersChannel } from '../../queue/src';
-import { OperationsCommand } from './operations';
-import { printJson, printLines, printTable } from './output';
+} from '../../../operations/src';
+import { durationText, emailHandlersChannel } from '../../../queue/src';
+import { OperationsCommand } from '../base/operations-command';
+import { printJson, printLines, printTable } from '../output';
 
 /** The column headings of the table that `handlers` prints. */
 const headings = [

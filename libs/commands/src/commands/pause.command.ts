@@ -1,31 +1,11 @@
 import type { Command } from 'commander';
-import { lacksLane, type ListedHandler, read } from '../../operations/src';
-import { didYouMean } from '../../options/src';
-import { InvalidRequestError, scheduleDestination } from '../../queue/src';
-import { actorName, actorOption } from './command-options';
-import { OperationsCommand } from './operations';
-import { print, printJson, printNote } from './output';
-import { type KnownNames, distinctNames, resolvePauseTarget } from './pause-target';
-
-/** Base class of `pause` and `resume`, which both take a channel, a lane or a handler. */
-abstract class TargetCommand extends OperationsCommand {
-  protected override addOptions(command: Command): void {
-    command.option('--handler <name>', 'only this handler; its name also works in place of the channel');
-    command.option('--lane <lane>', 'only this lane, or the receiver with this name');
-    command.option('--all', 'all channels');
-    command.option(...actorOption);
-  }
-
-  /** Resolves the command's argument and flags to the channel and lane to pause or resume. */
-  protected resolveTarget([argument]: string[], options: object): ReturnType<typeof resolvePauseTarget> {
-    return resolvePauseTarget({ ...options, argument }, () => this.knownNames());
-  }
-
-  /** Reads the names of all channels and handlers from the database. */
-  protected async knownNames(): Promise<KnownNames> {
-    return this.withResponseTimeout((await this.operations()).knownNames());
-  }
-}
+import { lacksLane, type ListedHandler, read } from '../../../operations/src';
+import { didYouMean } from '../../../options/src';
+import { InvalidRequestError, scheduleDestination } from '../../../queue/src';
+import { actorName } from '../base/shared-flags';
+import { print, printJson, printNote } from '../output';
+import { distinctNames } from '../base/pause-target';
+import { TargetCommand } from '../base/target-command';
 
 /** `pause`: pauses a handler, a channel or one of its lanes. */
 export class PauseCommand extends TargetCommand {
@@ -63,20 +43,6 @@ export class PauseCommand extends TargetCommand {
     const isUnknown = error instanceof InvalidRequestError && error.path === 'channel';
     const suggestion = isUnknown && didYouMean(name, distinctNames((await this.knownNames()).handlers));
     throw suggestion ? new InvalidRequestError('channel', `must be a channel or a handler${suggestion}`) : error;
-  }
-}
-
-/** `resume`: resumes a handler, a channel or one of its lanes. */
-export class ResumeCommand extends TargetCommand {
-  protected readonly usage = 'resume [channel]';
-  protected readonly description = 'Resume a paused handler, channel or lane';
-
-  protected async perform(args: string[], options: Record<string, unknown>): Promise<void> {
-    const operations = await this.operations();
-    const { target } = await this.resolveTarget(args, options);
-    const resumed = await this.withResponseTimeout(operations.resume(target, { actor: actorName(options) }));
-    if (options.json) printJson(resumed);
-    else print(resumed.length === 0 ? 'It was not paused.\n' : 'Resumed.\n');
   }
 }
 

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import { InvalidRequestError } from '../../queue/src';
-import type { Operation } from '../../operations/src';
-import { actorName, actorOption } from './command-options';
-import { operationText } from './operation-text';
-import { OperationsCommand } from './operations';
-import { print, printJson, printLines, printTable } from './output';
+import { InvalidRequestError } from '../../../queue/src';
+import type { Operation } from '../../../operations/src';
+import { actorName, actorOption } from '../base/shared-flags';
+import { operationText } from '../operation-text';
+import { OperationsCommand } from '../base/operations-command';
+import { print, printJson, printLines, printTable } from '../output';
 
 /** `operations`: lists, stops and restores operations on many deliveries. */
 export class OperationsListCommand extends OperationsCommand {

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import type { FailureFilter, FailureGroup } from '../../operations/src';
-import { OperationsCommand } from './operations';
-import { print, printJson, printLines, printStack, shellQuoted } from './output';
+import type { FailureFilter, FailureGroup } from '../../../operations/src';
+import { OperationsCommand } from '../base/operations-command';
+import { print, printJson, printLines, printStack, shellQuoted } from '../output';
 
 /** `failures`: groups what has failed or is being retried. */
 export class FailuresCommand extends OperationsCommand {

@@ -2,15 +2,15 @@ import { Injectable } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
 import type { Command } from 'commander';
 import { currentVersion, migrationScript } from 'nest-deliveries/migrations';
-import { read } from '../../operations/src';
-import { InvalidRequestError, QueueSchema } from '../../queue/src';
-import { findProvider } from './operations';
-import { parseNumber, printable } from '../../options/src';
-import { dayMs } from '../../utils/src';
-import { DeliveriesCommand } from './command';
-import { StandaloneSchema } from './deprecated';
-import { explainMissingRight } from './missing-right';
-import { exitCodes, print, printLines } from './output';
+import { read } from '../../../operations/src';
+import { InvalidRequestError, QueueSchema } from '../../../queue/src';
+import { findProvider } from '../base/operations-command';
+import { parseNumber, printable } from '../../../options/src';
+import { dayMs } from '../../../utils/src';
+import { DeliveriesCommand } from '../base/command';
+import { StandaloneSchema } from '../deprecated';
+import { explainMissingRight } from '../missing-right';
+import { exitCodes, print, printLines } from '../output';
 
 /** The largest value of `migrate --timeout`. PostgreSQL's `lock_timeout` ends at 24.8 days. */
 const maxLockTimeoutMs = 24 * dayMs;

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { reportFailure } from './output';
+import { reportFailure } from '../output';
 
 /** The arguments of a command with one required argument. Commander refuses to run the command without it. */
 export type OneArgument = [argument: string];

@@ -1,9 +1,6 @@
-import type { Command } from 'commander';
-import { eitherDayText, type ScheduleView } from '../../operations/src';
-import type { OneArgument } from './command';
-import { actorName, actorOption } from './command-options';
-import { OperationsCommand } from './operations';
-import { printJson, printLines, printTable } from './output';
+import { eitherDayText, type ScheduleView } from '../../../operations/src';
+import { OperationsCommand } from '../base/operations-command';
+import { printJson, printLines, printTable } from '../output';
 
 /** `schedules`: lists the scheduled handlers. */
 export class SchedulesCommand extends OperationsCommand {
@@ -43,25 +40,4 @@ function scheduleNotes({ handler, expression, skippedAt }: ScheduleView): string
     eitherDay && `${handler} runs ${eitherDay}: one match is enough.`,
     skippedAt && `${handler} has skipped its run of ${skippedAt.toISOString()}, which was missed by more than maxAge.`,
   ].filter((note) => note !== undefined);
-}
-
-/** `run-now`: records an extra tick. */
-export class RunNowCommand extends OperationsCommand {
-  protected readonly usage = 'run-now <handler>';
-  protected readonly description = 'Run a scheduled handler now, and leave its schedule as it is';
-
-  protected override addOptions(command: Command): void {
-    command.option('--channel <name>', 'only if two channels have this handler').option(...actorOption);
-  }
-
-  protected async perform([handler]: OneArgument, options: Record<string, unknown>): Promise<void> {
-    const request = { actor: actorName(options), channel: options.channel as string | undefined };
-    const run = await (await this.operations()).runNow(handler, request);
-    if (options.json) return printJson(run);
-    printLines(
-      `Queued a run of ${run.handler}. Its schedule stays as it is.`,
-      ...(run.warning ? [run.warning] : []),
-      `To see its outcome: npx nest-deliveries show ${run.deliveryId}`,
-    );
-  }
 }

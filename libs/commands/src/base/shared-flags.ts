@@ -5,7 +5,10 @@ import {
   conditionTexts,
   type DeliveryConditions,
   readConditions as readFields,
-} from '../../operations/src';
+  type BeginOptions,
+  optionalDelay,
+  read,
+} from '../../../operations/src';
 
 /** The options of a command, as commander has parsed them. */
 type ParsedOptions = Readonly<Record<string, unknown>>;
@@ -46,3 +49,29 @@ function systemUser(): string {
     return process.env.USER || `user id ${process.getuid?.() ?? 'unknown'}`;
   }
 }
+
+/**
+ * Validates the duration flags of a dry run. A preview doesn't use them, but must not approve a command that would then
+ * be refused.
+ *
+ * @throws InvalidRequestError
+ */
+export function checkDryRun({ dryRun, over, startIn, spreadOver }: Record<string, unknown>): void {
+  if (!dryRun) return;
+  optionalDelay(over, 'over');
+  optionalDelay(startIn, 'startIn');
+  if (spreadOver !== undefined) read.duration(spreadOver, 'spreadOver');
+}
+
+/** The flag and help text of `--dry-run`. */
+export const dryRunOption = ['--dry-run', 'only count them'] as const;
+
+/** The flag and help text of `--over`, which spreads a bulk operation over time. */
+export const overOption = [
+  '--over <duration>',
+  'spread all that match over this long, such as 10m, in the background',
+] as const;
+
+/** Returns `--over` as an option of a bulk operation, if it was passed. */
+export const readOverOption = ({ over }: Record<string, unknown>): Partial<BeginOptions> =>
+  over === undefined ? {} : { over: over as never };

@@ -1,11 +1,11 @@
 import { Injectable } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
 import type { Command } from 'commander';
-import { Doctor, type Finding } from '../../operations/src';
-import { DeliveriesCommand } from './command';
-import { findProvider } from './operations';
-import { exitCodes, print, printJson } from './output';
-import { printable } from '../../options/src';
+import { Doctor, type Finding } from '../../../operations/src';
+import { DeliveriesCommand } from '../base/command';
+import { findProvider } from '../base/operations-command';
+import { exitCodes, print, printJson } from '../output';
+import { printable } from '../../../options/src';
 
 /** `doctor`: checks the database, and says what is wrong and what to do. */
 @Injectable()

@@ -1,6 +1,6 @@
-import { type ListedHandler, type PauseTarget, read } from '../../operations/src';
-import { matchChoice, didYouMean } from '../../options/src';
-import { everyChannel, InvalidRequestError } from '../../queue/src';
+import { type ListedHandler, type PauseTarget, read } from '../../../operations/src';
+import { matchChoice, didYouMean } from '../../../options/src';
+import { everyChannel, InvalidRequestError } from '../../../queue/src';
 
 /** The argument and flags of `pause` and `resume`. The argument is a channel or a handler. */
 export interface PauseArguments {

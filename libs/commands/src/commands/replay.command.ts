@@ -7,11 +7,11 @@ import {
   type Replay,
   type ReplayRequest,
   replayText,
-} from '../../operations/src';
-import { handlerChannels } from '../../queue/src';
-import { actorName, actorOption } from './command-options';
-import { checkDryRun, dryRunOption, OperationsCommand, readOverOption, overOption } from './operations';
-import { countText, exitCodes, printJson, printLines, printNote, printTable } from './output';
+} from '../../../operations/src';
+import { handlerChannels } from '../../../queue/src';
+import { actorName, actorOption, checkDryRun, dryRunOption, readOverOption, overOption } from '../base/shared-flags';
+import { OperationsCommand } from '../base/operations-command';
+import { exitCodes, printJson, printLines, printNote } from '../output';
 
 /** How long `replay` waits for the matching events to be counted. */
 const countTimeoutMs = 30_000;
@@ -72,41 +72,5 @@ export class ReplayCommand extends OperationsCommand {
       if (process.stderr.isTTY && !replay.endedAt && replay.queued > before) printNote(replayText(replay));
     }
     return replay;
-  }
-}
-
-/** `replays`: lists and stops replays. */
-export class ReplaysCommand extends OperationsCommand {
-  protected readonly usage = 'replays [id]';
-  protected readonly description = 'List replays, or show or stop one';
-
-  protected override addOptions(command: Command): void {
-    command.option('--stop', 'stop it: events that are already queued still run').option(...actorOption);
-  }
-
-  protected async perform([id]: string[], options: Record<string, unknown>): Promise<void> {
-    if (id === undefined && options.stop) read.refuse('id', 'must be given');
-    const operations = await this.operations();
-    if (id !== undefined) {
-      const replay = await this.withResponseTimeout(
-        options.stop ? operations.stopReplay(id, { actor: actorName(options) }) : operations.replayProgress(id),
-      );
-      return options.json ? printJson(replay) : printLines(replayText(replay));
-    }
-    const all = await this.withResponseTimeout(operations.replays());
-    if (options.json) return printJson(all);
-    if (all.length === 0) return printLines('There were no replays.');
-    printTable(
-      ['STARTED', 'HANDLER', 'STATUS', 'QUEUED', 'OF', 'BY', 'ID'],
-      all.map((row) => [
-        row.startedAt,
-        row.handler,
-        row.stalled ? 'stalled' : row.status,
-        row.queued,
-        countText({ count: row.expected, capped: row.capped }),
-        row.actor,
-        row.id,
-      ]),
-    );
   }
 }

@@ -1,9 +1,17 @@
 import type { Command } from 'commander';
-import { DeliveryStateError, hasHandlers, InvalidRequestError } from '../../queue/src';
-import { type DeliveryOperations, isFilteredError, type SentNow, triedReceivers } from '../../operations/src';
-import { actorName, actorOption, addConditions, readConditions } from './command-options';
-import { dryRunOption, BulkOperationCommand, readOverOption, overOption } from './operations';
-import { exitCodes, printJson, printLines } from './output';
+import { DeliveryStateError, hasHandlers, InvalidRequestError } from '../../../queue/src';
+import { type DeliveryOperations, isFilteredError, type SentNow, triedReceivers } from '../../../operations/src';
+import {
+  actorName,
+  actorOption,
+  addConditions,
+  readConditions,
+  dryRunOption,
+  readOverOption,
+  overOption,
+} from '../base/shared-flags';
+import { BulkOperationCommand } from '../base/bulk-command';
+import { exitCodes, printJson, printLines } from '../output';
 
 /** Returns the sentence that reports the outcome of `send-now`. */
 const outcomeSentence = ({ outcome, error }: SentNow, channel = ''): string =>

@@ -12,11 +12,11 @@ import {
   type StoryEntry,
   unlistedDeliveriesText,
   wasFiltered,
-} from '../../operations/src';
-import { wasReplaced } from '../../queue/src';
-import type { OneArgument } from './command';
-import { OperationsCommand } from './operations';
-import { print, printJson, printLines, printTable } from './output';
+} from '../../../operations/src';
+import { wasReplaced } from '../../../queue/src';
+import type { OneArgument } from '../base/command';
+import { OperationsCommand } from '../base/operations-command';
+import { print, printJson, printLines, printTable } from '../output';
 
 /** `story`: shows what happened to a subject in all channels. */
 export class StoryCommand extends OperationsCommand {

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
-import { DeliveryDrainer, read } from '../../operations/src';
-import { cleanUpInWords, InvalidRequestError, Obstacles } from '../../queue/src';
-import { OperationsCommand } from './operations';
-import { exitCodes, print, printJson, printNote } from './output';
+import { DeliveryDrainer, read } from '../../../operations/src';
+import { cleanUpInWords, InvalidRequestError, Obstacles } from '../../../queue/src';
+import { OperationsCommand } from '../base/operations-command';
+import { exitCodes, print, printJson, printNote } from '../output';
 
 /** The signals that make `drain` stop claiming deliveries. */
 const endSignals = ['SIGTERM', 'SIGINT'] as const;

@@ -1,0 +1,112 @@
+import type { Command } from 'commander';
+import { type DeliverySummary, handlerOf, read } from '../../../operations/src';
+import { hasHandlers, inboxSenderOf, scheduleDestination } from '../../../queue/src';
+import { addConditions, readConditions } from '../base/shared-flags';
+import { OperationsCommand } from '../base/operations-command';
+import { countText, print, printJson, printNote, printTable } from '../output';
+import { formatDuration, statusLabel } from '../delivery-text';
+
+/**
+ * Whether a delivery is a failed handler's run for a recorded event, which could have a subject. Ticks and inbox
+ * messages have no `deliveryEvent` that could give them one.
+ */
+function isFailedJob(delivery: DeliverySummary): boolean {
+  const { status, destination } = delivery;
+  const handler = handlerOf(delivery);
+  if (status !== 'failed' || handler === undefined) return false;
+  return destination !== scheduleDestination(handler) && inboxSenderOf(destination) === undefined;
+}
+
+/** An optional column of `list`, which is left out if all of its cells are empty. */
+interface Column {
+  readonly heading: string;
+  readonly cell: (delivery: DeliverySummary) => unknown;
+}
+
+/** The optional columns that `list` prints by default. Scripts cut them by position, so further columns need a flag. */
+const defaultColumns: readonly Column[] = [
+  { heading: 'RECEIVER', cell: ({ lane, receiverName }) => lane && receiverName },
+  { heading: 'TYPE', cell: ({ title }) => title },
+  { heading: 'SUBJECT', cell: ({ subject }) => subject },
+];
+
+/** The optional columns that `list` prints with `--state` or `--handler`. */
+const handlerRunColumns: readonly Column[] = [
+  { heading: 'STATE', cell: ({ state }) => state },
+  { heading: 'HANDLER', cell: handlerOf },
+  { heading: 'TOOK', cell: ({ durationMs }) => formatDuration(durationMs) },
+  {
+    heading: 'RECEIVER',
+    cell: ({ channel, lane, receiverName }) => (hasHandlers(channel) ? null : lane && receiverName),
+  },
+  ...defaultColumns.slice(1),
+];
+
+/** `list`: lists matching deliveries, newest first. */
+export class ListCommand extends OperationsCommand {
+  protected readonly usage = 'list';
+  protected readonly description = 'List deliveries, newest first; with --state scheduled, soonest first';
+
+  protected override addOptions(command: Command): void {
+    addConditions(command);
+    command.option('--limit <number>', 'maximum number, up to 100000', '100');
+    command.option('--after <cursor>', 'continue after this value, printed by the previous list');
+    command.option('--count', 'only count them');
+  }
+
+  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
+    const conditions = readConditions(options);
+    const limit = read.wholeNumber(options.limit, 'limit', 1, 100_000);
+    const operations = await this.operations();
+    if (options.count) {
+      const counted = await this.withResponseTimeout(operations.count(conditions));
+      return options.json ? printJson(counted) : print(`${countText(counted)}\n`);
+    }
+    const deliveries: DeliverySummary[] = [];
+    let next = options.after as string | undefined;
+    do {
+      const page = {
+        limit: Math.min(1_000, limit - deliveries.length),
+        ...(next === undefined ? {} : { after: next }),
+      };
+      const found = await this.withResponseTimeout(operations.list({ ...conditions, ...page }));
+      deliveries.push(...found.deliveries);
+      next = found.next;
+    } while (next !== undefined && deliveries.length < limit);
+    if (deliveries.length === 0) await this.suggestNames(operations, conditions);
+    if (options.json) return printJson({ deliveries, next });
+    if (deliveries.length === 0) return print('No delivery matches.\n');
+    const columns = conditions.state || conditions.handler ? handlerRunColumns : defaultColumns;
+    const described = columns.filter(({ cell }) => deliveries.some((delivery) => cell(delivery)));
+    printTable(
+      [
+        'CREATED',
+        'STATUS',
+        'CHANNEL',
+        'DESTINATION',
+        'KEY',
+        'ATTEMPTS',
+        'ERROR',
+        'DUE',
+        ...described.map(({ heading }) => heading),
+        'ID',
+      ],
+      deliveries.map((row) => [
+        row.createdAt,
+        row.inFlight ? 'in flight' : statusLabel(row),
+        row.channel,
+        row.destination,
+        row.orderingKey,
+        row.attempts,
+        row.lastError,
+        row.status === 'pending' ? row.dueAt : null,
+        ...described.map(({ cell }) => cell(row)),
+        row.id,
+      ]),
+    );
+    if (next !== undefined) print(`More with --after ${next}\n`);
+    if (conditions.status === 'failed' && deliveries.some(isFailedJob) && !deliveries.some(({ subject }) => subject)) {
+      printNote('To see what each job is about, set the option subject of deliveryEvent. It applies to new events.');
+    }
+  }
+}
