@@ -185,10 +185,8 @@ export async function startWithNestCommander(
   return app && { app, program: nestCommanderProgram(app)! };
 }
 
-/** Adds `--spread-over` to `retry`, without showing it in the help. */
-export function addSpreadOver(command: Command): void {
-  command.addOption(command.createOption('--spread-over <duration>').conflicts('over').hideHelp());
-}
+/** The flag `--spread-over` of `retry`, which the help doesn't list. */
+export const spreadOverFlag = { '--spread-over <duration>': { conflictsWith: 'over' } };
 
 /**
  * Runs `retry --spread-over`. Unlike with `--over`, all deliveries have been retried when it ends, and only their due
@@ -198,7 +196,7 @@ export async function retrySpreadOver(
   operations: DeliveryOperations,
   conditions: DeliveryConditions,
   actor: string,
-  { spreadOver, restartAgeBehind, json }: Record<string, unknown>,
+  { spreadOver, restartAgeBehind, json }: { spreadOver?: string; restartAgeBehind?: boolean; json?: boolean },
 ): Promise<void> {
   const { asOf } = await operations.countMatching('retry', conditions);
   const options = { actor, asOf, spreadOver: spreadOver as Duration, restartAgeBehind: restartAgeBehind === true };

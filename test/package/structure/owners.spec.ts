@@ -47,7 +47,7 @@ test('the paths of today import no more from deprecated code than this', () => {
     'commands/src/base/bulk-command.ts: withBulkReport',
     'commands/src/base/retry-or-cancel-command.ts: retrySpreadOver',
     'commands/src/commands/migrate.command.ts: StandaloneSchema',
-    'commands/src/commands/retry.command.ts: addSpreadOver',
+    'commands/src/commands/retry.command.ts: spreadOverFlag',
     'commands/src/commands/stats.command.ts: withQueueStats',
     'commands/src/deliveries-command.module.ts: DeprecatedCommandOptions',
     'commands/src/deliveries-command.module.ts: deprecatedOptions',

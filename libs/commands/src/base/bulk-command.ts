@@ -14,7 +14,7 @@ import { withBulkReport } from '../deprecated';
 import { countText, exitCodes, print, printJson, printLines, printNote } from '../output';
 import { printExpiryNote } from '../expiry-note';
 import { operationText } from '../operation-text';
-import { actorName, checkDryRun } from './shared-flags';
+import { actorName, checkDryRun, type BulkFlags } from './shared-flags';
 import { OperationsCommand } from './operations-command';
 
 /** How often a command polls the progress of a bulk operation. */
@@ -29,21 +29,21 @@ export abstract class BulkOperationCommand extends OperationsCommand {
   protected async runBulkOperations(
     kinds: readonly OperationKind[],
     conditions: DeliveryConditions,
-    options: Record<string, unknown>,
+    flags: BulkFlags,
     given: Partial<BeginOptions>,
   ): Promise<void> {
-    checkDryRun(options);
+    checkDryRun(flags);
     const operations = await this.operations();
     const steps: { kind: OperationKind; result: Operation | OperationPreview }[] = [];
-    const namesGroups = !options.json && maySelectSeveralGroups(conditions);
-    const warnsOfExpiry = !options.json && !given.restartAgeBehind;
+    const namesGroups = !flags.json && maySelectSeveralGroups(conditions);
+    const warnsOfExpiry = !flags.json && !given.restartAgeBehind;
     for (const kind of kinds) {
       const notes = { namesGroups, warnsOfExpiry: warnsOfExpiry && kind !== 'send' };
-      if (!options.dryRun) await this.announce(operations, kind, conditions, notes);
-      const result = options.dryRun
+      if (!flags.dryRun) await this.announce(operations, kind, conditions, notes);
+      const result = flags.dryRun
         ? this.withResponseTimeout(operations.preview(kind, conditions))
         : this.withResponseTimeout(
-            operations.begin(kind, conditions, { actor: actorName(options), ...given }),
+            operations.begin(kind, conditions, { actor: actorName(flags), ...given }),
             beginTimeoutMs,
           );
       steps.push({ kind, result: await result });
@@ -60,13 +60,13 @@ export abstract class BulkOperationCommand extends OperationsCommand {
       if ('gaveUp' in result && result.gaveUp.length > 0) process.exitCode = exitCodes.failed;
       // Kinds without a match are not printed, except for the last one if nothing matches at all.
       const isSilent = isEmpty ? index < kinds.length - 1 : sizes[index] === 0;
-      if (options.json) json.push('count' in result ? result : withBulkReport(result));
+      if (flags.json) json.push('count' in result ? result : withBulkReport(result));
       else if (isSilent) continue;
       else if ('count' in result) printPreview(kind, result, namesGroups);
       else printLines(...operationText(result));
       if ('count' in result && warnsOfExpiry) printExpiryNote(result, { isDryRun: true });
     }
-    if (options.json) printJson(json.length === 1 ? json[0] : json);
+    if (flags.json) printJson(json.length === 1 ? json[0] : json);
   }
 
   /** Says what an operation is about to change, and what then expires. A failed count must not keep it from running. */
@@ -107,7 +107,7 @@ function printPreview(kind: OperationKind, preview: OperationPreview, namesGroup
 }
 
 /** Prints how many deliveries a command would change without `--dry-run`. */
-export function printDryRun(operation: string, counted: CappedCount, { json }: Record<string, unknown>): void {
+export function printDryRun(operation: string, counted: CappedCount, { json }: BulkFlags): void {
   if (json) printJson(counted);
   else print(`It would ${operation} ${deliveriesInWords(countText(counted))}. Nothing was changed.\n`);
 }

@@ -1,6 +1,5 @@
 import { Injectable, type Type } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
-import type { Command } from 'commander';
 import {
   DatabaseUnreachableError,
   DeliveriesOptionsError,
@@ -44,15 +43,10 @@ export function findProvider<T>(modules: ModuleRef, type: Type<T>): T {
 /** Base class of the commands that work on deliveries. */
 @Injectable()
 export abstract class OperationsCommand extends DeliveriesCommand {
+  protected readonly helpFooter = 'Exit codes: 0 success; 1 failed or rejected; 2 wrong usage.';
+
   constructor(private readonly modules: ModuleRef) {
     super();
-  }
-
-  /** Registers the command, with the option `--json` and the exit codes in its help. */
-  override addTo(program: Command): void {
-    super.addTo(program);
-    this.command.option('--json', 'print JSON instead of text');
-    this.command.addHelpText('after', '\nExit codes: 0 success; 1 failed or rejected; 2 wrong usage.');
   }
 
   /** Adds the role and advice to PostgreSQL's "permission denied". */

@@ -1,12 +1,22 @@
-import type { Command } from 'commander';
 import { InvalidRequestError } from '../../../queue/src';
 import { type BeginOptions, type DeliveryConditions, DeliveryOperations } from '../../../operations/src';
 import { retrySpreadOver } from '../deprecated';
 import { countText, printJson, printLines, printNote } from '../output';
 import { describeExpiryBehind } from '../expiry-note';
-import { actorName, actorOption, addConditions, readConditions, dryRunOption } from './shared-flags';
+import { actorName, readConditions, actorFlag, type BulkFlags, conditionFlags, dryRunFlag } from './shared-flags';
 import { parseUuid } from '../../../options/src';
 import { BulkOperationCommand } from './bulk-command';
+import type { Flags } from './flags';
+
+export const retryOrCancelFlags = {
+  ...conditionFlags,
+  '--restart-age-behind': 'also restart the age of later deliveries with the same ordering key',
+  ...dryRunFlag,
+  ...actorFlag,
+};
+
+/** The flags of both commands, and those that only one of them adds. */
+type ChangeFlags = Flags<typeof retryOrCancelFlags> & BulkFlags & { readonly waiting?: boolean };
 
 /** Base class of `retry` and `cancel`, for one delivery by id or all that match. */
 export abstract class RetryOrCancelCommand extends BulkOperationCommand {
@@ -18,36 +28,29 @@ export abstract class RetryOrCancelCommand extends BulkOperationCommand {
     operations: DeliveryOperations,
     id: string,
     actor: string,
-    options: Record<string, unknown>,
+    flags: ChangeFlags,
   ): Promise<{ done: object; words: string }>;
 
   /** Returns the options with which this command begins a bulk operation, from its flags. */
-  protected abstract bulkOptions(options: Record<string, unknown>): Partial<BeginOptions>;
+  protected abstract bulkOptions(flags: ChangeFlags): Partial<BeginOptions>;
 
-  protected override addOptions(command: Command): void {
-    addConditions(command);
-    command.option('--restart-age-behind', 'also restart the age of later deliveries with the same ordering key');
-    command.option(...dryRunOption);
-    command.option(...actorOption);
-  }
-
-  protected async perform([id]: string[], options: Record<string, unknown>): Promise<void> {
-    const conditions = readConditions(options);
+  protected async perform([id]: string[], flags: ChangeFlags): Promise<void> {
+    const conditions = readConditions(flags);
     const many = Object.keys(conditions).length > 0;
     if (many === (id !== undefined)) {
       throw new InvalidRequestError('id', `must be given, or options that select the deliveries to ${this.operation}`);
     }
-    const bulkFlag = findBulkOnlyFlag(options);
+    const bulkFlag = findBulkOnlyFlag(flags);
     if (id !== undefined && bulkFlag) throw new InvalidRequestError(bulkFlag, 'can only be used without an id');
     const operations = await this.operations();
-    if (id === undefined) return this.changeMatching(operations, conditions, options);
+    if (id === undefined) return this.changeMatching(operations, conditions, flags);
     // The count only serves a note, so its failure must not keep the change from running.
     const expiry =
-      !options.json &&
-      !options.restartAgeBehind &&
+      !flags.json &&
+      !flags.restartAgeBehind &&
       (await this.withResponseTimeout(describeExpiryBehind(operations, this.operation, id)).catch(() => undefined));
-    const { done, words } = await this.withResponseTimeout(this.changeOne(operations, id, actorName(options), options));
-    if (options.json) printJson({ id: parseUuid(id), ...done });
+    const { done, words } = await this.withResponseTimeout(this.changeOne(operations, id, actorName(flags), flags));
+    if (flags.json) printJson({ id: parseUuid(id), ...done });
     else printLines(words);
     if (expiry) printNote(expiry);
   }
@@ -56,26 +59,26 @@ export abstract class RetryOrCancelCommand extends BulkOperationCommand {
   private async changeMatching(
     operations: DeliveryOperations,
     conditions: DeliveryConditions,
-    options: Record<string, unknown>,
+    flags: ChangeFlags,
   ): Promise<void> {
     if (this.operation === 'retry' && conditions.state) {
       throw new InvalidRequestError('state', 'selects pending deliveries, which need no retry. Use send-now --all');
     }
-    if (options.spreadOver !== undefined && !options.dryRun) {
-      if (options.waiting) throw new InvalidRequestError('waiting', 'needs --over instead of --spread-over');
-      return retrySpreadOver(operations, conditions, actorName(options), options);
+    if (flags.spreadOver !== undefined && !flags.dryRun) {
+      if (flags.waiting) throw new InvalidRequestError('waiting', 'needs --over instead of --spread-over');
+      return retrySpreadOver(operations, conditions, actorName(flags), flags);
     }
-    const given = this.bulkOptions(options);
-    if (options.waiting) {
+    const given = this.bulkOptions(flags);
+    if (flags.waiting) {
       if (conditions.status) throw new InvalidRequestError('waiting', 'and --status cannot be combined');
       // Waiting ones first, since retried ones would match again.
-      return this.runBulkOperations(['send', this.operation], conditions, options, given);
+      return this.runBulkOperations(['send', this.operation], conditions, flags, given);
     }
-    const mayMiss = this.operation === 'retry' && !conditions.status && !options.json;
+    const mayMiss = this.operation === 'retry' && !conditions.status && !flags.json;
     // The count only serves a hint, so its failure must not keep the retry from running.
     const waiting =
       mayMiss && (await this.withResponseTimeout(operations.preview('send', conditions)).catch(() => undefined));
-    await this.runBulkOperations([this.operation], conditions, options, given);
+    await this.runBulkOperations([this.operation], conditions, flags, given);
     if (waiting && waiting.count > 0) {
       printLines(
         countText(waiting) === '1'
@@ -87,7 +90,7 @@ export abstract class RetryOrCancelCommand extends BulkOperationCommand {
 }
 
 /** Returns the name of the first flag that was passed and that makes no sense for a single delivery. */
-function findBulkOnlyFlag({ dryRun, waiting, startIn }: Record<string, unknown>): string | undefined {
+function findBulkOnlyFlag({ dryRun, waiting, startIn }: ChangeFlags): string | undefined {
   if (dryRun) return 'dry-run';
   if (waiting) return 'waiting';
   return startIn ? 'start-in' : undefined;

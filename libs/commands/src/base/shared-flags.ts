@@ -1,5 +1,4 @@
 import { userInfo } from 'node:os';
-import type { Command } from 'commander';
 import {
   conditionNames,
   conditionTexts,
@@ -9,35 +8,41 @@ import {
   optionalDelay,
   read,
 } from '../../../operations/src';
+import { type Flags, parsedByService } from './flags';
 
-/** The options of a command, as commander has parsed them. */
-type ParsedOptions = Readonly<Record<string, unknown>>;
+export const jsonFlag = { '--json': 'print JSON instead of text' };
+export const actorFlag = { '--actor <name>': 'your name for the audit trail; default: the user of the shell' };
+export const dryRunFlag = { '--dry-run': 'only count them' };
+export const overFlag = { '--over <duration>': 'spread all that match over this long, such as 10m, in the background' };
 
-/** Adds the options that select deliveries. */
-export function addConditions(command: Command): void {
-  for (const name of conditionNames) {
+/** The flags that select deliveries. Their type only serves `Flags`, so it spells them like the conditions. */
+export const conditionFlags = Object.fromEntries(
+  conditionNames.map((name) => {
     const { description, value, example, choices } = conditionTexts[name];
     const flag = name.replaceAll(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
     const forExample = example === undefined ? '' : `, such as ${example}`;
     const examples = choices ? `: ${choices.join(', ')}` : forExample;
-    command.option(`--${flag} <${value}>`, description + examples);
-  }
+    return [`--${flag} <${value}>`, description + examples];
+  }),
+) as Record<`--${keyof DeliveryConditions} <value>`, string>;
+
+/** The flags that a bulk operation or a replay respects, if its command has them. */
+export interface BulkFlags extends Flags<typeof jsonFlag & typeof actorFlag & typeof dryRunFlag & typeof overFlag> {
+  readonly startIn?: string;
+  readonly spreadOver?: string;
 }
 
 /**
- * Validates the options that select deliveries, and returns them as conditions.
+ * Validates the flags that select deliveries, and returns them as conditions.
  *
  * @throws InvalidRequestError
  */
-export const readConditions = (options: ParsedOptions): DeliveryConditions =>
-  readFields(Object.fromEntries(conditionNames.map((name) => [name, options[name]])), { keepEmpty: true });
-
-/** The flag and help text of `--actor`, for commands that change something. */
-export const actorOption = ['--actor <name>', 'your name for the audit trail; default: the user of the shell'] as const;
+export const readConditions = (flags: Flags<typeof conditionFlags>): DeliveryConditions =>
+  readFields(Object.fromEntries(conditionNames.map((name) => [name, flags[name]])), { keepEmpty: true });
 
 /** The user for the audit trail: `--actor`, or else the operating system's user. */
-export function actorName({ actor }: ParsedOptions): string {
-  return typeof actor === 'string' ? actor : systemUser();
+export function actorName({ actor }: Flags<typeof actorFlag>): string {
+  return actor ?? systemUser();
 }
 
 /** Returns the name of the operating system's user who runs this process. */
@@ -56,22 +61,13 @@ function systemUser(): string {
  *
  * @throws InvalidRequestError
  */
-export function checkDryRun({ dryRun, over, startIn, spreadOver }: Record<string, unknown>): void {
+export function checkDryRun({ dryRun, over, startIn, spreadOver }: BulkFlags): void {
   if (!dryRun) return;
   optionalDelay(over, 'over');
   optionalDelay(startIn, 'startIn');
   if (spreadOver !== undefined) read.duration(spreadOver, 'spreadOver');
 }
 
-/** The flag and help text of `--dry-run`. */
-export const dryRunOption = ['--dry-run', 'only count them'] as const;
-
-/** The flag and help text of `--over`, which spreads a bulk operation over time. */
-export const overOption = [
-  '--over <duration>',
-  'spread all that match over this long, such as 10m, in the background',
-] as const;
-
 /** Returns `--over` as an option of a bulk operation, if it was passed. */
-export const readOverOption = ({ over }: Record<string, unknown>): Partial<BeginOptions> =>
-  over === undefined ? {} : { over: over as never };
+export const readOverOption = ({ over }: BulkFlags): Partial<BeginOptions> =>
+  over === undefined ? {} : { over: parsedByService(over) };

@@ -1,27 +1,30 @@
-import type { Command } from 'commander';
 import { hasHandlers, deliveriesInWords } from '../../../queue/src';
 import { type BeginOptions, DeliveryOperations } from '../../../operations/src';
-import { RetryOrCancelCommand } from '../base/retry-or-cancel-command';
+import { RetryOrCancelCommand, retryOrCancelFlags } from '../base/retry-or-cancel-command';
+import { type Flags, parsedByService } from '../base/flags';
+import { jsonFlag } from '../base/shared-flags';
+
+const cancelFlags = {
+  ...retryOrCancelFlags,
+  '--start-in <duration>': 'wait this long, such as 1m, during which operations --stop undoes it',
+  ...jsonFlag,
+};
 
 /** `cancel`: cancels deliveries. */
 export class CancelCommand extends RetryOrCancelCommand {
   protected readonly usage = 'cancel [id]';
   protected readonly description = 'Cancel a pending or failed delivery, or all that match';
+  protected readonly flags = cancelFlags;
 
   protected readonly operation = 'cancel';
-
-  protected override addOptions(command: Command): void {
-    super.addOptions(command);
-    command.option('--start-in <duration>', 'wait this long, such as 1m, during which operations --stop undoes it');
-  }
 
   protected async changeOne(
     operations: DeliveryOperations,
     id: string,
     actor: string,
-    options: Record<string, unknown>,
+    flags: Flags<typeof cancelFlags>,
   ): Promise<{ done: object; words: string }> {
-    const done = await operations.cancel(id, { actor, restartAgeBehind: options.restartAgeBehind === true });
+    const done = await operations.cancel(id, { actor, restartAgeBehind: flags.restartAgeBehind === true });
     const restarted = done.restartedBehind
       ? ` Restarted the age of ${deliveriesInWords(done.restartedBehind)} behind it.`
       : '';
@@ -34,7 +37,7 @@ export class CancelCommand extends RetryOrCancelCommand {
     };
   }
 
-  protected bulkOptions({ startIn = 0, restartAgeBehind }: Record<string, unknown>): Partial<BeginOptions> {
-    return { startIn: startIn as never, restartAgeBehind: restartAgeBehind === true };
+  protected bulkOptions({ startIn, restartAgeBehind }: Flags<typeof cancelFlags>): Partial<BeginOptions> {
+    return { startIn: parsedByService(startIn) ?? 0, restartAgeBehind: restartAgeBehind === true };
   }
 }

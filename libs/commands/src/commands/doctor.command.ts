@@ -1,29 +1,26 @@
 import { Injectable } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
-import type { Command } from 'commander';
 import { Doctor, type Finding } from '../../../operations/src';
 import { DeliveriesCommand } from '../base/command';
 import { findProvider } from '../base/operations-command';
 import { exitCodes, print, printJson } from '../output';
 import { printable } from '../../../options/src';
+import type { Flags } from '../base/flags';
+import { jsonFlag } from '../base/shared-flags';
 
 /** `doctor`: checks the database, and says what is wrong and what to do. */
 @Injectable()
 export class DoctorCommand extends DeliveriesCommand {
   protected readonly usage = 'doctor';
   protected readonly description = 'Check the connection, the settings, the rights and the tables';
+  protected readonly flags = jsonFlag;
+  protected readonly helpFooter = 'It changes nothing. Exit codes: 0 no problem; 1 a problem; 2 wrong usage.';
 
   constructor(private readonly modules: ModuleRef) {
     super();
   }
 
-  protected override addOptions(command: Command): void {
-    command
-      .option('--json', 'print JSON instead of text')
-      .addHelpText('after', '\nIt changes nothing. Exit codes: 0 no problem; 1 a problem; 2 wrong usage.');
-  }
-
-  protected async perform(_args: string[], { json }: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], { json }: Flags<typeof jsonFlag>): Promise<void> {
     const findings = await findProvider(this.modules, Doctor).examine();
     const problems = findings.filter(({ status }) => status === 'problem').length;
     if (json) printJson({ ok: problems === 0, findings });

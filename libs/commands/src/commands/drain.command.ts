@@ -1,27 +1,29 @@
-import type { Command } from 'commander';
 import { DeliveryDrainer, read } from '../../../operations/src';
 import { cleanUpInWords, InvalidRequestError, Obstacles } from '../../../queue/src';
 import { OperationsCommand } from '../base/operations-command';
 import { exitCodes, print, printJson, printNote } from '../output';
+import type { Flags } from '../base/flags';
+import { jsonFlag } from '../base/shared-flags';
 
 /** The signals that make `drain` stop claiming deliveries. */
 const endSignals = ['SIGTERM', 'SIGINT'] as const;
+
+const drainFlags = {
+  '--for <duration>': { help: 'how long to take deliveries at most', byDefault: '30s' },
+  '--channel <names...>': 'only send these channels',
+  '--no-clean-up': 'delete nothing',
+  ...jsonFlag,
+};
 
 /** `drain`: sends what is due, for hosts without a long-running process. */
 export class DrainCommand extends OperationsCommand {
   protected readonly usage = 'drain';
   protected readonly description = 'Send what is due, continue operations and clean up, then exit';
+  protected readonly flags = drainFlags;
   override readonly needsChannels = true;
 
-  protected override addOptions(command: Command): void {
-    command
-      .option('--for <duration>', 'how long to take deliveries at most', '30s')
-      .option('--channel <names...>', 'only send these channels')
-      .option('--no-clean-up', 'delete nothing');
-  }
-
-  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
-    const ms = read.duration(options.for, 'for');
+  protected async perform(_args: string[], flags: Flags<typeof drainFlags>): Promise<void> {
+    const ms = read.duration(flags.for, 'for');
     if (!ms) throw new InvalidRequestError('for', 'must be above 0, such as 50s or 5m');
     const drainer = await this.checkedProvider(DeliveryDrainer);
     const obstacles = await this.checkedProvider(Obstacles);
@@ -29,9 +31,9 @@ export class DrainCommand extends OperationsCommand {
     const ended = new AbortController();
     const end = (): void => ended.abort();
     for (const signal of endSignals) process.once(signal, end);
-    const channels = options.channel as string[] | undefined;
+    const channels = flags.channel;
     const report = await drainer
-      .drain({ for: ms, channels, cleanUp: options.cleanUp as boolean, signal: ended.signal })
+      .drain({ for: ms, channels, cleanUp: flags.cleanUp, signal: ended.signal })
       .finally(() => endSignals.forEach((signal) => process.off(signal, end)));
 
     const { succeeded, retried, failed, changed, cleanUp, complete } = report;
@@ -41,7 +43,7 @@ export class DrainCommand extends OperationsCommand {
       cleanUp && cleanUpInWords(cleanUp) && `Clean-up: ${cleanUpInWords(cleanUp)}`,
       !complete && 'More may be due',
     ];
-    if (options.json) printJson(report);
+    if (flags.json) printJson(report);
     else print(`${parts.filter((part) => typeof part === 'string' && part !== '').join('. ')}.\n`);
     // Commands have no log, so the obstacles are printed here.
     for (const { problem, action, isNote, isStored } of obstacles.current) {

@@ -1,29 +1,32 @@
-import type { Command } from 'commander';
-import type { FailureFilter, FailureGroup } from '../../../operations/src';
+import type { FailureGroup } from '../../../operations/src';
 import { OperationsCommand } from '../base/operations-command';
 import { print, printJson, printLines, printStack, shellQuoted } from '../output';
+import { type Flags, parsedByService } from '../base/flags';
+import { jsonFlag } from '../base/shared-flags';
+
+const failuresFlags = {
+  '--channel <name>': 'only of this channel',
+  '--lane <lane>': 'only of this lane, or the handler or receiver with this name',
+  '--limit <number>': 'maximum number of groups, up to 1000; default: 50',
+  '--payload': 'include messages and stacks, which can contain secrets',
+  ...jsonFlag,
+};
 
 /** `failures`: groups what has failed or is being retried. */
 export class FailuresCommand extends OperationsCommand {
   protected readonly usage = 'failures';
   protected readonly description = 'Group what has failed or is being retried, by error and place';
+  protected readonly flags = failuresFlags;
 
-  protected override addOptions(command: Command): void {
-    command.option('--channel <name>', 'only of this channel');
-    command.option('--lane <lane>', 'only of this lane, or the handler or receiver with this name');
-    command.option('--limit <number>', 'maximum number of groups, up to 1000; default: 50');
-    command.option('--payload', 'include messages and stacks, which can contain secrets');
-  }
-
-  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
-    const { channel, lane, limit } = options as FailureFilter;
+  protected async perform(_args: string[], flags: Flags<typeof failuresFlags>): Promise<void> {
+    const { channel, lane, limit } = flags;
     const operations = await this.operations();
     const target = await this.withChannel({ channel, lane });
     const groups = await this.withResponseTimeout(
-      operations.failures({ ...target, limit, details: options.payload === true }),
+      operations.failures({ ...target, limit: parsedByService(limit), details: flags.payload === true }),
     );
     if (groups.length === 0) await this.suggestChannel(operations, channel);
-    if (options.json) return printJson(groups);
+    if (flags.json) return printJson(groups);
     if (groups.length === 0) return print('No delivery has failed or is being retried.\n');
     groups.forEach((group, at) => {
       if (at > 0) print('\n');

@@ -1,4 +1,3 @@
-import type { Command } from 'commander';
 import {
   activeFirst,
   eventText,
@@ -10,6 +9,8 @@ import {
 import { durationText, emailHandlersChannel } from '../../../queue/src';
 import { OperationsCommand } from '../base/operations-command';
 import { printJson, printLines, printTable } from '../output';
+import type { Flags } from '../base/flags';
+import { jsonFlag } from '../base/shared-flags';
 
 /** The column headings of the table that `handlers` prints. */
 const headings = [
@@ -25,21 +26,18 @@ const headings = [
   'RUNS ON',
 ];
 
+const handlersFlags = { ...jsonFlag, '--event <type>': 'only the handlers that run on this event type' };
+
 /** `handlers`: prints the dashboard's table of handlers. */
 export class HandlersCommand extends OperationsCommand {
   protected readonly usage = 'handlers';
   protected readonly description = 'List all handlers with their deliveries and recent runs, those in trouble first';
+  protected readonly flags = handlersFlags;
 
-  /** Registers the command, and lists `--event` after `--json` in its help. */
-  override addTo(program: Command): void {
-    super.addTo(program);
-    this.command.option('--event <type>', 'only the handlers that run on this event type');
-  }
-
-  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
-    const event = options.event as string | undefined;
+  protected async perform(_args: string[], flags: Flags<typeof handlersFlags>): Promise<void> {
+    const event = flags.event;
     const all = await this.withResponseTimeout((await this.operations()).handlers({ event }));
-    if (options.json) return printJson(all);
+    if (flags.json) return printJson(all);
     if (all.length > 0) return printTable(headings, activeFirst(all).map(handlerRow), 100);
     const none = event === undefined ? 'No handler is known' : `No handler runs on ${JSON.stringify(event)}`;
     printLines(`${none}. A handler is listed once its application has started.`);

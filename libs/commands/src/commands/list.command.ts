@@ -1,10 +1,10 @@
-import type { Command } from 'commander';
 import { type DeliverySummary, handlerOf, read } from '../../../operations/src';
 import { hasHandlers, inboxSenderOf, scheduleDestination } from '../../../queue/src';
-import { addConditions, readConditions } from '../base/shared-flags';
+import { readConditions, conditionFlags, jsonFlag } from '../base/shared-flags';
 import { OperationsCommand } from '../base/operations-command';
 import { countText, print, printJson, printNote, printTable } from '../output';
 import { formatDuration, statusLabel } from '../delivery-text';
+import type { Flags } from '../base/flags';
 
 /**
  * Whether a delivery is a failed handler's run for a recorded event, which could have a subject. Ticks and inbox
@@ -42,28 +42,30 @@ const handlerRunColumns: readonly Column[] = [
   ...defaultColumns.slice(1),
 ];
 
+const listFlags = {
+  ...conditionFlags,
+  '--limit <number>': { help: 'maximum number, up to 100000', byDefault: '100' },
+  '--after <cursor>': 'continue after this value, printed by the previous list',
+  '--count': 'only count them',
+  ...jsonFlag,
+};
+
 /** `list`: lists matching deliveries, newest first. */
 export class ListCommand extends OperationsCommand {
   protected readonly usage = 'list';
   protected readonly description = 'List deliveries, newest first; with --state scheduled, soonest first';
+  protected readonly flags = listFlags;
 
-  protected override addOptions(command: Command): void {
-    addConditions(command);
-    command.option('--limit <number>', 'maximum number, up to 100000', '100');
-    command.option('--after <cursor>', 'continue after this value, printed by the previous list');
-    command.option('--count', 'only count them');
-  }
-
-  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
-    const conditions = readConditions(options);
-    const limit = read.wholeNumber(options.limit, 'limit', 1, 100_000);
+  protected async perform(_args: string[], flags: Flags<typeof listFlags>): Promise<void> {
+    const conditions = readConditions(flags);
+    const limit = read.wholeNumber(flags.limit, 'limit', 1, 100_000);
     const operations = await this.operations();
-    if (options.count) {
+    if (flags.count) {
       const counted = await this.withResponseTimeout(operations.count(conditions));
-      return options.json ? printJson(counted) : print(`${countText(counted)}\n`);
+      return flags.json ? printJson(counted) : print(`${countText(counted)}\n`);
     }
     const deliveries: DeliverySummary[] = [];
-    let next = options.after as string | undefined;
+    let next = flags.after;
     do {
       const page = {
         limit: Math.min(1_000, limit - deliveries.length),
@@ -74,7 +76,7 @@ export class ListCommand extends OperationsCommand {
       next = found.next;
     } while (next !== undefined && deliveries.length < limit);
     if (deliveries.length === 0) await this.suggestNames(operations, conditions);
-    if (options.json) return printJson({ deliveries, next });
+    if (flags.json) return printJson({ deliveries, next });
     if (deliveries.length === 0) return print('No delivery matches.\n');
     const columns = conditions.state || conditions.handler ? handlerRunColumns : defaultColumns;
     const described = columns.filter(({ cell }) => deliveries.some((delivery) => cell(delivery)));

@@ -1,6 +1,5 @@
 import { Injectable } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
-import type { Command } from 'commander';
 import { currentVersion, migrationScript } from 'nest-deliveries/migrations';
 import { read } from '../../../operations/src';
 import { InvalidRequestError, QueueSchema } from '../../../queue/src';
@@ -11,15 +10,25 @@ import { DeliveriesCommand } from '../base/command';
 import { StandaloneSchema } from '../deprecated';
 import { explainMissingRight } from '../missing-right';
 import { exitCodes, print, printLines } from '../output';
+import type { Flags } from '../base/flags';
 
 /** The largest value of `migrate --timeout`. PostgreSQL's `lock_timeout` ends at 24.8 days. */
 const maxLockTimeoutMs = 24 * dayMs;
+
+const migrateFlags = {
+  '--status': 'only show the versions, and which migrations make writers wait; exits with 1 if the tables are outdated',
+  '--sql': 'only print the SQL, without connecting to the database',
+  '--from <version>': 'with --sql: only the migrations after this version',
+  '--timeout <duration>': 'how long to wait for the locks of a migration (default: lock_timeout, or 60s)',
+};
 
 /** `migrate`: migrates the schema, shows its version, or prints the SQL to run by hand. */
 @Injectable()
 export class MigrateCommand extends DeliveriesCommand {
   protected readonly usage = 'migrate';
   protected readonly description = 'Create or update the tables';
+  protected readonly flags = migrateFlags;
+  protected readonly helpFooter = 'Several processes can run this at once: each migration is applied once.';
 
   constructor(
     private readonly modules: ModuleRef,
@@ -28,27 +37,13 @@ export class MigrateCommand extends DeliveriesCommand {
     super();
   }
 
-  protected override addOptions(command: Command): void {
-    command
-      .option(
-        '--status',
-        'only show the versions, and which migrations make writers wait; exits with 1 if the tables are outdated',
-      )
-      .option('--sql', 'only print the SQL, without connecting to the database')
-      .option('--from <version>', 'with --sql: only the migrations after this version')
-      .option('--timeout <duration>', 'how long to wait for the locks of a migration (default: lock_timeout, or 60s)')
-      .addHelpText('after', '\nSeveral processes can run this at once: each migration is applied once.');
-  }
-
-  protected async perform(_args: string[], { status, sql, from, timeout }: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], { status, sql, from, timeout }: Flags<typeof migrateFlags>): Promise<void> {
     if (status && sql) this.refuse('--status and --sql exclude each other');
     if (from !== undefined && !sql) this.refuse('--from requires --sql');
     if (timeout !== undefined && (status || sql)) this.refuse(`--timeout can't be combined with --status or --sql`);
     const schema = this.schema();
     if (sql) {
-      return print(
-        migrationScript(schema.name, this.parseVersion(from as string | undefined)) || '-- The schema is up to date.\n',
-      );
+      return print(migrationScript(schema.name, this.parseVersion(from)) || '-- The schema is up to date.\n');
     }
     await (status ? this.printStatus(schema) : this.apply(schema, parseLockTimeout(timeout)));
   }

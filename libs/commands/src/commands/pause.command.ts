@@ -1,38 +1,40 @@
-import type { Command } from 'commander';
 import { lacksLane, type ListedHandler, read } from '../../../operations/src';
 import { didYouMean } from '../../../options/src';
 import { InvalidRequestError, scheduleDestination } from '../../../queue/src';
-import { actorName } from '../base/shared-flags';
+import { actorName, jsonFlag } from '../base/shared-flags';
 import { print, printJson, printNote } from '../output';
 import { distinctNames } from '../base/pause-target';
-import { TargetCommand } from '../base/target-command';
+import { TargetCommand, targetFlags } from '../base/target-command';
+import type { Flags } from '../base/flags';
+
+const pauseFlags = {
+  ...targetFlags,
+  '--until <instant>': 'resume automatically then, such as 2026-03-01T08:30:00Z',
+  '--for <duration>': 'resume automatically after this long, such as 30m',
+  ...jsonFlag,
+};
 
 /** `pause`: pauses a handler, a channel or one of its lanes. */
 export class PauseCommand extends TargetCommand {
   protected readonly usage = 'pause [channel]';
   protected readonly description = 'Pause a handler, a channel, or one of its lanes';
+  protected readonly flags = pauseFlags;
 
-  protected override addOptions(command: Command): void {
-    super.addOptions(command);
-    command.option('--until <instant>', 'resume automatically then, such as 2026-03-01T08:30:00Z');
-    command.option('--for <duration>', 'resume automatically after this long, such as 30m');
-  }
-
-  protected async perform(args: string[], options: Record<string, unknown>): Promise<void> {
-    const end = readPauseEnd(options);
+  protected async perform(args: string[], flags: Flags<typeof pauseFlags>): Promise<void> {
+    const end = readPauseEnd(flags);
     const operations = await this.operations();
-    const { target, handler } = await this.resolveTarget(args, options);
+    const { target, handler } = await this.resolveTarget(args, flags);
     if (handler) requirePausable(handler);
-    const pausing = operations.pause(target, { actor: actorName(options), ...end });
+    const pausing = operations.pause(target, { actor: actorName(flags), ...end });
     const paused = await this.withResponseTimeout(pausing).catch((error: unknown) =>
       this.suggestHandler(error, target.channel),
     );
-    if (options.json) printJson(paused);
+    if (flags.json) printJson(paused);
     else {
       const whom = paused.receiverName === undefined ? '' : ` ${paused.receiverName}`;
       print(`Paused${whom} until ${paused.until?.toISOString() ?? 'it is resumed'}.\n`);
     }
-    if (paused.warning !== undefined && !options.json) printNote(paused.warning);
+    if (paused.warning !== undefined && !flags.json) printNote(paused.warning);
   }
 
   /**
@@ -55,10 +57,10 @@ function requirePausable(handler: ListedHandler): void {
 }
 
 /** Validates `--until` and `--for`, and returns when the pause ends. */
-function readPauseEnd(options: Record<string, unknown>): { until?: Date; for?: number } {
-  if (options.until !== undefined) {
-    if (options.for !== undefined) throw new InvalidRequestError('for', 'and --until cannot be combined');
-    return { until: read.time(options.until, 'until') };
+function readPauseEnd(flags: Flags<typeof pauseFlags>): { until?: Date; for?: number } {
+  if (flags.until !== undefined) {
+    if (flags.for !== undefined) throw new InvalidRequestError('for', 'and --until cannot be combined');
+    return { until: read.time(flags.until, 'until') };
   }
-  return options.for === undefined ? {} : { for: read.duration(options.for, 'for') };
+  return flags.for === undefined ? {} : { for: read.duration(flags.for, 'for') };
 }

@@ -1,5 +1,4 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Command } from 'commander';
 import {
   type DeliveryOperations,
   previewText,
@@ -9,55 +8,65 @@ import {
   replayText,
 } from '../../../operations/src';
 import { handlerChannels } from '../../../queue/src';
-import { actorName, actorOption, checkDryRun, dryRunOption, readOverOption, overOption } from '../base/shared-flags';
+import {
+  actorName,
+  checkDryRun,
+  readOverOption,
+  actorFlag,
+  dryRunFlag,
+  jsonFlag,
+  overFlag,
+} from '../base/shared-flags';
 import { OperationsCommand } from '../base/operations-command';
 import { exitCodes, printJson, printLines, printNote } from '../output';
+import type { Flags } from '../base/flags';
 
 /** How long `replay` waits for the matching events to be counted. */
 const countTimeoutMs = 30_000;
 /** How often `replay` polls its progress. */
 const progressIntervalMs = 200;
 
+const replayFlags = {
+  '--handler <name>': 'the handler that gets the events',
+  '--channel <name>': `${handlerChannels.join(' or ')}, if both have a handler of this name`,
+  '--from <instant>': 'recorded at this time or later, such as 2026-03-01; default: all stored events',
+  '--until <instant>': 'recorded before this time; default: now',
+  '--subject <text>': 'only events with this subject',
+  '--event-id <id>': 'only this event, whose id the command show prints',
+  '--again': 'also those that the handler already got, which repeats its writes and emails',
+  ...overFlag,
+  ...dryRunFlag,
+  ...actorFlag,
+  ...jsonFlag,
+};
+
 /** `replay`: gives stored events to a handler. */
 export class ReplayCommand extends OperationsCommand {
   protected readonly usage = 'replay';
   protected readonly description = 'Give stored events to a new or repaired handler';
+  protected readonly flags = replayFlags;
 
-  protected override addOptions(command: Command): void {
-    command
-      .option('--handler <name>', 'the handler that gets the events')
-      .option('--channel <name>', `${handlerChannels.join(' or ')}, if both have a handler of this name`)
-      .option('--from <instant>', 'recorded at this time or later, such as 2026-03-01; default: all stored events')
-      .option('--until <instant>', 'recorded before this time; default: now')
-      .option('--subject <text>', 'only events with this subject')
-      .option('--event-id <id>', 'only this event, whose id the command show prints')
-      .option('--again', 'also those that the handler already got, which repeats its writes and emails')
-      .option(...overOption)
-      .option(...dryRunOption)
-      .option(...actorOption);
-  }
-
-  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
-    const { handler, channel, subject, eventId, again, from, until } = options;
+  protected async perform(_args: string[], flags: Flags<typeof replayFlags>): Promise<void> {
+    const { handler, channel, subject, eventId, again, from, until } = flags;
     const period = read.fields({ from, until }, { from: 'time', until: 'time' }, { keepEmpty: true });
     const request = { handler, channel, subject, eventId, again, ...period } as ReplayRequest;
-    checkDryRun(options);
+    checkDryRun(flags);
     const operations = await this.operations();
-    if (options.dryRun) {
+    if (flags.dryRun) {
       const preview = await this.withResponseTimeout(operations.previewReplay(request), countTimeoutMs);
-      if (options.json) return printJson(preview);
+      if (flags.json) return printJson(preview);
       return printLines(previewText(preview), ...preview.warnings, 'Nothing was changed.');
     }
     const begun = await this.withResponseTimeout(
-      operations.replay(request, { actor: actorName(options), ...readOverOption(options) }),
+      operations.replay(request, { actor: actorName(flags), ...readOverOption(flags) }),
       countTimeoutMs,
     );
-    if (!options.json) {
+    if (!flags.json) {
       printLines(...begun.warnings, `The replay has begun. To stop it: npx nest-deliveries replays ${begun.id} --stop`);
     }
-    const replay = options.over === undefined ? await this.waitForEnd(operations, begun) : begun;
+    const replay = flags.over === undefined ? await this.waitForEnd(operations, begun) : begun;
     if (replay.status === 'stopped') process.exitCode = exitCodes.failed;
-    if (options.json) printJson({ ...replay, warnings: begun.warnings });
+    if (flags.json) printJson({ ...replay, warnings: begun.warnings });
     else {
       printLines(replayText(replay), ...(replay.endedAt ? [] : ['Your application continues it in the background.']));
     }

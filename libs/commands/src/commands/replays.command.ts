@@ -1,29 +1,28 @@
-import type { Command } from 'commander';
 import { read, replayText } from '../../../operations/src';
-import { actorName, actorOption } from '../base/shared-flags';
+import { actorName, actorFlag, jsonFlag } from '../base/shared-flags';
 import { OperationsCommand } from '../base/operations-command';
 import { countText, printJson, printLines, printTable } from '../output';
+import type { Flags } from '../base/flags';
+
+const replaysFlags = { '--stop': 'stop it: events that are already queued still run', ...actorFlag, ...jsonFlag };
 
 /** `replays`: lists and stops replays. */
 export class ReplaysCommand extends OperationsCommand {
   protected readonly usage = 'replays [id]';
   protected readonly description = 'List replays, or show or stop one';
+  protected readonly flags = replaysFlags;
 
-  protected override addOptions(command: Command): void {
-    command.option('--stop', 'stop it: events that are already queued still run').option(...actorOption);
-  }
-
-  protected async perform([id]: string[], options: Record<string, unknown>): Promise<void> {
-    if (id === undefined && options.stop) read.refuse('id', 'must be given');
+  protected async perform([id]: string[], flags: Flags<typeof replaysFlags>): Promise<void> {
+    if (id === undefined && flags.stop) read.refuse('id', 'must be given');
     const operations = await this.operations();
     if (id !== undefined) {
       const replay = await this.withResponseTimeout(
-        options.stop ? operations.stopReplay(id, { actor: actorName(options) }) : operations.replayProgress(id),
+        flags.stop ? operations.stopReplay(id, { actor: actorName(flags) }) : operations.replayProgress(id),
       );
-      return options.json ? printJson(replay) : printLines(replayText(replay));
+      return flags.json ? printJson(replay) : printLines(replayText(replay));
     }
     const all = await this.withResponseTimeout(operations.replays());
-    if (options.json) return printJson(all);
+    if (flags.json) return printJson(all);
     if (all.length === 0) return printLines('There were no replays.');
     printTable(
       ['STARTED', 'HANDLER', 'STATUS', 'QUEUED', 'OF', 'BY', 'ID'],

@@ -1,34 +1,36 @@
-import type { Command } from 'commander';
 import { type BeginOptions, DeliveryOperations } from '../../../operations/src';
-import { addSpreadOver } from '../deprecated';
-import { overOption, readOverOption } from '../base/shared-flags';
-import { RetryOrCancelCommand } from '../base/retry-or-cancel-command';
+import { spreadOverFlag } from '../deprecated';
+import { readOverOption, jsonFlag, overFlag } from '../base/shared-flags';
+import { RetryOrCancelCommand, retryOrCancelFlags } from '../base/retry-or-cancel-command';
+import type { Flags } from '../base/flags';
+
+const retryFlags = {
+  ...retryOrCancelFlags,
+  '--waiting': 'also send those that match and wait for their next attempt',
+  ...overFlag,
+  ...spreadOverFlag,
+  ...jsonFlag,
+};
 
 /** `retry`: retries failed deliveries. */
 export class RetryCommand extends RetryOrCancelCommand {
   protected readonly usage = 'retry [id]';
   protected readonly description = 'Retry a failed delivery, or all that match';
+  protected readonly flags = retryFlags;
 
   protected readonly operation = 'retry';
-
-  protected override addOptions(command: Command): void {
-    super.addOptions(command);
-    command.option('--waiting', 'also send those that match and wait for their next attempt');
-    command.option(...overOption);
-    addSpreadOver(command);
-  }
 
   protected async changeOne(
     operations: DeliveryOperations,
     id: string,
     actor: string,
-    options: Record<string, unknown>,
+    flags: Flags<typeof retryFlags>,
   ): Promise<{ done: object; words: string }> {
-    const done = await operations.retry(id, { actor, restartAgeBehind: options.restartAgeBehind === true });
+    const done = await operations.retry(id, { actor, restartAgeBehind: flags.restartAgeBehind === true });
     return { done, words: `Retried: due ${done.dueAt.toISOString()}.` };
   }
 
-  protected bulkOptions(options: Record<string, unknown>): Partial<BeginOptions> {
-    return { ...readOverOption(options), restartAgeBehind: options.restartAgeBehind === true };
+  protected bulkOptions(flags: Flags<typeof retryFlags>): Partial<BeginOptions> {
+    return { ...readOverOption(flags), restartAgeBehind: flags.restartAgeBehind === true };
   }
 }

@@ -1,15 +1,18 @@
 import { eitherDayText, type ScheduleView } from '../../../operations/src';
 import { OperationsCommand } from '../base/operations-command';
 import { printJson, printLines, printTable } from '../output';
+import type { Flags } from '../base/flags';
+import { jsonFlag } from '../base/shared-flags';
 
 /** `schedules`: lists the scheduled handlers. */
 export class SchedulesCommand extends OperationsCommand {
   protected readonly usage = 'schedules';
   protected readonly description = 'List the scheduled handlers, with their last and next tick';
+  protected readonly flags = jsonFlag;
 
-  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], flags: Flags<typeof jsonFlag>): Promise<void> {
     const all = await this.withResponseTimeout((await this.operations()).schedules());
-    if (options.json) return printJson(all);
+    if (flags.json) return printJson(all);
     if (all.length === 0) return printLines('No handler has a schedule.');
     printTable(
       ['HANDLER', 'CHANNEL', 'EXPRESSION', 'TIME ZONE', 'LAST', 'NEXT'],

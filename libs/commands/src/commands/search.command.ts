@@ -1,4 +1,3 @@
-import type { Command } from 'commander';
 import {
   hitsOutsideStory,
   addsToSearchResults,
@@ -6,34 +5,37 @@ import {
   type MessageView,
   type SearchHit,
   searchLimit,
-  type SearchOptions,
 } from '../../../operations/src';
 import type { OneArgument } from '../base/command';
 import { OperationsCommand } from '../base/operations-command';
 import { print, printJson, printTable } from '../output';
 import { addressLimitNote, printStory, deliveryStatusLabel } from './story.command';
+import type { Flags } from '../base/flags';
+import { jsonFlag } from '../base/shared-flags';
+
+const searchFlags = {
+  '--customer <name>': 'only messages of this customer',
+  '--after <cursor>': 'continue after this value, printed by the previous search',
+  ...jsonFlag,
+};
 
 /** `search`: finds messages and receivers by the names that people know. */
 export class SearchCommand extends OperationsCommand {
   protected readonly usage = 'search <text>';
   protected readonly description = 'Find messages by id, subject, key, event type or customer, and receivers by name';
+  protected readonly flags = searchFlags;
 
-  protected override addOptions(command: Command): void {
-    command.option('--customer <name>', 'only messages of this customer');
-    command.option('--after <cursor>', 'continue after this value, printed by the previous search');
-  }
-
-  protected async perform([text]: OneArgument, options: Record<string, unknown>): Promise<void> {
-    const { customer, after } = options as SearchOptions;
+  protected async perform([text]: OneArgument, flags: Flags<typeof searchFlags>): Promise<void> {
+    const { customer, after } = flags;
     const narrowed = { ...(customer !== undefined && { customer }), ...(after !== undefined && { after }) };
     const operations = await this.operations();
-    const isPlain = !options.json && customer === undefined && after === undefined;
+    const isPlain = !flags.json && customer === undefined && after === undefined;
     const found = isPlain ? await this.withResponseTimeout(operations.story(text)) : undefined;
     const story = found && addsToSearchResults(found) ? found : undefined;
     const all = await this.withResponseTimeout(
       operations.search(story?.text ?? text, { ...narrowed, recipients: true }),
     );
-    if (options.json) return printJson(all);
+    if (flags.json) return printJson(all);
     if (!story && all.length === 0) return print(`Nothing found. ${searchLimit}${addressLimitNote(text)}\n`);
     const hits = story ? hitsOutsideStory(story, all) : all;
     if (story) printStory(story);

@@ -1,17 +1,18 @@
-import type { Command } from 'commander';
 import { DeliveryStateError, hasHandlers, InvalidRequestError } from '../../../queue/src';
 import { type DeliveryOperations, isFilteredError, type SentNow, triedReceivers } from '../../../operations/src';
 import {
   actorName,
-  actorOption,
-  addConditions,
   readConditions,
-  dryRunOption,
   readOverOption,
-  overOption,
+  actorFlag,
+  conditionFlags,
+  dryRunFlag,
+  jsonFlag,
+  overFlag,
 } from '../base/shared-flags';
 import { BulkOperationCommand } from '../base/bulk-command';
 import { exitCodes, printJson, printLines } from '../output';
+import type { Flags } from '../base/flags';
 
 /** Returns the sentence that reports the outcome of `send-now`. */
 const outcomeSentence = ({ outcome, error }: SentNow, channel = ''): string =>
@@ -29,33 +30,35 @@ const nothing: SentNow = { id: null, outcome: 'nothing', error: null, nextAttemp
 const failingReceiversTimeoutMs = 20_000;
 
 /** Returns the name of `--over` or `--dry-run` if one was passed, since both need `--all`. */
-function findBulkFlag(over: unknown, dryRun: unknown): string | undefined {
+function findBulkFlag(over?: string, dryRun?: boolean): string | undefined {
   if (over !== undefined) return 'over';
   return dryRun ? 'dry-run' : undefined;
 }
+
+const sendNowFlags = {
+  '--all': 'all that match and wait, instead of the next one',
+  '--failing': 'the next one of each failing receiver of the channel',
+  ...conditionFlags,
+  ...overFlag,
+  ...dryRunFlag,
+  ...actorFlag,
+  ...jsonFlag,
+};
 
 /** `send-now`: sends a waiting delivery, to find out whether its receiver answers again, or all that match. */
 export class SendNowCommand extends BulkOperationCommand {
   protected readonly usage = 'send-now [id]';
   protected readonly description = 'Send a waiting delivery now, the next one of a receiver, or all that match';
+  protected readonly flags = sendNowFlags;
 
-  protected override addOptions(command: Command): void {
-    command.option('--all', 'all that match and wait, instead of the next one');
-    command.option('--failing', 'the next one of each failing receiver of the channel');
-    addConditions(command);
-    command.option(...overOption);
-    command.option(...dryRunOption);
-    command.option(...actorOption);
-  }
-
-  protected async perform([id]: string[], options: Record<string, unknown>): Promise<void> {
-    const conditions = readConditions(options);
+  protected async perform([id]: string[], flags: Flags<typeof sendNowFlags>): Promise<void> {
+    const conditions = readConditions(flags);
     const { channel, lane, ...others } = conditions;
-    const { all, failing, over, dryRun, json } = options;
+    const { all, failing, over, dryRun, json } = flags;
     if (all && (id !== undefined || failing)) {
       throw new InvalidRequestError('all', 'and an id or --failing cannot be combined');
     }
-    if (all) return this.runBulkOperations(['send'], conditions, options, readOverOption(options));
+    if (all) return this.runBulkOperations(['send'], conditions, flags, readOverOption(flags));
     const needsAll = Object.keys(others)[0] ?? findBulkFlag(over, dryRun);
     if (needsAll) throw new InvalidRequestError(needsAll, 'can only be used with --all');
     if ((id === undefined) === ((channel ?? lane) === undefined)) {
@@ -64,7 +67,7 @@ export class SendNowCommand extends BulkOperationCommand {
     if (failing && (id ?? lane) !== undefined) throw new InvalidRequestError('failing', 'takes only --channel');
 
     const operations = await this.operations();
-    const by = { actor: actorName(options) };
+    const by = { actor: actorName(flags) };
     if (failing) return this.tryFailing(operations, channel!, by, json);
     const sent = await (id === undefined
       ? this.sendNextWaiting(operations, await this.withChannel({ channel, lane }), by)
@@ -99,7 +102,7 @@ export class SendNowCommand extends BulkOperationCommand {
     operations: DeliveryOperations,
     channel: string,
     by: { actor: string },
-    json: unknown,
+    json?: boolean,
   ): Promise<void> {
     const failing = await this.withResponseTimeout(operations.receivers({ channel, failing: true, limit: 1_000 }));
     const tried = await this.withResponseTimeout(

@@ -1,4 +1,3 @@
-import type { Command } from 'commander';
 import {
   type DeliveryDetail,
   type DeliverySummary,
@@ -13,30 +12,31 @@ import { OperationsCommand } from '../base/operations-command';
 import { print, printFields, printJson, printStack, printTable } from '../output';
 import { deliveryCells, deliveryHeadings } from './search.command';
 import { formatDuration, statusLabel } from '../delivery-text';
+import type { Flags } from '../base/flags';
+import { jsonFlag } from '../base/shared-flags';
 
 /** Whether a delivery is postponed: its state is `due`, but its due time is in the future. */
 const isPostponed = ({ state, dueAt }: DeliverySummary): boolean => state === 'due' && dueAt > new Date();
+
+const showFlags = {
+  '--payload': 'include payload, output, recipient and error messages, which can contain personal data',
+  '--raw': 'print only the exact body of a webhook or a received message',
+  ...jsonFlag,
+};
 
 /** `show`: shows the details of a delivery. */
 export class ShowCommand extends OperationsCommand {
   protected readonly usage = 'show <id>';
   protected readonly description = 'Show a delivery, its attempts and what it waits for';
+  protected readonly flags = showFlags;
 
-  protected override addOptions(command: Command): void {
-    command.option(
-      '--payload',
-      'include payload, output, recipient and error messages, which can contain personal data',
-    );
-    command.option('--raw', 'print only the exact body of a webhook or a received message');
-  }
-
-  protected async perform([id]: OneArgument, options: Record<string, unknown>): Promise<void> {
+  protected async perform([id]: OneArgument, flags: Flags<typeof showFlags>): Promise<void> {
     const operations = await this.operations();
     const found = await this.withResponseTimeout(operations.show(id));
-    if (options.raw) return printBody(found);
-    const delivery = options.payload ? found : withoutPayload(found);
-    if (options.json) return printJson(delivery);
-    printFields(deliveryFields(delivery, options.payload === true));
+    if (flags.raw) return printBody(found);
+    const delivery = flags.payload ? found : withoutPayload(found);
+    if (flags.json) return printJson(delivery);
+    printFields(deliveryFields(delivery, flags.payload === true));
     const siblings = delivery.message?.deliveries ?? [];
     if (siblings.length > 1) {
       print('\n');
@@ -62,7 +62,7 @@ export class ShowCommand extends OperationsCommand {
       printStack(stack);
     }
     const thrown = found.attemptRows.filter(({ place }) => place);
-    if (options.payload && thrown.length > 0 && thrown.every(({ stack }) => stack === undefined)) {
+    if (flags.payload && thrown.length > 0 && thrown.every(({ stack }) => stack === undefined)) {
       print('\nThe module option errorDetails keeps the message and the stack of errors.\n');
     }
     if (delivery.operations.length > 0) {

@@ -2,17 +2,20 @@ import type { PauseView } from '../../../operations/src';
 import { withQueueStats } from '../deprecated';
 import { OperationsCommand } from '../base/operations-command';
 import { print, printJson, printTable } from '../output';
+import type { Flags } from '../base/flags';
+import { jsonFlag } from '../base/shared-flags';
 
 /** `stats`: shows the state of the queue. */
 export class StatsCommand extends OperationsCommand {
   protected readonly usage = 'stats';
   protected readonly description = 'Show each channel: delivered in the last hour, waiting, failed';
+  protected readonly flags = jsonFlag;
 
-  protected async perform(_args: string[], options: Record<string, unknown>): Promise<void> {
+  protected async perform(_args: string[], flags: Flags<typeof jsonFlag>): Promise<void> {
     const operations = await this.operations();
     const channels = await this.withResponseTimeout(operations.channelStates());
     const pauses = await this.withResponseTimeout(operations.pauses());
-    if (options.json) {
+    if (flags.json) {
       return printJson({ ...(await this.withResponseTimeout(withQueueStats(operations, channels))), pauses });
     }
     if (channels.length === 0) return print('There are no channels or deliveries.\n');

@@ -1,4 +1,3 @@
-import type { Command } from 'commander';
 import {
   countsLabel,
   statusCountLabels,
@@ -17,22 +16,23 @@ import { wasReplaced } from '../../../queue/src';
 import type { OneArgument } from '../base/command';
 import { OperationsCommand } from '../base/operations-command';
 import { print, printJson, printLines, printTable } from '../output';
+import type { Flags } from '../base/flags';
+import { jsonFlag } from '../base/shared-flags';
+
+const storyFlags = { '--after <cursor>': 'continue after this value, printed by the previous story', ...jsonFlag };
 
 /** `story`: shows what happened to a subject in all channels. */
 export class StoryCommand extends OperationsCommand {
   protected readonly usage = 'story <text>';
   protected readonly description =
     "Show the timeline of a subject, a sender's id, an ordering key, an account or an id";
+  protected readonly flags = storyFlags;
 
-  protected override addOptions(command: Command): void {
-    command.option('--after <cursor>', 'continue after this value, printed by the previous story');
-  }
-
-  protected async perform([text]: OneArgument, options: Record<string, unknown>): Promise<void> {
-    const { after } = options as { after?: string };
+  protected async perform([text]: OneArgument, flags: Flags<typeof storyFlags>): Promise<void> {
+    const { after } = flags;
     const operations = await this.operations();
     const story = await this.withResponseTimeout(operations.story(text, after === undefined ? {} : { after }));
-    if (options.json) return printJson(story);
+    if (flags.json) return printJson(story);
     if (story.entries.length > 0) return printStory(story);
     print(
       `Nothing found. The text must match exactly. The command search also finds event types, customers and receivers.${addressLimitNote(text)}\n`,

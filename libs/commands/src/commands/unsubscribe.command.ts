@@ -1,10 +1,10 @@
-import type { Command } from 'commander';
 import { unsubscribedText } from '../../../operations/src';
 import { eventDestination } from '../../../queue/src';
 import type { OneArgument } from '../base/command';
-import { actorName, actorOption } from '../base/shared-flags';
+import { actorName, actorFlag, jsonFlag } from '../base/shared-flags';
 import { OperationsCommand } from '../base/operations-command';
 import { printJson, printLines, shellQuoted } from '../output';
+import type { Flags } from '../base/flags';
 
 /** The warnings that `unsubscribe` prints after its result. */
 const unsubscribeWarnings = [
@@ -21,20 +21,19 @@ const cancelAdvice = (handler: string, types: readonly string[]): string[] => [
   ...types.map((type) => `npx nest-deliveries cancel --destination ${shellQuoted(eventDestination(handler, type))}`),
 ];
 
+const unsubscribeFlags = { ...actorFlag, ...jsonFlag };
+
 /** `unsubscribe`: ends the subscriptions of a removed handler. */
 export class UnsubscribeCommand extends OperationsCommand {
   protected readonly usage = 'unsubscribe <handler>';
   protected readonly description =
     'Stop collecting events for a removed handler, and cancel its unprepared deliveries for good';
+  protected readonly flags = unsubscribeFlags;
 
-  protected override addOptions(command: Command): void {
-    command.option(...actorOption);
-  }
-
-  protected async perform([handler]: OneArgument, options: Record<string, unknown>): Promise<void> {
+  protected async perform([handler]: OneArgument, flags: Flags<typeof unsubscribeFlags>): Promise<void> {
     // No timeout here: the statements have their own, which allows for a large backlog.
-    const result = await (await this.operations()).unsubscribe(handler, { actor: actorName(options) });
-    if (options.json) printJson(result);
+    const result = await (await this.operations()).unsubscribe(handler, { actor: actorName(flags) });
+    if (flags.json) printJson(result);
     else {
       printLines(
         unsubscribedText(result),
