@@ -1,5 +1,5 @@
 import type { Provider } from '@nestjs/common';
-import { codeOf, deliveriesToken, QueueSeam } from '../../queue/src';
+import { codeOf, deliveriesToken, QueueSeam, webhooksChannel } from '../../queue/src';
 import { EndpointDescriber } from '../../webhooks/src';
 
 /**
@@ -20,7 +20,7 @@ export const describeWebhooks: Provider = {
   inject: [deliveriesToken(QueueSeam, undefined)],
   useFactory: (seam: QueueSeam): EndpointDescriber => {
     const describer = new EndpointDescriber(seam);
-    seam.describeAbsent('webhooks', {
+    seam.describeAbsent(webhooksChannel, {
       receiverNames: (lanes) => describer.receiverNames(lanes),
       forOperators: {
         disabledErrors: describer.disabledErrors,

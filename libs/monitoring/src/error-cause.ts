@@ -1,3 +1,5 @@
+import { webhookErrors } from '../../queue/src';
+
 /** The categories into which a receiver's errors are sorted. `answer` means that it responded with a status code. */
 export const errorCauses = [
   'answer',
@@ -53,12 +55,10 @@ const failureRules = [
   [/^(ERR_SSL_|EPROTO$)/, 'tls', 'handshake'],
   [/CERT|^ERR_TLS_|^UNABLE_TO_|^INVALID_PURPOSE$|^PATH_LENGTH_EXCEEDED$/, 'tls', 'other'],
   [/^response-too-large$/, 'other', 'closed'],
-  [
-    /^(aborted|withdrawn|crashed|storage_key_missing|seal_broken|format_failed|message_deleted)$/,
-    'other',
-    'interrupted',
-  ],
-  [/^endpoint_disabled$/, 'other', 'disabled'],
+  [/^(aborted|withdrawn|crashed)$/, 'other', 'interrupted'],
+  [oneOf(webhookErrors.storageKeyMissing, webhookErrors.sealBroken), 'other', 'interrupted'],
+  [oneOf(webhookErrors.formatFailed, webhookErrors.messageDeleted), 'other', 'interrupted'],
+  [oneOf(webhookErrors.endpointDisabled), 'other', 'disabled'],
   [/^/, 'other', 'not_connected'],
 ] as const satisfies readonly (readonly [RegExp, ErrorCause, detail: string, Fault?])[];
 
@@ -116,4 +116,9 @@ const causeLabels: Partial<Record<ErrorCause, string>> = {
 export function errorInWords(error: string): string {
   const cause = causeLabels[causeOf(error)];
   return cause === undefined ? error : `${cause} (${error})`;
+}
+
+/** Returns a pattern that matches exactly these errors. */
+function oneOf(...errors: string[]): RegExp {
+  return new RegExp(`^(${errors.join('|')})$`);
 }

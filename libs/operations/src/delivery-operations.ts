@@ -9,7 +9,9 @@ import {
   type GuardedStatement,
   InvalidRequestError,
   notePurgeSql,
+  onlyRow,
   OrderedPurgeError,
+  outboxPrefix,
   OwnDatabase,
   handlerChannels,
   isIncoming,
@@ -25,7 +27,6 @@ import { type AuditFilter, type AuditPage, AuditTrail } from './reading/audit/au
 import type { CappedCount, DeliveryDetail, DeliveryPage } from './core/views';
 import { readActor, type DeliveryConditions, recipientJson } from './core/conditions';
 import { deleteChannelDeliveriesSql, forgetChannelSql } from './changing/immediate/delete-channel.sql';
-import { outboxPrefix } from './core/outbox-prefix';
 import { type DeliveryFilter, DeliveryFinder } from './reading/list/delivery-finder';
 import {
   type CancelledDelivery,
@@ -47,7 +48,6 @@ import type {
   OperationKind,
   OperationPreview,
 } from './changing/background/operation';
-import { onlyRow } from './core/only-row';
 import { ChannelList, type ChannelState } from './judging/overview/channel-list';
 import { type Chart, type ChartOptions, Charts } from './judging/overview/chart';
 import { ReceiverList } from './judging/overview/receiver-list';
@@ -556,6 +556,7 @@ export class DeliveryOperations extends DeprecatedOperations {
     if (isIncoming(channel)) {
       throw new InvalidRequestError('channel', 'must not hold what waits for handlers: use unsubscribe or cancel');
     }
+    // An outbox opens its channel at run time, so that channel may only look removed.
     if (channel.startsWith(outboxPrefix)) {
       throw new InvalidRequestError('channel', 'must not be that of a webhook outbox: use its purgeTerminal()');
     }

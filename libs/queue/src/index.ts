@@ -27,6 +27,8 @@ export {
   type LocalSource,
   type StoredHandler,
 } from './channels/registry/known-handlers';
+export { onlyRow } from './database/connections/only-row';
+export { outboxPrefix, webhookErrors, webhooksChannel } from './core/delivery/webhook-rows';
 export { eraseSql, notePurge, notePurgeSql } from './upkeep/clean-up/purge.sql';
 export { Schedule } from './core/calendar/schedule';
 export {

@@ -2,10 +2,9 @@ import { Injectable, type Provider } from '@nestjs/common';
 import { channelIn, deliveriesToken } from 'nest-deliveries';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { DeliveriesLogger, undiciProblem } from '../../options/src';
-import { LaneControl, QueueSeam, WakeUps } from '../../queue/src';
+import { LaneControl, QueueSeam, WakeUps, webhooksChannel } from '../../queue/src';
 import { deprecatedProviders } from './deprecated/webhook-endpoints';
 import { EndpointHealth } from './endpoints/endpoint/endpoint-health';
-import { endpointChannel } from './endpoints/endpoint/endpoint-store';
 import { EndpointChannel } from './endpoints/attempt/endpoint.channel';
 import { FilteredBacklog } from './endpoints/endpoint/filtered-backlog';
 import { PatternExpander } from './endpoints/endpoint/subscription';
@@ -29,7 +28,7 @@ class UndiciCheck {
   constructor(seam: QueueSeam) {
     seam.checkAtStart(async () => {
       const problem = undiciProblem();
-      if (problem && seam.hasWorkers(endpointChannel)) {
+      if (problem && seam.hasWorkers(webhooksChannel)) {
         new DeliveriesLogger('Webhooks').error(`This process can't send webhooks. ${problem}`);
       }
     });

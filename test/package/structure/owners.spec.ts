@@ -112,6 +112,14 @@ test('only handler-rows.ts knows how a handler is stored', () => {
   expect(found).toEqual([]);
 });
 
+// If this fails, import the word from that file. The portal has a text whose key is spelled like an error.
+test('only webhook-rows.ts spells the channel and the errors of webhooks', () => {
+  const words =
+    /channel =+ 'webhooks'|\b(?:format_failed|(?:endpoint|message)_deleted|endpoint_disabled|storage_key_missing|seal_broken)'/;
+  const found = sources.filter(({ path, text }) => !path.startsWith('webhook-portal/') && words.test(text));
+  expect(found.map(({ path }) => path)).toEqual(['queue/src/core/delivery/webhook-rows.ts']);
+});
+
 /** What runs of a file: no types, no comments, and no messages. A string with a space counts as a message. */
 function codeIn(text: string): string {
   const { code } = transformSync(text, {

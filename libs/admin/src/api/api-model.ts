@@ -57,13 +57,17 @@ import {
   type StoryEntry,
 } from '../../../operations/src';
 import { ApiProperty } from '../../../pages/src';
+import {
+  dateTimeSchema,
+  nullableDateTimeSchema,
+  nullableStringSchema,
+  optionalDateTimeSchema,
+  optionalStringSchema,
+} from './field-schemas';
 import type { AllFields } from './all-fields';
 
 // Requests and responses for the OpenAPI document. `implements` keeps them in sync with the types of the operations.
 
-const dateTimeSchema = { type: String, format: 'date-time' } as const;
-const nullableDateTimeSchema = { ...dateTimeSchema, nullable: true } as const;
-const nullableStringSchema = { type: String, nullable: true } as const;
 /** The OpenAPI schema of arbitrary JSON that is hidden from users who may not see payloads. */
 const hideableJsonSchema = {
   // Without `anyOf`, `@nestjs/swagger` would describe it as an object.
@@ -615,9 +619,6 @@ export class ErrorModel {
   inFlight?: boolean;
   @ApiProperty({ type: Boolean, required: false, description: '404: clean-up abandoned its key' }) abandoned?: boolean;
 }
-
-const optionalStringSchema = { type: String, required: false } as const;
-const optionalDateTimeSchema = { ...dateTimeSchema, required: false } as const;
 
 /** The conditions that select deliveries. The loop below adds those that have a single value. */
 export class ConditionsModel {

@@ -8,13 +8,14 @@ import type {
 } from '../../../operations/src';
 import type { Duration } from '../../../options/src';
 import { ApiProperty } from '../../../pages/src';
+import {
+  dateTimeSchema,
+  nullableDateTimeSchema,
+  nullableStringSchema,
+  optionalDateTimeSchema,
+  optionalStringSchema,
+} from './field-schemas';
 import type { AllFields } from './all-fields';
-
-const dateTimeSchema = { type: String, format: 'date-time' } as const;
-const nullableDateTimeSchema = { ...dateTimeSchema, nullable: true } as const;
-const optionalDateTimeSchema = { ...dateTimeSchema, required: false } as const;
-const nullableStringSchema = { type: String, nullable: true } as const;
-const optionalStringSchema = { type: String, required: false } as const;
 
 /** A handler as one process reports it. */
 class ProcessHandlerModel {

@@ -1,10 +1,9 @@
 import type { HandlerSettings, HandlerView, Severity } from '../../../operations/src';
 import { ApiProperty } from '../../../pages/src';
+import { nullableDateTimeSchema } from './field-schemas';
 import type { AllFields } from './all-fields';
 import { PauseModel } from './api-model';
 import { ScheduleModel } from './schedule-model';
-
-const nullableDateTimeSchema = { type: String, format: 'date-time', nullable: true } as const;
 
 /** The numbers of a handler's successful and failed attempts in one interval of ten minutes. */
 class RunsModel {

@@ -132,7 +132,7 @@ export class Dispatcher {
 
         const startedAt = performance.now();
         const sending = send();
-        const result = await unlessAborted(sending, attempt.signal);
+        const result = await undefinedIfAborted(sending, attempt.signal);
         mustReleaseSlot = false;
         slots.recordDuration(performance.now() - startedAt);
         if (result) {
@@ -172,7 +172,7 @@ export class Dispatcher {
  * Waits for `work`. Once the signal aborts, `work` has one more turn of the event loop, and then the result is
  * undefined.
  */
-async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
+async function undefinedIfAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
   let onAbort!: () => void;
   const aborted = new Promise<undefined>((resolve) => {
     onAbort = () => resolve(sleep(0, undefined));

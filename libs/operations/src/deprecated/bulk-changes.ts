@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { ChannelRegistry, InvalidRequestError, OwnDatabase, Queue, WakeUps } from '../../../queue/src';
+import { ChannelRegistry, InvalidRequestError, onlyRow, OwnDatabase, Queue, WakeUps } from '../../../queue/src';
 import { dayMs } from '../../../utils/src';
 import { type BatchChange, type BatchResult, changeSql, type Statement } from '../changing/background/change.sql';
 import {
@@ -18,7 +18,6 @@ import {
 import { DeliveryFinder } from '../reading/list/delivery-finder';
 import { matchingSql } from '../reading/list/list.sql';
 import type { Selection } from '../reading/list/selection';
-import { onlyRow } from '../core/only-row';
 import { QueueState } from '../judging/situation/queue-state';
 import type { BulkCount, BulkOperation, BulkReport, BulkRetryOptions } from './types';
 

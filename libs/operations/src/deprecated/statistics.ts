@@ -6,6 +6,7 @@ import {
   InvalidRequestError,
   isInFlight,
   NamedSql,
+  onlyRow,
   OwnDatabase,
   Queue,
 } from '../../../queue/src';
@@ -15,7 +16,6 @@ import { refuseUnknownKeys } from '../core/conditions';
 import { shownChannelSql } from '../core/sql/incoming.sql';
 import { allChannelsSql, endedPairsSql } from '../core/sql/pairs.sql';
 import type { CappedCount } from '../core/views';
-import { onlyRow } from '../core/only-row';
 import type { ChannelThroughput, QueueStats, Throughput, ThroughputOptions } from './types';
 
 /** The cap of a channel's counts of pending and of failed deliveries in `stats`. */

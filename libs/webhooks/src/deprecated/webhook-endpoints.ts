@@ -10,16 +10,11 @@ import {
 } from 'nest-deliveries';
 import { NIL, validate } from 'uuid';
 import { ofTenant } from '../../../operations/src';
-import { QueueSeam } from '../../../queue/src';
+import { QueueSeam, webhooksChannel } from '../../../queue/src';
 import { dayMs } from '../../../utils/src';
 import type { Catalog } from '../endpoints/catalog/event-type';
 import { testType } from '../endpoints/catalog/read-catalog';
-import {
-  endpointChannel,
-  type EndpointIdentity,
-  type EndpointRow,
-  openContent,
-} from '../endpoints/endpoint/endpoint-store';
+import { type EndpointIdentity, type EndpointRow, openContent } from '../endpoints/endpoint/endpoint-store';
 import type { EndpointChannel } from '../endpoints/attempt/endpoint.channel';
 import type { DisabledReason } from '../endpoints/endpoint/endpoint-views';
 import type { EndpointScheme, ShownSecrets } from '../endpoints/endpoint/secrets';
@@ -310,7 +305,7 @@ const failedDeliveryConditions = (
   { id, tenant }: EndpointIdentity,
   { from, until }: FailedRange,
 ): DeliveryConditions => ({
-  channel: endpointChannel,
+  channel: webhooksChannel,
   lane: id,
   ...{ [ofTenant]: tenant },
   status: 'failed',

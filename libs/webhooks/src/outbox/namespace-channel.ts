@@ -13,6 +13,7 @@ import { postWebhook, signedHeaders, type SigningKeys, webhookOutcome } from '..
 import { messageIdOf } from '../core/sign/values';
 import { WebhookConfig } from './webhook-config';
 import { continueWith, endWith, type StageResult } from '../core/send/stage';
+import { webhookErrors } from '../../../queue/src';
 
 /** Sends the events of one namespace to its destination. */
 export class NamespaceChannel implements RuntimeHandler {
@@ -52,10 +53,14 @@ export class NamespaceChannel implements RuntimeHandler {
       return continueWith(openMessage(this.keyring, [this.config.channel, id], payload));
     } catch (error) {
       if (!(error instanceof SealBrokenError)) throw error;
-      if (error.reason === 'unknown_key') return endWith(retry('storage_key_missing'));
+      if (error.reason === 'unknown_key') return endWith(retry(webhookErrors.storageKeyMissing));
       // The namespace's control record proves that the primary key is right, so a row under that key was changed. An
       // older key may be the wrong one, so its rows are retried.
-      return endWith(Object(payload).key === this.keyring.primary.id ? failed('seal_broken') : retry('seal_broken'));
+      return endWith(
+        Object(payload).key === this.keyring.primary.id
+          ? failed(webhookErrors.sealBroken)
+          : retry(webhookErrors.sealBroken),
+      );
     }
   }
 }

@@ -5,6 +5,7 @@ import { WebhookConfigurationError } from '../core/errors';
 import { checkNamespace, Redacted } from '../core/sign/values';
 import { type WebhookScheme, webhookSchemes } from '../core/send/post-webhook';
 import { isSigner, type StandardSigner } from '../core/sign/standard';
+import { outboxPrefix } from '../../../queue/src';
 
 /** The destination of a namespace. It can't be changed later. */
 export class WebhookDestination extends Redacted {
@@ -199,7 +200,7 @@ export class WebhookConfig extends Redacted {
 
   /** The name of the namespace's channel. */
   get channel(): string {
-    return `webhooks.${this.namespace}`;
+    return `${outboxPrefix}${this.namespace}`;
   }
 
   protected describe(): string {

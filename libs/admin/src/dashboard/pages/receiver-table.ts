@@ -1,6 +1,6 @@
 import { html, type Html, table } from '../../../../pages/src';
 import { pendingText, type ReceiverHealth, type Situation } from '../../../../operations/src';
-import { isHold } from '../../../../queue/src';
+import { isHold, webhookErrors, webhooksChannel } from '../../../../queue/src';
 import { messagesHref, receiverConditions, receiverHref, waitingConditions } from '../view/links';
 import { link, type View } from '../view/view';
 import { bidiIsolated, numberText } from '../view/text';
@@ -28,7 +28,7 @@ export function receiverBadgeState(receiver: ReceiverHealth, situation: Situatio
   const stuck = problem('stuck') ?? problem('failed');
   if (stuck) return { tone: 'warn', label: 'Stuck', detail: [stuck.error ?? ''] };
   if (problem('not_sending')) return { tone: 'bad', label: 'Not running', detail: [] };
-  if (failingSince && receiver.channel === 'webhooks' && lastError === 'format_failed') {
+  if (failingSince && receiver.channel === webhooksChannel && lastError === webhookErrors.formatFailed) {
     return { tone: 'warn', label: 'Not sent', detail: ['your format fails since ', failingSince] };
   }
   if (failingSince) {

@@ -6,6 +6,7 @@ import {
   codeOf,
   isOutage,
   Loop,
+  onlyRow,
   OwnDatabase,
   ProcessReports,
   Queue,
@@ -15,7 +16,6 @@ import {
   WakeUps,
 } from '../../../../queue/src';
 import { withTimeout } from '../../../../utils/src';
-import { onlyRow } from '../../core/only-row';
 import { ReplaySteps } from '../replay/replay-steps';
 import { type BatchResult, changeSql } from './change.sql';
 import type { OperationKind, OperationStatus } from './operation';

@@ -1,11 +1,10 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
-import { OwnDatabase } from '../../../../queue/src';
+import { onlyRow, OwnDatabase } from '../../../../queue/src';
 import { optionalDelay } from './delay';
 import { OperationRunner } from './operation-runner';
 import { readActor, checkLimit, isUuid, optionalText, refuseUnknownKeys } from '../../core/conditions';
 import { read } from '../../core/read';
-import { onlyRow } from '../../core/only-row';
 import { noSkips, type Replay, type ReplayOptions, type ReplayPreview, type ReplayRequest } from '../replay/replay';
 import { ReplayPlanner } from '../replay/replay-planner';
 import { ReplaySteps } from '../replay/replay-steps';

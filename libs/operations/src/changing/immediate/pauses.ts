@@ -9,6 +9,7 @@ import {
   hasHandlers,
   InvalidRequestError,
   NamedSql,
+  onlyRow,
   OwnDatabase,
   Queue,
   type SqlValues,
@@ -17,7 +18,6 @@ import {
 import { readActor, optionalDuration, optionalInstant, optionalText, refuseUnknownKeys } from '../../core/conditions';
 import { ReceiverFinder } from '../../reading/describe/receiver-finder';
 import { waitingSql } from '../../core/sql/pairs.sql';
-import { onlyRow } from '../../core/only-row';
 import { dayMs } from '../../../../utils/src';
 import { HandlerList } from '../../reading/processes/handler-list';
 import { describeMissedEmails } from './missed-emails';

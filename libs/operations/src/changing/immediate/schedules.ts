@@ -1,10 +1,9 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
 import { matchChoice, didYouMean } from '../../../../options/src';
-import { incomingOf, OwnDatabase, Queue, WakeUps } from '../../../../queue/src';
+import { incomingOf, onlyRow, OwnDatabase, Queue, WakeUps } from '../../../../queue/src';
 import { readActor, refuseUnknownKeys } from '../../core/conditions';
 import { read } from '../../core/read';
-import { onlyRow } from '../../core/only-row';
 import { HandlerList, lacksLane } from '../../reading/processes/handler-list';
 import type { ExtraRun, ScheduleView } from '../../reading/schedule/schedule';
 import { readSchedules } from '../../reading/schedule/schedules.sql';

@@ -1,9 +1,8 @@
 import { Injectable } from '@nestjs/common';
-import { KnownHandlers, OwnDatabase, Queue, RequestTimeoutError } from '../../../../queue/src';
+import { KnownHandlers, onlyRow, OwnDatabase, Queue, RequestTimeoutError } from '../../../../queue/src';
 import { optionalFlag, optionalInstant, optionalText, refuseUnknownKeys } from '../../core/conditions';
 import { numberAsText, read } from '../../core/read';
 import { idsAround, idsBetween } from '../../core/id-range';
-import { onlyRow } from '../../core/only-row';
 import { type ListedHandler, HandlerList } from '../../reading/processes/handler-list';
 import { addSkips, judgeEvents, maxScannedEvents, nextEvents, type EventRange } from './event-range';
 import { noSkips, type ReplayPreview, type ReplayRequest } from './replay';

@@ -1,7 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
-import { codeOf, incomingOf, OwnDatabase, Queue, type SqlRunner, WakeUps } from '../../../../queue/src';
-import { onlyRow } from '../../core/only-row';
+import { codeOf, incomingOf, onlyRow, OwnDatabase, Queue, type SqlRunner, WakeUps } from '../../../../queue/src';
 import { addSkips, judgeEvents, nextEvents, type EventRange } from './event-range';
 import type { ReplaySkips } from './replay';
 import { advanceSql, lockEventsSql, queueSql, lockDueReplaySql, postponeReplaySql } from './replay.sql';

@@ -10,6 +10,7 @@ import {
   isCopy,
   isIncoming,
   isSubscribed,
+  onlyRow,
   OwnDatabase,
   pausedAsCopy,
   Queue,
@@ -25,11 +26,11 @@ import {
   SchemaBehindError,
   type ServerProperties,
   WakeUps,
+  webhooksChannel,
   WorkerDatabase,
 } from '../../../../queue/src';
 import { overdueSql } from '../../../../monitoring/src';
 import { secondMs } from '../../../../utils/src';
-import { onlyRow } from '../../core/only-row';
 import type { SelfPauseFacts } from '../situation/facts/facts';
 import { isSendingSql, selfPausesSql } from '../situation/facts/facts.sql';
 import { firstLine, plainLine } from '../situation/text/first-line';
@@ -171,7 +172,7 @@ export class Doctor {
       ...(mayLackEmailRights
         ? lacks('emails', 'EmailQueue', this.hasWorkers && this.queue.queuedEmails !== undefined)
         : []),
-      ...lacks('webhooks', 'WebhooksModule', this.hasWorkers && this.channels.names().includes('webhooks')),
+      ...lacks('webhooks', 'WebhooksModule', this.hasWorkers && this.channels.names().includes(webhooksChannel)),
       ...lacks('inbox', 'the inbox for webhooks', false),
     ];
     return hasTables ? verdictsOrOk(found, 'The role has all rights.') : found;

@@ -1,13 +1,11 @@
 import { isHold } from '../../../../queue/src';
 import { tickSkipped } from '../situation/rules/overdue-ticks';
 import { isRelayOutage } from '../situation/rules/relay-outages';
-import type { Severity, Situation } from '../situation/situation';
+import { severitiesWorstFirst, type Situation } from '../situation/situation';
 import type { HandlerView } from './handler';
 
 /** A row of the table of handlers, before the situation gives it a severity and a label. */
 export type HandlerFacts = Omit<HandlerView, 'severity' | 'label'>;
-
-const severitiesWorstFirst: readonly Severity[] = ['critical', 'warning', 'note', 'ok'];
 
 /**
  * Returns what the first line reports about a handler, worst first. That includes the critical problems of its whole

@@ -54,6 +54,8 @@ export type SituationKind = (typeof situationKinds)[number];
 /** How urgent a situation is, from `critical` down to `ok`. */
 export type Severity = 'critical' | 'warning' | 'note' | 'ok';
 
+export const severitiesWorstFirst: readonly Severity[] = ['critical', 'warning', 'note', 'ok'];
+
 /** What an operator can do about a situation, the most useful first. */
 export type SituationAction =
   /** Load the page again. */

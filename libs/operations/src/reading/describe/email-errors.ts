@@ -1,5 +1,5 @@
 import { explainConnectionError, isRelayError } from '../../../../monitoring/src';
-import { emailHandlersChannel } from '../../../../queue/src';
+import { emailHandlersChannel, webhooksChannel } from '../../../../queue/src';
 
 /*
  * What the stored error of an email means, for support. The text of a reply is never stored, and relays and providers
@@ -78,7 +78,7 @@ const sharedSentences = new Map([
 /** Explains the stored error of an email in a sentence. Returns undefined for other deliveries and unknown errors. */
 export function explainEmailError(channel: string, error: string | null): string | undefined {
   // A customer's endpoint may answer with any status.
-  if (error === null || channel === 'webhooks') return undefined;
+  if (error === null || channel === webhooksChannel) return undefined;
   const [code = ''] = error.split(':');
   const sentence = emailOnlySentences.get(code);
   if (sentence || !emailChannels.has(channel)) return sentence;

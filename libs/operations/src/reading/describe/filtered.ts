@@ -1,3 +1,5 @@
+import { webhookErrors, webhooksChannel } from '../../../../queue/src';
+
 /** A delivery as lists and messages show it. The deliveries of a message have their channel in `receiver`. */
 export type WithOutcome = { readonly status: string; readonly lastError: string | null } & (
   | { readonly channel: string }
@@ -6,7 +8,7 @@ export type WithOutcome = { readonly status: string; readonly lastError: string 
 
 /** Whether this error of a delivery or of an attempt says that the format of a customer's endpoint has filtered it. */
 export const isFilteredError = (channel: string, error: string | null): boolean =>
-  channel === 'webhooks' && error === 'filtered';
+  channel === webhooksChannel && error === webhookErrors.filtered;
 
 /** Whether the format of a customer's endpoint has filtered the delivery. Its status alone says `cancelled`. */
 export function wasFiltered(delivery: WithOutcome): boolean {

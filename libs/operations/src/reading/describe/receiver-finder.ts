@@ -4,11 +4,11 @@ import {
   ChannelRegistry,
   inOwnContext,
   InvalidRequestError,
+  onlyRow,
   OwnDatabase,
   Queue,
   pendingIndexes,
 } from '../../../../queue/src';
-import { onlyRow } from '../../core/only-row';
 import { ReceiverNames } from './receiver-names';
 import type { Receiver } from '../../core/receiver';
 

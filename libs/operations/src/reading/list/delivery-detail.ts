@@ -1,8 +1,7 @@
-import { headSql, DeliveryNotFoundError, type OwnDatabase, type SqlRunner } from '../../../../queue/src';
+import { headSql, DeliveryNotFoundError, onlyRow, type OwnDatabase, type SqlRunner } from '../../../../queue/src';
 import { operationsOfDeliverySql } from '../../core/sql/audit.sql';
 import { eventColumns, runColumns, summaryColumns, type DeliveryDetail, parseDetailTimes } from '../../core/views';
 import { isUuid } from '../../core/conditions';
-import { onlyRow } from '../../core/only-row';
 
 /**
  * A delivery with its attempts, event and operations, in one snapshot. `blockedBy` is the first unfinished delivery of

@@ -2,6 +2,7 @@ import { Injectable } from '@nestjs/common';
 import {
   ChannelRegistry,
   hasHandlers,
+  onlyRow,
   OwnDatabase,
   Queue,
   RequestTimeoutError,
@@ -9,7 +10,6 @@ import {
 } from '../../../../queue/src';
 import { RevivableChannels } from '../channels/revivable-channels';
 import { ReceiverFinder } from '../describe/receiver-finder';
-import { onlyRow } from '../../core/only-row';
 import type { WaitingBehind } from './behind';
 import { behindSql } from './behind.sql';
 import type { CappedCount, DeliveryPage, DeliverySummary } from '../../core/views';

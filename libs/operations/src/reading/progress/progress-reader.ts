@@ -6,11 +6,11 @@ import {
   hasHandlers,
   InvalidRequestError,
   KnownHandlers,
+  onlyRow,
   OwnDatabase,
   Queue,
 } from '../../../../queue/src';
 import { read } from '../../core/read';
-import { onlyRow } from '../../core/only-row';
 import type { EventProgress } from './event-progress';
 import { type Catalog, type CountedOutcome, type OutcomeGroup, type ProgressRow, progressSql } from './progress.sql';
 

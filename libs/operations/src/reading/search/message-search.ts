@@ -7,11 +7,11 @@ import {
   digestOf,
   inOwnContext,
   type MessageQuery,
+  outboxPrefix,
   OwnDatabase,
   Queue,
   storedName,
 } from '../../../../queue/src';
-import { outboxPrefix } from '../../core/outbox-prefix';
 import { type ChannelMessage, Descriptions, firstDeliveryId } from '../describe/descriptions';
 import type { MessageView } from '../../core/messages';
 import { DeliveryFinder } from '../list/delivery-finder';

@@ -6,6 +6,7 @@ import {
   handlerNameOf,
   handlersChannel,
   isAddressSubject,
+  webhooksChannel,
 } from '../../../../queue/src';
 import { emailChannels } from '../describe/email-errors';
 import { emailEventTitle } from '../describe/email-events';
@@ -16,7 +17,7 @@ import type { Story, StoryEntry } from './story';
 /** The labels that a story (timeline) shows for the channels of this package, by their default names. */
 const channelLabels = new Map([
   [handlersChannel, 'Handler'],
-  ['webhooks', 'Webhook'],
+  [webhooksChannel, 'Webhook'],
   ['email', 'Email'],
   [emailHandlersChannel, 'Email'],
 ]);

@@ -13,9 +13,9 @@ import {
   RateLearner,
   type RequestPace,
   slotOf,
+  webhooksChannel,
 } from '../../../../queue/src';
 import { BoundedMap, minuteMs, secondMs } from '../../../../utils/src';
-import { endpointChannel } from '../endpoint/endpoint-store';
 import { GivingWay } from './giving-way';
 import type { Shipment } from './shipment.sql';
 import { WaitingTypes } from './waiting-types';
@@ -55,7 +55,7 @@ const refusalHistorySql = new NamedSql(
 SELECT date_part('epoch', clock_timestamp() - greatest(
          (SELECT p.accepted_at FROM ${schema}.webhook_paces p WHERE p.id = wanted.endpoint::text),
          (SELECT r.last_success_at FROM ${schema}.delivery_receivers r
-           WHERE r.channel = '${endpointChannel}' AND r.lane = wanted.endpoint::text)
+           WHERE r.channel = '${webhooksChannel}' AND r.lane = wanted.endpoint::text)
        )) * 1000 AS ms_since_accepted,
        (SELECT count(*)::integer FROM ${schema}.webhook_attempts a
          WHERE a.endpoint_id = wanted.endpoint AND a.message_id = wanted.message

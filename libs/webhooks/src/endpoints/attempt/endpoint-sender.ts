@@ -1,5 +1,5 @@
 import { type Attempt, cancelled, type Delivery, failed, type Outcome, postponed, retry } from 'nest-deliveries';
-import { BatchLoader, isProbe, isSubjectKey, QueueSeam, readWithClaim } from '../../../../queue/src';
+import { BatchLoader, isProbe, isSubjectKey, QueueSeam, readWithClaim, webhookErrors } from '../../../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { validate } from 'uuid';
 import { FilteredBacklog } from '../endpoint/filtered-backlog';
@@ -7,7 +7,6 @@ import { FormatError, FormatErrorLog } from '../format/format-error';
 import { Formats, type IdentifiedMessage } from '../format/formats';
 import { AttemptLog, type AttemptResultColumns } from '../log/attempt-log';
 import { throttledCause } from '../log/attempt-reason';
-import { filteredKind } from '../log/message-log';
 import { openStoredMessage } from '../message/old-messages';
 import { LargeBodies } from '../message/large-bodies';
 import type { MessageReference } from '../publish/publisher';
@@ -28,17 +27,14 @@ import { continueWith, endWith, type StageResult } from '../../core/send/stage';
  */
 const claimTrustedForMs = 250;
 
-/** The error of an attempt for which the application's format or `legacyHeaders` failed. */
-const formatFailedKind = 'format_failed';
-
 /** The errors of attempts that end before their request. */
 export const kindsWithoutCall: ReadonlySet<string> = new Set([
-  formatFailedKind,
-  'storage_key_missing',
-  'seal_broken',
-  'endpoint_disabled',
-  'endpoint_deleted',
-  'message_deleted',
+  webhookErrors.formatFailed,
+  webhookErrors.storageKeyMissing,
+  webhookErrors.sealBroken,
+  webhookErrors.endpointDisabled,
+  webhookErrors.endpointDeleted,
+  webhookErrors.messageDeleted,
 ]);
 
 /** A shipment whose message exists. `uuid` is the message's. */
@@ -116,9 +112,9 @@ export class EndpointSender {
     const shipment = (readWithClaim.get(delivery) as Shipment | undefined) ?? (await this.loadShipment(delivery));
     // A failure would block its subject, and customers can't skip what no longer exists.
     const giveUp = isSubjectKey(delivery.orderingKey, delivery.lane) ? cancelled : failed;
-    if (!shipment) return endWith(giveUp('endpoint_deleted'));
+    if (!shipment) return endWith(giveUp(webhookErrors.endpointDeleted));
     const { type } = shipment;
-    if (type === null) return endWith(giveUp('message_deleted'));
+    if (type === null) return endWith(giveUp(webhookErrors.messageDeleted));
     const trigger = classifyTrigger(delivery, attempt);
     const isAutomatic = trigger === 'schedule' || trigger === 'resent';
     // Only deliveries of the deprecated API have a recipient, and their drafts can name any endpoint.
@@ -146,7 +142,7 @@ export class EndpointSender {
     if (passes.value) return message;
     // If this fails, the next probe only comes at its usual time.
     if (isProbe(attempt)) await this.filteredBacklog.replaceProbe(endpoint).catch(() => undefined);
-    return endWith(cancelled(filteredKind));
+    return endWith(cancelled(webhookErrors.filtered));
   }
 
   /** Ends the attempt if the endpoint is disabled, or if its rate allows no request soon. */
@@ -155,7 +151,7 @@ export class EndpointSender {
     if (current.endpoint.health.disabledFor !== null) {
       await this.logAttempt(current, { duration: null, status: null, error: 'disabled' });
       const giveUp = current.trigger === 'test' ? cancelled : failed;
-      return endWith(giveUp('endpoint_disabled'));
+      return endWith(giveUp(webhookErrors.endpointDisabled));
     }
     const permit = await this.rates.approach(current);
     return typeof permit === 'object' ? endWith(permit) : continueWith(permit);
@@ -214,7 +210,9 @@ export class EndpointSender {
   private async endUnsent(current: LoadedAttempt, outcome: Outcome): Promise<Outcome> {
     if (outcome.type !== 'retry') return outcome;
     await this.logAttempt(current, { duration: null, status: null, error: 'interrupted', cause: outcome.kind });
-    return current.trigger === 'test' && outcome.kind === formatFailedKind ? cancelled('test_failed') : outcome;
+    return current.trigger === 'test' && outcome.kind === webhookErrors.formatFailed
+      ? cancelled('test_failed')
+      : outcome;
   }
 
   /** Adds an attempt to the log that the tenant sees. */
@@ -246,7 +244,7 @@ export class EndpointSender {
   private async openMessage(shipment: MessageShipment): Promise<StageResult<IdentifiedMessage>> {
     const { tenant, uuid, type } = shipment;
     const body = shipment.body ?? (await this.largeBodies.read(tenant, uuid));
-    if (body === null) return endWith(failed('message_deleted'));
+    if (body === null) return endWith(failed(webhookErrors.messageDeleted));
     if (body === 'busy') return endWith(postponed(1_000));
     return this.runOrRetry(shipment, () => ({
       ...openStoredMessage(this.keyring, { tenant, id: uuid, type, body }),
@@ -263,11 +261,13 @@ export class EndpointSender {
       return continueWith(work());
     } catch (error) {
       if (error instanceof SealBrokenError) {
-        return endWith(retry(error.reason === 'unknown_key' ? 'storage_key_missing' : 'seal_broken'));
+        return endWith(
+          retry(error.reason === 'unknown_key' ? webhookErrors.storageKeyMissing : webhookErrors.sealBroken),
+        );
       }
       if (!(error instanceof FormatError)) throw error;
       this.formatErrors.add(error, { type: type ?? '', endpointId: id }, 'Nothing was sent.');
-      return endWith(retry(formatFailedKind));
+      return endWith(retry(webhookErrors.formatFailed));
     }
   }
 

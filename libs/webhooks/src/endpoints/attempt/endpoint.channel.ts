@@ -1,20 +1,19 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { type Attempt, type ChannelDescriber, type Delivery, DeliveryChannel, type Outcome } from 'nest-deliveries';
-import { QueueSeam, type Tuning, tuning } from '../../../../queue/src';
+import { QueueSeam, type Tuning, tuning, webhookErrors, webhooksChannel } from '../../../../queue/src';
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { DeprecatedEndpointChannel } from '../deprecated/deprecated-channel';
 import { TenantMessages } from '../deprecated/tenant-messages';
 import { FilteredBacklog } from '../endpoint/filtered-backlog';
 import { Formats } from '../format/formats';
 import { AttemptLog, successBatchDelayMs } from '../log/attempt-log';
-import { filteredKind } from '../log/message-log';
 import type { MessageReference } from '../publish/publisher';
 import { type BodyInFormat, EndpointDescriber } from '../operators/endpoint-describer';
 import type { WebhookKeyring } from '../../core/seal/keyring';
 import type { LegacyHeaders } from './endpoint-requests';
 import { EndpointHealth } from '../endpoint/endpoint-health';
 import { findEndpointsByHost } from './endpoint-hosts';
-import { endpointChannel, openContent } from '../endpoint/endpoint-store';
+import { openContent } from '../endpoint/endpoint-store';
 import { shipmentOfDeliverySql } from './shipment.sql';
 import { endpointKeyringToken, httpToken, legacyHeadersToken } from '../../core/tokens';
 import { EndpointSender, kindsWithoutCall } from './endpoint-sender';
@@ -25,7 +24,7 @@ import { EndpointSender, kindsWithoutCall } from './endpoint-sender';
  */
 @Injectable()
 @DeliveryChannel({
-  name: endpointChannel,
+  name: webhooksChannel,
   maxAge: '4d',
   sendTimeout: '10s',
   lease: '30s',
@@ -39,7 +38,7 @@ export class EndpointChannel extends DeprecatedEndpointChannel {
   readonly [tuning]: Tuning = {
     reads: { name: 'shipments', sql: shipmentOfDeliverySql },
     successBatchWaitMs: successBatchDelayMs,
-    filteredKind,
+    filteredKind: webhookErrors.filtered,
     kindsWithoutCall,
   };
   private readonly sender: EndpointSender;

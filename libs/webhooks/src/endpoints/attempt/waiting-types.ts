@@ -1,7 +1,6 @@
 import type { Delivery } from 'nest-deliveries';
-import { isBehind, pendingInLane, type QueueSeam } from '../../../../queue/src';
+import { isBehind, pendingInLane, type QueueSeam, webhooksChannel } from '../../../../queue/src';
 import { BoundedMap, secondMs } from '../../../../utils/src';
-import { endpointChannel } from '../endpoint/endpoint-store';
 
 /** How many deliveries of each index are read. */
 const maxReadDeliveries = 500;
@@ -18,7 +17,7 @@ function waitingTypesSql(schema: string): string {
   const [unparked, parked, withSubject] = pendingInLane('$2::text');
   const select = (where: string | undefined, order: string): string => `(
     SELECT d.* FROM ${schema}.deliveries d
-     WHERE ${where} AND d.channel = '${endpointChannel}' AND d.tenant = $1 AND d.lane = $2::text AND d.due_at <= now()
+     WHERE ${where} AND d.channel = '${webhooksChannel}' AND d.tenant = $1 AND d.lane = $2::text AND d.due_at <= now()
      ${order} LIMIT ${maxReadDeliveries})`;
   return `
 SELECT DISTINCT m.type

@@ -1,7 +1,6 @@
 import type { CallerTransaction, DeliveryEvent, TransactionHandle } from 'nest-deliveries';
 import type { EntityManager } from 'typeorm';
-import { purgeHook } from '../../../../queue/src';
-import { endpointChannel } from '../endpoint/endpoint-store';
+import { purgeHook, webhooksChannel } from '../../../../queue/src';
 import type { EndpointDraft, TenantMessage, TenantMessages } from './tenant-messages';
 
 /** The members of `EndpointChannel` that only programs written for 0.1.0 need. */
@@ -34,6 +33,6 @@ export abstract class DeprecatedEndpointChannel {
    * @internal
    */
   [purgeHook](tx: CallerTransaction, recipient: unknown): Promise<number> {
-    return this.messages.purge(tx, endpointChannel, recipient);
+    return this.messages.purge(tx, webhooksChannel, recipient);
   }
 }

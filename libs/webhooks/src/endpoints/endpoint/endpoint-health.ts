@@ -10,10 +10,10 @@ import {
   retry,
 } from 'nest-deliveries';
 import { DeliveriesLogger } from '../../../../options/src';
-import { BatchLoader, classNameOf, LaneControl, QueueSeam, toQuery } from '../../../../queue/src';
+import { BatchLoader, classNameOf, LaneControl, QueueSeam, toQuery, webhooksChannel } from '../../../../queue/src';
 import { KeyedMutex, withTimeout } from '../../../../utils/src';
 import { endpointByIdSql } from '../message/endpoint-by-id.sql';
-import { endpointChannel, type EndpointIdentity } from './endpoint-store';
+import { type EndpointIdentity } from './endpoint-store';
 import { type Health, isRepair, nextHealth, type RequestResult, defaultDisableAfterMs } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
 import { optionsToken, recorderToken } from '../../core/tokens';
@@ -178,7 +178,7 @@ export class EndpointHealth {
         if (next === current.health) return next;
         if (!(await this.writeHealth(endpoint, current.health, next))) continue;
         if (isRepair(current.health, next)) {
-          await this.lanes.restart({ channel: endpointChannel, tenant: endpoint.tenant, lane: endpoint.id });
+          await this.lanes.restart({ channel: webhooksChannel, tenant: endpoint.tenant, lane: endpoint.id });
         }
         return next;
       }

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { parseUuid } from '../../../../options/src';
-import { type LaneControl, NamedSql, type SqlRunner } from '../../../../queue/src';
+import { type LaneControl, NamedSql, type SqlRunner, webhooksChannel } from '../../../../queue/src';
 import { WebhookNotFoundError } from '../../core/errors';
 import type { TenantTables } from '../message/tenant-tables';
 import { SealBrokenError, type WebhookKeyring } from '../../core/seal/keyring';
@@ -9,9 +9,6 @@ import { type CustomerAction, type Health, isRepair, nextHealth } from './health
 import { changeHealthSql, healthSql } from './health.sql';
 import { endOfOverlap, type EndpointScheme, type StoredSecret } from './secrets';
 import { shownSubscription } from './subscription';
-
-/** The channel for all tenants' endpoints. Its lanes are endpoint ids. */
-export const endpointChannel = 'webhooks';
 
 /** An endpoint's row in the table. */
 export interface EndpointRow {
@@ -144,7 +141,7 @@ SELECT count(*)::integer AS count,
          ORDER BY a.message_id DESC
          LIMIT 1)
        OR EXISTS (SELECT FROM ${schema}.delivery_receivers r
-                   WHERE r.channel = '${endpointChannel}'
+                   WHERE r.channel = '${webhooksChannel}'
                      AND r.lane = $2::uuid::text
                      AND r.tenant NOT IN ('', $1)) AS used
   FROM ${schema}.webhook_endpoints e
@@ -343,7 +340,7 @@ export class EndpointStore {
 
   /** Sends a repaired endpoint's waiting messages at once. Call it after the commit, so they use the new settings. */
   private async restartIfRepaired({ id, tenant, health }: EndpointRow, after: Health): Promise<void> {
-    if (isRepair(health, after)) await this.lanes.restart({ channel: endpointChannel, tenant, lane: id });
+    if (isRepair(health, after)) await this.lanes.restart({ channel: webhooksChannel, tenant, lane: id });
   }
 
   /** Remembers the operation of `resendFailed`, so that its progress can be shown. */
@@ -369,7 +366,7 @@ export class EndpointStore {
    * one.
    */
   private endOrder({ id, tenant }: EndpointIdentity): Promise<void> {
-    return this.lanes.endOrder({ channel: endpointChannel, tenant, lane: id });
+    return this.lanes.endOrder({ channel: webhooksChannel, tenant, lane: id });
   }
 
   /**

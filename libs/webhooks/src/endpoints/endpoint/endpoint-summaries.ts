@@ -1,10 +1,10 @@
-import { isBlocked, pendingInLane } from '../../../../queue/src';
+import { isBlocked, pendingInLane, webhookErrors, webhooksChannel } from '../../../../queue/src';
 import { type AttemptDetails, attemptJsonSql, type AttemptJson } from '../log/attempt-details';
 import { isThrottledSql } from '../log/attempt-reason';
 import { isRequestSql } from '../log/attempt-statistics';
 import type { TenantTables } from '../message/tenant-tables';
 import { deriveCondition, type PastRequest } from './condition';
-import { endpointChannel, toEndpointView, type StoredEndpoint } from './endpoint-store';
+import { toEndpointView, type StoredEndpoint } from './endpoint-store';
 import type { EndpointSummary } from './endpoint-views';
 import { subscribesSql } from './subscription';
 
@@ -22,7 +22,7 @@ const isInLastDaySql = `a.started_at > clock_timestamp() - interval '1 day'`;
  * SQL condition: the application's format didn't fail in the attempt `a`. Such a failure must not lower the success
  * rate that the customer sees.
  */
-const isNotFormatFailureSql = `a.cause IS DISTINCT FROM 'format_failed'`;
+const isNotFormatFailureSql = `a.cause IS DISTINCT FROM '${webhookErrors.formatFailed}'`;
 
 /**
  * Summarizes the newest attempts of the endpoint `e`. Event types are looked up only if it has both accepted and
@@ -60,7 +60,7 @@ const recentAttemptsSql = (schema: string): string => `
      FROM newest a`;
 
 /** SQL condition: the delivery `d` goes to the endpoint `wanted` of the tenant $1. */
-const goesToEndpointSql = `d.channel = '${endpointChannel}' AND d.lane = wanted.id::text AND d.tenant = $1`;
+const goesToEndpointSql = `d.channel = '${webhooksChannel}' AND d.lane = wanted.id::text AND d.tenant = $1`;
 
 /** SQL for the time since which the delivery `d` has waited for its first attempt. It is null after that attempt. */
 const untriedSinceSql = 'CASE WHEN d.attempts = d.attempts_at_retry THEN coalesce(d.retried_at, d.created_at) END';

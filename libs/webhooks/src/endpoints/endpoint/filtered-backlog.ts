@@ -1,9 +1,8 @@
 import { Inject, Injectable } from '@nestjs/common';
 import { validate } from 'uuid';
-import { LaneControl } from '../../../../queue/src';
-import { endpointChannel, type EndpointIdentity } from './endpoint-store';
+import { LaneControl, webhookErrors, webhooksChannel } from '../../../../queue/src';
+import { type EndpointIdentity } from './endpoint-store';
 import { maxBatchedBodyBytes } from '../message/large-bodies';
-import { filteredKind } from '../log/message-log';
 import { openStoredMessage } from '../message/old-messages';
 import { TenantTables } from '../message/tenant-tables';
 import { SealBrokenError, type WebhookKeyring } from '../../core/seal/keyring';
@@ -88,7 +87,7 @@ export class FilteredBacklog {
       const filtered = new Set(rows.filter((row) => this.isFiltered(endpoint, row)).map(({ id }) => id));
       const ids = batch.filter(({ message }) => filtered.has(message)).map(({ id }) => id);
       if (ids.length === 0) continue;
-      const cancelledCount = await this.lanes.discard(endpointChannel, ids, filteredKind);
+      const cancelledCount = await this.lanes.discard(webhooksChannel, ids, webhookErrors.filtered);
       skipped += ids.length - cancelledCount;
     }
     return skipped;
@@ -120,7 +119,7 @@ export class FilteredBacklog {
 
 /** Returns the queue's lane that holds an endpoint's deliveries. */
 const endpointLane = ({ id, tenant }: EndpointIdentity): Parameters<LaneControl['pending']>[0] => ({
-  channel: endpointChannel,
+  channel: webhooksChannel,
   tenant,
   lane: id,
 });

@@ -1,5 +1,5 @@
 import { parseUuid } from '../../../../options/src';
-import { NamedSql } from '../../../../queue/src';
+import { NamedSql, webhookErrors } from '../../../../queue/src';
 import { isBlockingSql } from '../message/order.sql';
 import { read } from '../../core/read';
 import { WebhookInputError, WebhookNotFoundError } from '../../core/errors';
@@ -11,9 +11,6 @@ import { checkKeyOrSubject } from '../publish/check-message';
 import { findMessages, type SearchTerms } from './message-search';
 import type { TenantTables } from '../message/tenant-tables';
 import type { MessageDetail, MessageFilter, MessageState, MessageSummary, WebhookPage } from '../message/message-views';
-
-/** The `last_error` of a delivery that its endpoint's format has filtered. */
-export const filteredKind = 'filtered';
 
 /**
  * How many messages one page scans at most if a filter may not match them. A state that never occurs would otherwise
@@ -30,12 +27,12 @@ const endpointStatesSql = (schema: string): string => `
   SELECT coalesce(jsonb_agg(jsonb_build_object(
            'endpointId', e.id,
            'dueAt', d.due_at,
-           'isFiltered', d.status = 'cancelled' AND d.last_error = '${filteredKind}',
+           'isFiltered', d.status = 'cancelled' AND d.last_error = '${webhookErrors.filtered}',
            'state', CASE WHEN d.status = 'pending' THEN 'waiting'
                          WHEN d.status = 'succeeded' OR a.status BETWEEN 200 AND 299 THEN 'accepted'
                          WHEN d.last_error = 'test_failed' THEN 'failed'
                          WHEN d.status = 'cancelled'
-                           OR d.last_error IN ('endpoint_disabled', 'endpoint_deleted')
+                           OR d.last_error IN ('${webhookErrors.endpointDisabled}', '${webhookErrors.endpointDeleted}')
                            OR a.error = 'disabled' THEN 'not_sent'
                          ELSE 'failed' END) ORDER BY e.id), '[]') AS endpoints
     FROM own e

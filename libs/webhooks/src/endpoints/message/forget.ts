@@ -1,5 +1,5 @@
 import { NIL } from 'uuid';
-import { NamedSql, paceKeys, type SqlRunner, tenantActions } from '../../../../queue/src';
+import { NamedSql, paceKeys, type SqlRunner, tenantActions, webhooksChannel } from '../../../../queue/src';
 import { type AttemptKey, forceIndexScansSql, lowestAttemptKey, lastOfAttemptsSql } from './batches';
 import type { TenantTables } from './tenant-tables';
 
@@ -17,7 +17,7 @@ DELETE FROM ${schema}.webhook_endpoints WHERE tenant = $1 RETURNING id::text AS 
 const deleteUnattemptedSql = (schema: string): string => `
 DELETE FROM ${schema}.deliveries WHERE id = ANY (ARRAY (
   SELECT d.id FROM ${schema}.deliveries d
-   WHERE d.recipient @> jsonb_build_object('tenant', $1::text) AND d.channel = 'webhooks' LIMIT ${batchSize}))
+   WHERE d.recipient @> jsonb_build_object('tenant', $1::text) AND d.channel = '${webhooksChannel}' LIMIT ${batchSize}))
 RETURNING lane`;
 
 /** Selects the next batch of a tenant's messages to erase. $1 tenant · $2 after this message */
@@ -58,8 +58,10 @@ SELECT (SELECT id FROM gone ORDER BY id OFFSET ${batchSize - 1}) AS last,
  * the tenant in a hold. $1 tenant
  */
 const deleteReceiversSql = (schema: string): string => `
-WITH lanes AS (DELETE FROM ${schema}.delivery_lanes WHERE channel = 'webhooks' AND tenant = $1 RETURNING lane),
-     receivers AS (DELETE FROM ${schema}.delivery_receivers WHERE channel = 'webhooks' AND tenant = $1 RETURNING lane)
+WITH lanes AS (DELETE FROM ${schema}.delivery_lanes
+                WHERE channel = '${webhooksChannel}' AND tenant = $1 RETURNING lane),
+     receivers AS (DELETE FROM ${schema}.delivery_receivers
+                    WHERE channel = '${webhooksChannel}' AND tenant = $1 RETURNING lane)
 SELECT lane FROM lanes UNION SELECT lane FROM receivers`;
 
 /** Selects the endpoint ids that no endpoint has now, since another tenant may have reused one. $1 lanes */
@@ -84,10 +86,11 @@ ${lastOfAttemptsSql(batchSize)}`,
 
 /** Deletes the queue's counts, holds, outages and receiver records of erased endpoints. $1 endpoints */
 const deleteLaneHistorySql = (schema: string): string => `
-WITH counts AS (DELETE FROM ${schema}.delivery_counts WHERE channel = 'webhooks' AND lane = ANY ($1::text[])),
-     lanes AS (DELETE FROM ${schema}.delivery_lanes WHERE channel = 'webhooks' AND lane = ANY ($1::text[])),
-     outages AS (DELETE FROM ${schema}.delivery_outages WHERE channel = 'webhooks' AND lane = ANY ($1::text[]))
-DELETE FROM ${schema}.delivery_receivers WHERE channel = 'webhooks' AND lane = ANY ($1::text[])`;
+WITH counts AS (DELETE FROM ${schema}.delivery_counts WHERE channel = '${webhooksChannel}' AND lane = ANY ($1::text[])),
+     lanes AS (DELETE FROM ${schema}.delivery_lanes WHERE channel = '${webhooksChannel}' AND lane = ANY ($1::text[])),
+     outages AS (DELETE FROM ${schema}.delivery_outages
+                  WHERE channel = '${webhooksChannel}' AND lane = ANY ($1::text[]))
+DELETE FROM ${schema}.delivery_receivers WHERE channel = '${webhooksChannel}' AND lane = ANY ($1::text[])`;
 
 /** Deletes the rate limits of an erased tenant and its endpoints. $1 the ids of the limits */
 const deleteRateLimitsSql = (schema: string): string =>

@@ -1,8 +1,8 @@
-import { abandonedSql, inSubjectKeys, skippedError, unfinished } from '../../../../queue/src';
+import { abandonedSql, inSubjectKeys, skippedError, unfinished, webhooksChannel } from '../../../../queue/src';
 
 /** SQL condition: the delivery `alias` is an unfinished webhook with the ordering key `key`. */
 const unfinishedInKeySql = (alias: string, key: string): string =>
-  `${alias}.channel = 'webhooks' AND ${alias}.ordering_key = ${key} AND ${unfinished(alias)}`;
+  `${alias}.channel = '${webhooksChannel}' AND ${alias}.ordering_key = ${key} AND ${unfinished(alias)}`;
 
 /**
  * Reads where messages stand in the order of each endpoint: their newest delivery, if it was skipped or has an ordering
@@ -38,7 +38,8 @@ export const isBlockingSql = (schema: string): string => `m.id = ANY (ARRAY (
   SELECT (head.payload->>'message')::uuid
     FROM own CROSS JOIN LATERAL (
       SELECT d.ordering_key FROM ${schema}.deliveries d
-       WHERE d.channel = 'webhooks' AND ${inSubjectKeys('d', 'own.id::text')} AND d.status IN ('pending', 'failed')
+       WHERE d.channel = '${webhooksChannel}' AND ${inSubjectKeys('d', 'own.id::text')}
+         AND d.status IN ('pending', 'failed')
        GROUP BY d.ordering_key HAVING count(*) > 1) k
    CROSS JOIN LATERAL (
       SELECT h.status, h.last_error, h.payload FROM ${schema}.deliveries h
@@ -58,7 +59,8 @@ export const messageExistsSql = (schema: string): string =>
 export const endOldFailuresSql = (schema: string): string => `
 WITH failure AS MATERIALIZED (
   SELECT d.id, d.ordering_key, d.settled_at FROM ${schema}.deliveries d
-   WHERE d.channel = 'webhooks' AND d.status = 'failed' AND d.settled_at <= now() - $1::float8 * interval '1 ms'
+   WHERE d.channel = '${webhooksChannel}' AND d.status = 'failed'
+     AND d.settled_at <= now() - $1::float8 * interval '1 ms'
      AND coalesce(d.ordering_key, '') <> '' AND d.ages_from_turn
    ORDER BY d.settled_at LIMIT $2
      FOR UPDATE SKIP LOCKED

@@ -1,13 +1,14 @@
 import { MAX, validate } from 'uuid';
 import { parseUuid } from '../../../../options/src';
-import type {
-  ChannelDescriber,
-  Delivery,
-  DeliveryStatus,
-  FoundMessage,
-  MessageDescription,
-  MessageQuery,
-  QueueSeam,
+import {
+  type ChannelDescriber,
+  type Delivery,
+  type DeliveryStatus,
+  type FoundMessage,
+  type MessageDescription,
+  type MessageQuery,
+  type QueueSeam,
+  webhookErrors,
 } from '../../../../queue/src';
 import { openStoredMessage } from '../message/old-messages';
 import { type Message, SealBrokenError, type WebhookKeyring } from '../../core/seal/keyring';
@@ -60,7 +61,7 @@ interface MessageRow {
  */
 export class EndpointDescriber implements ChannelDescriber {
   /** The kinds of errors that mean that the endpoint is disabled or gone. */
-  readonly disabledErrors: readonly string[] = ['endpoint_disabled', 'endpoint_deleted', '410'];
+  readonly disabledErrors: readonly string[] = [webhookErrors.endpointDisabled, webhookErrors.endpointDeleted, '410'];
 
   /** @param keyring decrypts bodies. Without it, descriptions have no body */
   constructor(

@@ -1,4 +1,4 @@
-import { NamedSql } from '../../../../queue/src';
+import { NamedSql, webhooksChannel } from '../../../../queue/src';
 
 /** The columns of a message `m` that operators see in lists. */
 const messageColumnsSql = 'm.tenant, m.id, m.type, m.subject, m.key';
@@ -75,7 +75,7 @@ SELECT e.id, ${endpointNameSql(schema)} AS name FROM ${schema}.webhook_endpoints
  UNION ALL
 SELECT gone.id, r.tenant || ' (removed endpoint)'
   FROM (${removedEndpointsSql(schema)}) gone
-  JOIN ${schema}.delivery_receivers r ON r.channel = 'webhooks' AND r.lane = gone.id::text
+  JOIN ${schema}.delivery_receivers r ON r.channel = '${webhooksChannel}' AND r.lane = gone.id::text
  WHERE r.tenant NOT IN ('', r.lane)`;
 
 /** Selects those of the ids whose endpoints no longer exist. $1 ids */

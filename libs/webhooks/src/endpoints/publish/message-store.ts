@@ -12,6 +12,7 @@ import {
   type QueueSeam,
   storyCall,
   type Transaction,
+  webhooksChannel,
 } from '../../../../queue/src';
 import { entriesFor } from '../catalog/entries';
 import { WebhookKeyError, WebhookStateError } from '../../core/errors';
@@ -144,8 +145,9 @@ export class MessageStore {
     for (let calls = 1; ; calls += 1) {
       const { now, stored, deliveries = 0, ordered = 0, taken } = JSON.parse(text) as PublishAnswer;
       this.clock.correct(now, call.askedAt);
-      if (deliveries > ordered) this.seam.wakeAfterCommit(tx, 'webhooks', deliveries - ordered, 'lane', call.event);
-      if (ordered > 0) this.seam.wakeAfterCommit(tx, 'webhooks', ordered, 'ordered', call.event);
+      if (deliveries > ordered)
+        this.seam.wakeAfterCommit(tx, webhooksChannel, deliveries - ordered, 'lane', call.event);
+      if (ordered > 0) this.seam.wakeAfterCommit(tx, webhooksChannel, ordered, 'ordered', call.event);
       if (stored) {
         for (const message of call.messages.values()) results.set(message, { id: undefined, duplicate: false });
         for (const id of stored) results.set(call.messages.get(id)!, { id: messageIdOf(id), duplicate: false });

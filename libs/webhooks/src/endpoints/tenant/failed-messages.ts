@@ -7,14 +7,10 @@ import {
   type Operation,
 } from 'nest-deliveries';
 import { ofTenant } from '../../../../operations/src';
-import {
-  endpointChannel,
-  type EndpointIdentity,
-  type EndpointRow,
-  type EndpointStore,
-} from '../endpoint/endpoint-store';
+import { type EndpointIdentity, type EndpointRow, type EndpointStore } from '../endpoint/endpoint-store';
 import { WebhookInputError } from '../../core/errors';
 import type { FailedCount, ResendProgress, TimeSpan } from '../message/message-views';
+import { webhooksChannel } from '../../../../queue/src';
 
 /** Counts the failed messages of an endpoint, and sends them again with an operation of the queue. */
 export class FailedMessages {
@@ -85,7 +81,7 @@ export const failedDeliveryConditions = (
   { id, tenant }: EndpointIdentity,
   { from, until }: TimeSpan,
 ): DeliveryConditions => ({
-  channel: endpointChannel,
+  channel: webhooksChannel,
   lane: id,
   status: 'failed',
   ...{ [ofTenant]: tenant },

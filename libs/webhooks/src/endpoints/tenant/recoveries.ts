@@ -1,8 +1,8 @@
 import type { DeliveryConditions, DeliveryOperations, Duration } from 'nest-deliveries';
 import { causeOf, ofTenant } from '../../../../operations/src';
-import { isBehind, NamedSql } from '../../../../queue/src';
+import { isBehind, NamedSql, webhooksChannel } from '../../../../queue/src';
 import { hourMs } from '../../../../utils/src';
-import { endpointChannel, type EndpointIdentity } from '../endpoint/endpoint-store';
+import { type EndpointIdentity } from '../endpoint/endpoint-store';
 import { toAttemptReason, toTlsProblem } from '../log/attempt-reason';
 import type { TimeSpan, WebhookAttempt } from '../message/message-views';
 import type { TenantTables } from '../message/tenant-tables';
@@ -88,7 +88,7 @@ SELECT whole.started_at, whole.is_queuing, whole.was_stopped, counts.*,
        greatest(whole.queued_at, counts.last_at) AS ended_at,
        greatest(whole.queued_at, counts.last_at) < clock_timestamp() - interval '1 minute' AS is_idle,
        EXISTS (SELECT FROM ${schema}.delivery_lanes l
-                WHERE l.channel = '${endpointChannel}' AND l.lane = $2::uuid::text
+                WHERE l.channel = '${webhooksChannel}' AND l.lane = $2::uuid::text
                   AND l.held_until > clock_timestamp()) AS is_held,
        EXISTS (SELECT FROM message d
                 WHERE d.result = 'left' AND d.status = 'pending' AND NOT ${isBehind(schema)}) AS can_move,
@@ -135,7 +135,7 @@ export class Recoveries {
     const earlier = await this.progress(endpoint);
     if (earlier?.state === 'sending') return earlier;
     const waiting: DeliveryConditions = {
-      channel: endpointChannel,
+      channel: webhooksChannel,
       lane: endpoint.id,
       status: 'pending',
       ...{ [ofTenant]: endpoint.tenant },

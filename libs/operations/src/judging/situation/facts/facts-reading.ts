@@ -25,6 +25,7 @@ import {
   preparedOf,
   RequestTimeoutError,
   type SqlRunner,
+  webhooksChannel,
 } from '../../../../../queue/src';
 import { minuteMs, secondMs } from '../../../../../utils/src';
 import { readPauses } from '../../../reading/channels/pause-list';
@@ -49,7 +50,7 @@ import {
   withoutHooksSql,
 } from './facts.sql';
 import { loopsSql } from './loops.sql';
-import { lostWebhooksSql, webhooksChannel } from './lost-webhooks.sql';
+import { lostWebhooksSql } from './lost-webhooks.sql';
 import { readLostWork, readWaitingWork } from './application-work';
 import { replaysSql } from './application-work.sql';
 import { errorPlacesSql } from './error-places.sql';

@@ -9,7 +9,14 @@ import {
   relayDownSinceSql,
   withWaiting,
 } from '../../../../../monitoring/src';
-import { emailHandlersChannel, inEachIndex, isOwnPause, mayReadProcesses } from '../../../../../queue/src';
+import {
+  emailHandlersChannel,
+  inEachIndex,
+  isOwnPause,
+  mayReadProcesses,
+  webhookErrors,
+  webhooksChannel,
+} from '../../../../../queue/src';
 import { pausesSql } from '../../../reading/channels/pause-list';
 import { allChannelsSql, tenantOfLaneSql, waitingSql } from '../../../core/sql/pairs.sql';
 import { hasDueTicks } from '../../../reading/schedule/schedules.sql';
@@ -137,7 +144,8 @@ WITH failing AS MATERIALIZED (
     FROM ${schema}.delivery_receivers r
    WHERE r.failing_since IS NOT NULL
      AND (${isDownOrRelayIs(schema)} OR ${isFaultOf('either', 'r.last_error')} OR r.last_error = 'pool_timeout'
-          OR (r.channel = 'webhooks' AND r.last_error IN ('endpoint_disabled', 'format_failed')))
+          OR (r.channel = '${webhooksChannel}'
+              AND r.last_error IN ('${webhookErrors.endpointDisabled}', '${webhookErrors.formatFailed}')))
 )
 SELECT ${isDownOrRelayIs(schema)} AS "isDown",
        CASE WHEN ${failsAtRelay('r')} THEN ${relayDownSinceSql(schema)} END AS "relayDownSince",

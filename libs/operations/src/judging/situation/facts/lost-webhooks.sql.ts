@@ -1,10 +1,9 @@
-/** The channel of customers' endpoints. */
-export const webhooksChannel = 'webhooks';
+import { webhookErrors, webhooksChannel } from '../../../../../queue/src';
 
 /** The errors of webhooks for which the application is at fault, and not the customer's endpoint. */
 export const ownWebhookErrors = {
-  format: ['format_failed'],
-  decryption: ['storage_key_missing', 'seal_broken'],
+  format: [webhookErrors.formatFailed],
+  decryption: [webhookErrors.storageKeyMissing, webhookErrors.sealBroken],
   crash: ['crashed'],
 } as const;
 

@@ -11,13 +11,13 @@ import {
   Loop,
   type Obstacle,
   Obstacles,
+  outboxPrefix,
   pausedAsCopy,
   pausedByOption,
   Queue,
   WorkerDatabase,
 } from '../../../../../queue/src';
 import { minuteMs, withTimeout } from '../../../../../utils/src';
-import { outboxPrefix } from '../../../core/outbox-prefix';
 import { waitingChannelsSql } from '../../../core/sql/pairs.sql';
 import { isSendingSql } from './facts.sql';
 

@@ -3,6 +3,7 @@ import type { ChannelFacts, FailingFacts, StuckFacts } from '../facts/facts';
 import { earliest, groupBy, isNonEmpty, type NonEmpty, sumBy } from '../lists';
 import type { Situation } from '../situation';
 import { largeBacklog, manyReceivers } from '../thresholds';
+import { webhookErrors } from '../../../../../queue/src';
 import {
   ageMs,
   type Finding,
@@ -19,8 +20,8 @@ import { stuckCounts } from './stuck';
 const sameWaveMs = 5_000;
 /** The errors that mean that a process couldn't decrypt a message, so that it never reached the receiver. */
 export const decryptionErrors: readonly (string | null)[] = [
-  'storage_key_missing',
-  'seal_broken',
+  webhookErrors.storageKeyMissing,
+  webhookErrors.sealBroken,
   'unknown_key',
   'not_authentic',
 ];

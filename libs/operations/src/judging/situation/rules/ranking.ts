@@ -1,7 +1,5 @@
-import { type Severity, type Situation, situationKinds } from '../situation';
+import { severitiesWorstFirst, type Situation, situationKinds } from '../situation';
 import { checksOmitted, type Finding } from './finding';
-
-const severitiesWorstFirst: readonly Severity[] = ['critical', 'warning', 'note', 'ok'];
 const harmsWorstFirst: readonly Situation['harm'][] = ['lost', 'at_risk', 'late', null];
 
 /** Compares two findings so that the one that belongs in the dashboard's first line sorts first. */

@@ -1,6 +1,7 @@
 import type { Facts, LostWebhooks } from '../facts/facts';
-import { ownWebhookErrors, webhooksChannel } from '../facts/lost-webhooks.sql';
+import { ownWebhookErrors } from '../facts/lost-webhooks.sql';
 import { earliest, sumBy } from '../lists';
+import { webhooksChannel } from '../../../../../queue/src';
 import { undecryptableText } from './failing-receivers';
 import { type Finding, isSameReceiver } from './finding';
 
