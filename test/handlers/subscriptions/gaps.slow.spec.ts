@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { DeliveryDrainer } from 'nest-deliveries';
-import { readMismatches } from '../../../libs/queue/src';
+import { readMismatches, type SqlRunner, toQuery } from '../../../libs/queue/src';
 import { handlerOf, orderPaid, orders } from '../support';
 import type { DeliveriesApp } from '../../support/deliveries-app';
 import { record } from '../../support/fixture';
@@ -11,10 +11,11 @@ const by = { actor: 'test' };
 const byHand = { ...subscribe, workers: 0 };
 const crm = handlerOf(orderPaid, { name: 'crm' });
 const purges = () => fixture.database.query('TABLE deliveries.delivery_purges');
-const advice = async () =>
-  (await readMismatches((sql, values) => fixture.database.query<any>(sql, values as unknown[]), 'deliveries')).map(
-    ({ action }) => action,
-  );
+const run: SqlRunner = (sql, given) => {
+  const { text, values } = toQuery('deliveries', sql, given);
+  return fixture.database.query<any>(text, values);
+};
+const advice = async () => (await readMismatches(run, 'deliveries')).map(({ action }) => action);
 
 describe('a purge', () => {
   const purge = (api: DeliveriesApp) =>

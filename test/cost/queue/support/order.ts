@@ -8,6 +8,7 @@ import { probeSchedule } from '../../../../libs/queue/src/workers/limits/probing
 import { type OutcomeToWrite, Settler } from '../../../../libs/queue/src/workers/settle/settler';
 import { settled } from '../../../support/settled';
 import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
+import { toQuery } from '../../../../libs/queue/src/database/connections/named-sql';
 
 /** Cost of a statement: its total buffers, and buffers per claimed or settled row. */
 export interface Cost {
@@ -109,7 +110,8 @@ export async function meter(): Promise<Meter> {
   const measureScan = async (scan: () => Promise<unknown>): Promise<Cost> => {
     const query = jest.spyOn(worker, 'query').mockRejectedValue(new Error('Not sent'));
     await expect(scan()).rejects.toThrow('Not sent');
-    const [name, , values] = query.mock.calls[0]!;
+    const [name, sql, given] = query.mock.calls[0]!;
+    const { values } = toQuery('"deliveries"', sql, given);
     query.mockRestore();
     return measure(`${name}(${values.map(toLiteral).join()})`);
   };
