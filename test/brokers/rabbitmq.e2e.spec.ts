@@ -15,6 +15,7 @@ import { testEveryBroker } from './support/every-broker';
 import { numbered } from './support/publisher';
 import { BrokerFixture } from './support/fixture';
 import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from './support/servers';
+import { longOnly } from '../support/long-run';
 
 (isMissing('rabbitmq-server', rabbitMqProgram, 'the tests with RabbitMQ') ? describe.skip : describe)(
   'RabbitMQ',
@@ -124,10 +125,10 @@ import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from 
       expect(await consumer.payloads(1)).toEqual([{ pattern: 'dots', data: 1 }]);
     });
 
-    test.each([
+    test.each<[string, object]>([
       ['classic-single', { 'x-single-active-consumer': true }],
       ['quorum', { 'x-queue-type': 'quorum' }],
-      ['quorum-single', { 'x-queue-type': 'quorum', 'x-single-active-consumer': true }],
+      ...longOnly<[string, object]>(['quorum-single', { 'x-queue-type': 'quorum', 'x-single-active-consumer': true }]),
     ])('consumes the queue %s in one process at a time', async (queue, settings) => {
       const lines = watchLog(fixture);
       await withAmqp(server, async (channel) => {

@@ -7,12 +7,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DataSource, type MigrationInterface, type QueryRunner } from 'typeorm';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
-import { type Release, releases } from './support/checkout';
 import { readFixture } from './support/fixture';
 import { installationOf } from './support/installation';
 import { insertRows, migrateTo, useNeighbours } from './support/neighbours';
 import { describeSchema } from './support/schema';
-import { isLongRun } from '../support/long-run';
+import { lastRelease } from './support/checkout';
+import { firstInCi, isLongRun } from '../support/long-run';
 
 const { connect, databaseAt, afterTest } = useNeighbours();
 const script = migrationScript('deliveries');
@@ -60,16 +60,14 @@ describe('the printed SQL', () => {
     expect(await rowsOf(database)).toHaveLength(1);
   });
 
-  // CI leaves out the versions between two releases.
+  // CI leaves out the versions before the last release.
   it('applies what is missing at every earlier version', async () => {
-    const released = (Object.keys(releases) as Release[]).map(
-      (release) => readFixture(release).rows.schema_migrations!.length,
-    );
+    const releasedVersion = readFixture(lastRelease).rows.schema_migrations!.length;
     const database = await databaseAt(0);
     const client = await connect(database.url);
     for (let version = 1; version <= currentVersion; version += 1) {
       await migrateTo(client, version);
-      if (!isLongRun && version < released.at(-1)! && !released.includes(version)) continue;
+      if (!isLongRun && version < releasedVersion) continue;
       await database.query(`BEGIN; ${script}`);
       expect({ version, schema: await describeSchema(database) }).toEqual({ version, schema: newest });
       await database.query('ROLLBACK');
@@ -108,7 +106,7 @@ describe('the printed SQL', () => {
     expect(await describeSchema(database)).toEqual(newest);
   });
 
-  it.each([13, 21, 25])(
+  it.each(firstInCi([13, 21, 25]))(
     'lets a transaction that has recorded end before it changes the events of version %i',
     async (version) => {
       const database = await databaseAt(version);

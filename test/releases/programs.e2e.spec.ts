@@ -12,8 +12,8 @@ import { createTestDatabase, type TestDatabase } from '../support/test-database'
 import { endOf } from '../support/ts-child';
 import { until } from '../support/until';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
-import { checkout, type Release, releases } from './support/checkout';
-import { firstInCi } from '../support/long-run';
+import { checkout, lastRelease, type Release, releases } from './support/checkout';
+import { isLongRun } from '../support/long-run';
 
 /** The first application of a release's documentation. */
 interface FirstApplication {
@@ -43,6 +43,8 @@ const firstApplications: Record<Release, FirstApplication> = {
 
 const allReleases = Object.keys(firstApplications) as Release[];
 
+/** CI has the programs of the last release. */
+const testedReleases = isLongRun ? allReleases : [lastRelease];
 /** Its folder in `test`, which moved in 1.2.0. */
 const consumerOf = (release: Release) =>
   `${allReleases.indexOf(release) < allReleases.indexOf('1.2.0') ? '' : 'package/'}consumer/application`;
@@ -50,7 +52,7 @@ const consumerOf = (release: Release) =>
 /** Groups the releases whose applications consist of the same files, so that these run once. */
 function byApplications(): Release[][] {
   const groups = new Map<string, Release[]>();
-  for (const release of allReleases) {
+  for (const release of testedReleases) {
     const folders = [consumerOf(release), `docs/${firstApplications[release].first}`];
     const trees = String(
       execFileSync('git', ['rev-parse', ...folders.map((each) => `${releases[release]}:test/${each}`)], { cwd: root }),
@@ -87,7 +89,7 @@ beforeAll(async () => {
   const installed = join(folder, 'node_modules', 'nest-deliveries');
   mkdirSync(installed, { recursive: true });
   await promisify(execFile)('tar', ['-xzf', tarball.path, '-C', installed, '--strip-components=1']);
-  for (const release of allReleases) copyPrograms(release, join(folder, release));
+  for (const release of testedReleases) copyPrograms(release, join(folder, release));
   // These are helpers of the repository's own tests, and no examples.
   const exclude = [
     '*/test/docs/parallel',
@@ -99,7 +101,7 @@ beforeAll(async () => {
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ name: 'application', private: true }));
   writeFileSync(
     join(folder, 'tsconfig.json'),
-    JSON.stringify({ compilerOptions, exclude, include: allReleases.map((release) => `${release}/test`) }),
+    JSON.stringify({ compilerOptions, exclude, include: testedReleases.map((release) => `${release}/test`) }),
   );
   // The compiler writes JavaScript even if it finds errors.
   compiled = await endOf(spawn(join(root, 'node_modules/.bin/tsc'), { cwd: folder }));
@@ -125,12 +127,11 @@ async function freePort() {
   return port;
 }
 
-test('the documented examples of all releases compile', () => {
+test('the documented examples of the releases compile', () => {
   expect(compiled).toMatchObject({ code: 0, stdout: '', stderr: '' });
 });
 
-/** CI compiles the programs of every release, but runs only those of the last one. */
-const runGroups = firstInCi(byApplications().toReversed());
+const runGroups = byApplications().toReversed();
 
 describe.each(runGroups.map((same) => [same.join(' and '), same.at(-1)!] as const))('release %s', (_, release) => {
   const { first, channel, tests, waitsForRequest } = firstApplications[release];

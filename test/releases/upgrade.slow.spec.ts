@@ -8,7 +8,7 @@ import { restore } from './support/fixture';
 import { type Installation, installationOf } from './support/installation';
 import { startShop } from './support/shop';
 import { startingPoints } from './support/starting-points';
-import { isLongRun } from '../support/long-run';
+import { firstInCi, isLongRun } from '../support/long-run';
 
 /** CI tries the other ways only for the longest upgrade, which runs every migration. */
 const inEveryWay = '0.1.0';
@@ -86,10 +86,7 @@ describe.each(startingPoints)('a database of $name', ({ name, release, prepare }
   });
 });
 
-/** CI has the oldest and the newest release with subscribers. */
-const subscribers = isLongRun ? withBookings : [withBookings[0]!, withBookings.at(-1)!];
-
-it.each(subscribers)(
+it.each(firstInCi(withBookings.toReversed()))(
   'a subscriber of %s gets what an upgraded application records before it returns',
   async (release) => {
     const old = await installationOf(release);

@@ -8,6 +8,7 @@ import { testOperators } from './operators';
 import { numbered } from './publisher';
 import type { BrokerFixture } from './fixture';
 import { largestMessage, type Server, startLimit } from './servers';
+import { isLongRun } from '../../support/long-run';
 
 /** The tests that each broker must pass. */
 export function testEveryBroker(bus: Bus, fixture: BrokerFixture, server: () => Server): void {
@@ -158,7 +159,8 @@ export function testEveryBroker(bus: Bus, fixture: BrokerFixture, server: () => 
     expect(children.map(({ published }) => published > 0)).toEqual([true, true]);
   });
 
-  testOperators(bus, fixture, server);
+  // What operators see differs only in the broker's name.
+  if (isLongRun || bus.name === 'nats') testOperators(bus, fixture, server);
   testConsuming(bus, fixture, server);
 
   test(

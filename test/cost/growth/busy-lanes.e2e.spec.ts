@@ -1,8 +1,9 @@
 import { handler, orderedHandler, useBacklogs } from './support/busy-lanes';
+import { longTest } from '../../support/long-run';
 
 const pagesOf = useBacklogs();
 
-it('a claim reads no more pages after its handler has run 3,000 times', async () => {
+longTest('a claim reads no more pages after its handler has run 3,000 times', async () => {
   // A long name fills the index sooner.
   const { first, later } = await pagesOf(handler('crm'.repeat(20)), 3_000);
   expect(later.claims).toBeLessThan(first.claims * 1.3);

@@ -3,6 +3,7 @@ import { Client } from 'pg';
 import { days } from '../../queue/support/ended-rows';
 import { gate } from '../../support/until';
 import { expiredRows, insertKeys, readsOf, withCleaner, withDatabase } from './support/clean-up';
+import { isLongRun } from '../../support/long-run';
 
 describe('ordering keys', () => {
   it('are read once in six passes that are a second apart, if there are 10,000', () =>
@@ -79,7 +80,10 @@ describe('ordering keys', () => {
     }));
 });
 
-it.each(expiredRows)('deletes eight batches of $kind in at most three walks of their index', ({ index, insert }) =>
+// Audit events have the same index as other events.
+const kinds = expiredRows.filter(({ kind }) => isLongRun || kind !== 'audit events');
+
+it.each(kinds)('deletes eight batches of $kind in at most three walks of their index', ({ index, insert }) =>
   withDatabase(async (database) => {
     await insert(database, 8_000);
     const [size] = await database.query<{ pages: number }>(
@@ -96,7 +100,7 @@ it.each(expiredRows)('deletes eight batches of $kind in at most three walks of t
   }),
 );
 
-it.each(expiredRows)('deletes $kind that have the same time, and in the next pass older ones', ({ insert }) =>
+it.each(kinds)('deletes $kind that have the same time, and in the next pass older ones', ({ insert }) =>
   withDatabase(async (database) => {
     await insert(database, 2_500);
     // The microseconds are finer than a Date.

@@ -9,6 +9,7 @@ import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 import { newKeyring, oneEventType, startWebhooksApp, type WebhooksApp } from '../../webhooks/support/webhooks-app';
+import { isLongRun, longOnly } from '../../support/long-run';
 
 let app: WebhooksApp;
 let webhooks: Webhooks<typeof oneEventType>;
@@ -56,7 +57,7 @@ function slowClock(): void {
   jest.spyOn(performance, 'now').mockImplementation(() => start + (real() - start) / 20);
 }
 
-describe.each(['typeorm', 'prisma', 'drizzle', 'pg'] as const)('with %s', (name) => {
+describe.each(['typeorm', 'prisma', 'pg', ...longOnly('drizzle')] as const)('with %s', (name) => {
   let client: OpenClient;
   const isOwn = name === 'typeorm';
 
@@ -100,6 +101,9 @@ describe.each(['typeorm', 'prisma', 'drizzle', 'pg'] as const)('with %s', (name)
     expect(claims.mock.calls.length).toBeGreaterThanOrEqual(19);
     expect(allClaims.length - 20).toBeLessThanOrEqual(0.1 * 20);
   });
+
+  // The workers write these on their own connections.
+  if (!isLongRun && !isOwn) return;
 
   it('outcomes and attempts of 20 webhooks per second are written in groups', async () => {
     const statements = watchStatements(inBackground.slice(1));

@@ -11,6 +11,7 @@ import { captureLog } from './support/captured-log';
 import { enqueue } from './support/enqueue';
 import { countByStatus } from './support/rows';
 import { scriptedChannel } from './support/scripted-channel';
+import { longOnly } from '../../support/long-run';
 
 const fixture = useApp();
 const { database } = fixture;
@@ -108,9 +109,11 @@ test('an idle handler gets no recorded lease while the outcomes of others cannot
 });
 
 test.each([
-  ['53200', 'PostgreSQL is out of memory (53200).'],
-  ['53400', 'PostgreSQL has reached a configured limit, such as temp_file_limit (53400).'],
-  ['53000', 'PostgreSQL lacks a resource, such as file handles (53000).'],
+  ...longOnly<[string, string]>(
+    ['53200', 'PostgreSQL is out of memory (53200).'],
+    ['53400', 'PostgreSQL has reached a configured limit, such as temp_file_limit (53400).'],
+    ['53000', 'PostgreSQL lacks a resource, such as file handles (53000).'],
+  ),
   ['58030', 'PostgreSQL cannot read or write its disk (58030).'],
 ])('names the cause of %s once, and runs nothing twice', async (code, problem) => {
   await start({}, invoiceUntilHeld());

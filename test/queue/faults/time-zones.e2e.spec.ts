@@ -5,6 +5,7 @@ import { useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { runTs, spawnTs } from '../../support/ts-child';
 import type { ClockSetting, Order, Question, Told } from './support/time-zone-main';
+import { firstInCi } from '../../support/long-run';
 
 // BL-111: times are shifted by the local time zone. One application is in Mexico City, one in Kolkata, the database in Auckland.
 
@@ -114,7 +115,7 @@ it('runs in two time zones, and stores all times with a time zone [BL-111]', asy
   expect(columns).toEqual([{ data_type: 'timestamp with time zone' }]);
 });
 
-describe.each(['west', 'east'] as const)(
+describe.each(firstInCi(['west', 'east'] as const))(
   'recorded in one time zone and sent in the other (%s) [BL-111]',
   (direction) => {
     const sender = (): Application => (direction === 'west' ? west : east);

@@ -3,6 +3,7 @@ import { range } from '../workers/turns/support/holds';
 import { stream, useExactRuns } from './exact-run';
 import type { LanePlan, Plan } from './plan';
 import { countStatements, type Report } from './report';
+import { isLongRun } from '../../support/long-run';
 
 const play = useExactRuns();
 
@@ -33,7 +34,7 @@ describe('a backlog', () => {
   });
 });
 
-describe.each([8, 10, 14])('with %i runs of a handler in flight', (inFlight) => {
+function testRunsInFlight(inFlight: number): void {
   // The first job shows the worker that the handler is quick, which gives it 18 of the 20 slots.
   const lane = { takesMs: inFlight * 20, bursts: [{ atMs: 0, count: 1 }, ...stream(100, 20)] };
 
@@ -48,7 +49,11 @@ describe.each([8, 10, 14])('with %i runs of a handler in flight', (inFlight) => 
     expect(counts.scans).toBeLessThanOrEqual(25);
     expect(counts).toMatchSnapshot();
   });
-});
+}
+
+// Skipped tests keep their snapshots.
+(isLongRun ? describe : describe.skip).each([8, 10])('with %i runs of a handler in flight', testRunsInFlight);
+describe.each([14])('with %i runs of a handler in flight', testRunsInFlight);
 
 describe('four replicas', () => {
   const replicas = { workers: 4, webServers: 1, warmUpMs: 2_000, durationMs: 2_000 };

@@ -3,7 +3,7 @@ import { lastRelease } from './intended-differences';
 import { drainsBesideRates, type PlanName, plans, plansWithoutCalls } from './plans';
 import { countStatements, type Report } from './report';
 import { useSimulator } from './simulator';
-import { longTest } from '../../support/long-run';
+import { longOnly, longTest } from '../../support/long-run';
 
 const today = useSimulator();
 const released = useSimulator(lastRelease);
@@ -30,7 +30,9 @@ longTest.each(planNames)(`%s goes no worse than on ${lastRelease}`, async (name)
   expect(withRun(run, differences)).toEqual([]);
 });
 
-test.each(Object.entries(plansWithoutCalls))(
+const { failedInFormat, cancelled, ...mainKinds } = plansWithoutCalls;
+
+test.each([...Object.entries(mainKinds), ...longOnly(...Object.entries({ failedInFormat, cancelled }))])(
   'slow lanes keep to their share although many of their jobs are %s',
   async (_name, plan) => {
     const run = { seed: 1, plan };

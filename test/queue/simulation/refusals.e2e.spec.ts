@@ -2,6 +2,7 @@ import { useSimulator } from './simulator';
 import { acceptedOf, linkWaits } from './throttling/figures';
 import type { ReceiverPlan } from './throttling/plan';
 import { every } from './throttling/plans';
+import { longOnly } from '../../support/long-run';
 
 // One message's refusal must not hold up the others. `refusals.long.spec.ts` plays whole hours beside a release.
 
@@ -29,18 +30,18 @@ it.each(['endpoint', 'api'] as const)('a lasting 429 gets few requests, and its 
   expect(acceptedOf(run.calls).length).toBeGreaterThan(15);
 });
 
-it.each([
-  { count: 1, processes: 3 },
-  { count: 3, processes: 1 },
-])('a 403 for some emails delays no link once another was accepted (%j)', async ({ count, processes }) => {
-  const crowd = { shares: 'mailbox', count, limit: closed } as const;
-  const run = await play({ kind: 'forbidding', backlog: 0, crowd, linksAtMs: every(9_000, 14) }, 130_000, processes);
+it.each([{ count: 1, processes: 3 }, ...longOnly({ count: 3, processes: 1 })])(
+  'a 403 for some emails delays no link once another was accepted (%j)',
+  async ({ count, processes }) => {
+    const crowd = { shares: 'mailbox', count, limit: closed } as const;
+    const run = await play({ kind: 'forbidding', backlog: 0, crowd, linksAtMs: every(9_000, 14) }, 130_000, processes);
 
-  const firstAcceptedAtMs = acceptedOf(run.calls)[0]!.atMs;
-  const retries = run.calls.filter(({ id, atMs }) => id < 0 && atMs > firstAcceptedAtMs + 100);
-  const laterWaits = linkWaits(run.calls, run.plan).slice(Math.floor(retries[0]!.atMs / 9_000));
-  expect(laterWaits.length).toBeGreaterThan(4);
-  expect(Math.max(...laterWaits)).toBeLessThan(1_500);
-  expect(retries.length).toBeGreaterThan(count);
-  expect(run.failedAfterMs).toEqual([]);
-});
+    const firstAcceptedAtMs = acceptedOf(run.calls)[0]!.atMs;
+    const retries = run.calls.filter(({ id, atMs }) => id < 0 && atMs > firstAcceptedAtMs + 100);
+    const laterWaits = linkWaits(run.calls, run.plan).slice(Math.floor(retries[0]!.atMs / 9_000));
+    expect(laterWaits.length).toBeGreaterThan(4);
+    expect(Math.max(...laterWaits)).toBeLessThan(1_500);
+    expect(retries.length).toBeGreaterThan(count);
+    expect(run.failedAfterMs).toEqual([]);
+  },
+);

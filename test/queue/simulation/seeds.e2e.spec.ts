@@ -7,7 +7,7 @@ const simulator = useSimulator();
 const seeds = Array.from({ length: 20 }, (_, index) => index + 1);
 const traceHashes = new Map<number, string>();
 
-test.each(firstInCi(seeds, 4))('the plan of seed %i breaks no rule', async (seed) => {
+test.each(firstInCi(seeds, 2))('the plan of seed %i breaks no rule', async (seed) => {
   const run = { seed, plan: randomPlan(seed) };
   const report = await simulator.play(run);
   traceHashes.set(seed, report.traceHash);

@@ -2,6 +2,7 @@ import { useSimulator } from './simulator';
 import { acceptedOf, linkWaits, refusalsInSecondHalf, timeOfAccepted } from './throttling/figures';
 import type { ReceiverPlan, ThrottlingPlan } from './throttling/plan';
 import { bucket } from './throttling/plans';
+import { firstInCi } from '../../support/long-run';
 
 // Three processes send to receivers with limits. `throttling.long.spec.ts` has longer backlogs and more kinds of limits.
 
@@ -27,14 +28,17 @@ describe('an endpoint', () => {
     expect(run.logs).toEqual([]);
   });
 
-  it.each([false, true])('that refuses every fiftieth request is hardly delayed (Retry-After: %s)', async (asks) => {
-    const limit = { type: 'every', nth: 50 } as const;
-    const run = await play({ kind: 'endpoint', backlog: 600, limit, sendsRetryAfter: asks });
+  it.each(firstInCi([true, false]))(
+    'that refuses every fiftieth request is hardly delayed (Retry-After: %s)',
+    async (asks) => {
+      const limit = { type: 'every', nth: 50 } as const;
+      const run = await play({ kind: 'endpoint', backlog: 600, limit, sendsRetryAfter: asks });
 
-    // Each of the twelve refusals may cost a second.
-    expect(run.endsAtMs).toBeLessThan(asks ? 14_000 : 3_000);
-    expect(run.statements).not.toHaveProperty('deliveries_pace');
-  });
+      // Each of the twelve refusals may cost a second.
+      expect(run.endsAtMs).toBeLessThan(asks ? 14_000 : 3_000);
+      expect(run.statements).not.toHaveProperty('deliveries_pace');
+    },
+  );
 
   it('that always answers 429 gets exactly its configured attempts', async () => {
     const run = await play({ kind: 'endpoint', backlog: 3, limit: always }, { retry: [1_000, 2_000], maxMs: 10_000 });
@@ -103,12 +107,15 @@ describe('a relay', () => {
   });
 });
 
-it.each(['endpoint', 'provider'] as const)('random refusals of 30 %% slow no %s down for long', async (kind) => {
-  const receiver = { kind, backlog: 400, limit: { type: 'random', share: 0.3 } } as const;
-  const run = await play(receiver, { processes: 1, endsAtShare: 0.6, maxMs: 10_000 });
+it.each(firstInCi(['provider', 'endpoint'] as const))(
+  'random refusals of 30 %% slow no %s down for long',
+  async (kind) => {
+    const receiver = { kind, backlog: 400, limit: { type: 'random', share: 0.3 } } as const;
+    const run = await play(receiver, { processes: 1, endsAtShare: 0.6, maxMs: 10_000 });
 
-  expect(timeOfAccepted(run.first, 240)).toBeLessThan(10_000);
-});
+    expect(timeOfAccepted(run.first, 240)).toBeLessThan(10_000);
+  },
+);
 
 it('an endpoint and a relay that never throttle cost no statement for a rate', async () => {
   const relay = { name: 'relay', kind: 'relay', backlog: 50 } as const;

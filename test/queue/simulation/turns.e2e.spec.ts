@@ -3,6 +3,7 @@ import { range } from '../workers/turns/support/holds';
 import { stream, useExactRuns } from './exact-run';
 import type { LanePlan, Plan } from './plan';
 import type { Start } from './report';
+import { longTest } from '../../support/long-run';
 
 const play = useExactRuns();
 
@@ -60,20 +61,26 @@ describe('after a hold', () => {
   });
 });
 
-it.each(['rising', 'scattered'] as const)(
+async function servesSubjectsInTurn(keys: 'rising' | 'scattered'): Promise<void> {
+  const backlog = 40;
+  const served = 130;
+  // New messages come as fast as the rate lets old ones go, so the backlog stands.
+  const bursts = [{ atMs: 0, count: backlog }, ...stream(served, 50, 50)];
+  const lanes = [{ name: 'shop', customer: 'acme', perSecond: 20, keys, takesMs: 1, bursts }];
+  const { starts } = await play({ workers: 1, durationMs: 7_500, leavesBacklog: true, lanes });
+  expect(starts.length).toBeGreaterThanOrEqual(served);
+  const overtakings = mostOvertakings(starts.slice(0, served), range(served));
+  expect(overtakings).toBeLessThanOrEqual(2 * backlog);
+  expect({ overtakings }).toMatchSnapshot();
+}
+
+it.each(['rising'] as const)(
   'an ordered endpoint with a rate limit serves all %s subjects in turn',
-  async (keys) => {
-    const backlog = 40;
-    const served = 130;
-    // New messages come as fast as the rate lets old ones go, so the backlog stands.
-    const bursts = [{ atMs: 0, count: backlog }, ...stream(served, 50, 50)];
-    const lanes = [{ name: 'shop', customer: 'acme', perSecond: 20, keys, takesMs: 1, bursts }];
-    const { starts } = await play({ workers: 1, durationMs: 7_500, leavesBacklog: true, lanes });
-    expect(starts.length).toBeGreaterThanOrEqual(served);
-    const overtakings = mostOvertakings(starts.slice(0, served), range(served));
-    expect(overtakings).toBeLessThanOrEqual(2 * backlog);
-    expect({ overtakings }).toMatchSnapshot();
-  },
+  servesSubjectsInTurn,
+);
+longTest.each(['scattered'] as const)(
+  'an ordered endpoint with a rate limit serves all %s subjects in turn',
+  servesSubjectsInTurn,
 );
 
 it.each([
@@ -136,19 +143,25 @@ describe('while slow attempts have all the slots that they may use', () => {
     bursts: [...twoWaves.filter((_, job) => job % sixNames.length === index), { ...backlog, atMs: 2_000 }],
   }));
 
-  it.each<[string, LanePlan[]]>([
-    ...Object.entries(receivers).map(([kind, lanesOf]): [string, LanePlan[]] => [
-      `${kind} get about the same number of attempts`,
-      lanesOf(sixNames),
-    ]),
-    ['handlers with priorities get about the same number of attempts when those end in waves', prioritizedInWaves],
-  ])('six slow %s', async (_, lanes) => {
+  const sixOf = (kind: keyof typeof receivers): [string, LanePlan[]] => [
+    `${kind} get about the same number of attempts`,
+    receivers[kind](sixNames),
+  ];
+
+  async function servesEqually(_title: string, lanes: LanePlan[]): Promise<void> {
     const served = (await playBacklog(lanes, 17_000)).slice(0, 90).map(receiverOf);
     const counts = [...new Set(served)].toSorted().map((name) => served.filter((each) => each === name).length);
     const rounded = counts.map((count) => (count >= 13 && count <= 17 ? 'about 15' : count));
     expect(rounded).toEqual(sixNames.map(() => 'about 15'));
     expect(counts.join(', ')).toMatchSnapshot();
-  });
+  }
+
+  it.each<[string, LanePlan[]]>([
+    sixOf('tenants of a handler'),
+    sixOf('endpoints of one customer'),
+    ['handlers with priorities get about the same number of attempts when those end in waves', prioritizedInWaves],
+  ])('six slow %s', servesEqually);
+  longTest.each([sixOf('handlers'), sixOf('customers')])('six slow %s', servesEqually);
 
   it('ten slow customers, and new ones with earlier names, each wait for three rounds at most', async () => {
     const names = [...sixNames, 'g', 'h', 'i', 'j'];

@@ -14,6 +14,7 @@ import {
 import { hostDatabase, startApp, testPace } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
+import { longOnly } from '../../support/long-run';
 
 const noted = deliveryEvent<string>('noted');
 const note = (recorder: DeliveryRecorder, text: string): Promise<unknown> =>
@@ -141,7 +142,7 @@ it.each([
 describe.each([
   ['TypeORM', 'record'],
   ['TypeORM', 'emit'],
-  ['pg', 'record'],
+  ...longOnly<[string, string]>(['pg', 'record']),
   ['pg', 'emit'],
 ])('with %s, %s in onModuleInit of an earlier global module', (client, how) => {
   @Global()

@@ -22,6 +22,7 @@ import { hostDatabase, startApp, startDeliveriesApp, testPace, type DeliveriesAp
 import { useApp } from '../../support/fixture';
 import { Letters, letter } from '../support/letters';
 import { until } from '../../support/until';
+import { longOnly } from '../../support/long-run';
 
 class Channel implements ChannelHandler {
   readonly constructed: boolean = true;
@@ -303,7 +304,7 @@ describe('the schema', () => {
     return letters.texts();
   }
 
-  it.each(['all', 'each', 'none'] as const)(
+  it.each(['all', 'none', ...longOnly('each')] as const)(
     'can be created by the application’s migrations in transaction mode %s',
     async (transaction) => {
       const schema = `by_host_${transaction}`;

@@ -13,6 +13,7 @@ import { startReceiver } from '../support/receiver';
 import type { StartOld } from '../support/release-process';
 import { channelOf, namespaceSecrets, startShop } from '../support/shop';
 import { verifiedWebhook } from '../support/verify';
+import { isLongRun, longOnly } from '../../support/long-run';
 
 /** The releases whose workers call functions behind a pooler. */
 const withWorkerFunctions: Release[] = ['1.1.0', '1.2.0', '1.3.0', '1.4.0'];
@@ -105,10 +106,7 @@ export function testNewTables(release: Release, start: StartOld): void {
     expect(await select(`status <> 'succeeded' OR attempts <> 1`)).toEqual([]);
   }
 
-  for (const [tables, empty] of [
-    ['new', false],
-    ['upgraded', true],
-  ] as const) {
+  for (const [tables, empty] of [...longOnly(['new', false]), ['upgraded', true]] as const) {
     testWithPgBouncer(`sends beside today's code behind PgBouncer, on ${tables} tables`, async () => {
       const database = await createTestDatabase({ empty });
       const expectWorking = await startOn(database, { isPooled: true });
@@ -117,6 +115,9 @@ export function testNewTables(release: Release, start: StartOld): void {
       await expectWorking('beside');
     });
   }
+
+  // The remaining tests concern older releases.
+  if (!isLongRun) return;
 
   testWithPgBouncer('goes on behind PgBouncer when functions are dropped in the middle of its claims', async () => {
     const database = await createTestDatabase({ empty: true });

@@ -4,6 +4,7 @@ import type { INestApplicationContext } from '@nestjs/common';
 import { DeliveryRecorder } from 'nest-deliveries';
 import { startWith } from '../../../handlers/clients';
 import { useApp } from '../../../support/fixture';
+import { isLongRun } from '../../../support/long-run';
 
 const id = { type: 'number', primary: true };
 const entity = (name: string, properties: object, more: object = {}): any =>
@@ -141,10 +142,14 @@ describe.each([
     return plainRows.get(change)!;
   }
 
+  /** CI tries each change at one of the two moments. */
+  const casesOf = (changes: Record<string, Change>): [string, Change][] =>
+    Object.entries(changes).filter((_change, index) => isLongRun || index % 2 === Number(isLate));
+
   let untouched: string[];
   beforeAll(async () => void (untouched = await storedBy(() => undefined)));
 
-  it.each(Object.entries({ ...inMemory, ...written }))(
+  it.each(casesOf({ ...inMemory, ...written }))(
     'a call that %s, flushes and fails is undone, and can be repeated',
     async (_name, change) => {
       const flushed = (loaded: Loaded) => async () => (await change(loaded), loaded.em.flush());
@@ -160,15 +165,12 @@ describe.each([
     },
   );
 
-  it.each(Object.entries(inMemory))(
-    'a call that %s and fails without a flush fails its caller',
-    async (_name, change) => {
-      await expect(storedBy((loaded) => failing(() => change(loaded)))).rejects.toThrow(/unflushed/);
-      expect(await rows()).toEqual(untouched);
-    },
-  );
+  it.each(casesOf(inMemory))('a call that %s and fails without a flush fails its caller', async (_name, change) => {
+    await expect(storedBy((loaded) => failing(() => change(loaded)))).rejects.toThrow(/unflushed/);
+    expect(await rows()).toEqual(untouched);
+  });
 
-  it.each(Object.entries(inMemory))(
+  it.each(casesOf(inMemory))(
     'a caller that %s commits that, unless a failed call has flushed it',
     async (_name, change) => {
       const beforeFailing = (work: Change) =>

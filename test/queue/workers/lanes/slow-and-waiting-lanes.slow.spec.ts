@@ -9,6 +9,7 @@ import { type ScriptedChannel, scriptedChannel } from '../../faults/support/scri
 import type { DeliveriesApp } from '../../../support/deliveries-app';
 import { useApp } from '../../../support/fixture';
 import { gate, type Gate, until } from '../../../support/until';
+import { isLongRun } from '../../../support/long-run';
 
 let app: DeliveriesApp;
 let channel: ScriptedChannel;
@@ -113,12 +114,16 @@ describe.each([
     expect(hanging()).toBeLessThanOrEqual(75);
   });
 
-  test.each([
+  const backlogs = [
     ['one lane', 10_000, `'large'`, `'slow'`],
     ['a thousand lanes', 2_000, `'large'`, `'slow ' || n % 1000`],
     ['five tenants with a hundred lanes each', 2_000, `'large ' || n % 5`, `'slow ' || n % 500`],
     ['thirty tenants', 2_000, `'large ' || n % 30`, `'slow ' || n % 30`],
-  ])('a backlog in %s on hanging receivers delays no other tenant', async (__, count, tenant, lane) => {
+  ] as const;
+  // CI tries each backlog either with or without keys.
+  const chosen = backlogs.filter((_backlog, index) => isLongRun || index % 2 === Number(key !== 'NULL'));
+
+  test.each(chosen)('a backlog in %s on hanging receivers delays no other tenant', async (__, count, tenant, lane) => {
     await insert(count, { tenant, lane, key, script: `'hangs'` });
     await start();
     await until('they hang', () => hanging() >= 20);

@@ -16,14 +16,11 @@ async function playWithinBound(_seed: number, plan: Plan): Promise<void> {
   expect(worst).toMatchSnapshot();
 }
 
-// Together, these seeds have every option and disturbance. With 19, two processes share the seats of a handler.
-it.each(plansOf([3, 12, 19, 104]))(
-  'no delivery is overtaken beyond the bound, with seed %i [SEND-12]',
-  playWithinBound,
-);
+// With seed 19, two processes share the seats of a handler.
+it.each(plansOf([19, 104]))('no delivery is overtaken beyond the bound, with seed %i [SEND-12]', playWithinBound);
 
-// These add the other ways to name tenants and keys.
-longTest.each(plansOf([1, 2, 4, 5, 6, 9, 10]))(
+// These add the other options, disturbances, and ways to name tenants and keys.
+longTest.each(plansOf([1, 2, 3, 4, 5, 6, 9, 10, 12]))(
   'no delivery is overtaken beyond the bound, with seed %i [SEND-12]',
   playWithinBound,
 );

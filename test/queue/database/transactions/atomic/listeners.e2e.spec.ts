@@ -12,7 +12,7 @@ const today: Runner = useChild('listeners');
 const released: Record<string, Runner> = Object.fromEntries(
   longOnly('1.0.0', '1.1.0', '1.2.0').map((release) => [release, useChild('listeners', release)]),
 );
-const count = Number(process.env.TEST_PROGRAMS ?? (isLongRun ? 50 : 7));
+const count = Number(process.env.TEST_PROGRAMS ?? (isLongRun ? 50 : 3));
 
 const failsInTransaction = ({ listeners }: ListenerProgram): boolean =>
   listeners.some(({ job, at }) => at === 'at once' && (job === 'caughtDuplicate' || job === 'failingMethod'));

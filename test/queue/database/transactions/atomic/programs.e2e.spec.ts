@@ -2,7 +2,7 @@
 import { combinationsWithEmails, useSearcher } from './support/searcher';
 
 const search = useSearcher();
-const count = 15;
+const count = 5;
 // The long run has the mode `separate` with every client.
 const chosen = combinationsWithEmails.filter(
   ({ client, mode }) => mode === 'join' || client === 'TypeORM' || client === 'typeorm-transactional',

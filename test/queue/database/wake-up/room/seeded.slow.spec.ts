@@ -1,3 +1,4 @@
 import { testRoom } from './play';
+import { longOnly } from '../../../../support/long-run';
 
-testRoom([1, 2, 3, 4], 40);
+testRoom([2, ...longOnly(1, 3, 4)], 40);
