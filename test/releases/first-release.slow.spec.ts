@@ -5,9 +5,17 @@ import { Client } from 'pg';
 import { until } from '../support/until';
 import { type Installation, installationOf } from './support/installation';
 import { keyringOf, quota, type Shop } from './support/shop';
+import { restore } from './support/fixture';
+import type { TestDatabase } from '../support/test-database';
 
 let old: Installation;
-beforeEach(async () => void (old = await installationOf('0.1.0')));
+let migrated: TestDatabase;
+
+beforeAll(async () => {
+  migrated = await restore('0.1.0');
+  await migrated.query(migrationScript('deliveries', 2));
+});
+afterAll(() => migrated.drop());
 afterEach(() => (jest.restoreAllMocks(), old.close()));
 
 const migrate = (): Promise<unknown> => old.database.query(migrationScript('deliveries', 2));
@@ -19,7 +27,7 @@ describe('messages of 0.1.0 to endpoints', () => {
   const toEndpoints = () => old.fixture.due.filter(({ to }) => to.startsWith('/hooks/'));
 
   it('are shown to their tenant, and can be sent again', async () => {
-    await migrate();
+    old = await installationOf('0.1.0', migrated);
     const shop = await old.start({ workers: 0 });
     const { items } = await acme(shop).messages();
     expect(items.map(({ type }) => type)).toEqual(Array(9).fill('sale'));
@@ -33,7 +41,7 @@ describe('messages of 0.1.0 to endpoints', () => {
   });
 
   it('are sent by workers while their conversion still waits', async () => {
-    await migrate();
+    old = await installationOf('0.1.0', migrated);
     const blocker = new Client(old.database.url);
     await blocker.connect();
     await blocker.query('BEGIN; SELECT FROM deliveries.webhook_messages FOR UPDATE');
@@ -53,7 +61,7 @@ describe('messages of 0.1.0 to endpoints', () => {
   });
 
   it('wait for a missing storage key, which is reported as still in use', async () => {
-    await migrate();
+    old = await installationOf('0.1.0', migrated);
     // With this key, the namespaces would stop the start.
     await old.database.query('DELETE FROM deliveries.webhook_namespaces');
     const warn = jest.spyOn(Logger.prototype, 'warn');
@@ -70,6 +78,7 @@ describe('messages of 0.1.0 to endpoints', () => {
   });
 
   it('are converted in several batches, past those that are damaged', async () => {
+    old = await installationOf('0.1.0');
     await old.database.query(`
       INSERT INTO deliveries.deliveries (id, event_id, channel, destination, recipient, payload, lane, due_at, created_at)
       SELECT gen_random_uuid(), event_id, channel, destination, recipient, payload, lane, due_at, created_at
@@ -80,7 +89,7 @@ describe('messages of 0.1.0 to endpoints', () => {
   });
 
   it('are erased with their tenant', async () => {
-    await migrate();
+    old = await installationOf('0.1.0', migrated);
     await (await old.start({ workers: 0 })).module.get(Webhooks).forget('acme');
     expect(await old.database.query(`SELECT FROM deliveries.deliveries WHERE recipient->>'tenant' = 'acme'`)).toEqual(
       [],
@@ -89,7 +98,7 @@ describe('messages of 0.1.0 to endpoints', () => {
 });
 
 it('lets an endpoint of 0.1.0, which has no headers, move to another host', async () => {
-  await migrate();
+  old = await installationOf('0.1.0', migrated);
   const own = acme(await old.start({ workers: 0 }));
   const { id } = (await own.endpoints()).items[0]!;
   const url = 'https://hooks.example.com/new';
@@ -97,7 +106,7 @@ it('lets an endpoint of 0.1.0, which has no headers, move to another host', asyn
 });
 
 it('keeps the quota and the event keys of a namespace of 0.1.0', async () => {
-  await migrate();
+  old = await installationOf('0.1.0', migrated);
   const { module, recorder } = await old.start({ workers: 0 });
   const enqueue = (key: string) =>
     recorder.transaction((tx) =>
@@ -113,6 +122,7 @@ it('keeps the quota and the event keys of a namespace of 0.1.0', async () => {
 });
 
 it('leaves an application’s own channel named "webhooks" as it is', async () => {
+  old = await installationOf('0.1.0');
   const [own] = await old.database.query(
     `UPDATE deliveries.deliveries SET channel = 'webhooks', recipient = '{"tenant": "acme"}' WHERE lane = 'north' RETURNING id, payload`,
   );
@@ -123,6 +133,7 @@ it('leaves an application’s own channel named "webhooks" as it is', async () =
 });
 
 it('brings dates of 0.1.0 before 1970 and after 9999 into that range', async () => {
+  old = await installationOf('0.1.0');
   await old.database.query(`
     UPDATE deliveries.delivery_pauses SET until = '275760-09-13' WHERE channel = 'paused';
     UPDATE deliveries.deliveries SET due_at = '1900-01-01', deadline = '275760-09-13' WHERE channel = 'email' AND status = 'pending'`);
@@ -131,7 +142,7 @@ it('brings dates of 0.1.0 before 1970 and after 9999 into that range', async () 
 });
 
 it('starts maxAge at the scheduled time, at the retry by an operator, or else at the recording', async () => {
-  await migrate();
+  old = await installationOf('0.1.0', migrated);
   const starts = await old.database.query(`
     SELECT DISTINCT CASE WHEN retried_at IS NOT NULL THEN waiting_since = retried_at
                          WHEN attempts = 0 AND due_at > created_at THEN waiting_since = due_at ELSE waiting_since = created_at END AS is_right

@@ -8,14 +8,15 @@ import { endOf, spawnTs } from '../support/ts-child';
 import { until } from '../support/until';
 import { start } from './support/links.hosted';
 import { useRelease } from './support/release-process';
+import { isLongRun } from '../support/long-run';
 
 const fixture = useApp();
 const { database } = fixture;
-const startInOld = useRelease('1.4.0');
+const startInOld = isLongRun ? useRelease('1.4.0') : undefined;
 const accounts = (first: number, count: number) => Array.from({ length: count }, (_, n) => first + n);
 const queued = async (where: string) => (await fixture.rows(`lane = 'email-queue' AND ${where}`)).length;
 
-it('sends 100 links across an outage, a SIGKILL, 1.4.0, a change of keys and a lost answer', async () => {
+it('sends 100 links across an outage, a SIGKILL, a change of keys and a lost answer', async () => {
   await database.query('CREATE TABLE resets (account int PRIMARY KEY, token_hash text, reactions int DEFAULT 0)');
   const relay = fixture.keep(await startRelay({}, { closeTimeout: 100 }));
   const proxy = fixture.keep(await startTcpProxy({ host: '127.0.0.1', port: relay.port }));
@@ -43,13 +44,17 @@ it('sends 100 links across an outage, a SIGKILL, 1.4.0, a change of keys and a l
   await firstEnded;
   proxy.cut();
   proxy.thaw();
-  await database.query('UPDATE deliveries.deliveries SET lease_expires_at = now() WHERE claim_token IS NOT NULL');
+  await database.query(
+    'UPDATE deliveries.deliveries SET due_at = now(), lease_expires_at = now() WHERE claim_token IS NOT NULL',
+  );
 
-  // A process of 1.4.0 sends its own emails, leaves the queued ones waiting, and keeps running.
-  const old = await startInOld('links.hosted.ts', settings);
-  fixture.onCleanup(() => old.stop());
-  await old.ask('welcome');
-  await fixture.reach(1);
+  // In the long run, a process of 1.4.0 sends its own emails, leaves the queued ones waiting, and keeps running.
+  if (startInOld) {
+    const old = await startInOld('links.hosted.ts', settings);
+    fixture.onCleanup(() => old.stop());
+    await old.ask('welcome');
+    await fixture.reach(1);
+  }
   expect(await queued(`status = 'pending'`)).toBe(50);
 
   // The next process has a new key in front, and loses an answer of the relay.

@@ -9,6 +9,7 @@ import { handlerOf, orderPaid } from '../../../handlers/support';
 import { record } from '../../../support/fixture';
 import { gate, until } from '../../../support/until';
 import { note, outcomeOf, paid, undo, Undone, useNotes } from './support';
+import { watchWarningTimers } from '../../support/warning-timers';
 
 const fixture = useNotes();
 const separate = { nestedTransactions: 'separate' } as const;
@@ -104,15 +105,16 @@ describe('a warning', () => {
 
   it('comes when a call has waited 10 s for its turn or for a connection, and the call goes on', async () => {
     const recorder = await fixture.client('knex');
-    const slow = gate();
+    const timers = fixture.keep(watchWarningTimers(10_000));
+    const [begun, slow] = [gate(), gate()];
     const empty = () => recorder.transaction(async () => undefined);
     const all = Promise.all([
-      recorder.transaction(() => Promise.all([recorder.transaction(() => slow.passed), empty()])),
+      recorder.transaction(() => Promise.all([recorder.transaction(() => (begun.open(), slow.passed)), empty()])),
       empty(),
     ]);
-    await until('both have warned', () => fixture.warned(/waited 10 s/).length === 2, 25_000).finally(() =>
-      slow.open(),
-    );
+    await begun.passed;
+    timers.fire();
+    await until('both have warned', () => fixture.warned(/waited 10 s/).length === 2).finally(slow.open);
     await all;
     expect(fixture.warned(/leaving\.slow\.spec\.ts:\d+.*its turn.*recorder\.outside/)).toHaveLength(1);
     expect(fixture.warned(/pool may be deadlocked/)).toHaveLength(1);

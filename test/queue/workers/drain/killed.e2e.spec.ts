@@ -58,6 +58,9 @@ test('drains that run two at a time and are killed at random deliver everything,
     }
     expect(killed.map(({ signal }) => signal)).toEqual(['SIGKILL', 'SIGKILL', 'SIGKILL', 'SIGKILL']);
     // What the killed ones held is due again when its lease ends.
+    await database.query(
+      'UPDATE deliveries.deliveries SET due_at = now(), lease_expires_at = now() WHERE claim_token IS NOT NULL',
+    );
     for (let round = 0; round < 40 && (await count('pending')) > 0; round += 1) {
       const { code, stdout, stderr } = await drain();
       expect([code, stderr]).toEqual([0, '']);
