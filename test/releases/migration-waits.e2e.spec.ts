@@ -8,6 +8,7 @@ import { runCommand } from '../commands/support';
 import { spawnTs } from '../support/ts-child';
 import { until } from '../support/until';
 import { insertRows, migrateTo, useNeighbours } from './support/neighbours';
+import { firstInCi } from '../support/long-run';
 
 const { connect, databaseAt, afterTest } = useNeighbours();
 
@@ -163,26 +164,31 @@ describe.each([
       return psql;
     },
   ],
-])('when %s is killed', (_, start) => {
-  it.each([
+])('when %s is killed', (program, start) => {
+  const obstacles = [
     ['waits for a lock', 'BEGIN; SELECT FROM deliveries.deliveries'],
     [
       'holds its locks',
       `CREATE FUNCTION slow() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(600); END';
        CREATE EVENT TRIGGER slow ON ddl_command_end WHEN TAG IN ('CREATE INDEX') EXECUTE FUNCTION slow()`,
     ],
-  ])('while it %s, the migration ends on the server', async (_what, obstacle) => {
-    const { url } = await databaseAt(12);
-    const watcher = await connect(url);
-    await (await connect(url)).query(obstacle);
-    const child = start(url);
-    afterTest(() => child.kill('SIGKILL'));
-    const sleeping = `${migrationLock} AND pid IN (SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep')`;
-    await until('it waits', () => exists(watcher, sleeping));
-    child.kill('SIGKILL');
-    await until('its locks are released', async () => !(await exists(watcher, migrationLock)), 10_000);
-    expect(await versionOf(watcher)).toBe(12);
-  });
+  ] as const;
+
+  it.each(firstInCi(program === 'psql' ? obstacles.toReversed() : obstacles))(
+    'while it %s, the migration ends on the server',
+    async (_what, obstacle) => {
+      const { url } = await databaseAt(12);
+      const watcher = await connect(url);
+      await (await connect(url)).query(obstacle);
+      const child = start(url);
+      afterTest(() => child.kill('SIGKILL'));
+      const sleeping = `${migrationLock} AND pid IN (SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep')`;
+      await until('it waits', () => exists(watcher, sleeping));
+      child.kill('SIGKILL');
+      await until('its locks are released', async () => !(await exists(watcher, migrationLock)), 10_000);
+      expect(await versionOf(watcher)).toBe(12);
+    },
+  );
 });
 
 describe('behind another migration', () => {

@@ -4,7 +4,6 @@ import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { packPackage, root } from '../package/consumer/support/tarball';
@@ -76,14 +75,12 @@ const compilerOptions = {
   outDir: 'dist',
 };
 
-let packed: string;
 /** Inside the repository, where the applications find the peer dependencies. */
 let folder: string;
 let compiled: Awaited<ReturnType<typeof endOf>>;
 
 beforeAll(async () => {
-  packed = mkdtempSync(join(tmpdir(), 'nest-deliveries-programs-'));
-  const tarball = await packPackage(packed);
+  const tarball = await packPackage();
   mkdirSync(join(root, '.data'), { recursive: true });
   folder = mkdtempSync(join(root, '.data', 'programs-'));
   const installed = join(folder, 'node_modules', 'nest-deliveries');
@@ -108,7 +105,7 @@ beforeAll(async () => {
 });
 
 afterAll(() => {
-  for (const each of [packed, folder]) if (each) rmSync(each, { recursive: true, force: true });
+  if (folder) rmSync(folder, { recursive: true, force: true });
 });
 
 function copyPrograms(release: Release, to: string) {

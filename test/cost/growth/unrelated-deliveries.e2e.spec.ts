@@ -104,8 +104,9 @@ async function pagesBeside(kinds: string[], from: number, to: number): Promise<R
   for (const [index, kind] of kinds.entries()) {
     // Each kind has its own numbers, because they name the ordering keys.
     const offset = index * 4 * many;
-    for (const columns of ballasts[kind]!)
+    for (const columns of ballasts[kind]!) {
       await addBallast(database, { ...columns, payload: markedAs(kind) }, offset + from, offset + to);
+    }
   }
   await healthyEvents();
   if (kinds.includes('blocked')) await workUntilNone(`asleep IS NULL AND payload ? 'blocked'`);

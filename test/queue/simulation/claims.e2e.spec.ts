@@ -53,7 +53,9 @@ function testRunsInFlight(inFlight: number): void {
 
 // Skipped tests keep their snapshots.
 (isLongRun ? describe : describe.skip).each([8, 10])('with %i runs of a handler in flight', testRunsInFlight);
-describe.each([14])('with %i runs of a handler in flight', testRunsInFlight);
+describe('with 14 runs of a handler in flight', () => {
+  testRunsInFlight(14);
+});
 
 describe('four replicas', () => {
   const replicas = { workers: 4, webServers: 1, warmUpMs: 2_000, durationMs: 2_000 };

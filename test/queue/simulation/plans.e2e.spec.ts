@@ -3,7 +3,9 @@ import { lastRelease } from './intended-differences';
 import { drainsBesideRates, type PlanName, plans, plansWithoutCalls } from './plans';
 import { countStatements, type Report } from './report';
 import { useSimulator } from './simulator';
-import { longOnly, longTest } from '../../support/long-run';
+import type { RuleName } from './judge/rules';
+import { plantedFaults } from './planted-faults';
+import { firstInCi, longOnly, longTest } from '../../support/long-run';
 
 const today = useSimulator();
 const released = useSimulator(lastRelease);
@@ -140,3 +142,37 @@ test('a worker that loses one handler to another worker starts its own handlers 
   const { lanes } = await reportOf('contestedAndOwnHandlers');
   expect(Math.max(lanes.video!.waits.all!.maxMs, lanes.audio!.waits.all!.maxMs)).toBeLessThan(200);
 });
+
+const faults = Object.keys(plantedFaults) as RuleName[];
+
+test.each(firstInCi(faults, 2))('the rule %s catches its planted fault', async (fault) => {
+  const { violations } = await today.play({ seed: 1, plan: plantedFaults[fault].plan, fault });
+  expect(violations.map(({ rule }) => rule)).toContain(fault);
+});
+
+/** The trigger's 100 ms, and the round trips of the operator's transaction. */
+const pauseCommitsWithinMs = 120;
+
+// At this rate, nine events in ten share an earlier check of pauses. The pauses begin at different ages of that check.
+it.each(firstInCi([500, 517, 534]))(
+  'a pause after %i ms stops a stream of leased events by its commit',
+  async (atMs) => {
+    const forMs = 600;
+    const report = await today.play({
+      seed: atMs,
+      plan: {
+        workers: 1,
+        warmUpMs: 6_000,
+        durationMs: 800,
+        lanes: [{ name: 'crm', takesMs: 1, jobsPerSecond: 200 }],
+        steps: [{ atMs, action: 'pause', lane: 'crm', forMs }],
+      },
+    });
+    const startsBetween = (fromMs: number, untilMs: number): number =>
+      report.starts.filter((start) => start.atMs >= fromMs && start.atMs < untilMs).length;
+    expect(report.violations).toEqual([]);
+    expect(countStatements(report, /record_leased/)).toBeGreaterThan(50);
+    expect(startsBetween(0, atMs)).toBeGreaterThan(50);
+    expect(startsBetween(atMs + pauseCommitsWithinMs, atMs + forMs)).toBe(0);
+  },
+);

@@ -2,7 +2,9 @@ import { useSimulator } from './simulator';
 import { acceptedOf, linkWaits, refusalsInSecondHalf, timeOfAccepted } from './throttling/figures';
 import type { ReceiverPlan, ThrottlingPlan } from './throttling/plan';
 import { bucket } from './throttling/plans';
-import { firstInCi } from '../../support/long-run';
+import { missedMusts } from './throttling/musts';
+import type { Case } from './throttling/table';
+import { firstInCi, isLongRun, longOnly } from '../../support/long-run';
 
 // Three processes send to receivers with limits. `throttling.long.spec.ts` has longer backlogs and more kinds of limits.
 
@@ -123,4 +125,19 @@ it('an endpoint and a relay that never throttle cost no statement for a rate', a
 
   expect(run.deliveries).toEqual({ 'succeeded 1': 100 });
   expect(Object.keys(run.statements).filter((name) => /pace|rate|refusals/.test(name))).toEqual([]);
+});
+
+// CI has the kinds of receivers that the tests above lack. `throttling-table.long.spec.ts` plays the whole table.
+it.each<Case>([
+  { row: 'a quota', kind: 'relay', processes: 1, seed: 1 },
+  { row: 'a full mailbox', kind: 'relay', processes: 3, seed: 1 },
+  { row: 'a bucket beside a full mailbox', kind: 'relay', processes: 1, seed: 1 },
+  ...longOnly<Case>(
+    { row: 'a window of two seconds', kind: 'endpoint', processes: 1, seed: 2 },
+    { row: '20 % at random', kind: 'relay', processes: 1, seed: 1 },
+    { row: 'a full mailbox under steady input', kind: 'endpoint', processes: 1, seed: 2 },
+    { row: 'a limit for one domain', kind: 'relay', processes: 1, seed: 1 },
+  ),
+])('$row meets its musts ($kind, processes: $processes)', async (played) => {
+  expect(await missedMusts(simulator, played, { isQuick: !isLongRun })).toEqual([]);
 });

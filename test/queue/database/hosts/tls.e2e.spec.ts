@@ -21,6 +21,7 @@ import { createTestDatabase } from '../../../support/test-database';
 import { runTs } from '../../../support/ts-child';
 import { until } from '../../../support/until';
 import { startTlsServer, type TlsServer } from './tls-server';
+import { longOnly } from '../../../support/long-run';
 
 let server: TlsServer;
 let withPassword: string;
@@ -95,8 +96,8 @@ test("the reserve logs in with the password function of the application's pool",
   });
 });
 
-describe.each([
-  ['an error', () => new Error('The vault says CANARY')],
+describe.each<[string, () => unknown]>([
+  ...longOnly<[string, () => unknown]>(['an error', () => new Error('The vault says CANARY')]),
   ['an error whose code looks like an SQLSTATE', () => Object.assign(new Error('CANARY'), { code: 'EPERM' })],
   ['a text', () => 'CANARY'],
 ])('a password function that throws %s is named', (_, createError) => {

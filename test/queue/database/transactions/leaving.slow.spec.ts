@@ -10,6 +10,7 @@ import { record } from '../../../support/fixture';
 import { gate, until } from '../../../support/until';
 import { note, outcomeOf, paid, undo, Undone, useNotes } from './support';
 import { watchWarningTimers } from '../../support/warning-timers';
+import { isLongRun } from '../../../support/long-run';
 
 const fixture = useNotes();
 const separate = { nestedTransactions: 'separate' } as const;
@@ -37,6 +38,9 @@ describe.each(Object.keys(applications) as ApplicationName[])('with %s', (name) 
     expect(await fixture.stored()).toEqual(['event', 'event']);
     expect(fixture.warned(/recorder\.outside/)).toEqual([]);
   });
+
+  // CI tries the other mode on one client, with each package.
+  if (!isLongRun && !/typeorm/i.test(name)) return;
 
   it("with 'separate', the services of a handler commit by themselves, but its events don't", async () => {
     const over = gate();

@@ -477,24 +477,27 @@ describe('list', () => {
     expect((await app.operations.list({ limit: 30 })).next).toBeUndefined();
   });
 
-  it.each([
-    ['status', { status: 'done' }],
-    ['limit', { limit: 0 }],
-    ['limit', { limit: 1_001 }],
-    ['limit', { limit: 1.5 }],
-    ['olderThan', { olderThan: 'yesterday' }],
-    ['after', { after: 'page 2' }],
-    ['after', { after: '1_2_3' }],
-    ['after', { after: `-${'9'.repeat(18)}_ffffffff-ffff-ffff-ffff-ffffffffffff` }],
-    ['channel', { channel: 7 }],
-    ['destination', { destination: 'a\0b' }],
-    ['sort', { sort: 'age' }],
-  ])('rejects an invalid %s', async (path, filter) => {
+  it('rejects an invalid filter, and names its field', async () => {
+    const filters: [string, object][] = [
+      ['status', { status: 'done' }],
+      ['limit', { limit: 0 }],
+      ['limit', { limit: 1_001 }],
+      ['limit', { limit: 1.5 }],
+      ['olderThan', { olderThan: 'yesterday' }],
+      ['after', { after: 'page 2' }],
+      ['after', { after: '1_2_3' }],
+      ['after', { after: `-${'9'.repeat(18)}_ffffffff-ffff-ffff-ffff-ffffffffffff` }],
+      ['channel', { channel: 7 }],
+      ['destination', { destination: 'a\0b' }],
+      ['sort', { sort: 'age' }],
+    ];
     await startWith(scriptedChannel({ name: 'mail', maxAge: '1d' }), { run: [] });
-    await expect(app.operations.list(filter as DeliveryFilter)).rejects.toMatchObject({
-      code: 'DELIVERIES_INVALID_REQUEST',
-      path,
-    });
+    for (const [path, filter] of filters) {
+      await expect(app.operations.list(filter as DeliveryFilter)).rejects.toMatchObject({
+        code: 'DELIVERIES_INVALID_REQUEST',
+        path,
+      });
+    }
   });
 });
 
