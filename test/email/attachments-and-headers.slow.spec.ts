@@ -13,7 +13,7 @@ import { until } from '../support/until';
 import { receiptTo, useMail } from './support/harness';
 import { startRelay } from './support/relay';
 
-const mail = useMail();
+const mail = useMail({ database: 'shared' });
 const [ada, bob, cleo] = [
   emailAddress('ada@example.com'),
   emailAddress('bob@example.com'),
@@ -21,70 +21,98 @@ const [ada, bob, cleo] = [
 ];
 const pdf = createHash('shake256', { outputLength: 200_001 }).update('invoice').digest();
 
-it('attachments arrive byte for byte, with Reply-To, copies, sender and headers; a second attempt differs only in Date [MAIL-8]', async () => {
-  let answers = 0;
-  const copies: string[][] = [];
-  const relay = mail.keep(await startRelay({ onMessage: (to) => void copies.push(to) }));
-  const extras: EmailExtras = {
-    from: { name: 'Müller, "Söhne" <eve@example.com>', address: 'hello@mueller.example' },
-    replyTo: emailAddress('billing@shop.example'),
-    cc: [bob, ada],
-    bcc: cleo,
-    headers: { 'X-Order': 'Nr. 1', 'auto-submitted': 'no' },
-    attachments: [
-      { name: 'Rechnung März – 請求書.pdf', content: pdf },
-      { name: 'a"; b.csv', type: 'text/csv; charset=utf-8', content: 'ä;b\nc\r\n.\n' },
-      { name: 'logo.png', cid: 'logo', content: new Uint8Array([9, 1, 2, 3]).subarray(1) },
-      { name: 'empty.txt', content: '' },
-    ],
-  };
-  const { app, send } = await mail.start(relay.port, { message: (to) => ((answers += 1), receiptTo(to, extras)) });
-  await send(ada);
-  await mail.ended();
-  await mail.database.query(`UPDATE deliveries.deliveries SET status = 'pending', settled_at = NULL, due_at = now()`);
-  app.workers.wake();
-  await until('it arrived again', () => relay.received(ada).length === 2);
-  const [first, second] = relay.received(ada).map((raw) => raw.replace(/^Date: .*\r\n/m, ''));
-  expect(second).toBe(first);
-  expect([answers, copies[0]]).toEqual([2, [ada, bob, cleo]]);
-  expect(first).not.toContain(cleo);
+describe('with the default options', () => {
+  const withMessage = mail.shareApp();
 
-  const parsed = await simpleParser(first!, { keepCidLinks: true });
-  expect(parsed).toMatchObject({
-    from: { value: [extras.from] },
-    replyTo: { text: 'billing@shop.example' },
-    cc: { text: bob },
-    text: expect.stringContaining('Müller, "Söhne"'),
+  it('attachments arrive byte for byte, with Reply-To, copies, sender and headers; a second attempt differs only in Date [MAIL-8]', async () => {
+    let answers = 0;
+    const copies: string[][] = [];
+
+    const extras: EmailExtras = {
+      from: { name: 'Müller, "Söhne" <eve@example.com>', address: 'hello@mueller.example' },
+      replyTo: emailAddress('billing@shop.example'),
+      cc: [bob, ada],
+      bcc: cleo,
+      headers: { 'X-Order': 'Nr. 1', 'auto-submitted': 'no' },
+      attachments: [
+        { name: 'Rechnung März – 請求書.pdf', content: pdf },
+        { name: 'a"; b.csv', type: 'text/csv; charset=utf-8', content: 'ä;b\nc\r\n.\n' },
+        { name: 'logo.png', cid: 'logo', content: new Uint8Array([9, 1, 2, 3]).subarray(1) },
+        { name: 'empty.txt', content: '' },
+      ],
+    };
+    const { app, send, relay } = withMessage((to) => ((answers += 1), receiptTo(to, extras)), {
+      onMessage: (to) => void copies.push(to),
+    });
+    await send(ada);
+    await mail.ended();
+    await mail.database.query(`UPDATE deliveries.deliveries SET status = 'pending', settled_at = NULL, due_at = now()`);
+    app.workers.wake();
+    await until('it arrived again', () => relay.received(ada).length === 2);
+    const [first, second] = relay.received(ada).map((raw) => raw.replace(/^Date: .*\r\n/m, ''));
+    expect(second).toBe(first);
+    expect([answers, copies[0]]).toEqual([2, [ada, bob, cleo]]);
+    expect(first).not.toContain(cleo);
+
+    const parsed = await simpleParser(first!, { keepCidLinks: true });
+    expect(parsed).toMatchObject({
+      from: { value: [extras.from] },
+      replyTo: { text: 'billing@shop.example' },
+      cc: { text: bob },
+      text: expect.stringContaining('Müller, "Söhne"'),
+    });
+    expect(first!.match(/^(?:X-Order|Auto-Submitted): [^\r]*/gim)).toEqual(['Auto-Submitted: no', 'X-Order: Nr. 1']);
+    const files = (parsed as any).attachments.map((each: any) => [
+      each.filename,
+      each.contentType,
+      each.cid,
+      each.content.toString('hex'),
+    ]);
+    expect(files).toEqual([
+      ['logo.png', 'image/png', 'logo', '010203'],
+      ['Rechnung März – 請求書.pdf', 'application/pdf', undefined, pdf.toString('hex')],
+      ['a"; b.csv', 'text/csv', undefined, Buffer.from('ä;b\nc\r\n.\n').toString('hex')],
+      ['empty.txt', 'text/plain', undefined, ''],
+    ]);
   });
-  expect(first!.match(/^(?:X-Order|Auto-Submitted): [^\r]*/gim)).toEqual(['Auto-Submitted: no', 'X-Order: Nr. 1']);
-  const files = (parsed as any).attachments.map((each: any) => [
-    each.filename,
-    each.contentType,
-    each.cid,
-    each.content.toString('hex'),
-  ]);
-  expect(files).toEqual([
-    ['logo.png', 'image/png', 'logo', '010203'],
-    ['Rechnung März – 請求書.pdf', 'application/pdf', undefined, pdf.toString('hex')],
-    ['a"; b.csv', 'text/csv', undefined, Buffer.from('ä;b\nc\r\n.\n').toString('hex')],
-    ['empty.txt', 'text/plain', undefined, ''],
-  ]);
-});
 
-it.each([
-  ['the recipient is deferred', ada, 450, 'succeeded', [1, 1]],
-  ['a copy is deferred', bob, 450, 'succeeded', [1, 1]],
-  ['the recipient is unknown', ada, 550, 'failed', [0, 0]],
-  ['the recipient of a copy is unknown', bob, 550, 'succeeded', [1, 0]],
-])('nobody gets a message twice if %s [BL-070]', async (_what, refused, code, status, copies) => {
-  let times = 0;
-  const relay = mail.keep(
-    await startRelay({ onRecipient: (to) => (to === refused && ++times <= 2 ? code : undefined) }),
-  );
-  await (await mail.start(relay.port, { message: (to) => receiptTo(to, { cc: bob }) })).send(ada);
-  expect(await mail.ended()).toMatchObject([{ status }]);
-  expect([ada, bob].map((to) => relay.received(to).length)).toEqual(copies);
-  expect(mail.log().join()).not.toContain('@example.com');
+  it.each([
+    ['the recipient is deferred', ada, 450, 'succeeded', [1, 1]],
+    ['a copy is deferred', bob, 450, 'succeeded', [1, 1]],
+    ['the recipient is unknown', ada, 550, 'failed', [0, 0]],
+    ['the recipient of a copy is unknown', bob, 550, 'succeeded', [1, 0]],
+  ])('nobody gets a message twice if %s [BL-070]', async (_what, refused, code, status, copies) => {
+    let times = 0;
+    const { send, relay } = withMessage((to) => receiptTo(to, { cc: bob }), {
+      onRecipient: (to) => (to === refused && ++times <= 2 ? code : undefined),
+    });
+    await send(ada);
+    expect(await mail.ended()).toMatchObject([{ status }]);
+    expect([ada, bob].map((to) => relay.received(to).length)).toEqual(copies);
+    expect(mail.log().join()).not.toContain('@example.com');
+  });
+
+  it('sends an email of a kind without its malformed replyTo and copies [MAIL-27]', async () => {
+    const extras = { replyTo: `bob@example.com\r\nBcc: eve`, bcc: [bob, 'Eve eve@example.com'] } as EmailExtras;
+    const { send, relay } = withMessage((to) => receiptTo(to, extras));
+    await send(ada);
+    expect(await mail.ended()).toMatchObject([{ status: 'succeeded' }]);
+    expect([...relay.mailboxes.keys()]).toEqual([ada, bob]);
+    expect(relay.received(ada)[0]).not.toMatch(/^(Reply-To|Bcc)/m);
+    expect(mail.log().join()).toContain('The email is sent without that address, and without 1 more.');
+  });
+
+  it('text with line breaks in names, headers and attachments adds no header [MAIL-27]', async () => {
+    const evil = 'x\r\nBcc: eve@example.com';
+    const person = { name: evil, address: bob };
+    const attachments = [{ name: evil, type: `a/b${evil}`, content: 'a' }];
+    const extras = { from: person, replyTo: person, cc: person, headers: { 'X-Note': evil }, attachments };
+    const { send, relay } = withMessage((to) => receiptTo(to, extras));
+    await send(ada);
+    expect(await mail.ended()).toMatchObject([{ status: 'succeeded' }]);
+    expect([...relay.mailboxes.keys()]).toEqual([ada, bob]);
+    expect(relay.received(ada)[0]).not.toMatch(/^Bcc/m);
+  });
 });
 
 it('refuses text that would add a header or a recipient, and invalid attachments [MAIL-27]', async () => {
@@ -113,28 +141,6 @@ it('refuses text that would add a header or a recipient, and invalid attachments
   for (const [, rule] of wrong) expect(mail.log().join()).toContain(`This email is invalid: ${rule}`);
   expect(await mail.everythingKept()).not.toContain('eve@');
   expect(relay.mailboxes.size).toBe(0);
-});
-
-it('sends an email of a kind without its malformed replyTo and copies [MAIL-27]', async () => {
-  const extras = { replyTo: `bob@example.com\r\nBcc: eve`, bcc: [bob, 'Eve eve@example.com'] } as EmailExtras;
-  const relay = mail.keep(await startRelay());
-  await (await mail.start(relay.port, { message: (to) => receiptTo(to, extras) })).send(ada);
-  expect(await mail.ended()).toMatchObject([{ status: 'succeeded' }]);
-  expect([...relay.mailboxes.keys()]).toEqual([ada, bob]);
-  expect(relay.received(ada)[0]).not.toMatch(/^(Reply-To|Bcc)/m);
-  expect(mail.log().join()).toContain('The email is sent without that address, and without 1 more.');
-});
-
-it('text with line breaks in names, headers and attachments adds no header [MAIL-27]', async () => {
-  const evil = 'x\r\nBcc: eve@example.com';
-  const person = { name: evil, address: bob };
-  const attachments = [{ name: evil, type: `a/b${evil}`, content: 'a' }];
-  const extras = { from: person, replyTo: person, cc: person, headers: { 'X-Note': evil }, attachments };
-  const relay = mail.keep(await startRelay());
-  await (await mail.start(relay.port, { message: (to) => receiptTo(to, extras) })).send(ada);
-  expect(await mail.ended()).toMatchObject([{ status: 'succeeded' }]);
-  expect([...relay.mailboxes.keys()]).toEqual([ada, bob]);
-  expect(relay.received(ada)[0]).not.toMatch(/^Bcc/m);
 });
 
 it('a kind that renders itself needs no templates, and gets the checked content and the language', async () => {

@@ -11,6 +11,10 @@ import { from } from './support/kinds';
 
 const mail = useMail();
 const secret = `whsec_${Buffer.alloc(24, 7).toString('base64')}`;
+const skipBackoff = () =>
+  mail.database.query(
+    `UPDATE deliveries.deliveries SET due_at = now() WHERE status = 'pending' AND due_at > now() AND claim_token IS NULL`,
+  );
 
 it('with the guide’s recipes for an SDK and for bounces, a signed bounce reaches a handler with the id of its delivery', async () => {
   const database = mail.database;
@@ -59,10 +63,10 @@ it('with the guide’s recipes for an SDK and for bounces, a signed bounce reach
   };
   const [sent] = (await app.get(EmailQueue).sendMail({ ...reset, ...extras })).deliveries;
 
-  const bounced = await until(
-    'the handler has run',
-    async () => (await database.query('SELECT * FROM sent_emails WHERE bounced'))[0],
-  );
+  const bounced = await until('the handler has run', async () => {
+    await skipBackoff();
+    return (await database.query('SELECT * FROM sent_emails WHERE bounced'))[0];
+  });
   expect(bounced).toMatchObject({ delivery_id: sent!.id });
   expect(answers).toEqual([]);
   // Each attempt has the whole email, and the same idempotency key.
@@ -82,6 +86,7 @@ it('with the guide’s recipes for an SDK and for bounces, a signed bounce reach
   );
   await database.query(`UPDATE deliveries.deliveries SET created_at = now() - interval '61 minutes' WHERE ${waiting}`);
   await until('the bounce of an unknown email is skipped', async () => {
+    await skipBackoff();
     const sql = "SELECT FROM deliveries.deliveries WHERE status = 'succeeded' AND last_error = 'unknown_email'";
     return (await database.query(sql)).length;
   });

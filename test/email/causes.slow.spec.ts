@@ -2,13 +2,14 @@ import { randomBytes } from 'node:crypto';
 import { simpleParser } from 'mailparser';
 import { nodemailerTransport } from 'nest-deliveries/email';
 import { createTestCa } from '../support/certificates';
+import { firstInCi } from '../support/long-run';
 import { startTestReceiver } from '../support/receiver';
 import { until } from '../support/until';
 import { readers, statuses, useMail } from './support/harness';
 import { startRelay } from './support/relay';
 import { nodemailers } from './support/transports';
 
-const mail = useMail();
+const mail = useMail({ database: 'shared' });
 const host = '127.0.0.1';
 
 /** Sends options of `sendMail` through a transporter. */
@@ -19,26 +20,31 @@ const startWith = (transporter: any, more: object = {}) =>
   });
 const firstError = () => until('an attempt has failed', async () => (await mail.rows())[0]?.error);
 
-describe.each(Object.entries(nodemailers))('with nodemailer %s', (_, createTransport) => {
+describe.each(Object.entries(nodemailers))('with nodemailer %s', (version, createTransport) => {
   it('names the cause of secure: true on a plain port', async () => {
     const { port } = mail.keep(await startRelay());
     await (await startWith(createTransport({ host, port, secure: true }))).send('ada@example.com');
     expect(await firstError()).toMatch(/^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/);
   });
 
-  it.each([
+  const certificates: [string, string][] = [
     ['that is self-signed', 'DEPTH_ZERO_SELF_SIGNED_CERT'],
     ['of an unknown authority', 'UNABLE_TO_VERIFY_LEAF_SIGNATURE'],
     ['for another name', 'ERR_TLS_CERT_ALTNAME_INVALID'],
-  ])('names the cause of a certificate %s', async (what, code) => {
-    const ca = await createTestCa();
-    const hosts = [what === 'for another name' ? 'other.example' : host];
-    const { key, certificate: cert } = await ca.issue({ hosts, isSelfSigned: what === 'that is self-signed' });
-    const { port } = mail.keep(await startRelay({}, { key, cert }));
-    const tls = what === 'for another name' ? { ca: ca.certificate } : {};
-    await (await startWith(createTransport({ host, port, tls }))).send('ada@example.com');
-    expect(await firstError()).toBe(code);
-  });
+  ];
+
+  it.each(version === '8' ? certificates : firstInCi(certificates))(
+    'names the cause of a certificate %s',
+    async (what, code) => {
+      const ca = await createTestCa();
+      const hosts = [what === 'for another name' ? 'other.example' : host];
+      const { key, certificate: cert } = await ca.issue({ hosts, isSelfSigned: what === 'that is self-signed' });
+      const { port } = mail.keep(await startRelay({}, { key, cert }));
+      const tls = what === 'for another name' ? { ca: ca.certificate } : {};
+      await (await startWith(createTransport({ host, port, tls }))).send('ada@example.com');
+      expect(await firstError()).toBe(code);
+    },
+  );
 
   it('sends a large attachment byte for byte, also if the pool reads it twice', async () => {
     const relay = mail.keep(await startRelay());
@@ -75,22 +81,28 @@ describe.each(Object.entries(nodemailers))('with nodemailer %s', (_, createTrans
   });
 });
 
-it.each([
-  [{ data: null, error: { name: 'validation_error', statusCode: 422, message: 'Invalid `to` field' } }, '422'],
-  [{ error: 'CANARY' }, 'mailer_error'],
-  [new RangeError('CANARY'), 'RangeError'],
-  [{ error: 'A warning', messageId: '1' }, null],
-  [{ error: 'A warning', data: { id: '1' } }, null],
-  [{ error: 'A warning', accepted: ['ada@example.com'] }, null],
-  [{ error: null }, null],
-  [undefined, null],
-])('a sendMail that returns %j stores the error %s', async (result, error) => {
-  await (await startWith({ sendMail: () => Promise.resolve(result) })).send('ada@example.com');
-  const row = await until('the attempt has ended', async () =>
-    (await mail.rows()).find((each) => each.error !== null || each.status !== 'pending'),
-  );
-  expect([row.error, row.status === 'succeeded']).toEqual([error, error === null]);
-  expect(await mail.everythingKept()).not.toContain('CANARY');
+describe('with an SDK', () => {
+  const sendMail = jest.fn();
+  const shared = mail.share(() => startWith({ sendMail }));
+
+  it.each([
+    [{ data: null, error: { name: 'validation_error', statusCode: 422, message: 'Invalid `to` field' } }, '422'],
+    [{ error: 'CANARY' }, 'mailer_error'],
+    [new RangeError('CANARY'), 'RangeError'],
+    [{ error: 'A warning', messageId: '1' }, null],
+    [{ error: 'A warning', data: { id: '1' } }, null],
+    [{ error: 'A warning', accepted: ['ada@example.com'] }, null],
+    [{ error: null }, null],
+    [undefined, null],
+  ])('a sendMail that returns %j stores the error %s', async (result, error) => {
+    sendMail.mockResolvedValue(result);
+    await shared().send('ada@example.com');
+    const row = await until('the attempt has ended', async () =>
+      (await mail.rows()).find((each) => each.error !== null || each.status !== 'pending'),
+    );
+    expect([row.error, row.status === 'succeeded']).toEqual([error, error === null]);
+    expect(await mail.everythingKept()).not.toContain('CANARY');
+  });
 });
 
 it('fails twelve oversized emails, and neither pauses nor blames the account', async () => {

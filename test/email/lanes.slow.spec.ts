@@ -103,22 +103,30 @@ it('shows a lane and a tenant only to handlers with tenant or perSecond, and sto
   }
 });
 
-it.each([
-  ['is refused', () => undefined, 550],
-  ['is deferred', () => undefined, 450],
-  ['is postponed', () => postponed('1h'), undefined],
-  ['asks for a pause', () => retry(429, { retryAfter: '1h' }), undefined],
-])('holds back no other email of a handler if one %s', async (_, outcome, code) => {
-  let calls = 0;
-  before = (to) => (to.startsWith('reader') ? ((calls += 1), outcome()) : undefined);
-  const { app, relay } = await start({}, { onRecipient: (to) => (to.startsWith('reader') ? code : undefined) });
-  await record(app, ...readers(5).map((to) => forgot(to)));
-  const running = 'SELECT FROM deliveries.deliveries WHERE claim_token IS NOT NULL';
-  await until('all have run', async () => calls >= 5 && (await fixture.database.query(running)).length === 0);
+describe('the queue', () => {
+  const rules: RelayRules = {};
+  const shared = fixture.share(() => start({}, rules));
+  afterEach(() => until('no email is being sent', () => shared().app.workers.inFlight === 0));
 
-  await record(app, forgot('ada@example.com'));
-  await until('the next email has arrived', () => relay.mailboxes.has('ada@example.com'));
-  expect(await app.operations.pauses()).toEqual([]);
+  it.each([
+    ['is refused', () => undefined, 550],
+    ['is deferred', () => undefined, 450],
+    ['is postponed', () => postponed('1h'), undefined],
+    ['asks for a pause', () => retry(429, { retryAfter: '1h' }), undefined],
+  ])('holds back no other email of a handler if one %s', async (_, outcome, code) => {
+    let calls = 0;
+    before = (to) => (to.startsWith('reader') ? ((calls += 1), outcome()) : undefined);
+    rules.onRecipient = (to) => (to.startsWith('reader') ? code : undefined);
+    const { app, relay } = shared();
+    relay.mailboxes.clear();
+    await record(app, ...readers(5).map((to) => forgot(to)));
+    const running = 'SELECT FROM deliveries.deliveries WHERE claim_token IS NOT NULL';
+    await until('all have run', async () => calls >= 5 && (await fixture.database.query(running)).length === 0);
+
+    await record(app, forgot('ada@example.com'));
+    await until('the next email has arrived', () => relay.mailboxes.has('ada@example.com'));
+    expect(await app.operations.pauses()).toEqual([]);
+  });
 });
 
 it('pauses and resumes one email handler by its name', async () => {

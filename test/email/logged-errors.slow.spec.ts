@@ -1,25 +1,29 @@
 import { HandlebarsAdapter } from '@nestjs-modules/mailer/adapters/handlebars.adapter';
 import { notRendered, useRendering } from './support/rendering';
 
-const { dir, attempt } = useRendering();
+const { dir, attempt, shareMailer } = useRendering();
 const strict = () => ({ template: { dir, adapter: new HandlebarsAdapter(), options: { strict: true } } });
 const throwing = (error: unknown) => ({
   template: { adapter: { compile: (_: unknown, done: (error: unknown) => void) => done(error) } },
 });
 
 describe("the log of a template's error", () => {
-  it.each([
-    ['a link with a token in its query', 'https://shop.example/reset?token=CANARY'],
-    ['a link with a token in its path', 'https://shop.example/reset/CANARY'],
-    ['an address', 'CANARY@example.com'],
-    ['a list of addresses', ['ada@example.com', 'CANARY@example.com']],
-    ['a value of 200 kB', 'CANARY'.repeat(33_000)],
-  ])('names the missing field, but not %s', async (_, link) => {
-    const result = await attempt(strict(), { template: 'link', context: { link } });
+  describe('of strict Handlebars', () => {
+    const attemptStrictly = shareMailer(strict());
 
-    expect(result).toMatchObject(notRendered);
-    expect(result.log).toMatch(/the template "link": .*href.* in \[hidden\]/);
-    expect(result.log).not.toContain('CANARY');
+    it.each([
+      ['a link with a token in its query', 'https://shop.example/reset?token=CANARY'],
+      ['a link with a token in its path', 'https://shop.example/reset/CANARY'],
+      ['an address', 'CANARY@example.com'],
+      ['a list of addresses', ['ada@example.com', 'CANARY@example.com']],
+      ['a value of 200 kB', 'CANARY'.repeat(33_000)],
+    ])('names the missing field, but not %s', async (_, link) => {
+      const result = await attemptStrictly({ template: 'link', context: { link } });
+
+      expect(result).toMatchObject(notRendered);
+      expect(result.log).toMatch(/the template "link": .*href.* in \[hidden\]/);
+      expect(result.log).not.toContain('CANARY');
+    });
   });
 
   it('hides credentials that are not part of the email, and cuts a long message', async () => {

@@ -8,7 +8,7 @@ import { receiptTo } from './support/harness';
 import { from, receipt, templates } from './support/kinds';
 import { Mailer4, providerError } from './support/mailer-4';
 import { smtp } from './support/mailer-app';
-import { startRelay } from './support/relay';
+import { shareRelay } from './support/relay';
 
 const fixture = useApp({ database: 'shared' });
 const wanted = deliveryEvent<any>('wanted');
@@ -40,7 +40,12 @@ async function start(transport: object, Mailer: any = Mailer4) {
   };
 }
 
-const failingWith = (error: Error) => ({ name: 'api', version: '1', send: (_: unknown, done: any) => done(error) });
+let apiError: Error;
+const relayWith = shareRelay(fixture);
+const overSmtp = fixture.share(() => start(smtp(relayWith())));
+const overApi = fixture.share(() =>
+  start({ name: 'api', version: '1', send: (_: unknown, done: any) => done(apiError) }),
+);
 
 describe.each([
   ['options of sendMail', false],
@@ -48,16 +53,16 @@ describe.each([
 ])('with version 4 of the mailer and %s', (_, asKind) => {
   it('hands the relay one copy for each attempt', async () => {
     let copies = 0;
-    const relay = fixture.keep(await startRelay({ onMessage: () => ((copies += 1), 451) }));
-    const send = await start(smtp(relay));
+    relayWith({ onMessage: () => ((copies += 1), 451) });
+    const send = overSmtp();
 
     expect(await send({ to: 'ada@example.com', asKind, retry: 5 })).toEqual(['retried 451']);
     expect(copies).toBe(1);
   });
 
   it('skips an email to a suppressed address', async () => {
-    const relay = fixture.keep(await startRelay());
-    const send = await start(smtp(relay));
+    const relay = relayWith();
+    const send = overSmtp();
 
     expect(await send({ to: 'bounced@example.com', asKind })).toEqual(['skipped suppressed']);
     expect(await send({ to: 'ada@example.com', asKind })).toEqual(['succeeded']);
@@ -65,22 +70,23 @@ describe.each([
   });
 
   it("reads the error of Amazon's SDK inside the mailer's own", async () => {
-    const rejected = Object.assign(new Error('Illegal address'), { $metadata: { httpStatusCode: 400 } });
-    const send = await start(failingWith(rejected));
+    apiError = Object.assign(new Error('Illegal address'), { $metadata: { httpStatusCode: 400 } });
+    const send = overApi();
 
     expect(await send({ to: 'ada@example.com', asKind })).toEqual(['failed 400']);
   });
 
   it("stores the provider's code from the mailer's own transports", async () => {
-    const send = await start(failingWith(providerError(422, '406')));
+    apiError = providerError(422, '406');
+    const send = overApi();
 
     expect(await send({ to: 'ada@example.com', asKind })).toEqual(['failed 422:406']);
   });
 });
 
 it('lets the first recipient decide if only some are suppressed', async () => {
-  const relay = fixture.keep(await startRelay());
-  const send = await start(smtp(relay));
+  relayWith();
+  const send = overSmtp();
 
   expect(await send({ to: 'bounced@example.com', bcc: 'archive@shop.example' })).toEqual(['skipped suppressed']);
   expect(await send({ to: 'Ada <ada@Example.com>', bcc: 'bounced@shop.example' })).toEqual(['succeeded']);

@@ -110,7 +110,8 @@ describe('an application’s own transport', () => {
 });
 
 describe('an email handler', () => {
-  const fixture = useApp();
+  const fixture = useApp({ database: 'shared' });
+  afterEach(() => fixture.database.truncate('deliveries.deliveries, deliveries.events, deliveries.delivery_orderings'));
   const [ada, bob] = ['ada@example.com', 'bob@example.com'];
   const wanted = deliveryEvent<{ n: number }>('wanted');
   let relay: TestRelay;
@@ -118,8 +119,12 @@ describe('an email handler', () => {
   let reactions: string[];
   let senders: string[];
 
-  beforeEach(async () => {
+  beforeEach(() => {
     [deferred, reactions, senders] = [new Set([bob]), [], []];
+    relay.mailboxes.clear();
+  });
+
+  beforeAll(async () => {
     const onMailFrom = ({ address }: { address: string }, _: unknown, done: () => void) => (
       senders.push(address),
       done()
@@ -160,27 +165,65 @@ describe('an email handler', () => {
     return { app: await fixture.start([Letters], { ...options, imports }), log: captureLog() };
   }
 
+  /** Starts one application for a `describe` block. Each test passes its recipients to the returned function. */
+  function share(options?: Options) {
+    let current: (n: number) => object;
+    const started = fixture.share(() => start((n) => current(n), options));
+    return (recipients: typeof current) => {
+      current = recipients;
+      return started();
+    };
+  }
+
   const emails = () => fixture.rows(`channel = 'email.handlers'`);
   const retried = (times: number) => until('the email was retried', async () => (await emails())[0].attempts > times);
   const copies = () => [ada, bob].map((address) => relay.received(address).length);
 
-  it('records emailSent once and frees the ordering key at once, while a deferred copy is retried', async () => {
-    const { app } = await start((n) => (n === 1 ? { to: ada, cc: bob } : { to: 'cleo@example.com' }));
-    await record(app, wanted({ n: 1 }), wanted({ n: 2 }));
-    await until('both emails were reported as sent', () => reactions.length === 2);
-    await retried(3);
-    expect(await fixture.rows(`status = 'pending' AND channel = 'email.handlers'`)).toMatchObject([
-      { last_error: 'copy_deferred' },
-    ]);
-    expect((await app.module.get(EmailHealthIndicator).check()).email.status).toBe('up');
+  describe('with the default options', () => {
+    const withRecipients = share();
 
-    deferred.clear();
-    expect(statuses(await fixture.ended())).toEqual({ succeeded: 4 });
-    expect([copies(), reactions.toSorted()]).toEqual([
-      [1, 1],
-      ['sent 1', 'sent 2'],
-    ]);
-    expect(new Set(senders)).toEqual(new Set([from.address]));
+    it('records emailSent once and frees the ordering key at once, while a deferred copy is retried', async () => {
+      const { app } = withRecipients((n) => (n === 1 ? { to: ada, cc: bob } : { to: 'cleo@example.com' }));
+      await record(app, wanted({ n: 1 }), wanted({ n: 2 }));
+      await until('both emails were reported as sent', () => reactions.length === 2);
+      await retried(3);
+      expect(await fixture.rows(`status = 'pending' AND channel = 'email.handlers'`)).toMatchObject([
+        { last_error: 'copy_deferred' },
+      ]);
+      expect((await app.module.get(EmailHealthIndicator).check()).email.status).toBe('up');
+
+      deferred.clear();
+      expect(statuses(await fixture.ended())).toEqual({ succeeded: 4 });
+      expect([copies(), reactions.toSorted()]).toEqual([
+        [1, 1],
+        ['sent 1', 'sent 2'],
+      ]);
+      expect(new Set(senders)).toEqual(new Set([from.address]));
+    });
+
+    it('keeps the sender of an envelope that the email sets', async () => {
+      const { app } = withRecipients(() => ({
+        to: 'list@example.com',
+        envelope: { from: 'bounces@shop.example', to: ada, bcc: bob },
+      }));
+      await record(app, wanted({ n: 1 }));
+      await retried(1);
+      deferred.clear();
+      await fixture.ended();
+      expect([copies(), relay.mailboxes.size, new Set(senders)]).toEqual([
+        [1, 1],
+        2,
+        new Set(['bounces@shop.example']),
+      ]);
+    });
+
+    it('stores nothing for an email that all recipients get at once', async () => {
+      deferred.clear();
+      const { app } = withRecipients(() => ({ to: ada, cc: bob }));
+      await record(app, wanted({ n: 1 }));
+      await fixture.ended();
+      expect(await emails()).toMatchObject([{ email_progress: null, ordering_key: expect.any(String) }]);
+    });
   });
 
   it.each<[string, TestOptions]>([
@@ -197,28 +240,28 @@ describe('an email handler', () => {
     throw new Error('The order is gone');
   };
 
-  it.each([
-    ['throws', throwError],
-    ['fails', () => failed('gone')],
-    ['returns an invalid email', () => ({ to: 'nobody' })],
-  ])('succeeds if only a copy remains and the handler then %s', async (_, later) => {
-    let calls = 0;
-    const { app } = await start(() => (++calls === 1 ? { to: ada, cc: bob } : later()), {
-      channels: { 'email.handlers': { maxAttempts: 3 } },
-    });
-    await record(app, wanted({ n: 1 }));
-    expect(statuses(await fixture.ended())).toEqual({ succeeded: 2 });
-    expect([copies(), reactions]).toEqual([[1, 0], ['sent 1']]);
-  });
+  describe('with three attempts', () => {
+    const withRecipients = share({ channels: { 'email.handlers': { maxAttempts: 3 } } });
 
-  it('fails if the handler keeps throwing and only a copy has arrived', async () => {
-    let calls = 0;
-    const { app } = await start(() => (++calls === 1 ? { to: bob, cc: ada } : throwError()), {
-      channels: { 'email.handlers': { maxAttempts: 3 } },
+    it.each([
+      ['throws', throwError],
+      ['fails', () => failed('gone')],
+      ['returns an invalid email', () => ({ to: 'nobody' })],
+    ])('succeeds if only a copy remains and the handler then %s', async (_, later) => {
+      let calls = 0;
+      const { app } = withRecipients(() => (++calls === 1 ? { to: ada, cc: bob } : later()));
+      await record(app, wanted({ n: 1 }));
+      expect(statuses(await fixture.ended())).toEqual({ succeeded: 2 });
+      expect([copies(), reactions]).toEqual([[1, 0], ['sent 1']]);
     });
-    await record(app, wanted({ n: 1 }));
-    expect(statuses(await fixture.ended())).toEqual({ succeeded: 1, failed: 1 });
-    expect(reactions).toEqual(['lost']);
+
+    it('fails if the handler keeps throwing and only a copy has arrived', async () => {
+      let calls = 0;
+      const { app } = withRecipients(() => (++calls === 1 ? { to: bob, cc: ada } : throwError()));
+      await record(app, wanted({ n: 1 }));
+      expect(statuses(await fixture.ended())).toEqual({ succeeded: 1, failed: 1 });
+      expect(reactions).toEqual(['lost']);
+    });
   });
 
   it('gives a copy up after ten minutes, and not before', async () => {
@@ -253,30 +296,10 @@ describe('an email handler', () => {
     expect([copies(), relay.mailboxes.size, reactions]).toEqual([[1, 1], 2, ['sent 1']]);
   });
 
-  it('keeps the sender of an envelope that the email sets', async () => {
-    const { app } = await start(() => ({
-      to: 'list@example.com',
-      envelope: { from: 'bounces@shop.example', to: ada, bcc: bob },
-    }));
-    await record(app, wanted({ n: 1 }));
-    await retried(1);
-    deferred.clear();
-    await fixture.ended();
-    expect([copies(), relay.mailboxes.size, new Set(senders)]).toEqual([[1, 1], 2, new Set(['bounces@shop.example'])]);
-  });
-
   it('stops retrying a copy if a wrapper drops the envelope', async () => {
     const { app } = await start(() => ({ to: ada, cc: bob }), { wrap: (mail) => ({ ...mail, envelope: undefined }) });
     await record(app, wanted({ n: 1 }));
     await fixture.ended();
     expect(await emails()).toMatchObject([{ status: 'succeeded', attempts: 2 }]);
-  });
-
-  it('stores nothing for an email that all recipients get at once', async () => {
-    deferred.clear();
-    const { app } = await start(() => ({ to: ada, cc: bob }));
-    await record(app, wanted({ n: 1 }));
-    await fixture.ended();
-    expect(await emails()).toMatchObject([{ email_progress: null, ordering_key: expect.any(String) }]);
   });
 });

@@ -6,10 +6,8 @@ import { invoice, notRendered, useRendering } from './support/rendering';
 type Done = (error?: unknown) => void;
 type Mail = { data: Record<string, unknown> };
 
-const { dir, attempt } = useRendering();
-const withHandlebars = () => ({ template: { dir, adapter: new HandlebarsAdapter() } });
+const { dir, attempt, shareMailer } = useRendering();
 const withAdapter = (compile: (mail: Mail, done: Done) => unknown) => ({ template: { adapter: { compile } } });
-const withResolver = (resolve: () => unknown) => ({ template: { resolver: { resolve } } });
 /** It looks like an error of a provider's API, which would fail the email. */
 const storeError = () => Object.assign(new Error('The store has no such key'), { code: 'NoSuchKey', statusCode: 422 });
 
@@ -27,81 +25,108 @@ function throwStoreError(): never {
   throw storeError();
 }
 
-describe('an email that did not render is retried as template_error, and nothing is sent', () => {
+const withAttachment = { attachments: [{ filename: invoice.filename }] };
+const sentAs = (received: object) => ({ status: 'succeeded', received: [received] });
+
+/** An email that is retried as `template_error`, with a log that names its template and the cause. */
+const notRenderedBecause = (template: string, cause: string) => ({
+  ...notRendered,
+  log: expect.stringMatching(new RegExp(`(?=.*the template "${template}").*${cause.replaceAll('.', '\\.')}`, 's')),
+});
+
+describe('with Handlebars, an email', () => {
+  const send = shareMailer({ template: { dir, adapter: new HandlebarsAdapter() } });
+
+  it('is retried if a stylesheet cannot be loaded', async () => {
+    expect(await send({ template: 'styled' })).toMatchObject(notRenderedBecause('styled', 'missing.css'));
+  });
+
   it.each([
-    ['a stylesheet that cannot be loaded', withHandlebars, 'styled', 'missing.css'],
-    ['an adapter that reports an error', () => withAdapter((_, done) => done(storeError())), 'hello', 'no such key'],
-    ['an adapter that reports a text', () => withAdapter((_, done) => done('No layout')), 'hello', 'No layout'],
-    ['an adapter that throws', () => withAdapter(throwStoreError), 'hello', 'no such key'],
-    ['an adapter that rejects', () => withAdapter(() => Promise.reject(storeError())), 'hello', 'no such key'],
-    ['an adapter that hides its error', () => withAdapter((_, done) => done()), 'hello', 'has returned no HTML'],
-    ['a resolver that rejects', () => withResolver(() => Promise.reject(storeError())), 'hello', 'no such key'],
-    ['a resolver without content', () => withResolver(() => ({})), 'hello', 'would be blank'],
-    ['no adapter', () => ({}), 'hello', 'Set template.adapter in MailerModule'],
-  ])('with %s', async (_, mailer, template, cause) => {
-    const result = await attempt(mailer(), { template });
-    expect(result).toMatchObject(notRendered);
-    expect(result.log).toContain(`the template "${template}"`);
-    expect(result.log).toContain(cause);
-  });
-
-  it('with no adapter, even if it has attachments', async () => {
-    expect(await attempt({}, { template: 'hello', attachments: [invoice] })).toMatchObject(notRendered);
-  });
-
-  it('with an empty html beside an adapter that hides its error', async () => {
-    const mailer = withAdapter((_, done) => done());
-    expect(await attempt(mailer, { template: 'hello', html: '' })).toMatchObject(notRendered);
-  });
-
-  it('with a text template that is missing', async () => {
-    expect(await attempt({ template: { dir } }, { textTemplate: 'missing' })).toMatchObject(notRendered);
+    ['has attachments', { attachments: [invoice] }, withAttachment],
+    ['only has a subject', {}, { subject: 'Hello' }],
+  ])('with an empty template is sent if it %s', async (_, letter, received) => {
+    expect(await send({ template: 'empty', ...letter })).toMatchObject(sentAs(received));
   });
 });
 
-describe('an email is still sent', () => {
-  const withAttachment = { attachments: [{ filename: invoice.filename }] };
-  const renderInPlugin = ({ data }: Mail, done: Done) => {
-    data['html'] = `<p>${String(data['template'])}</p>`;
-    done();
-  };
+describe('with another adapter, an email is retried', () => {
+  let current: (mail: Mail, done: Done) => unknown;
+  const send = shareMailer(withAdapter((mail, done) => current(mail, done)));
+
+  it.each<[string, typeof current, string]>([
+    ['reports an error', (_, done) => done(storeError()), 'no such key'],
+    ['reports a text', (_, done) => done('No layout'), 'No layout'],
+    ['throws', throwStoreError, 'no such key'],
+    ['rejects', () => Promise.reject(storeError()), 'no such key'],
+    ['hides its error', (_, done) => done(), 'has returned no HTML'],
+  ])('if the adapter %s', async (_, compile, cause) => {
+    current = compile;
+    expect(await send({ template: 'hello' })).toMatchObject(notRenderedBecause('hello', cause));
+  });
+
+  it('if it has an empty html, and the adapter hides its error', async () => {
+    current = (_, done) => done();
+    expect(await send({ template: 'hello', html: '' })).toMatchObject(notRendered);
+  });
+});
+
+describe('with a resolver, an email', () => {
+  let current: () => unknown;
+  const send = shareMailer({ template: { resolver: { resolve: () => current() } } });
 
   it.each([
-    ['if it only has attachments', () => ({}), { attachments: [invoice] }, withAttachment],
+    ['rejects', () => Promise.reject(storeError()), 'no such key'],
+    ['has no content', () => ({}), 'would be blank'],
+  ])('is retried if the resolver %s', async (_, resolve, cause) => {
+    current = resolve;
+    expect(await send({ template: 'hello' })).toMatchObject(notRenderedBecause('hello', cause));
+  });
+
+  it('is sent if it only has a subject, and its template renders no character', async () => {
+    current = () => ({ content: '' });
+    expect(await send({ template: 'empty' })).toMatchObject(sentAs({ subject: 'Hello' }));
+  });
+});
+
+describe('without an adapter, an email', () => {
+  const send = shareMailer({});
+
+  it('with a template is retried', async () => {
+    expect(await send({ template: 'hello' })).toMatchObject(
+      notRenderedBecause('hello', 'Set template.adapter in MailerModule'),
+    );
+  });
+
+  it('with a template is retried even if it has attachments', async () => {
+    expect(await send({ template: 'hello', attachments: [invoice] })).toMatchObject(notRendered);
+  });
+
+  it.each([
+    ['only has attachments', { attachments: [invoice] }, withAttachment],
+    ['only has a subject', {}, { subject: 'Hello' }],
+    ['has its own text beside a template', { template: 'hello', text: 'Hi' }, { text: 'Hi\n' }],
     [
-      'if it has attachments and an empty template',
-      withHandlebars,
-      { template: 'empty', attachments: [invoice] },
-      withAttachment,
-    ],
-    ['if it only has a subject', () => ({}), {}, { subject: 'Hello' }],
-    ['if it only has a subject and an empty template', withHandlebars, { template: 'empty' }, { subject: 'Hello' }],
-    [
-      'if it only has a subject, and its template renders no character',
-      () => withResolver(() => ({ content: '' })),
-      { template: 'empty' },
-      { subject: 'Hello' },
-    ],
-    [
-      'if it has its own text beside a template without an adapter',
-      () => ({}),
-      { template: 'hello', text: 'Hi' },
-      { text: 'Hi\n' },
-    ],
-    [
-      'if it has its own alternatives beside a template without an adapter',
-      () => ({}),
+      'has its own alternatives beside a template',
       { template: 'hello', alternatives: [{ contentType: 'text/plain', content: 'Hi' }] },
       { text: 'Hi\n' },
     ],
-    [
-      'if a plugin of nodemailer renders its template',
-      () => ({ plugins: [{ step: 'compile', plugin: renderInPlugin }] }),
-      { template: 'hello' },
-      { html: expect.stringContaining('<p>hello</p>') },
-    ],
-  ])('%s', async (_, mailer, letter, received) => {
-    expect(await attempt(mailer(), letter)).toMatchObject({ status: 'succeeded', received: [received] });
+  ])('is sent if it %s', async (_, letter, received) => {
+    expect(await send(letter)).toMatchObject(sentAs(received));
+  });
+});
+
+it('retries an email whose text template is missing', async () => {
+  expect(await attempt({ template: { dir } }, { textTemplate: 'missing' })).toMatchObject(notRendered);
+});
+
+describe('an email is still sent', () => {
+  it('if a plugin of nodemailer renders its template', async () => {
+    const plugin = ({ data }: Mail, done: Done) => {
+      data['html'] = `<p>${String(data['template'])}</p>`;
+      done();
+    };
+    const result = await attempt({ plugins: [{ step: 'compile', plugin }] }, { template: 'hello' });
+    expect(result).toMatchObject(sentAs({ html: expect.stringContaining('<p>hello</p>') }));
   });
 
   it('if its address needs SMTPUTF8, which the relay lacks', async () => {

@@ -5,13 +5,16 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { callbackify } from 'node:util';
 import { simpleParser } from 'mailparser';
+import { captureLog } from '../queue/faults/support/captured-log';
+import { rarePolls } from '../support/deliveries-app';
+import { longOnly } from '../support/long-run';
 import { until } from '../support/until';
 import { useMail } from './support/harness';
-import { heldTransport, type MailerAppOptions, smtp, startMailerApp } from './support/mailer-app';
-import { startRelay } from './support/relay';
+import { heldTransport, letterTo, type MailerAppOptions, smtp, startMailerApp } from './support/mailer-app';
+import { shareRelay, startRelay } from './support/relay';
 import { forms, smtpForms } from './support/send-mail-forms';
 
-const mail = useMail();
+const mail = useMail({ database: 'shared' });
 const start = async (transport: object, options: MailerAppOptions) =>
   mail.keep(await startMailerApp(mail.database.url, { transport }, options));
 const to = 'ada@example.com';
@@ -66,10 +69,12 @@ async function overMailgun(received: Received): Promise<object> {
 
 const refusedSince11 = ['a name with an at sign', 'a sender named after an address'];
 
-it.each([
+type Way = [name: string, transportFor: (received: Received) => Promise<object>, tried: typeof forms, count: number];
+
+it.each<Way>([
   ['SMTP', overSmtp, { ...forms, ...smtpForms }, 65],
-  ['the pool', (received: Received) => overSmtp(received, { pool: true }), { ...forms, ...smtpForms }, 65],
   ['Mailgun’s transport', overMailgun, forms, 62],
+  ...longOnly<Way>(['the pool', (received) => overSmtp(received, { pool: true }), { ...forms, ...smtpForms }, 65]),
 ])('sends every form of options as sendMail does, over %s', async (_what, transportFor, tried, count) => {
   const files = createServer(({ headers }, response) => response.end(String(headers['x-token'])));
   mail.keep(await once(files.listen(0, '127.0.0.1'), 'listening').then(() => files));
@@ -164,41 +169,6 @@ it('refuses several addresses in one string, and shows the list form', async () 
   expect(calls).toEqual([]);
 });
 
-it('cleans a pasted address, and refuses one with a space in it', async () => {
-  const relay = mail.keep(await startRelay());
-  const { send, ended } = await start(smtp(relay), {});
-  await send(
-    `mailto:${to}`,
-    `${to}.`,
-    `\u200b${to}`,
-    `Lovelace, Ada <${to}>`,
-    `Sales: Ada <${to}>`,
-    'ada lovelace@example.com',
-  );
-  expect((await ended()).filter(({ error }) => error)).toMatchObject([{ key: 'ada lovelace@example.com' }]);
-  expect([relay.mailboxes.size, relay.received(to).length]).toEqual([1, 5]);
-  expect(relay.received(to).join()).toContain(`To: "Sales: Ada" <${to}>`);
-});
-
-it('sends a Buffer from the payload, and names an attachment that cannot be sent', async () => {
-  const relay = mail.keep(await startRelay());
-  const letter = ([kind, attachment]: [string, { path: string }]) => ({
-    to,
-    attachments: [
-      { filename: 'a.pdf', ...(kind === 'stream' ? { content: createReadStream(attachment.path) } : attachment) },
-    ],
-  });
-  const { send, all, log } = await start(smtp(relay), { letter, retry: ['1h'] });
-  const [content, missing] = [Buffer.from([0, 1, 255]), { path: `${__dirname}/missing.pdf` }];
-  await send(['buffer', { content }], ['object', { content: { total: 1 } }], ['path', missing], ['stream', missing]);
-  const rows = await all(({ status, error }) => status !== 'pending' || error);
-  expect(rows.map(({ status }) => status)).toEqual(['succeeded', 'failed', 'pending', 'pending']);
-  expect(relay.received(to)).toEqual([expect.stringContaining(content.toString('base64'))]);
-  expect(rows.filter(({ id }) => log.some((line) => line.includes(id) && line.includes('attachments[0]')))).toEqual(
-    rows.slice(1),
-  );
-});
-
 /** Each place where nodemailer takes content, by its name in the log. */
 const places = new Map<string, (content: unknown) => object>([['raw', (raw) => ({ raw })]]);
 for (const name of ['text', 'html', 'watchHtml', 'amp', 'icalEvent']) {
@@ -211,26 +181,71 @@ for (const name of ['attachments', 'alternatives']) {
   }
 }
 
-it('names an unreadable stream in every place for content, and survives one that is not used', async () => {
-  const missing = () => createReadStream(`${__dirname}/missing.pdf`);
-  const letter = (place: string) => ({
-    to,
-    ...(places.get(place)?.(missing()) ?? { attachments: [{ path: __filename, content: missing() }] }),
-  });
-  const { send, all, log } = await start(smtp(mail.keep(await startRelay())), { letter, retry: ['1h'] });
-  await send(...places.keys(), 'unused');
-  const rows = await all(({ status, error }) => status !== 'pending' || error);
-  expect([...places.keys()].filter((place) => !log.join().includes(`could not read ${place} (ENOENT)`))).toEqual([]);
-  expect(rows.filter(({ status }) => status === 'succeeded')).toMatchObject([{ key: 'unused' }]);
-});
+describe('over SMTP', () => {
+  let current: (payload: any) => object;
+  const relayWith = shareRelay(mail);
+  const shared = mail.share(() =>
+    start(smtp(relayWith()), { ...rarePolls, retry: ['1h'], letter: (payload) => current(payload) }),
+  );
 
-it('sends a Buffer from the payload in every place for content', async () => {
-  const relay = mail.keep(await startRelay());
-  const { send, all } = await start(smtp(relay), { letter: (given) => ({ to, ...given }), retry: ['1h'] });
-  const content = Buffer.from('X-Part: 1\r\n\r\nHello.');
-  await send(...[...places.values()].map((put) => put(content)));
-  expect((await all(({ status, error }) => status !== 'pending' || error)).filter(({ error }) => error)).toEqual([]);
-  expect(relay.received(to)).toEqual(Array(places.size).fill(expect.stringMatching(/X-Part: 1|WC1QYXJ0OiAx/)));
+  function withLetter(letter: typeof current) {
+    current = letter;
+    return { ...shared(), relay: relayWith(), log: captureLog() };
+  }
+
+  it('names an unreadable stream in every place for content, and survives one that is not used', async () => {
+    const missing = () => createReadStream(`${__dirname}/missing.pdf`);
+    const letter = (place: string) => ({
+      to,
+      ...(places.get(place)?.(missing()) ?? { attachments: [{ path: __filename, content: missing() }] }),
+    });
+    const { send, all, log } = withLetter(letter);
+    await send(...places.keys(), 'unused');
+    const rows = await all(({ status, error }) => status !== 'pending' || error);
+    expect([...places.keys()].filter((place) => !log.join().includes(`could not read ${place} (ENOENT)`))).toEqual([]);
+    expect(rows.filter(({ status }) => status === 'succeeded')).toMatchObject([{ key: 'unused' }]);
+  });
+
+  it('sends a Buffer from the payload in every place for content', async () => {
+    const { send, all, relay } = withLetter((given) => ({ to, ...given }));
+    const content = Buffer.from('X-Part: 1\r\n\r\nHello.');
+    await send(...[...places.values()].map((put) => put(content)));
+    expect((await all(({ status, error }) => status !== 'pending' || error)).filter(({ error }) => error)).toEqual([]);
+    expect(relay.received(to)).toEqual(Array(places.size).fill(expect.stringMatching(/X-Part: 1|WC1QYXJ0OiAx/)));
+  });
+
+  it('sends a Buffer from the payload, and names an attachment that cannot be sent', async () => {
+    const letter = ([kind, attachment]: [string, { path: string }]) => ({
+      to,
+      attachments: [
+        { filename: 'a.pdf', ...(kind === 'stream' ? { content: createReadStream(attachment.path) } : attachment) },
+      ],
+    });
+    const { send, all, log, relay } = withLetter(letter);
+    const [content, missing] = [Buffer.from([0, 1, 255]), { path: `${__dirname}/missing.pdf` }];
+    await send(['buffer', { content }], ['object', { content: { total: 1 } }], ['path', missing], ['stream', missing]);
+    const rows = await all(({ status, error }) => status !== 'pending' || error);
+    expect(rows.map(({ status }) => status)).toEqual(['succeeded', 'failed', 'pending', 'pending']);
+    expect(relay.received(to)).toEqual([expect.stringContaining(content.toString('base64'))]);
+    expect(rows.filter(({ id }) => log.some((line) => line.includes(id) && line.includes('attachments[0]')))).toEqual(
+      rows.slice(1),
+    );
+  });
+
+  it('cleans a pasted address, and refuses one with a space in it', async () => {
+    const { send, ended, relay } = withLetter(letterTo);
+    await send(
+      `mailto:${to}`,
+      `${to}.`,
+      `\u200b${to}`,
+      `Lovelace, Ada <${to}>`,
+      `Sales: Ada <${to}>`,
+      'ada lovelace@example.com',
+    );
+    expect((await ended()).filter(({ error }) => error)).toMatchObject([{ key: 'ada lovelace@example.com' }]);
+    expect([relay.mailboxes.size, relay.received(to).length]).toEqual([1, 5]);
+    expect(relay.received(to).join()).toContain(`To: "Sales: Ada" <${to}>`);
+  });
 });
 
 it('refuses an entry without an address only if it is the only one in to', async () => {

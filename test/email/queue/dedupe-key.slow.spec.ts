@@ -20,6 +20,8 @@ async function start(options: QueueOptions = {}) {
   return { ...app, stateOf, tester: app.module.get(DeliveriesTester) };
 }
 
+const shared = fixture.share(() => start({ runsOperations: false }));
+
 it('queues one email for twenty concurrent transactions, after a rollback has freed the key', async () => {
   const app = await fixture.startPlain([], { imports: [...queueImports(), DeliveriesTestingModule] }, 21);
   const emails = app.module.get(EmailQueue);
@@ -68,7 +70,7 @@ it.each([false, true])('lets a retried handler send one email, with subscribe: %
 });
 
 it('frees the key when forget or clean-up deletes the delivery', async () => {
-  const { emails, recorder, stateOf, tester, cleaner } = await start();
+  const { emails, recorder, stateOf, tester, cleaner } = shared();
   await stateOf(dedupeKey);
   expect(await recorder.transaction((tx) => emails.forget(tx, ada))).toBe(1);
   expect(await stateOf(dedupeKey)).toBe('inserted');
@@ -88,14 +90,14 @@ it('recognizes a repeat for as long as the encryption key of the first email is 
 });
 
 it('takes any text or integer as a key, and null for none', async () => {
-  const { stateOf } = await start();
+  const { stateOf } = shared();
   for (const key of [7, null, null, 'a', 'A', 'x'.repeat(5_000)]) expect(await stateOf(key)).toBe('inserted');
   expect(await stateOf('7')).toBe('duplicate');
   for (const key of ['', NaN, {}, () => 'a']) await expect(stateOf(key)).rejects.toThrow(/dedupeKey must be/);
 });
 
 it('gives up if it can neither take the key nor find its delivery', async () => {
-  const { stateOf } = await start();
+  const { stateOf } = shared();
   // To the call, a row that a trigger drops looks like a conflict with a delivery that was deleted at once.
   await database.query(`CREATE FUNCTION drop_row() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
     CREATE TRIGGER drop_row BEFORE INSERT ON deliveries.deliveries FOR EACH ROW EXECUTE FUNCTION drop_row()`);

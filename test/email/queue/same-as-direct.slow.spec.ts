@@ -9,6 +9,7 @@ import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/em
 import { createTransport } from 'nodemailer';
 import { applications } from '../../handlers/applications';
 import { startApp, testPace } from '../../support/deliveries-app';
+import { isLongRun } from '../../support/long-run';
 import { smtp } from '../support/mailer-app';
 import { startRelay, type TestRelay } from '../support/relay';
 import { forms, smtpForms } from '../support/send-mail-forms';
@@ -27,7 +28,8 @@ function fileWith(name: string, content: string | Buffer): string {
 }
 
 const logo = fileWith('logo.png', randomBytes(2_000));
-const pdf = fileWith('invoice.pdf', randomBytes(10_000_000));
+const pdfBytes = isLongRun ? 10_000_000 : 2_000_000;
+const pdf = fileWith('invoice.pdf', randomBytes(pdfBytes));
 const attachments = () => [{ path: logo, cid: 'logo' }, { path: pdf }];
 
 async function start(client: 'TypeORM' | 'Prisma', ...modules: any[]) {
@@ -49,13 +51,13 @@ async function start(client: 'TypeORM' | 'Prisma', ...modules: any[]) {
 async function startOfEqualCopies(relay: TestRelay): Promise<string> {
   expect(await fixture.ended()).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
   const [direct, queued] = relay.received(ada);
-  expect(direct!.length).toBeGreaterThan(13_000_000);
+  expect(direct!.length).toBeGreaterThan(1.3 * pdfBytes);
   expect(queued!.slice(0, 5_000)).toBe(direct!.slice(0, 5_000));
   expect(queued === direct).toBe(true);
   return direct!.slice(0, 5_000);
 }
 
-it('sends the same bytes with the mailer’s templates, a date, an inline logo and 10 MB, on TypeORM', async () => {
+it('sends the same bytes with the mailer’s templates, a date, an inline logo and a large file, on TypeORM', async () => {
   const relay = fixture.keep(await startRelay());
   fileWith('invoice.hbs', '<p>{{name}} {{year due}} {{total}}</p><img src="cid:logo">');
   const adapter = new HandlebarsAdapter({ year: (date: Date) => date.getUTCFullYear() }, { inlineCssEnabled: false });

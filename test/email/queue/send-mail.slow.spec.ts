@@ -17,7 +17,7 @@ import {
 } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { type ApplicationName, applications, Credits } from '../../handlers/applications';
-import { startApp, testPace } from '../../support/deliveries-app';
+import { rarePolls, startApp, testPace } from '../../support/deliveries-app';
 import { longOnly } from '../../support/long-run';
 import { until } from '../../support/until';
 import { receipt, templates } from '../support/kinds';
@@ -36,39 +36,83 @@ function fileWith(content: string | Buffer, name = 'invoice.pdf'): string {
 
 class Undone extends Error {}
 
-it('passes all values and unknown options to the mailer as they were at the call', async () => {
-  const { emails, sent } = await fixture.start();
-  const shared = { twice: true };
-  const mailOf = () => ({
-    bcc: ada,
-    // These would make a handler's result an outcome, or the result of email(…).
-    type: 'failed',
-    kind: 'welcome',
-    content: 'Hello.',
-    'o:tag': ['reset'],
-    context: {
-      when: new Date('2026-03-29T01:00:00.001Z'),
-      numbers: [0, -0, 1.5, NaN, -Infinity, 2n ** 70n],
-      empty: [undefined, null, '', false, {}, [], Buffer.alloc(0)],
-      bytes: Buffer.from([0, 255]),
-      text: 'Grüße 😀 \0 \ud800',
-      likeTags: [['date', '1'], ['undefined'], { type: 'Buffer', data: [1] }],
-      own: JSON.parse('{"__proto__":{"isAdmin":true},"path":"/account","toJSON":1}'),
-      shared: [shared, shared],
-      missing: undefined,
-    },
-  });
-  const mail = mailOf();
-  const data = { invoiceId: 7 };
-  const queued = emails.sendMail(mail, { data, group: 'invoices' });
-  mail.context.bytes.fill(1);
-  data.invoiceId = 8;
+describe('with the default options, sendMail', () => {
+  const sharedApp = fixture.shareApp(rarePolls);
 
-  const { deliveries } = await queued;
-  expect(deliveries).toMatchObject([{ channel: 'email.handlers', state: 'inserted' }]);
-  expect(await fixture.ended()).toMatchObject([{ lane: 'email-queue', status: 'succeeded', error: null }]);
-  expect(sent).toStrictEqual([{ ...mailOf(), from, messageId: `<${deliveries[0]!.id}@shop.example>` }]);
-  expect(await fixture.rows()).toMatchObject([{ payload: { data: { invoiceId: 7 }, group: 'invoices' } }]);
+  it('passes all values and unknown options to the mailer as they were at the call', async () => {
+    const { emails, sent } = sharedApp();
+    const shared = { twice: true };
+    const mailOf = () => ({
+      bcc: ada,
+      // These would make a handler's result an outcome, or the result of email(…).
+      type: 'failed',
+      kind: 'welcome',
+      content: 'Hello.',
+      'o:tag': ['reset'],
+      context: {
+        when: new Date('2026-03-29T01:00:00.001Z'),
+        numbers: [0, -0, 1.5, NaN, -Infinity, 2n ** 70n],
+        empty: [undefined, null, '', false, {}, [], Buffer.alloc(0)],
+        bytes: Buffer.from([0, 255]),
+        text: 'Grüße 😀 \0 \ud800',
+        likeTags: [['date', '1'], ['undefined'], { type: 'Buffer', data: [1] }],
+        own: JSON.parse('{"__proto__":{"isAdmin":true},"path":"/account","toJSON":1}'),
+        shared: [shared, shared],
+        missing: undefined,
+      },
+    });
+    const mail = mailOf();
+    const data = { invoiceId: 7 };
+    const queued = emails.sendMail(mail, { data, group: 'invoices' });
+    mail.context.bytes.fill(1);
+    data.invoiceId = 8;
+
+    const { deliveries } = await queued;
+    expect(deliveries).toMatchObject([{ channel: 'email.handlers', state: 'inserted' }]);
+    expect(await fixture.ended()).toMatchObject([{ lane: 'email-queue', status: 'succeeded', error: null }]);
+    expect(sent).toStrictEqual([{ ...mailOf(), from, messageId: `<${deliveries[0]!.id}@shop.example>` }]);
+    expect(await fixture.rows()).toMatchObject([{ payload: { data: { invoiceId: 7 }, group: 'invoices' } }]);
+  });
+
+  it('reads a file at the call, so the caller may delete it at once', async () => {
+    const { emails, sent } = sharedApp();
+    const path = fileWith('%PDF');
+    const queued = emails.sendMail({ ...reset, attachments: [{ path }] });
+    rmSync(path);
+    await queued;
+    await fixture.ended();
+    expect(sent[0].attachments).toEqual([
+      { filename: 'invoice.pdf', contentType: 'application/pdf', content: Buffer.from('%PDF') },
+    ]);
+  });
+
+  it('fails the delivery of a bad address, and commits the transaction', async () => {
+    const { emails, recorder, sent, operations } = sharedApp();
+    const typos = ['ada', 'ada lovelace@example.com', `${ada}, bob@example.com`, '', null, undefined, 7, { mail: ada }];
+    await recorder.transaction(async () => {
+      for (const to of typos) await emails.sendMail({ ...reset, to });
+    });
+    expect(await fixture.ended()).toMatchObject(typos.map(() => ({ status: 'failed', error: 'invalid_email' })));
+    expect(sent).toEqual([]);
+    expect(await operations.search('ada lovelace@example.com', { recipients: true })).toHaveLength(1);
+  });
+
+  it('joins the transaction without an await, and reports a call that comes after its end', async () => {
+    const { emails, recorder, dataSource, sent, log } = sharedApp();
+    // It is large enough to be compressed in a thread.
+    const mail = { ...reset, html: 'x'.repeat(mebibyte) };
+    await recorder.transaction(async () => void emails.sendMail(mail));
+    await dataSource.transaction(async (tx) => void emails.sendMail(mail, { tx }));
+    const undone = recorder.transaction(() => (void emails.sendMail(mail), Promise.reject(new Undone())));
+    await expect(undone).rejects.toThrow(Undone);
+
+    const ended = await dataSource.transaction(async (tx) => tx);
+    await expect(emails.sendMail(mail, { tx: ended })).rejects.toThrow(TransactionRequiredError);
+    void emails.sendMail(mail, { tx: ended });
+    await until('it is logged', () => log.some((line) => line.startsWith('Missing await')));
+    expect(await fixture.ended()).toHaveLength(2);
+    expect(sent).toHaveLength(2);
+  });
 });
 
 it('refuses what cannot be stored with its path and a cure, and leaves the transaction usable', async () => {
@@ -148,29 +192,6 @@ it('reads no file for a mailer that has disableFileAccess', async () => {
   await expect(call).rejects.toThrow('html.path names a file, but disableFileAccess is set');
 });
 
-it('reads a file at the call, so the caller may delete it at once', async () => {
-  const { emails, sent } = await fixture.start();
-  const path = fileWith('%PDF');
-  const queued = emails.sendMail({ ...reset, attachments: [{ path }] });
-  rmSync(path);
-  await queued;
-  await fixture.ended();
-  expect(sent[0].attachments).toEqual([
-    { filename: 'invoice.pdf', contentType: 'application/pdf', content: Buffer.from('%PDF') },
-  ]);
-});
-
-it('fails the delivery of a bad address, and commits the transaction', async () => {
-  const { emails, recorder, sent, operations } = await fixture.start();
-  const typos = ['ada', 'ada lovelace@example.com', `${ada}, bob@example.com`, '', null, undefined, 7, { mail: ada }];
-  await recorder.transaction(async () => {
-    for (const to of typos) await emails.sendMail({ ...reset, to });
-  });
-  expect(await fixture.ended()).toMatchObject(typos.map(() => ({ status: 'failed', error: 'invalid_email' })));
-  expect(sent).toEqual([]);
-  expect(await operations.search('ada lovelace@example.com', { recipients: true })).toHaveLength(1);
-});
-
 it.each<ApplicationName>([
   'TypeORM',
   'Prisma and @nestjs-cls/transactional',
@@ -199,23 +220,6 @@ it.each<ApplicationName>([
   await send('alone');
   await fixture.ended();
   expect(subjects.toSorted()).toEqual(['alone', 'inside']);
-});
-
-it('joins the transaction without an await, and reports a call that comes after its end', async () => {
-  const { emails, recorder, dataSource, sent, log } = await fixture.start();
-  // It is large enough to be compressed in a thread.
-  const mail = { ...reset, html: 'x'.repeat(mebibyte) };
-  await recorder.transaction(async () => void emails.sendMail(mail));
-  await dataSource.transaction(async (tx) => void emails.sendMail(mail, { tx }));
-  const undone = recorder.transaction(() => (void emails.sendMail(mail), Promise.reject(new Undone())));
-  await expect(undone).rejects.toThrow(Undone);
-
-  const ended = await dataSource.transaction(async (tx) => tx);
-  await expect(emails.sendMail(mail, { tx: ended })).rejects.toThrow(TransactionRequiredError);
-  void emails.sendMail(mail, { tx: ended });
-  await until('it is logged', () => log.some((line) => line.startsWith('Missing await')));
-  expect(await fixture.ended()).toHaveLength(2);
-  expect(sent).toHaveLength(2);
 });
 
 it('lets a reset pass a newsletter that has its own group', async () => {

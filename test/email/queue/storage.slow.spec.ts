@@ -23,6 +23,14 @@ async function startByHand(options: QueueOptions = {}) {
   return { ...app, tester: app.module.get(DeliveriesTester) };
 }
 
+const sharedApp = fixture.shareApp({ imports: [DeliveriesTestingModule], runsOperations: false });
+
+/** Like `startByHand` without options, on an application that the tests share. */
+function sharedByHand() {
+  const app = sharedApp();
+  return { ...app, tester: app.module.get(DeliveriesTester) };
+}
+
 it('keeps no token and no address in a table or the log, and deletes an email once it was sent', async () => {
   const answers = [refusal(451), refusal(550)];
   const { emails, tester, log, operations } = await startByHand({
@@ -44,7 +52,7 @@ it('keeps no token and no address in a table or the log, and deletes an email on
 });
 
 it('compresses an email, and stores it once', async () => {
-  const { emails } = await startByHand();
+  const { emails } = sharedByHand();
   await emails.sendMail({ ...reset, html: '<p>Hello.</p>'.repeat(20_000) });
   await emails.sendMail({ ...reset, attachments: [{ content: randomBytes(1_000_000) }] });
   const sizes = await database.query<any>('SELECT length(sealed) FROM deliveries.queued_emails ORDER BY event_id');
@@ -54,7 +62,7 @@ it('compresses an email, and stores it once', async () => {
 });
 
 it('opens an email in the format of the first release that queued them', async () => {
-  const { emails, tester } = await startByHand();
+  const { emails, tester } = sharedByHand();
   await emails.sendMail(reset);
   const eventId = '01900000-0000-7000-8000-000000000000';
   await database.query('UPDATE deliveries.deliveries SET event_id = $1', [eventId]);
@@ -118,7 +126,7 @@ it.each([
   ['unknown_key', keys('b')],
   ['wrong_key', keys('b').replace('b', 'a')],
 ])('sends nothing and loses nothing with %s', async (error, encryptionKeys) => {
-  await (await startByHand()).emails.sendMail(reset);
+  await sharedByHand().emails.sendMail(reset);
   const wrong = await startByHand({ email: { encryptionKeys } });
   expect(await wrong.tester.drain()).toContainEqual(expect.objectContaining({ outcome: 'retried', error }));
   await wrong.tester.clock.advance('2d');
@@ -133,7 +141,7 @@ it.each([
 });
 
 it('does not send an email whose row was copied to another event', async () => {
-  const { emails, tester, sent } = await startByHand();
+  const { emails, tester, sent } = sharedByHand();
   const first = await emails.sendMail(reset);
   await emails.sendMail({ ...reset, to: bob });
   const copy =
@@ -159,7 +167,7 @@ testWithPgBouncer('sends a large email, reacts and forgets behind a pooler', asy
 describe('an address', () => {
   /** Queues emails to Ada in several spellings and under two keys, and some to others. Returns the ids of Ada's. */
   async function queueUnderTwoKeys(providers: unknown[] = []) {
-    const old = await startByHand();
+    const old = sharedByHand();
     const app = await startByHand({
       email: { encryptionKeys: keys('b', 'a') },
       providers,
@@ -191,7 +199,7 @@ describe('an address', () => {
   });
 
   it('is found page by page across keys', async () => {
-    const apps = [await startByHand(), await startByHand({ email: { encryptionKeys: keys('b', 'a') } })];
+    const apps = [sharedByHand(), await startByHand({ email: { encryptionKeys: keys('b', 'a') } })];
     const ids: string[] = [];
     for (let n = 0; n < 25; n++) ids.unshift((await apps[n % 2]!.emails.sendMail(reset)).deliveries[0]!.id);
     const first: any[] = await apps[1]!.operations.search(ada, { recipients: true });

@@ -54,8 +54,23 @@ export function useQueue() {
     return { ...app, emails: app.module.get(EmailQueue), sent, log: captureLog() };
   }
 
+  /**
+   * Starts one application for the tests of this file or `describe` block. Each test calls the returned function, and
+   * may pass what the transport answers.
+   */
+  function shareApp(options: Omit<QueueOptions, 'answer'> = {}) {
+    let current: SendMail | undefined;
+    const app = fixture.share(() => start({ ...options, answer: (mail) => current?.(mail) }));
+    return (answer?: SendMail) => {
+      current = answer;
+      app().sent.length = 0;
+      return { ...app(), log: captureLog() };
+    };
+  }
+
   return {
     ...fixture,
+    shareApp,
     startPlain: fixture.start,
     start,
     /** How many encrypted emails are stored. */

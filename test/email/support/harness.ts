@@ -3,9 +3,10 @@ import { email, emailAddress, emailChannel, EmailChannel, EmailModule } from 'ne
 import type { Email, EmailExtras, EmailOptions } from 'nest-deliveries/email';
 import { captureLog } from '../../queue/faults/support/captured-log';
 import type { TestOptions } from '../../support/deliveries-app';
-import { useApp } from '../../support/fixture';
+import { type FixtureOptions, useApp } from '../../support/fixture';
 import { until } from '../../support/until';
 import { from, receipt, templates } from './kinds';
+import { type RelayRules, shareRelay } from './relay';
 
 export const receiptTo = (to: string, extras?: EmailExtras): Email =>
   email(
@@ -25,12 +26,18 @@ export interface MailOptions extends TestOptions {
   readonly onProviderId?: (delivery: Delivery, providerId: string) => Promise<void> | void;
 }
 
-/** `useApp` for applications with an email channel. */
-export function useMail() {
-  const fixture = useApp();
+/** `useApp` for applications with an email channel. A shared database loses its emails and pauses after each test. */
+export function useMail(scope: Pick<FixtureOptions, 'database'> = {}) {
+  const fixture = useApp(scope);
   const { database, keep, onCleanup } = fixture;
   let log: string[] = [];
   beforeEach(() => onCleanup(() => jest.restoreAllMocks()));
+  if (scope.database === 'shared') {
+    afterEach(async () => {
+      for (const table of ['deliveries', 'events', 'delivery_pauses', 'webhook_paces'])
+        await database.query(`DELETE FROM deliveries.${table}`);
+    });
+  }
 
   /** @param port of a relay on loopback; undefined with a transport */
   async function start(port: number | undefined, given: MailOptions = {}) {
@@ -56,6 +63,21 @@ export function useMail() {
     return { app, send };
   }
 
+  /**
+   * Starts one relay and one application for the tests of a `describe` block. Each test calls the returned function
+   * with its messages and the relay's rules.
+   */
+  function shareApp() {
+    let current: NonNullable<MailOptions['message']>;
+    const relayWith = shareRelay(fixture);
+    const started = fixture.share(() => start(relayWith().port, { message: (to) => current(to) }));
+    return (message: typeof current, rules?: RelayRules) => {
+      current = message;
+      log = captureLog();
+      return { ...started(), relay: relayWith(rules) };
+    };
+  }
+
   const rows = () =>
     database.query<{ id: string; to: string; status: string; attempts: number; error: string | null }>(
       `SELECT id, payload #>> '{}' AS to, status, attempts, last_error AS error
@@ -73,6 +95,8 @@ export function useMail() {
     database,
     keep,
     start,
+    share: fixture.share,
+    shareApp,
     rows,
     pauses,
     log: () => log,

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { SMTPServer, type SMTPServerOptions } from 'smtp-server';
+import type { useCleanup } from '../../support/fixture';
 
 /**
  * An error reply whose text must never be logged or stored.
@@ -18,7 +19,7 @@ export const replyText = '5.7.99 CANARY-REPLY for <ada@example.com>';
 export interface TestRelay {
   readonly port: number;
   /** The raw messages by recipient. */
-  readonly mailboxes: ReadonlyMap<string, string[]>;
+  readonly mailboxes: Map<string, string[]>;
   readonly logins: number;
   received(recipient: string): string[];
   close(): Promise<void>;
@@ -80,5 +81,19 @@ export async function startRelay(rules: RelayRules = {}, options: SMTPServerOpti
     },
     received: (recipient) => mailboxes.get(recipient) ?? [],
     close: () => new Promise((resolve) => server.close(() => resolve())),
+  };
+}
+
+/**
+ * Starts one relay without a login for the tests of this file or `describe` block. The returned function empties its
+ * mailboxes, and replaces its rules.
+ */
+export function shareRelay({ share, keep }: Pick<ReturnType<typeof useCleanup>, 'share' | 'keep'>) {
+  const rules: RelayRules = {};
+  const relay = share(async () => keep(await startRelay(rules)));
+  return ({ onRecipient, onMessage }: Omit<RelayRules, 'onLogin'> = {}): TestRelay => {
+    Object.assign(rules, { onRecipient, onMessage });
+    relay().mailboxes.clear();
+    return relay();
   };
 }
