@@ -20,6 +20,22 @@ async function startWith(events: ReturnType<typeof views>, provider: unknown, op
   return app;
 }
 
+const withHandler = fixture.shareHandler((run: (payloads: View[]) => unknown) =>
+  fixture.start([batchHandler({ batchSize: 10, ...noRetrySoon }, run).provider], noWorkers),
+);
+
+/** Records and sends this many events in the shared application. Returns the `n` of the payloads in each call. */
+async function send(count: number, run?: (payloads: View[]) => unknown): Promise<number[][]> {
+  const calls: number[][] = [];
+  const app = withHandler((payloads) => {
+    calls.push(payloads.map(({ n }) => n));
+    return run?.(payloads);
+  });
+  await record(app, ...views(count));
+  await sendAll(app);
+  return calls;
+}
+
 const states = async () =>
   (await fixture.rows()).map(({ status, attempts, last_error }) => `${status} ${attempts} ${last_error ?? ''}`.trim());
 
@@ -111,8 +127,7 @@ describe('a call', () => {
   it('gets only its first delivery if the claim of the others fails', async () => {
     const claimBatch = jest.spyOn(Claimer.prototype, 'claimBatch').mockRejectedValueOnce(new Error('refused'));
     fixture.onCleanup(() => claimBatch.mockRestore());
-    const { provider, calls } = batchHandler({ batchSize: 10 });
-    await sendAll(await startWith(views(3), provider));
+    const calls = await send(3);
     expect(calls).toEqual([[0], [1, 2]]);
   });
 
@@ -135,8 +150,7 @@ describe('the result of a call', () => {
     ['postponed', postponed('1h'), 'pending 0'],
     ['postponed with onlyThis', postponed('1h', { onlyThis: true }), 'pending 0'],
   ])('applies to all if it is %s', async (_, result, state) => {
-    const { provider, calls } = batchHandler({ batchSize: 10, ...noRetrySoon }, () => result);
-    await sendAll(await startWith(views(3), provider));
+    const calls = await send(3, () => result);
     expect(calls).toEqual([[0, 1, 2]]);
     expect(await states()).toEqual(Array(3).fill(state));
     expect(await fixture.rows('claim_token IS NOT NULL')).toEqual([]);
@@ -145,8 +159,7 @@ describe('the result of a call', () => {
   it('can list one outcome for each payload, where undefined succeeds', async () => {
     const later = postponed('1h', { onlyThis: true });
     const outcomes = [failed('schema'), undefined, retry(503), skipped('bot'), cancelled('gone'), later];
-    const { provider, calls } = batchHandler({ batchSize: 10, ...noRetrySoon }, () => outcomes);
-    await sendAll(await startWith(views(6), provider));
+    const calls = await send(6, () => outcomes);
     expect(calls).toHaveLength(1);
     expect(await states()).toEqual([
       'failed 1 schema',
@@ -159,39 +172,32 @@ describe('the result of a call', () => {
   });
 
   it('can list the outcome of a delivery that runs alone', async () => {
-    const { provider } = batchHandler({ batchSize: 10 }, () => [failed('schema')]);
-    await sendAll(await startWith(views(1), provider));
+    await send(1, () => [failed('schema')]);
     expect(await states()).toEqual(['failed 1 schema']);
   });
 
   it('is awaited if it is a list of promises', async () => {
-    const { provider } = batchHandler({ batchSize: 10 }, (payloads) =>
-      payloads.map(async ({ n }) => (n === 1 ? failed('schema') : undefined)),
-    );
-    await sendAll(await startWith(views(3), provider));
+    await send(3, (payloads) => payloads.map(async ({ n }) => (n === 1 ? failed('schema') : undefined)));
     expect(await states()).toEqual(['succeeded 1', 'failed 1 schema', 'succeeded 1']);
   });
 
   it('is an error if it is the result of Promise.allSettled with a rejection', async () => {
-    const { provider } = batchHandler({ batchSize: 10, ...noRetrySoon }, (payloads) =>
+    await send(3, (payloads) =>
       Promise.allSettled(payloads.map(({ n }) => (n === 1 ? Promise.reject(new RangeError('no')) : Promise.resolve()))),
     );
-    await sendAll(await startWith(views(3), provider));
     expect(await states()).toEqual(Array(3).fill('pending 1 RangeError'));
   });
 
   it('can list outcomes through Promise.allSettled', async () => {
-    const { provider } = batchHandler({ batchSize: 10 }, (payloads) =>
+    await send(3, (payloads) =>
       Promise.allSettled(payloads.map(async ({ n }) => (n === 1 ? failed('schema') : undefined))),
     );
-    await sendAll(await startWith(views(3), provider));
     expect(await states()).toEqual(['succeeded 1', 'failed 1 schema', 'succeeded 1']);
   });
 
   it('is a success if it has rows that only resemble those of Promise.allSettled', async () => {
     const rows = [{ id: 1, status: 'rejected', reason: 'fraud' }, { status: 'rejected' }, null];
-    const { provider } = batchHandler({ batchSize: 10 }, () => rows);
-    await sendAll(await startWith(views(2), provider));
+    await send(2, () => rows);
     expect(await states()).toEqual(Array(2).fill('succeeded 1'));
   });
 

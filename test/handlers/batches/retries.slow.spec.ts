@@ -28,6 +28,9 @@ const sizesOf = (calls: readonly number[][]): number[] => calls.map(({ length })
 const untilAborted = (signal: AbortSignal) => delay(60_000, undefined, { signal });
 const has = (payloads: readonly View[], wanted: number): boolean => payloads.some(({ n }) => n === wanted);
 
+/** An application without workers. A handler's other options don't change what it records. */
+const sharedWeb = fixture.share(() => fixture.start([withBatchRetries({ batchSize: 10 }).provider], noWorkers));
+
 /** Records events before a worker runs, so that they all are due for its first call. */
 async function recordBacklog(provider: unknown, count: number) {
   const app = await fixture.start([provider], noWorkers);
@@ -67,7 +70,7 @@ describe('after one failed call', () => {
     const { provider, calls } = withBatchRetries({ batchSize: count }, () =>
       calls.length === 1 ? answer() : undefined,
     );
-    await recordBacklog(provider, count);
+    await record(sharedWeb(), ...views(count));
     await fixture.start([provider]);
     expect(await countStates()).toEqual({ 'succeeded 2': count });
     expect(calls.length - 1).toBeLessThanOrEqual(maxCalls);
@@ -87,7 +90,7 @@ describe('after one failed call', () => {
 
   it('that a shutdown has aborted, the log counts its deliveries, and they share calls', async () => {
     const slow = withBatchRetries({ batchSize: 100 }, (_, { signal }) => untilAborted(signal));
-    await recordBacklog(slow.provider, 100);
+    await record(sharedWeb(), ...views(100));
     const app = await fixture.start([slow.provider], { shutdownGrace: 10 });
     await until('the call runs', () => slow.calls.length);
     await app.close();
@@ -115,8 +118,8 @@ describe('after one failed call', () => {
 
 describe('a shared retry', () => {
   /** Stores deliveries as if their first attempts had failed, due in the order of their payloads. */
-  async function recordRetries(provider: unknown, count: number): Promise<void> {
-    await recordBacklog(provider, count);
+  async function recordRetries(count: number): Promise<void> {
+    await record(sharedWeb(), ...views(count));
     await database.query(`
       UPDATE deliveries.deliveries
          SET attempts = 1, last_error = '503', due_at = now() - (100 - (payload->>'n')::integer) * interval '1 s'`);
@@ -131,7 +134,7 @@ describe('a shared retry', () => {
     const { provider, calls } = withBatchRetries({ batchSize: 10, maxAttempts: 2, ...options }, (payloads) =>
       has(payloads, 2) ? answer() : undefined,
     );
-    await recordRetries(provider, 6);
+    await recordRetries(6);
     await fixture.start([provider]);
 
     await fixture.ended();
@@ -146,7 +149,7 @@ describe('a shared retry', () => {
     const { provider } = withBatchRetries({ batchSize: 10 }, (payloads) => {
       if (has(payloads, 4)) throw new RangeError('bad');
     });
-    await recordRetries(provider, 8);
+    await recordRetries(8);
     await fixture.start([provider], { handlers: { around } });
     expect(await countStates()).toEqual({ 'succeeded 2': 7, 'failed 2': 1 });
   });
@@ -155,7 +158,7 @@ describe('a shared retry', () => {
     const { provider, calls } = withBatchRetries({ batchSize: 10, retry: ['1h', '1h'] }, (payloads) =>
       payloads.length > 1 ? retry(429, { retryAfter: '10m' }) : undefined,
     );
-    await recordRetries(provider, 4);
+    await recordRetries(4);
     await fixture.start([provider]);
     const held = `SELECT FROM deliveries.delivery_lanes WHERE held_until > now() + interval '9 minutes'`;
     await until('the handler is held', async () => (await database.query(held)).length);
@@ -171,7 +174,7 @@ describe('a shared retry', () => {
     const { provider, calls } = withBatchRetries({ batchSize: 10 }, () =>
       isThrottled(calls.length) ? retry(429, { retryAfter: 20 }) : undefined,
     );
-    await recordRetries(provider, 7);
+    await recordRetries(7);
     await fixture.start([provider]);
     expect(await countStates()).toEqual({ 'succeeded 2': 7 });
     expect(sizesOf(calls)).toEqual(sizes);
@@ -182,7 +185,7 @@ describe('a shared retry', () => {
     fixture.onCleanup(end.open);
     const timeOut = controlSendTimeout();
     const { provider, calls } = withBatchRetries({ batchSize: 10 }, (payloads) => payloads.length > 1 && end.passed);
-    await recordRetries(provider, 3);
+    await recordRetries(3);
     await fixture.start([provider], { shutdownGrace: 10 });
     await until('the shared call runs', () => calls.length === 2);
     // The worker waits for a late result until the last second of the lease.
@@ -214,7 +217,7 @@ describe('a shared retry', () => {
         }
         return calls.length <= 2 ? retry(500) : undefined;
       });
-      await recordRetries(provider, 6);
+      await recordRetries(6);
       await database.query(
         `UPDATE deliveries.deliveries SET attempts = 0, last_error = NULL WHERE payload->>'n' = '5'`,
       );
@@ -228,7 +231,7 @@ describe('a shared retry', () => {
 
   it('has one number of attempt, and no delivery whose worker has crashed', async () => {
     const { provider, calls } = withBatchRetries({ batchSize: 10 });
-    await recordRetries(provider, 9);
+    await recordRetries(9);
     await database.query(`
       UPDATE deliveries.deliveries SET attempts = 0 WHERE payload->>'n' = '4';
       UPDATE deliveries.deliveries SET attempts = 2 WHERE payload->>'n' = '5';

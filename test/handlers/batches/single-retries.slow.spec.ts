@@ -3,9 +3,10 @@ import { type BatchHandling, DeliveryHandler, failed, retry } from 'nest-deliver
 import { record } from '../../support/fixture';
 import { noWorkers } from '../jobs/support';
 import { useHandlers } from '../support';
-import { pageViewed, type View, views } from './support';
+import { batchHandler, pageViewed, type View, views } from './support';
 
 const fixture = useHandlers();
+const web = fixture.share(() => fixture.start([batchHandler({ batchSize: 100 }).provider], noWorkers));
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, n) => n);
 const sorted = (payloads: readonly View[]): number[] => payloads.map(({ n }) => n).toSorted((a, b) => a - b);
 
@@ -21,7 +22,7 @@ async function runRetries(
       return handling.attempt === 1 ? retry(503) : onRetry(payloads, handling);
     }
   }
-  await record(await fixture.start([Analytics], noWorkers), ...views(count, 0, { shop: 'a' }));
+  await record(web(), ...views(count, 0, { shop: 'a' }));
   await fixture.start([Analytics]);
   return fixture.ended();
 }

@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { deliveryEvent } from 'nest-deliveries';
+import { longOnly } from '../../support/long-run';
 import { handlerOf, increment, orderPaid, orders, useHandlers } from '../support';
 import { record } from '../../support/fixture';
 import { gate, until } from '../../support/until';
@@ -48,17 +49,16 @@ async function startWith(longHandlers: number, handlerTransactions: number) {
   return { open, seen, endOpen, signUp };
 }
 
-it.each([
-  [2, 5],
-  [3, 5],
-  [2, 3],
-])('runs a quick handler beside the backlogs of %i long ones, within %i transactions', async (handlers, limit) => {
-  const { seen, endOpen, signUp, open } = await startWith(handlers, limit);
-  endOpen();
-  await until('the long handlers run again', () => open.size >= limit - 1);
-  await signUp();
-  expect(seen.most).toBe(limit);
-});
+it.each([[3, 5], ...longOnly<[number, number]>([2, 5], [2, 3])])(
+  'runs a quick handler beside the backlogs of %i long ones, within %i transactions',
+  async (handlers, limit) => {
+    const { seen, endOpen, signUp, open } = await startWith(handlers, limit);
+    endOpen();
+    await until('the long handlers run again', () => open.size >= limit - 1);
+    await signUp();
+    expect(seen.most).toBe(limit);
+  },
+);
 
 it('runs a quick handler before any long transaction has ended', async () => {
   const { seen, signUp } = await startWith(2, 5);

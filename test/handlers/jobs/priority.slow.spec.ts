@@ -7,6 +7,7 @@ import { endHoldsIn, isHeld } from '../../queue/workers/turns/support/holds';
 import { becomesIdle, noPolls } from '../../queue/database/wake-up/replicas';
 import type { TestOptions } from '../../support/deliveries-app';
 import { record } from '../../support/fixture';
+import { longOnly } from '../../support/long-run';
 import { startMailSink } from '../../support/mail-sink';
 import { until } from '../../support/until';
 import { startInboxApp } from '../inbox-app';
@@ -41,8 +42,8 @@ describe('the order', () => {
   it.each<[string, Options]>([
     ['without a key', {}],
     ['with ordering keys', { orderingKey: key }],
-    ['with latestOnly', { latestOnly: key }],
     ['in transactions', { transactional: true }],
+    ...longOnly<[string, Options]>(['with latestOnly', { latestOnly: key }]),
   ])('is by level %s, and null counts as 5', async (_, options) => {
     const { app, runs } = await startIdle(options);
     runs.open();

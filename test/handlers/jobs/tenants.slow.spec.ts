@@ -1,12 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { retry } from 'nest-deliveries';
-import { longOnly } from '../../support/long-run';
+import { isLongRun, longOnly } from '../../support/long-run';
 import { handlerOf, orderPaid, orders, useHandlers } from '../support';
 import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { clockOf, edit, edited, editsOf, gate, latestOnly, noWorkers, tenant } from './support';
 
 const fixture = useHandlers();
+const backlogSize = isLongRun ? 2_000 : 500;
 const oneEach = (shops: number) => Array.from({ length: shops }, (_, n) => editsOf(`shop ${n}`, 1)).flat();
 
 describe.each([
@@ -14,12 +15,12 @@ describe.each([
   ['with orderingKey', { orderingKey: latestOnly }],
   ...longOnly<[string, object]>(['with latestOnly', { latestOnly }]),
 ])('%s', (_, keyed) => {
-  it('runs 5 events of one tenant long before 2,000 earlier ones of another', async () => {
+  it(`runs 5 events of one tenant long before ${backlogSize} earlier ones of another`, async () => {
     const ran: string[] = [];
     const index = handlerOf(edited, { name: 'index', tenant, ...keyed }, (_edit, { delivery }) =>
       ran.push(delivery.tenant),
     );
-    await record(await fixture.start([index], noWorkers), ...editsOf('big', 2_000), ...editsOf('small', 5));
+    await record(await fixture.start([index], noWorkers), ...editsOf('big', backlogSize), ...editsOf('small', 5));
     await fixture.start([index]);
     await until('the small tenant is done', () => ran.filter((shop) => shop === 'small').length === 5);
     expect(ran.lastIndexOf('small')).toBeLessThan(100);

@@ -70,42 +70,47 @@ describe.each([
   ['shows', (tx: Client) => tx],
   ['hides', hidden],
 ])('with a client that %s its connection', (_, handleOf) => {
-  it.each([
-    ['a rollback', ['ROLLBACK AND CHAIN', 'COMMIT']],
-    ['the rollback of its savepoint', ['ROLLBACK TO before', 'COMMIT']],
-    ['an SQL error that was caught', ['SELECT 1 / 0', 'COMMIT', 'BEGIN; COMMIT']],
-    ['a COMMIT that fails', ['INSERT INTO once VALUES (1), (1)', 'COMMIT', 'BEGIN; COMMIT']],
-    ['the loss of the connection', ['SELECT pg_terminate_backend(pg_backend_pid())']],
-  ])('runs nothing after %s', async (_end, statements) => {
-    const app = await start();
-    const tx = await app.begin();
-    await tx.query('CREATE TEMPORARY TABLE once (n integer UNIQUE INITIALLY DEFERRED); SAVEPOINT before');
-    expect(await app.record(handleOf(tx), order(1))).toBe(true);
-    for (const text of statements) await tx.query(text).catch(ignore);
-    await app.decided();
-    expect([ran, await rows()]).toEqual([[], []]);
-  });
+  describe('a running application', () => {
+    const shared = fixture.share(() => start());
+    beforeEach(() => shared().decided());
 
-  it('runs what a rolled-back savepoint did not contain', async () => {
-    const app = await start();
-    const tx = await app.begin();
-    expect(await app.record(handleOf(tx), order(1))).toBe(true);
-    await tx.query('SAVEPOINT after; ROLLBACK TO after; COMMIT');
-    await fixture.ended();
-    expect([ran, await rows()]).toEqual([['1'], [ranOnce]]);
-  });
+    it.each([
+      ['a rollback', ['ROLLBACK AND CHAIN', 'COMMIT']],
+      ['the rollback of its savepoint', ['ROLLBACK TO before', 'COMMIT']],
+      ['an SQL error that was caught', ['SELECT 1 / 0', 'COMMIT', 'BEGIN; COMMIT']],
+      ['a COMMIT that fails', ['INSERT INTO once VALUES (1), (1)', 'COMMIT', 'BEGIN; COMMIT']],
+      ['the loss of the connection', ['SELECT pg_terminate_backend(pg_backend_pid())']],
+    ])('runs nothing after %s', async (_end, statements) => {
+      const app = shared();
+      const tx = await app.begin();
+      await tx.query('CREATE TEMPORARY TABLE once (n integer UNIQUE INITIALLY DEFERRED); SAVEPOINT before');
+      expect(await app.record(handleOf(tx), order(1))).toBe(true);
+      for (const text of statements) await tx.query(text).catch(ignore);
+      await app.decided();
+      expect([ran, await rows()]).toEqual([[], []]);
+    });
 
-  it('commits a long transaction without its lease, so no claim can count a crash', async () => {
-    const app = await start();
-    const tx = await app.begin();
-    expect(await app.record(handleOf(tx), order(1))).toBe(true);
-    // This runs what the commit would run, while the test can still see the row before any worker does.
-    await tx.query('SELECT pg_sleep(1); SET CONSTRAINTS ALL IMMEDIATE');
-    const committing = await tx.query('SELECT claim_token, attempts FROM deliveries.deliveries');
-    expect(committing.rows).toEqual([{ claim_token: null, attempts: 0 }]);
-    await tx.query('COMMIT');
-    await fixture.ended();
-    expect([ran, await rows()]).toEqual([['1'], [ranOnce]]);
+    it('runs what a rolled-back savepoint did not contain', async () => {
+      const app = shared();
+      const tx = await app.begin();
+      expect(await app.record(handleOf(tx), order(1))).toBe(true);
+      await tx.query('SAVEPOINT after; ROLLBACK TO after; COMMIT');
+      await fixture.ended();
+      expect([ran, await rows()]).toEqual([['1'], [ranOnce]]);
+    });
+
+    it('commits a long transaction without its lease, so no claim can count a crash', async () => {
+      const app = shared();
+      const tx = await app.begin();
+      expect(await app.record(handleOf(tx), order(1))).toBe(true);
+      // This runs what the commit would run, while the test can still see the row before any worker does.
+      await tx.query('SELECT pg_sleep(1); SET CONSTRAINTS ALL IMMEDIATE');
+      const committing = await tx.query('SELECT claim_token, attempts FROM deliveries.deliveries');
+      expect(committing.rows).toEqual([{ claim_token: null, attempts: 0 }]);
+      await tx.query('COMMIT');
+      await fixture.ended();
+      expect([ran, await rows()]).toEqual([['1'], [ranOnce]]);
+    });
   });
 
   it.each(['before', 'during', 'after'])('leaves no lease if it commits %s the shutdown', async (when) => {

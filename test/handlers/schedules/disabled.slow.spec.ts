@@ -3,6 +3,7 @@ import { DeliveryDrainer, scheduled } from 'nest-deliveries';
 import { EmailHandler } from 'nest-deliveries/email';
 import { startDashboardApp } from '../../admin/browser/support/dashboard-app';
 import type { TestOptions } from '../../support/deliveries-app';
+import { longOnly } from '../../support/long-run';
 import { mailer } from '../integrations/support';
 import { asApplication, report as reportProcesses } from '../subscriptions/support';
 import { commandsOn } from './command';
@@ -197,8 +198,10 @@ describe('a web server with schedules off', () => {
 
   it.each<[string, string, TestOptions]>([
     ['of the same application', 'shop', off],
-    ['that only records', 'shop', { ...off, run: [] }],
-    ['of another application', 'web', off],
+    ...longOnly<[string, string, TestOptions]>(
+      ['that only records', 'shop', { ...off, run: [] }],
+      ['of another application', 'web', off],
+    ),
   ])('%s neither hides that the worker is down, nor its missed tick', async (_, application, options) => {
     const startWeb = () => asApplication(application, () => fixture.start([report()], options));
     const startWorker = () => asApplication('shop', () => start([report()]));

@@ -53,10 +53,10 @@ async function playKills(): Promise<void> {
   const direct = await restrictedUrl();
   const pooler = await startPgBouncer(direct, { serverConnections: 6 });
   fixture.onCleanup(() => pooler.close());
-  const old = releaseProcess('1.1.0', 'reminders.child.ts', [fixture.database.url]);
-  fixture.onCleanup(old.stop);
+  const old = isLongRun ? releaseProcess('1.1.0', 'reminders.child.ts', [fixture.database.url]) : undefined;
+  fixture.onCleanup(() => old?.stop());
   const [, last, ...replicas] = await Promise.all([
-    old.started(),
+    old?.started(),
     load(pooler.url, -90_000),
     load(direct, 0),
     load(pooler.url, -90_000),
@@ -77,14 +77,14 @@ async function playKills(): Promise<void> {
   await replicas[0].kill();
   await query('COMMIT');
   for (const [nth, { kill }] of replicas.slice(1).entries()) {
-    await Promise.all([twoMoreTicks(), old.ask('drain')]);
+    await Promise.all([twoMoreTicks(), old?.ask('drain')]);
     await sleep(1_003 + nth * 10 - (Date.now() % 1_000));
     await kill();
   }
 
   const downFrom = Date.now() / 1_000;
-  await old.ask([reminderSet({ id: 'own work', at: 0 })]);
-  expect((await Promise.all([old.ask('drain'), sleep(3_000)]))[0]).toEqual(['own work']);
+  await old?.ask([reminderSet({ id: 'own work', at: 0 })]);
+  expect((await Promise.all([old?.ask('drain'), sleep(3_000)]))[0]).toEqual(old && ['own work']);
   // Instead of waiting for the leases of the killed processes.
   await query(
     `UPDATE deliveries.deliveries SET lease_expires_at = now(), due_at = now() WHERE status = 'pending' AND claim_token IS NOT NULL`,
@@ -112,7 +112,7 @@ async function playKills(): Promise<void> {
 }
 
 testWithPgBouncer(
-  'replicas with skewed clocks record each tick once through kills, beside a process of 1.1.0',
+  `replicas with skewed clocks record each tick once through kills${isLongRun ? ', beside a process of 1.1.0' : ''}`,
   playKills,
 );
 

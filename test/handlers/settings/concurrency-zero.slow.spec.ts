@@ -2,6 +2,7 @@ import type { Type } from '@nestjs/common';
 import { DeliveryDrainer, deliveryEvent, type DeliveryHandlerOptions, gaveUp, scheduled } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import type { TestOptions } from '../../support/deliveries-app';
+import { longOnly } from '../../support/long-run';
 import { gate, until } from '../../support/until';
 import { skipWarmUp } from '../leases/support';
 import { report, useApplications } from '../subscriptions/support';
@@ -29,7 +30,10 @@ describe('a handler with concurrency: 0', () => {
   it.each<[string, Partial<DeliveryHandlerOptions<{ id: string }>>]>([
     ['without options', {}],
     ['with an ordering key', { orderingKey: () => 'all' }],
-    ['with tenants', { tenant: ({ id }) => id }],
+    ...longOnly<[string, Partial<DeliveryHandlerOptions<{ id: string }>>]>([
+      'with tenants',
+      { tenant: ({ id }) => id },
+    ]),
   ])('is not claimed, leased or drained, %s', async (_, options) => {
     const api = await fixture.start('api', handlersOf('api', options), withoutVideo);
     skipWarmUp(api.module);
