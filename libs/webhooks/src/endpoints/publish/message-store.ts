@@ -145,8 +145,9 @@ export class MessageStore {
     for (let calls = 1; ; calls += 1) {
       const { now, stored, deliveries = 0, ordered = 0, taken } = JSON.parse(text) as PublishAnswer;
       this.clock.correct(now, call.askedAt);
-      if (deliveries > ordered)
+      if (deliveries > ordered) {
         this.seam.wakeAfterCommit(tx, webhooksChannel, deliveries - ordered, 'lane', call.event);
+      }
       if (ordered > 0) this.seam.wakeAfterCommit(tx, webhooksChannel, ordered, 'ordered', call.event);
       if (stored) {
         for (const message of call.messages.values()) results.set(message, { id: undefined, duplicate: false });
