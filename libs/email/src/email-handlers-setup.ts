@@ -28,7 +28,8 @@ export class EmailHandlersSetup {
       // The default names a channel that an application with only handlers doesn't have.
       if (options.channels === emailOptionDefaults.channels && !others.includes('email')) paused.length = 0;
       if (!paused.includes(emailHandlersOptions.name)) paused.push(emailHandlersOptions.name);
-      const instance = new EmailHandlersChannel(handlers, sender, queue.handlers.runner('Email'), recipients);
+      const runner = queue.handlers.runner('Email');
+      const instance = new EmailHandlersChannel(handlers, sender, runner, recipients, queued?.settings.store);
       return { options: emailHandlersOptions, instance };
     };
     queue.handlers.serve(emailHandlerKind, channelFor, queued?.handler);

@@ -38,7 +38,7 @@ export const emailHandlersOptions = { ...emailChannel, name: emailHandlersChanne
 
 /** The channel of all `@EmailHandler` methods. */
 export class EmailHandlersChannel implements ChannelHandler {
-  /** Tells the queue the rate limits of the email handlers, and that their lanes are never put on hold. */
+  /** Tells the queue the rate limits of the email handlers, and what to read with a claim. */
   readonly [tuning]: Tuning;
   private readonly logger = new DeliveriesLogger('Email');
   /** Each handler, paired with each event that it listens to. */
@@ -52,11 +52,17 @@ export class EmailHandlersChannel implements ChannelHandler {
     private readonly sender: EmailSender,
     private readonly runner: HandlerRunner,
     private readonly recipients: RecipientTracker,
+    store?: { readonly claimReads: Tuning['reads'] },
   ) {
     for (const handler of handlers) rejectUnsupportedOptions(handler);
     this.subscriptions = handlers.flatMap((handler) => handler.sources.map((source) => [handler, source] as const));
-    // One refused or postponed email must not hold back the others of its handler.
-    this[tuning] = { handlers: { rates: rateLimitsByHandler(handlers), holdsLanes: false } };
+    this[tuning] = {
+      // One refused or postponed email must not hold back the others of its handler.
+      handlers: { rates: rateLimitsByHandler(handlers), holdsLanes: false },
+      get reads(): Tuning['reads'] {
+        return store?.claimReads;
+      },
+    };
     nameDeliveries(this, { namesOf: (draft) => handlerNames(emailHandlersChannel, draft) });
   }
 

@@ -1,11 +1,14 @@
 import type { Delivery } from 'nest-deliveries';
 import {
+  BatchLoader,
   type CallerTransaction,
   GuardedStatement,
   isOpen,
   NamedSql,
   type QueueSeam,
+  readWithClaim,
   type RecipientLists,
+  type Tuning,
 } from '../../../queue/src';
 import { KeyedMutex } from '../../../utils/src';
 import type { MailerOptions } from '../transport';
@@ -20,6 +23,15 @@ import { deserialize } from './serialize';
 const partBytes = 1_024 * 1_024;
 /** An email that compresses well counts as large too, if it unpacks to more bytes than this. */
 const maxSmallUnpackedBytes = 3 * 1_024 * 1_024;
+
+/** An encrypted email up to this size is read together with others, which bounds the size of a statement's result. */
+const maxSharedReadBytes = 64 * 1_024;
+
+/** Returns an SQL expression for an event's encrypted email in base64. It is null for a deleted or a larger email. */
+const sharedReadSql = (schema: string, eventId: string): string => `(
+  SELECT encode(q.sealed, 'base64')
+    FROM ${schema}.queued_emails q
+   WHERE q.event_id = ${eventId} AND octet_length(q.sealed) <= ${maxSharedReadBytes})`;
 
 /** A part of an encrypted email, with the size of the whole. */
 interface StoredPart {
@@ -55,6 +67,10 @@ export class EmailStore {
   private readonly insertStatement: GuardedStatement;
   /** Operators read one email at a time, because a large one takes several times its size in memory. */
   private readonly mutex = new KeyedMutex();
+  /** Reads the emails that a scan has claimed together with one statement. */
+  private readonly loader = new BatchLoader((eventIds: readonly string[]) => this.readBatch(eventIds));
+  /** Whether the workers' last read of the table has succeeded. */
+  private isReadable = false;
 
   constructor(
     private readonly seam: QueueSeam,
@@ -64,6 +80,14 @@ export class EmailStore {
       name: 'deliveries_queue_email',
       rows: 'SELECT inserted FROM stored',
     });
+  }
+
+  /**
+   * What the claim of a new delivery reads for {@link readIfSmall}. It is nothing until a read has succeeded, because a
+   * role that only runs other email handlers needs no right on the table.
+   */
+  get claimReads(): Tuning['reads'] {
+    return this.isReadable ? { name: 'emails', sql: (schema) => sharedReadSql(schema, 'd.event_id') } : undefined;
   }
 
   /** Inserts an encrypted email, given in base64, in its event's transaction. Returns false if it is already stored. */
@@ -96,12 +120,17 @@ export class EmailStore {
    *
    * @throws SealBrokenError
    */
-  async readIfSmall(eventId: string): Promise<{ readonly mail?: MailerOptions; readonly largeBytes?: number }> {
-    const part = await this.readPart(eventId, 0, 'worker');
-    if (!part) return {};
-    if (part.totalBytes > partBytes) return { largeBytes: part.totalBytes };
+  async readIfSmall(delivery: Delivery): Promise<{ readonly mail?: MailerOptions; readonly largeBytes?: number }> {
+    const { eventId } = delivery;
+    let base64 = (readWithClaim.get(delivery) as string | undefined) ?? (await this.loader.load(eventId));
+    if (base64 === null) {
+      const part = await this.readPart(eventId, 0, 'worker');
+      if (!part) return {};
+      if (part.totalBytes > partBytes) return { largeBytes: part.totalBytes };
+      base64 = part.base64;
+    }
     try {
-      const compressed = this.keys.open(eventId, Buffer.from(part.base64, 'base64'));
+      const compressed = this.keys.open(eventId, Buffer.from(base64, 'base64'));
       return { mail: await deserialize(compressed, maxSmallUnpackedBytes) };
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ERR_BUFFER_TOO_LARGE') throw error;
@@ -135,6 +164,23 @@ export class EmailStore {
     const rows = await this.seam.database.rows<{ id: string }>(sql);
     const emails = await Promise.all(rows.map(({ id }) => this.read(id)));
     return emails.filter((mail) => mail !== undefined);
+  }
+
+  /** Reads {@link sharedReadSql} for each of these events, in their order. */
+  private async readBatch(eventIds: readonly string[]): Promise<(string | null)[]> {
+    type Row = { id: string; base64: string | null };
+    const sql = `
+SELECT given.id, ${sharedReadSql(this.seam.schema, 'given.id')} AS base64
+  FROM unnest($1::uuid[]) AS given (id)`;
+    try {
+      const rows = await this.seam.queryForSend<Row>('deliveries_queued_emails', sql, [eventIds]);
+      this.isReadable = true;
+      const emailsByEventId = new Map(rows.map(({ id, base64 }) => [id, base64]));
+      return eventIds.map((id) => emailsByEventId.get(id) ?? null);
+    } catch (error) {
+      this.isReadable = false;
+      throw error;
+    }
   }
 
   /** Reads the part of an encrypted email that begins at a byte. Returns undefined if the email was deleted. */

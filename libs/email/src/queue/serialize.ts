@@ -55,11 +55,12 @@ export interface EmailLimits {
  */
 export function serialize(mail: MailerOptions, limits: EmailLimits): Buffer {
   const encoder = new Encoder(limits);
-  const json = Buffer.from(JSON.stringify(encoder.encode(mail, '')));
-  const header = Buffer.alloc(headerBytes);
-  header.writeUInt8(formatVersion, 0);
-  header.writeUInt32BE(json.length, 1);
-  return Buffer.concat([header, json, ...encoder.buffers]);
+  const json = JSON.stringify(encoder.encode(mail, ''));
+  const head = Buffer.allocUnsafe(headerBytes + Buffer.byteLength(json));
+  head.writeUInt8(formatVersion, 0);
+  head.writeUInt32BE(head.length - headerBytes, 1);
+  head.write(json, headerBytes);
+  return encoder.buffers.length === 0 ? head : Buffer.concat([head, ...encoder.buffers]);
 }
 
 /** Compresses a result of {@link serialize}. It is tuned for speed, because the caller's transaction waits. */
@@ -87,6 +88,8 @@ async function unpack(compressed: Buffer, maxOutputLength: number | undefined): 
   if (compressed.length <= maxSyncCompressionBytes) {
     try {
       return inflateRawSync(compressed, {
+        // Most emails then fit into one chunk, which saves joining several.
+        chunkSize: maxSyncCompressionBytes,
         maxOutputLength: Math.min(maxSyncUnpackedBytes, maxOutputLength ?? Infinity),
       });
     } catch (error) {

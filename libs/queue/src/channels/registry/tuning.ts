@@ -13,7 +13,7 @@ export interface Tuning {
    * The data that a send needs from other tables. The claim of a delivery that was just recorded puts it into
    * {@link readWithClaim}. `sql` is an expression on the delivery `d` that can't fail, and `name` identifies its text.
    */
-  readonly reads?: { readonly name: string; sql(schema: string): string };
+  readonly reads?: { readonly name: string; sql(schema: string): string } | undefined;
   /** Whether the channel's `deliveries` never returns a draft, so that `record` needn't call it. */
   readonly ignoresEvents?: boolean;
   /**

@@ -171,25 +171,34 @@ export function insertsWithStory(schema: string, storyFunction: StoryCall['of'])
  * encrypted email in base64.
  */
 export function insertsWithEmail(schema: string, storyFunction?: StoryCall['of']): Inserts {
+  const insertEmail = `
+  INSERT INTO ${schema}.queued_emails (event_id, sealed)
+  SELECT $emailEventId::text::uuid, decode($sealed::text, 'base64')`;
+  const lastParameters = [...(storyFunction ? storyParameters[storyFunction] : []), 'emailEventId', 'sealed'];
   const build = (name: string, parameters: readonly string[]): GuardedStatement => {
     const call = `${schema}.${name}($token, ${placeholders(parameters)})`;
-    const sql = `WITH stored AS (
-  INSERT INTO ${schema}.queued_emails (event_id, sealed)
-  SELECT $emailEventId::text::uuid, decode($sealed::text, 'base64') WHERE ${isOpen('$token')}
-) SELECT ${storyFunction ? storySql(schema, storyFunction, call) : call} AS answer`;
-    const ofStory = storyFunction ? storyParameters[storyFunction] : [];
-    const text = numberParameters(['token', ...parameters, ...ofStory, 'emailEventId', 'sealed'], sql);
+    const sql = `WITH stored AS (${insertEmail} WHERE ${isOpen('$token')})
+SELECT ${storyFunction ? storySql(schema, storyFunction, call) : call} AS answer`;
+    const text = numberParameters(['token', ...parameters, ...lastParameters], sql);
     return answerStatement('deliveries_record_email', text);
   };
-  return { one: build('record_one', recordOneParameters), many: build('record_many', recordManyParameters) };
+  const one = build('record_one', recordOneParameters);
+  const many = build('record_many', recordManyParameters);
+  // An ordinary email has one name, which is the hash of its address.
+  if (storyFunction !== 'record_subject') return { one, many };
+  const sql = `${insertOneSql(schema, `stored AS (${insertEmail}), `)} RETURNING ${storySql(schema, storyFunction, `''`)}`;
+  const text = numberParameters([...recordOneParameters, ...lastParameters], sql);
+  return { one: Object.assign(one, { cheaper: prepared('deliveries_insert_email', text) }), many };
 }
 
 /**
  * Inserts one event and its delivery like the function `record_one`, but without checking the transaction's token. That
  * saves PostgreSQL about 8 % of the CPU time of a small transaction.
+ *
+ * @param otherParts further common table expressions, each followed by a comma
  */
-const insertOneSql = (schema: string): string => `
-WITH event AS (
+const insertOneSql = (schema: string, otherParts = ''): string => `
+WITH ${otherParts}event AS (
   INSERT INTO ${schema}.events (id, type, payload, actor, delivery_ids, occurred_at)
   VALUES ($eventId::uuid, $type, $eventPayload, $actor, ARRAY[$id::uuid], statement_timestamp())
 )

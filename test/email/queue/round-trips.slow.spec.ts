@@ -1,0 +1,52 @@
+import { randomBytes } from 'node:crypto';
+import { Client } from 'pg';
+import { reset, useQueue } from './support';
+
+const fixture = useQueue();
+
+/** Returns a function that lists the statements from now on that read stored emails. */
+function watchReads(): () => ('claim' | 'read')[] {
+  const { mock } = jest.spyOn(Client.prototype, 'query');
+  return () =>
+    mock.calls
+      .map(([query]: unknown[]) => (query as { text?: string }).text ?? '')
+      .filter((text) => /FROM \S+queued_emails/.test(text))
+      .map((text) => (text.includes('claim_token') ? 'claim' : 'read'));
+}
+
+it('reads a new email with its claim, unless it has more than 64 KiB', async () => {
+  const { emails, sent } = await fixture.start({ pollInterval: '1m', workers: 1 });
+  const readsFor = async (bytes: number, group?: string) => {
+    const content = randomBytes(bytes);
+    const reads = watchReads();
+    await emails.sendMail({ ...reset, attachments: [{ content }] }, { group });
+    await fixture.ended();
+    expect(content.equals(sent.at(-1).attachments[0].content)).toBe(true);
+    const statements = reads();
+    jest.restoreAllMocks();
+    return statements;
+  };
+
+  // No claim names the table until the role is known to have the right.
+  expect(await readsFor(1)).toEqual(['read']);
+  expect(await readsFor(63 * 1_024)).toEqual(['claim']);
+  expect(await readsFor(1, 'newsletter')).toEqual(['claim']);
+  expect(await readsFor(64 * 1_024)).toEqual(['claim', 'read', 'read']);
+});
+
+it("reads a backlog's emails together, and gives each delivery its own", async () => {
+  const { emails, recorder, sent } = await fixture.start({ pollInterval: '1m', workers: 1 });
+  const subjectsByMessageId: Record<string, string> = {};
+  const reads = watchReads();
+
+  await recorder.transaction(async (tx) => {
+    for (let n = 0; n < 30; n++) {
+      const { deliveries } = await emails.sendMail({ ...reset, subject: `Email ${n}` }, { tx });
+      subjectsByMessageId[`<${deliveries[0]!.id}@shop.example>`] = `Email ${n}`;
+    }
+  });
+  await fixture.ended();
+
+  expect(Object.fromEntries(sent.map(({ messageId, subject }) => [messageId, subject]))).toEqual(subjectsByMessageId);
+  expect(reads().length).toBeLessThan(15);
+});
