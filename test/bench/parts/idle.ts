@@ -11,7 +11,7 @@ export const idlePart = queuePart(
     {
       what: atRest,
       units: { statements: 'a minute', [total]: 'ms a minute', connections: '' },
-      contenders: shopsOf(run, { kind: 'idle', emptyQueues, minutes: run.quick ? 1 : 2 }),
+      contenders: shopsOf(run, { kind: 'idle', emptyQueues, minutes: 2 }),
       sideBySide: true,
       // The counts are the same each time.
       rounds: 1,

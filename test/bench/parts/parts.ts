@@ -19,6 +19,7 @@ import { pagesPart } from './pages';
 import { poolerPart } from './pooler';
 import { productionParts } from './production';
 import { rabbitMqPart } from './rabbitmq';
+import { realWorkParts } from './real-work';
 import { recordPart } from './record';
 import { setUpsPart } from './set-ups';
 import { slotsPart } from './slots';
@@ -29,6 +30,7 @@ import { wholeWayPart } from './whole-way';
 
 /** The parts that docs/reference/benchmarks.md and test/bench/results.md show. */
 export const publishedParts: readonly Part[] = [
+  ...realWorkParts,
   everydayPart,
   carefulPart,
   setUpsPart,

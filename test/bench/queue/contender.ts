@@ -1,4 +1,5 @@
 import type { DeliveriesOptions } from 'nest-deliveries';
+import type { Transporter } from 'nodemailer';
 import type { DataSource } from 'typeorm';
 import type { Transaction } from './clients';
 import type { Receiver } from './webhooks/receiver';
@@ -28,6 +29,30 @@ export interface Contender {
    * @param listenUrl set if `url` leads to a pooler: the address for one direct connection
    */
   shop?(url: string, work: Work, emptyQueues: number, listenUrl?: string): Promise<Shop>;
+  /** Starts an application that records jobs or emails, and works on them with {@link realWorkSlots} slots. */
+  realWork?(url: string, jobs: RealJobs): Promise<RealQueue>;
+}
+
+/** The number of slots that this package has by default. */
+export const realWorkSlots = 20;
+
+/** These options keep a pool's connections and their plans during the turns of the others, as steady work would. */
+export const keptConnections = { idleTimeoutMillis: 0 };
+
+/** Jobs that take time. */
+export interface RealJobs {
+  readonly dataSource: DataSource;
+  /** Does the work of one job. */
+  readonly run: (job: any) => Promise<unknown>;
+  /** Set if the jobs are emails, which `run` passes to this transporter. */
+  readonly transporter: Transporter | undefined;
+  /** Returns the ordering key of order `n`, if the jobs have keys. */
+  readonly keyOf: ((n: number) => string) | undefined;
+}
+
+export interface RealQueue extends Worker {
+  /** Adds the job of order `n` in that order's transaction. */
+  add(tx: Transaction, job: any, n: number): Promise<unknown>;
 }
 
 /** What follows from an order: a webhook to the one endpoint of its tenant, or a call of a handler. */

@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
-import { Pool } from 'pg';
+import { Pool, type PoolConfig } from 'pg';
 import type { Transaction } from './clients';
 import type { Peers } from './peers';
-import { emptyNames, payload, type Contender, type Worker } from './contender';
+import { emptyNames, keptConnections, payload, realWorkSlots, type Contender, type Worker } from './contender';
 import { senderByHand, type WebhookJob } from './webhooks/by-hand';
 import { type CarefulJob, carefulSender } from './webhooks/careful';
 
@@ -23,6 +23,7 @@ const addListSql = `SELECT FROM graphile_worker.add_jobs(ARRAY(
     FROM unnest($1::text[], $2::text[]) job (task, payload)))`;
 
 const addJobSql = `SELECT FROM graphile_worker.add_job('${task}', $1::text::json)`;
+const addToQueueSql = `SELECT FROM graphile_worker.add_job('${task}', $1::text::json, $2::text)`;
 
 /**
  * Otherwise PostgreSQL plans the statements of `add_jobs` again for each call. A function's setting also works behind a
@@ -49,9 +50,9 @@ function behindPooler(url: string, listenUrl: string, max: number): { pgPool: Po
   };
 }
 
-function openPool(url: string, max: number): Pool {
+function openPool(url: string, max: number, options: PoolConfig = {}): Pool {
   const report = (error: Error): void => void process.stderr.write(`graphile-worker: ${error.message}\n`);
-  return new Pool({ connectionString: url, max })
+  return new Pool({ connectionString: url, max, ...options })
     .on('error', report)
     .on('connect', (client) => client.on('error', report));
 }
@@ -63,12 +64,15 @@ const forBacklog = { concurrentJobs: 24, maxPoolSize: 26, completeJobBatchDelay:
  * batched completion, which halves its statements at 200 per second.
  */
 const forOrders = { concurrentJobs: 100, maxPoolSize: 8, completeJobBatchDelay: 250 };
+/** For jobs that take time: its default pool, and as many slots as the other contenders have. */
+const forRealWork = { ...forOrders, concurrentJobs: realWorkSlots, maxPoolSize: 10 };
 
 /**
  * graphile-worker 0.18, with a local queue of 500.
  *
  * @param options.isCareful sends webhooks with {@link carefulSender}
- * @param options.isTuned false leaves out the local queue and batched completion, which are off by default
+ * @param options.isTuned false leaves out the local queue, batched completion and generic plans, which are off by
+ *   default
  */
 export function graphile({ load }: Peers, { isCareful = false, isTuned = true } = {}): Contender {
   const lib = async (): Promise<Graphile & { logger: object }> => {
@@ -80,7 +84,7 @@ export function graphile({ load }: Peers, { isCareful = false, isTuned = true } 
   };
   const start = async (
     url: string,
-    settings: typeof forOrders,
+    settings: typeof forOrders & { readonly pgPool?: Pool },
     handler: (job: never) => Promise<void>,
     emptyQueues = 0,
     listenUrl?: string,
@@ -100,7 +104,8 @@ export function graphile({ load }: Peers, { isCareful = false, isTuned = true } 
       }),
     };
     const taskList = Object.fromEntries([task, ...emptyNames(emptyQueues)].map((name) => [name, handler]));
-    const runner = await run({ preset: { worker }, pgPool: pooled?.pgPool, logger, noHandleSignals: true, taskList });
+    const pgPool = pooled?.pgPool ?? settings.pgPool;
+    const runner = await run({ preset: { worker }, pgPool, logger, noHandleSignals: true, taskList });
     runner.promise.catch(() => undefined);
     return {
       stop: () =>
@@ -114,6 +119,7 @@ export function graphile({ load }: Peers, { isCareful = false, isTuned = true } 
     async setUp(url) {
       const { runMigrations, logger } = await lib();
       await runMigrations({ connectionString: url, logger });
+      if (!isTuned) return;
       const pool = openPool(url, 1);
       await pool.query(genericPlans);
       await pool.end();
@@ -180,6 +186,17 @@ export function graphile({ load }: Peers, { isCareful = false, isTuned = true } 
           await worker.stop();
           await sender.close();
         },
+      };
+    },
+
+    async realWork(url, { run, keyOf }) {
+      // A named queue stays locked until its job's completion is written.
+      const settings = keyOf ? { ...forRealWork, completeJobBatchDelay: 0 } : forRealWork;
+      const pgPool = openPool(url, settings.maxPoolSize, keptConnections);
+      const worker = await start(url, { ...settings, pgPool }, async (job) => void (await run(job)));
+      return {
+        add: (tx, job, n) => tx.query(addToQueueSql, [JSON.stringify(job), keyOf?.(n) ?? null]),
+        stop: () => worker.stop().then(() => pgPool.end()),
       };
     },
 

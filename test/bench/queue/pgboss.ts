@@ -6,7 +6,9 @@ import {
   creditAllSql,
   creditSql,
   emptyNames,
+  keptConnections,
   payload,
+  realWorkSlots,
   transactionsAtOnce,
   type Contender,
   type Handle,
@@ -128,10 +130,10 @@ async function deleteCompleted(boss: PgBoss): Promise<void> {
  * @param options.notify `useListenNotify`, its quickest way to start a job. Polling is its cheapest
  */
 export function pgboss({ load }: Peers, { notify = false } = {}): Contender {
-  const start = async (url: string, listenUrl?: string): Promise<PgBoss> => {
+  const start = async (url: string, listenUrl?: string, poolOptions = {}): Promise<PgBoss> => {
     const { PgBoss: Class } = (await load('pg-boss')) as { PgBoss: new (options: object) => PgBoss };
     const options = { connectionString: url, max: 12, schedule: false, supervise: false, useListenNotify: notify };
-    const boss = new Class({ ...options, maintenanceIntervalSeconds: 1 });
+    const boss = new Class({ ...options, ...poolOptions, maintenanceIntervalSeconds: 1 });
     if (notify && listenUrl !== undefined) {
       // Its LISTEN doesn't work through a pooler, and no option gives it another address.
       const direct = new Class({ connectionString: listenUrl }).getDb();
@@ -215,6 +217,24 @@ export function pgboss({ load }: Peers, { notify = false } = {}): Contender {
           await boss.stop({ graceful: false });
           await sender.close();
         },
+      };
+    },
+
+    async realWork(url, { run, keyOf }) {
+      const boss = await start(url, undefined, keptConnections);
+      // Each slot is a worker, because a batch would hold its slots until its slowest job has ended.
+      for (let count = 0; count < realWorkSlots; count += 1) {
+        const id: string = await boss.work(queue, { pollingIntervalSeconds: 0.5 }, async ([job]) => {
+          await run(job!.data);
+          boss.notifyWorker(id);
+        });
+      }
+      return {
+        add(tx, job, n) {
+          const db: Db = { executeSql: async (text, values) => ({ rows: await tx.query(text, values) }) };
+          return boss.send(queue, job, { db, ...(keyOf && { singletonKey: keyOf(n) }) });
+        },
+        stop: () => boss.stop({ graceful: false }),
       };
     },
 

@@ -13,9 +13,11 @@ export const ownConnection = 'bench';
 /**
  * Counts the round trips of this process to PostgreSQL, outside the transactions of orders. The other queues have their
  * own copy of `pg`.
+ *
+ * @param options.withOrders also counts the connections of orders, whose name our workers share with TypeORM
  */
-export async function countStatements(): Promise<Statements> {
-  const ignored = new Set<unknown>([ownConnection, ordersConnection]);
+export async function countStatements({ withOrders = false } = {}): Promise<Statements> {
+  const ignored = new Set<unknown>(withOrders ? [ownConnection] : [ownConnection, ordersConnection]);
   let count = 0;
   const theirs = (await peers().load('pg')) as { Client: typeof Client };
   for (const { prototype } of [Client, theirs.Client]) {

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import {
   type DynamicModule,
   Module,
@@ -20,6 +21,7 @@ import {
   type PayloadOf,
   succeeded,
 } from 'nest-deliveries';
+import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
 import { Webhooks } from 'nest-deliveries/webhooks';
 import type { PoolClient } from 'pg';
 import { DataSource } from 'typeorm';
@@ -32,6 +34,7 @@ import {
   emptyNames,
   type Handle,
   payload,
+  type RealJobs,
   type Shop,
 } from '../contender';
 import { type eventTypes, messageOf, webhooksModule } from '../webhooks/application';
@@ -118,6 +121,17 @@ function batchHandlerOf(handle: Handle, batchSize: number, transactional = false
   return Handler;
 }
 
+function realHandlerOf({ run, keyOf }: RealJobs): Type {
+  const ordering = keyOf && { orderingKey: ({ seq }: PayloadOf<typeof updated>) => keyOf(seq) };
+  class Handler {
+    @DeliveryHandler(updated, { name: 'bench-0', ...ordering })
+    async run(job: PayloadOf<typeof updated>) {
+      await run(job);
+    }
+  }
+  return Handler;
+}
+
 const expireSomeSql = `
 UPDATE deliveries.deliveries SET settled_at = settled_at - interval '8 days'
  WHERE id IN (SELECT id FROM deliveries.deliveries ORDER BY id LIMIT 200) RETURNING id`;
@@ -185,6 +199,23 @@ export const ourShop: Contender = {
       ...cleanUpsOf(app),
       stop: () => app.close(),
     };
+  },
+
+  async realWork(_url, jobs) {
+    const { dataSource, transporter } = jobs;
+    if (!transporter) {
+      const app = await start(dataSource, { providers: [realHandlerOf(jobs)] });
+      const recorder = app.get(DeliveryRecorder);
+      return { add: ({ own }, job) => recorder.record(own, updated(job)), stop: () => app.close() };
+    }
+    const emailModule = EmailModule.forRoot({
+      encryptionKeys: `1:${randomBytes(32).toString('base64')}`,
+      transport: nodemailerTransport(transporter),
+      from: { name: 'Shop', address: 'shop@example.test' },
+    });
+    const app = await start(dataSource, { imports: [emailModule] });
+    const emails = app.get(EmailQueue);
+    return { add: ({ own }, mail) => emails.sendMail(mail, { tx: own }), stop: () => app.close() };
   },
 
   async isDrained(query) {

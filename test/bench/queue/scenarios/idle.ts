@@ -10,7 +10,7 @@ export interface Idle {
   readonly kind: 'idle';
   /** Further channels or queues. */
   readonly emptyQueues: number;
-  /** A whole number, because some timers fire once a minute. */
+  /** An even number, because our slowest timer fires every two minutes. */
   readonly minutes: number;
 }
 

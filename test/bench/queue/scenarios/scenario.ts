@@ -8,6 +8,7 @@ import { type Import, orderedImport } from './import';
 import { life, type Life } from './life';
 import { listsInTurns, type ListsInTurns } from './lists';
 import { orders, type Orders } from './orders';
+import { realWork, type RealWork } from './real-work';
 import { record, type Record } from './record';
 import { situationReads, type SituationReads } from './situation';
 import { snapshot, type Snapshot } from './snapshot';
@@ -23,6 +24,7 @@ export type Scenario =
   | Life
   | ListsInTurns
   | Orders
+  | RealWork
   | Record
   | SituationReads
   | Snapshot
@@ -57,6 +59,8 @@ export function runScenario(setting: Setting, scenario: Scenario): Promise<Figur
       return fleet(setting, scenario);
     case 'idle':
       return idle(setting, scenario);
+    case 'real work':
+      return realWork(setting, scenario);
     case 'record':
       return record(setting, scenario);
     case 'snapshot':
