@@ -6,9 +6,8 @@ import { gate, until } from '../../support/until';
 import { vacuum } from '../../support/vacuum';
 import { addBallast, ofHandler } from './support/ballast';
 import { type Run, totalOf, watchPages } from './support/reads';
-import { isLongRun } from '../../support/long-run';
 
-const waiting = isLongRun ? 100_000 : 25_000;
+const waiting = 100_000;
 const mostOf = (runs: Run[]): number =>
   Math.max(...runs.filter(({ statement }) => statement.includes('claimed AS')).map(({ pages }) => pages));
 

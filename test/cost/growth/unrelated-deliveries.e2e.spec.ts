@@ -9,7 +9,6 @@ import { vacuum } from '../../support/vacuum';
 import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { addBallast, type Columns, inKeysOf, ofHandler, retrying } from './support/ballast';
 import { type Run, totalOf, watchPages } from './support/reads';
-import { longOnly } from '../../support/long-run';
 
 const onEachPath = (state: Columns): Columns[] =>
   [{}, ofHandler('plain'), inKeysOf('ordered', 1)].map((place) => ({ ...place, ...state }));
@@ -98,18 +97,10 @@ function stepOf({ statement }: Run): string {
   return /SKIP LOCKED|AS copied/.test(statement) ? 'claim' : 'record';
 }
 
-const markedAs = (kind: string): string => `jsonb_build_object('${kind}', repeat('x', 200))`;
-
-async function pagesBeside(kinds: string[], from: number, to: number): Promise<Record<string, number>> {
-  for (const [index, kind] of kinds.entries()) {
-    // Each kind has its own numbers, because they name the ordering keys.
-    const offset = index * 4 * many;
-    for (const columns of ballasts[kind]!) {
-      await addBallast(database, { ...columns, payload: markedAs(kind) }, offset + from, offset + to);
-    }
-  }
+async function pagesBeside(kind: string, from: number, to: number): Promise<Record<string, number>> {
+  for (const columns of ballasts[kind]!) await addBallast(database, columns, from, to);
   await healthyEvents();
-  if (kinds.includes('blocked')) await workUntilNone(`asleep IS NULL AND payload ? 'blocked'`);
+  if (kind === 'blocked') await workUntilNone('asleep IS NULL');
   await vacuum(database);
   await healthyEvents();
   const runs = (await pagesOf(() => healthyEvents().then(healthyEvents))).filter((run) => !isTimed(run));
@@ -129,12 +120,9 @@ async function pagesBeside(kinds: string[], from: number, to: number): Promise<R
 
 const mostGrowth = { record: 2, claim: 2, settle: 2, firstLine: 10, scrape: 10 };
 
-const allKinds = Object.keys(ballasts);
-const mixes = [allKinds, ...longOnly(...allKinds.map((kind) => [kind]))];
-
-it.each(mixes.map((kinds) => [kinds]))('ten times as many deliveries that are %j', async (kinds) => {
-  const before = await pagesBeside(kinds, 0, few);
-  const after = await pagesBeside(kinds, few, many);
+it.each(Object.keys(ballasts))('ten times as many deliveries that are %s', async (kind) => {
+  const before = await pagesBeside(kind, 0, few);
+  const after = await pagesBeside(kind, few, many);
   const grown = Object.entries(mostGrowth)
     .filter(([step, factor]) => !(after[step]! / before[step]! <= factor))
     .map(([step]) => `${step}: from ${before[step]} to ${after[step]} pages`);
