@@ -1,6 +1,6 @@
 /**
- * The texts of 1.0.0-rc.1; new ones go into `later.ts`. `{name}` is replaced; texts with a count have a form for each
- * plural category of the language.
+ * All English texts of the portal, which are the fallback for every language. `{name}` is replaced; texts with a count
+ * have a form for each plural category of the language.
  */
 export const english = {
   // Every page
@@ -21,6 +21,14 @@ export const english = {
   tooMany: 'That was a lot at once. Wait a minute and try again.',
   cancel: 'Cancel',
   older: 'Older',
+  navigation: 'Webhooks',
+  search: 'Search',
+  searchLabel: 'Search messages',
+  searchHint: 'Subject, key, ID or event',
+  time: 'Time',
+  actions: 'Actions',
+  newest: 'Newest',
+  nextPage: 'Next page',
 
   // Endpoints
   addEndpoint: 'Add endpoint',
@@ -37,6 +45,11 @@ export const english = {
   accepted: { one: '{count} accepted', other: '{count} accepted' },
   failedCount: { one: '{count} failed', other: '{count} failed' },
   nothingSent: 'Nothing sent yet',
+  endpointsText: '{name} sends a signed request to these addresses when an event happens.',
+  noEndpointsTitle: 'No endpoints yet',
+  noEndpointsElsewhere: 'Endpoints that you add in {name} appear here.',
+  lastAttemptLabel: 'Last attempt',
+  moreTypes: { one: 'and {count} more', other: 'and {count} more' },
 
   // State of an endpoint
   working: 'Working',
@@ -48,6 +61,29 @@ export const english = {
   disabledGone: 'It answered 410 Gone on {at}, which unsubscribes it. Enable it if that was a mistake.',
   disabledFailing: 'Every attempt failed for five days, so it was disabled on {at}. Repair it, then enable it.',
   thenResend: 'Then you can resend what failed in the meantime.',
+  rejecting: 'Rejects some events',
+  blockedLabel: 'Blocked',
+  behind: 'Behind',
+  unconfirmed: 'Not confirmed yet',
+  rejects: 'Answers {status} to {type}',
+  rejectsSince: {
+    one: 'It answers {status} to {type}: {count} message since {since}.',
+    other: 'It answers {status} to {type}: {count} messages since {since}.',
+  },
+  rejectsAdvice: 'It accepts other events. Handle this one, or unsubscribe from it with Edit.',
+  behindSince: 'Messages have been waiting for their first attempt since {since}.',
+  behindAdvice: 'If your application is slow, let it store each event, answer, and do the work afterwards.',
+  behindAtSender: 'The delay is at {name}, not at your endpoint. You don’t need to do anything.',
+  behindAtLimit: 'They are sent as fast as the rate limit of this endpoint allows.',
+  blockedCount: {
+    one: '{count} message waits for an earlier one with the same subject, which was not accepted.',
+    other: '{count} messages wait for an earlier one with the same subject, which was not accepted.',
+  },
+  blockedAdvice: 'Make your endpoint accept the earlier message, or open that message and skip it.',
+  disabledFailingFor: 'Every attempt failed for {days} days, so it was disabled on {at}. Repair it, then enable it.',
+  unconfirmedText: 'No request has been accepted with these settings yet.',
+  perSecondLimit: { one: 'At most {count} message per second', other: 'At most {count} messages per second' },
+  headerNames: 'Headers: {names}',
 
   // Form
   editEndpoint: 'Edit endpoint',
@@ -70,6 +106,28 @@ export const english = {
   chooseOne: 'Choose at least one event.',
   removeEndpoint: 'Remove endpoint',
   removeText: 'Messages that wait for it won’t be sent. This can’t be undone.',
+  urlNotHttps: 'The address must begin with https://, because messages are only sent encrypted.',
+  urlMalformed: 'This is not a complete address. Enter one such as https://example.com/webhooks.',
+  urlTooLong: 'The address is longer than 2,048 characters.',
+  urlCharacter: 'The address contains a space, a line break or a backslash. Write a space as %20.',
+  urlFragment: 'Remove the # and what follows it, because that part is never sent. Write a # in a value as %23.',
+  urlCredentials:
+    'Remove the user name and password from the address. Send them in the header Authorization, under More.',
+  urlPort: 'The address must use port 443 or 8443.',
+  urlPrivate: 'This address can’t be reached from the internet. Enter a public one, or use a tunnel to your computer.',
+  urlHost: 'The host name is not valid. Enter a complete one, such as hooks.example.com.',
+  headerLine: 'Line {line} is not a header. Write a name, a colon and a value, such as X-Api-Key: 123.',
+  headerName: 'The name of a header may only contain letters, digits and hyphens, such as X-Api-Key.',
+  headerValue: 'The value of {header} may only contain ASCII characters. Encode it.',
+  headerTwice: '{header} is there twice. Remove one.',
+  headerReserved: '{header} can’t be set. Remove it.',
+  headersTooLong: 'At most 20 headers with 4,096 characters in all are possible.',
+  invalidRule: 'It {rule}.',
+  didYouMean: 'Did you mean {name}?',
+  unknownChoice: 'There is no {value} to choose.',
+  unknownParameter: 'The address has the unknown parameter {name}, which was ignored.',
+  ownTextSecretHint: 'Only if your application has one already: any text of at least 16 characters.',
+  untilBeforeFrom: 'It must be later than From.',
 
   // Secret
   secret: 'Signing secret',
@@ -84,6 +142,21 @@ export const english = {
   verify: 'Verify the signature',
   verifyText: 'So that your application accepts only requests from {name}:',
   done: 'Continue',
+  whyRotate: 'What happens to the current secret?',
+  keepOldSecret: 'Keep it valid for a day',
+  keepOldSecretHint: 'Requests are signed with both secrets, so you have time to replace it.',
+  endOldSecret: 'End it now, because it has leaked',
+  endOldSecretHint:
+    'All earlier secrets end too. Requests that your application refuses until it has the new one are retried.',
+  secretEnded: 'The earlier secrets have ended. Requests are signed only with this one.',
+  oldSecretsUntil: 'Requests are also signed with an earlier secret until {until}.',
+  revokeOldSecrets: 'End earlier secrets now',
+  keepOldSigningHint: 'It signs requests until then, so you have time to make your application accept both secrets.',
+  oldSecretSignsUntil: 'The old secret signs until {until}. Accept both, or switch now.',
+  oldSecretStillSigns: 'The old secret signs until {until}. Accept both until then.',
+  keepOldSecretUntil: 'Keep it valid until {until}',
+  switchSecretNow: 'Switch now',
+  onlyCurrentSecret: 'Requests are signed only with the current secret.',
 
   // Endpoint
   sendTest: 'Send test',
@@ -103,6 +176,50 @@ export const english = {
   testPending: 'The test is on its way.',
   resendPending: 'It is on its way.',
 
+  // Test
+  testAccepted: 'Your endpoint accepted the test.',
+  testFailed: 'The test failed.',
+  testInterrupted: 'The test was not sent, because of a problem at {name}. Your endpoint is not at fault.',
+  testNotSent: 'The test has not been sent yet. Its result will be among the attempts.',
+
+  // Statistics
+  period: 'Period',
+  period1h: '1 hour',
+  period24h: '24 hours',
+  period7d: '7 days',
+  period30d: '30 days',
+  performance: 'Performance',
+  successRate: 'Success rate',
+  responseTime: 'Response time',
+  median: 'Median',
+  percentile95: '95th percentile',
+  percentile95Is: '95% within {duration}',
+  medianIs: 'median {duration}',
+  ofAttempts: { one: 'of {count} attempt', other: 'of {count} attempts' },
+  messagesNow: { one: 'message now', other: 'messages now' },
+  noAttemptsInPeriod: 'No attempts in this period.',
+  noAnswersInPeriod: 'no answers',
+  onlySince: 'Only the attempts since {since} are counted.',
+  showTable: 'Show as a table',
+
+  // Attempts
+  result: 'Result',
+  details: 'Details',
+  duration: 'Duration',
+  redirectsTo: 'Redirects to',
+  response: 'Response',
+  responseStart: 'Start of the response',
+  requestHeaders: 'Request headers',
+  noneAmongAttempts: 'None of these attempts has failed.',
+  tls_expired: 'Certificate has expired',
+  tls_not_yet_valid: 'Certificate is not valid yet',
+  tls_self_signed: 'Self-signed certificate',
+  tls_wrong_name: 'Certificate of another host',
+  tls_incomplete_chain: 'Incomplete certificate chain',
+  tls_untrusted: 'Untrusted certificate',
+  tls_plain_http: 'The server doesn’t use HTTPS',
+  tls_handshake: 'TLS handshake failed',
+
   // Result of an attempt
   answered: 'Answered {status}',
   no_answer: 'No answer in time',
@@ -111,6 +228,33 @@ export const english = {
   closed: 'Connection closed before an answer',
   endpoint_disabled: 'The endpoint was disabled',
   interrupted: 'Interrupted by us; it will be repeated',
+
+  // What to do about a failed attempt
+  adviceRedirect: 'Redirects are not followed. Enter the final address as the URL.',
+  adviceRefused: 'Check how your application handles this event and its signature.',
+  adviceUnauthorized: 'Check the signing secret, the headers, and any login on this path.',
+  adviceNotFound: 'Check the path of the URL, and that it accepts POST.',
+  adviceGone: 'This status disables the endpoint. Answer 200 if you still want its messages.',
+  adviceTooLarge: 'Allow larger request bodies in your application and its proxy.',
+  adviceTooMany:
+    'Your application limits requests. While it accepts some, sending slows down by itself. If you have set the most messages per second, lower that instead.',
+  adviceGateway: 'Check that your application runs, and that its proxy reaches it.',
+  adviceServerError: 'Your application failed with an error. Look at its logs for this time.',
+  adviceOtherStatus: 'Answer with a status from 200 to 299 to accept a message.',
+  adviceNoAnswer: 'Let your application store the event, answer, and do the work afterwards.',
+  adviceNotConnected:
+    'Check the host name, that your server runs, and that your firewall allows requests from the internet.',
+  adviceClosed: 'Your application or its proxy closed the connection. Look for a crash or a restart at this time.',
+  adviceDisabled: 'Enable the endpoint, then send the messages that it missed.',
+  adviceInterrupted: 'You don’t need to do anything.',
+  adviceExpired: 'Renew the certificate, and reload your server.',
+  adviceNotYetValid: 'Check the start date of the certificate, and the clock of the system that issued it.',
+  adviceAuthority: 'Use a certificate from a public authority, such as Let’s Encrypt.',
+  adviceWrongName: 'Use a certificate that covers the host name in the URL, or correct the URL.',
+  adviceChain: 'Let your server send the intermediate certificates too, such as fullchain.pem.',
+  advicePlainHttp: 'The server answers without encryption on this port. Turn on TLS, or correct the port.',
+  adviceHandshake: 'Allow TLS 1.2 or newer for this host name, and don’t require a client certificate.',
+  adviceCertificate: 'Check that the certificate is valid, covers the host name, and comes with its intermediate ones.',
 
   // Resend what failed
   resendFailed: 'Resend failed messages',
@@ -127,6 +271,46 @@ export const english = {
     other:
       'Resending has stopped, and {count} messages were not sent. Send a test to check the endpoint, then resend them.',
   },
+
+  // Send what was missed
+  waitingCount: { one: '{count} message is waiting.', other: '{count} messages are waiting.' },
+  failedMessages: { one: '{count} message has failed.', other: '{count} messages have failed.' },
+  missedMany: { one: 'More than {count} message was missed.', other: 'More than {count} messages were missed.' },
+  waitingText: 'Waiting messages are retried automatically, but the next attempt can be hours away.',
+  waitingForRate:
+    'Your endpoint has asked to slow down, so waiting messages are sent automatically at the rate that it accepts.',
+  failedMessagesText: 'Failed messages are only sent again if you ask for it.',
+  sendWaiting: { one: 'Send the waiting message now', other: 'Send the {count} waiting messages now' },
+  sendMissed: { one: 'Send the missed message now', other: 'Send the {count} missed messages now' },
+  sendAllMissed: 'Send all missed messages now',
+  chooseSpan: 'Choose a time span',
+  recovering: { one: 'Sending {count} missed message', other: 'Sending {count} missed messages' },
+  recovered: { one: 'The missed message was accepted.', other: 'All {count} missed messages were accepted.' },
+  recoveredPartly: 'Not all missed messages were accepted.',
+  recoveryStopped: 'Sending has stopped before all missed messages were sent.',
+  recoveryAdvice: 'Nothing is lost. When your endpoint accepts messages again, send the rest.',
+  leftCount: { one: '{count} not sent yet', other: '{count} not sent yet' },
+  skippedCount: { one: '{count} skipped', other: '{count} skipped' },
+  resendQueued: {
+    one: '{count} message was queued again. The attempts show its result.',
+    other: '{count} messages were queued again. The attempts show their results.',
+  },
+
+  // Order
+  inOrder: 'In order',
+  inOrderHint:
+    'Messages about the same subject, such as one order, arrive one at a time. If one fails, the later ones wait until it is accepted or you skip it.',
+  blocking: 'Blocks others',
+  blockingTitle: 'Messages that block others',
+  blocks: {
+    one: '{count} message about {subject} waits for this one.',
+    other: '{count} messages about {subject} wait for this one.',
+  },
+  waitsFor: 'It waits for an earlier message about the same subject: {message}',
+  skipMessage: 'Skip',
+  skipHint: 'Skip gives up this message at this endpoint, and the next one is sent.',
+  skipped: 'Skipped',
+  showAll: 'Show all',
 
   // Messages
   type: 'Event',
@@ -150,6 +334,25 @@ export const english = {
   content: 'Content',
   unreadableUrl: 'The URL can’t be read at the moment.',
   unreadable: 'The content can’t be read any more. Everything else is complete.',
+  subject: 'Subject',
+  key: 'Key',
+  messageId: 'Message ID',
+  created: 'Created',
+  raw: 'Raw, as it was signed',
+  rawUnsent: 'Raw',
+  filtered: 'Filtered',
+  filteredText: 'The filter of this endpoint left it out. Resend only sends it if the filter now lets it pass.',
+  filteredAgain: 'It was filtered again, so nothing was sent.',
+  endpointRemoved: 'Endpoint removed',
+  endpointsRemoved: 'Its endpoints have been removed.',
+  contentFor: 'As it is sent to {endpoint}.',
+  contentForOthers: 'Show it for {endpoints}.',
+  contentUnavailable: 'The content can’t be shown at the moment.',
+  download: 'Download',
+  exportCsv: 'Export CSV',
+  clearFilter: 'Clear',
+  searchAdvice: 'Enter a whole subject, key, message ID or event. Subjects and keys must match exactly.',
+  noneSoFar: 'None of the messages that were looked through matches.',
 
   // Events
   noEvents: 'No events are described yet.',
@@ -157,4 +360,5 @@ export const english = {
   schema: 'Schema',
   subscribe: 'Subscribe',
   deprecated: 'Deprecated',
+  eventsText: 'What {name} can send to your endpoints.',
 } as const;

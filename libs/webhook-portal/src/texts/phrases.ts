@@ -1,9 +1,5 @@
 import { html, type Html, type HtmlValue, raw } from '../../../pages/src';
-import { english as first } from './english';
-import { later } from './later';
-
-/** All English texts of the portal, which are the fallback for every language. */
-const english = { ...first, ...later };
+import { english } from './english';
 
 type English = typeof english;
 
@@ -17,13 +13,6 @@ export type PluralTexts = Readonly<Partial<Record<Intl.LDMLPluralRule, string>> 
 export type PortalTranslation = {
   readonly [Name in PhraseName]?: English[Name] extends string ? string : PluralTexts;
 };
-
-/**
- * The texts of 1.0.0-rc.1. It gets no new ones, so that `Required<PortalTexts>` keeps compiling.
- *
- * @deprecated Use {@link PortalTranslation}, which has all texts.
- */
-export type PortalTexts = Pick<PortalTranslation, keyof typeof first>;
 
 /** The language of a visitor's pages. */
 export interface Language {
