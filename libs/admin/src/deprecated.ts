@@ -7,7 +7,7 @@ import {
   refuseUnknownKeys,
   type Throughput,
 } from '../../operations/src';
-import { ApiProperty, type IncomingRequest } from '../../pages/src';
+import { ApiProperty, type IncomingRequest, GetPage } from '../../pages/src';
 import { ConditionsModel } from './api/api-model';
 import { documented, type RouteDescription } from './api/documented';
 import { readOperation, readQuery } from './api/read-request';
@@ -81,51 +81,50 @@ export abstract class DeprecatedPages {
   /** Sends the HTTP response for a dashboard page. */
   protected abstract readonly responder: DashboardResponder;
 
-  @Get('overview')
+  @GetPage('overview')
   overview(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.redirect(request, response, 1, ({ window }) =>
+    return this.redirect(request, response, ({ window }) =>
       withQuery('now', window ? { window: window === '6h' || window === '24h' ? '1d' : window } : {}),
     );
   }
 
-  @Get('deliveries')
+  @GetPage('deliveries')
   list(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.redirect(request, response, 1, listHref);
+    return this.redirect(request, response, listHref);
   }
 
-  @Get('deliveries/bulk')
+  @GetPage('deliveries/bulk')
   confirmBulk(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.redirect(request, response, 2, listHref);
+    return this.redirect(request, response, listHref);
   }
 
-  @Get('deliveries/:id')
-  detail(@Param('id') id: string, @Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.redirect(request, response, 2, () => messageHref(id));
+  @GetPage('deliveries/:id')
+  detail(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
+    return this.redirect(request, response, () => messageHref(id));
   }
 
-  @Get('deliveries/:id/cancel')
-  confirmCancel(@Param('id') id: string, @Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.redirect(request, response, 3, () => messageHref(id));
+  @GetPage('deliveries/:id/cancel')
+  confirmCancel(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
+    return this.redirect(request, response, () => messageHref(id));
   }
 
-  @Get('audit')
+  @GetPage('audit')
   audit(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.redirect(request, response, 1, (query) => withQuery('log', query));
+    return this.redirect(request, response, (query) => withQuery('log', query));
   }
 
-  @Get('pause')
+  @GetPage('pause')
   confirmPause(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.redirect(request, response, 1, (query) => withQuery('receiver', query));
+    return this.redirect(request, response, (query) => withQuery('receiver', query));
   }
 
   /** Redirects a URL of 0.1.0 to the current page that `buildHref` derives from its query. */
   private redirect(
     request: IncomingRequest,
     response: unknown,
-    depth: number,
     buildHref: (query: Record<string, string>) => string,
   ): Promise<void> {
-    return this.responder.sendPage(request, response, depth, (_view, query) => {
+    return this.responder.sendPage(request, response, (_view, query) => {
       // Only `id` could be repeated.
       const entries = [...query.keys()].map((key) => [key, query.getAll(key).join(',')] as const);
       return { goTo: buildHref(Object.fromEntries(entries.filter(([, value]) => value !== ''))) };

@@ -7,6 +7,7 @@ export { refuseForeignReads } from './foreign-requests';
 export { type ConfiguredGuards, HostGuards, hostGuardsToken } from './host-guards';
 export { acceptForms, readForm } from './form';
 export { Html, html, type HtmlValue, raw } from './html';
+export { GetPage, pageDepth, PostForm } from './page-route';
 export { requestCookie, requestHeader, type IncomingRequest, requestPath, requestQuery, relativeRoot } from './request';
 export { servedPath, SiteRoutes } from './routes';
 export { formToken, crossSiteProblem } from './same-site';

@@ -14,6 +14,7 @@ import {
   relativeRoot,
   SiteRoutes,
   crossSiteProblem,
+  pageDepth,
 } from '../../../pages/src';
 import { codeOf } from '../../../queue/src';
 import { Operators } from '../operators';
@@ -45,20 +46,16 @@ export class DashboardResponder {
     private readonly routes: SiteRoutes,
   ) {}
 
-  /**
-   * Renders a page and sends it, or sends the redirect that `work` returns. Errors become error pages.
-   *
-   * @param depth number of path segments of the page below the root of the dashboard
-   */
+  /** Renders a page and sends it, or sends the redirect that `work` returns. Errors become error pages. */
   async sendPage(
     request: IncomingRequest,
     response: unknown,
-    depth: number,
     work: (view: View, query: URLSearchParams) => DashboardResponse | Promise<DashboardResponse>,
   ): Promise<void> {
     const { token, cookie } = formToken(request);
     const isRefresh = requestHeader(request, 'x-refresh') !== undefined;
     const notice = isRefresh ? undefined : readNotice(request);
+    const depth = pageDepth(request);
     const root = relativeRoot(request, depth);
     const view: View = {
       root,
@@ -102,7 +99,7 @@ export class DashboardResponder {
     response: unknown,
     work: (form: URLSearchParams, actor: string, view: View) => Promise<DashboardResponse>,
   ): Promise<void> {
-    await this.sendPage(request, response, 1, async (view) => {
+    await this.sendPage(request, response, async (view) => {
       const form = await readForm(request);
       const why = crossSiteProblem(request, form);
       if (why !== undefined) return errorResponse(view, csrfProblem(why));

@@ -3,7 +3,6 @@ import {
   Get,
   Inject,
   Param,
-  Post,
   Req,
   Res,
   UseFilters,
@@ -11,7 +10,7 @@ import {
   VERSION_NEUTRAL,
   type Type,
 } from '@nestjs/common';
-import { ApiExcludeController, HostGuards, type IncomingRequest } from '../../../pages/src';
+import { ApiExcludeController, HostGuards, type IncomingRequest, GetPage, PostForm } from '../../../pages/src';
 import type { ResolvedAdminOptions } from '../admin-options';
 import { DeprecatedPages } from '../deprecated';
 import { DashboardActions } from './dashboard-actions';
@@ -40,74 +39,74 @@ abstract class DashboardRoutes extends DeprecatedPages {
     this.responder.redirectToOverview(request, response);
   }
 
-  @Get('now')
+  @GetPage('now')
   now(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.pages.now(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.pages.now(view, query));
   }
 
-  @Get(handlersPath)
+  @GetPage(handlersPath)
   handlers(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.handlerPages.list(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.handlerPages.list(view, query));
   }
 
-  @Get('handler')
+  @GetPage('handler')
   handler(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.handlerPages.show(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.handlerPages.show(view, query));
   }
 
-  @Get('messages')
+  @GetPage('messages')
   messages(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.pages.messages(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.pages.messages(view, query));
   }
 
-  @Get('messages/:id')
-  message(@Param('id') id: string, @Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 2, (view) => this.pages.message(view, id));
+  @GetPage('messages/:id')
+  message(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
+    return this.responder.sendPage(request, response, (view) => this.pages.message(view, id));
   }
 
-  @Get('failures')
+  @GetPage('failures')
   failures(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.receiverPages.failures(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.receiverPages.failures(view, query));
   }
 
-  @Get('receiver')
+  @GetPage('receiver')
   receiver(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.receiverPages.show(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.receiverPages.show(view, query));
   }
 
-  @Get('receivers')
+  @GetPage('receivers')
   receivers(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.receiverPages.list(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.receiverPages.list(view, query));
   }
 
-  @Get('processes')
+  @GetPage('processes')
   processes(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.handlerPages.processes(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.handlerPages.processes(view, query));
   }
 
-  @Get('replay')
+  @GetPage('replay')
   replay(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.handlerPages.replay(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.handlerPages.replay(view, query));
   }
 
-  @Get('run-again')
+  @GetPage('run-again')
   runAgain(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.pages.runAgain(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.pages.runAgain(view, query));
   }
 
-  @Get('confirm')
+  @GetPage('confirm')
   confirm(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.pages.confirm(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.pages.confirm(view, query));
   }
 
-  @Get('log')
+  @GetPage('log')
   log(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.pages.log(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.pages.log(view, query));
   }
 
-  @Get('search')
+  @GetPage('search')
   search(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, 1, (view, query) => this.pages.search(view, query));
+    return this.responder.sendPage(request, response, (view, query) => this.pages.search(view, query));
   }
 
   @Get('assets/:name')
@@ -121,8 +120,8 @@ abstract class DashboardRoutes extends DeprecatedPages {
     this.responder.redirect(response, './now');
   }
 
-  @Post(':action')
-  act(@Param('action') action: string, @Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
+  @PostForm(':action')
+  act(@Req() request: IncomingRequest, @Res() response: unknown, @Param('action') action: string): Promise<void> {
     return this.responder.handleForm(request, response, (form, actor, view) =>
       this.actions.run(action, form, actor, view),
     );

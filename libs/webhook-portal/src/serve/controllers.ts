@@ -23,6 +23,8 @@ import {
   relativeRoot,
   SiteRoutes,
   crossSiteProblem,
+  GetPage,
+  pageDepth,
 } from '../../../pages/src';
 import { knownZone } from '../link/locale';
 import { type LinkedVisit, linkRoute, linkSegmentCount, PortalLinks } from '../link/portal-links';
@@ -74,14 +76,16 @@ function linkController(path: string): Type {
     }
 
     /** Answers with a new token, for a page that stays open. */
-    @Get('renew')
+    @GetPage('renew')
     renew(@Req() request: IncomingRequest, @Res() response: unknown): void {
-      const visit = this.links.read(linkToken(request, 1));
+      const depth = pageDepth(request);
+      const visit = this.links.read(linkToken(request, depth));
       if (visit) this.server.sendText(response, this.links.issue(visit, visit.openedAt));
-      else this.server.sendExpired(request, response, linkPageAddress(1));
+      else this.server.sendExpired(request, response, linkPageAddress(depth));
     }
 
-    protected async serve(request: IncomingRequest, response: unknown, depth: number, action: Action): Promise<void> {
+    protected async serve(request: IncomingRequest, response: unknown, action: Action): Promise<void> {
+      const depth = pageDepth(request);
       const visit = this.links.read(linkToken(request, depth));
       const address = linkPageAddress(depth);
       if (!visit) return this.server.sendExpired(request, response, address);
@@ -154,7 +158,8 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
       this.server.redirect(response, `${this.routes.folderFromStart(request)}endpoints`);
     }
 
-    protected async serve(request: IncomingRequest, response: unknown, depth: number, action: Action): Promise<void> {
+    protected async serve(request: IncomingRequest, response: unknown, action: Action): Promise<void> {
+      const depth = pageDepth(request);
       const tenant = await tenantOf(request);
       if (!tenant) throw new ForbiddenException('This user has no webhooks.');
       const { token, cookie } = formToken(request);

@@ -1,5 +1,5 @@
-import { Get, Param, Post, Req, Res } from '@nestjs/common';
-import type { IncomingRequest } from '../../../pages/src';
+import { Param, Req, Res } from '@nestjs/common';
+import { type IncomingRequest, GetPage, PostForm } from '../../../pages/src';
 import * as endpoints from './endpoint-actions';
 import * as messages from './message-actions';
 import * as resends from './resend-actions';
@@ -10,136 +10,129 @@ import type { Action } from './visit';
 
 /** The pages and forms of the portal. They use `@Res()`, so that the application's interceptors can't wrap them. */
 export abstract class PortalRoutes {
-  /**
-   * Identifies the visitor, runs the action of a route, and sends its answer.
-   *
-   * @param depth number of path segments of the page
-   */
-  protected abstract serve(request: IncomingRequest, response: unknown, depth: number, action: Action): Promise<void>;
+  /** Identifies the visitor, runs the action of a route, and sends its answer. */
+  protected abstract serve(request: IncomingRequest, response: unknown, action: Action): Promise<void>;
 
-  @Get('endpoints')
+  @GetPage('endpoints')
   endpoints(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, 1, endpoints.showEndpoints);
+    return this.serve(request, response, endpoints.showEndpoints);
   }
 
-  @Post('endpoints')
+  @PostForm('endpoints')
   create(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, 1, requireAdding(endpoints.createEndpoint));
+    return this.serve(request, response, requireAdding(endpoints.createEndpoint));
   }
 
-  @Get('endpoints/new')
+  @GetPage('endpoints/new')
   add(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, 2, requireManageRight(requireAdding(endpoints.newEndpoint)));
+    return this.serve(request, response, requireManageRight(requireAdding(endpoints.newEndpoint)));
   }
 
-  @Get('endpoints/:id')
+  @GetPage('endpoints/:id')
   endpoint(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 2, (visit) => endpoints.showEndpoint(visit, id));
+    return this.serve(request, response, (visit) => endpoints.showEndpoint(visit, id));
   }
 
-  @Post('endpoints/:id')
+  @PostForm('endpoints/:id')
   update(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 2, (visit) => endpoints.updateEndpoint(visit, id));
+    return this.serve(request, response, (visit) => endpoints.updateEndpoint(visit, id));
   }
 
-  @Get('endpoints/:id/edit')
+  @GetPage('endpoints/:id/edit')
   edit(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
     return this.serve(
       request,
       response,
-      3,
       requireManageRight((visit) => endpoints.editEndpoint(visit, id)),
     );
   }
 
-  @Post('endpoints/:id/test')
+  @PostForm('endpoints/:id/test')
   test(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 3, (visit) => endpoints.sendTest(visit, id));
+    return this.serve(request, response, (visit) => endpoints.sendTest(visit, id));
   }
 
-  @Get('endpoints/:id/rotate')
+  @GetPage('endpoints/:id/rotate')
   askRotate(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
     return this.serve(
       request,
       response,
-      3,
       requireManageRight((visit) => secrets.showRotatePage(visit, id)),
     );
   }
 
-  @Post('endpoints/:id/rotate')
+  @PostForm('endpoints/:id/rotate')
   rotate(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 3, (visit) => secrets.rotateSecret(visit, id));
+    return this.serve(request, response, (visit) => secrets.rotateSecret(visit, id));
   }
 
-  @Post('endpoints/:id/revoke')
+  @PostForm('endpoints/:id/revoke')
   revoke(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 3, (visit) => secrets.revokeOldSecrets(visit, id));
+    return this.serve(request, response, (visit) => secrets.revokeOldSecrets(visit, id));
   }
 
-  @Post('endpoints/:id/enable')
+  @PostForm('endpoints/:id/enable')
   enable(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 3, (visit) => endpoints.enableEndpoint(visit, id));
+    return this.serve(request, response, (visit) => endpoints.enableEndpoint(visit, id));
   }
 
-  @Post('endpoints/:id/disable')
+  @PostForm('endpoints/:id/disable')
   disable(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 3, (visit) => endpoints.disableEndpoint(visit, id));
+    return this.serve(request, response, (visit) => endpoints.disableEndpoint(visit, id));
   }
 
-  @Post('endpoints/:id/remove')
+  @PostForm('endpoints/:id/remove')
   remove(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 3, (visit) => endpoints.removeEndpoint(visit, id));
+    return this.serve(request, response, (visit) => endpoints.removeEndpoint(visit, id));
   }
 
-  @Get('endpoints/:id/resend')
+  @GetPage('endpoints/:id/resend')
   countFailed(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
     return this.serve(
       request,
       response,
-      3,
       requireManageRight((visit) => resends.countFailed(visit, id)),
     );
   }
 
-  @Post('endpoints/:id/resend')
+  @PostForm('endpoints/:id/resend')
   resendFailed(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 3, (visit) => resends.resendFailed(visit, id));
+    return this.serve(request, response, (visit) => resends.resendFailed(visit, id));
   }
 
-  @Post('endpoints/:id/recover')
+  @PostForm('endpoints/:id/recover')
   recover(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 3, (visit) => resends.recover(visit, id));
+    return this.serve(request, response, (visit) => resends.recover(visit, id));
   }
 
-  @Get('messages.csv')
+  @GetPage('messages.csv')
   export(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, 1, messages.exportMessages);
+    return this.serve(request, response, messages.exportMessages);
   }
 
-  @Get('messages')
+  @GetPage('messages')
   messages(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, 1, messages.showMessages);
+    return this.serve(request, response, messages.showMessages);
   }
 
-  @Get('messages/:id')
+  @GetPage('messages/:id')
   message(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 2, (visit) => messages.showMessage(visit, id));
+    return this.serve(request, response, (visit) => messages.showMessage(visit, id));
   }
 
-  @Post('messages/:id/resend')
+  @PostForm('messages/:id/resend')
   resend(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 3, (visit) => messages.resendMessage(visit, id));
+    return this.serve(request, response, (visit) => messages.resendMessage(visit, id));
   }
 
-  @Post('messages/:id/skip')
+  @PostForm('messages/:id/skip')
   skip(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, 3, (visit) => messages.skipMessage(visit, id));
+    return this.serve(request, response, (visit) => messages.skipMessage(visit, id));
   }
 
-  @Get('events')
+  @GetPage('events')
   events(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, 1, ({ view, catalog, findExampleHeaders }) =>
+    return this.serve(request, response, ({ view, catalog, findExampleHeaders }) =>
       eventsPage(view, catalog, findExampleHeaders),
     );
   }
