@@ -11,7 +11,7 @@ export { GetPage, pageDepth, PostForm } from './page-route';
 export { requestCookie, requestHeader, type IncomingRequest, requestPath, requestQuery, relativeRoot } from './request';
 export { servedPath, SiteRoutes } from './routes';
 export { formToken, crossSiteProblem } from './same-site';
-export { bodyScript, bodyView, readableText } from './look/body';
+export { bodyView, readableText } from './look/body';
 export { type Point, type Series, timeChart, type TimeChart } from './look/chart';
 export { badge, card, type Fact, facts, heading, type Stat, stats, type Tab, tabs, type Tone } from './look/parts';
 export { type Column, type Row, table } from './look/table';

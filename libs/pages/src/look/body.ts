@@ -53,27 +53,3 @@ export const bodyStyle = `
 .signed details pre { white-space: pre-wrap; word-break: break-all }
 .signed .buttons { margin-top: .5rem }
 `;
-
-/**
- * The browser script for the button that copies a message's body. It tries the copy event first, because nothing else
- * can write to the clipboard without HTTPS or in a frame without permission. Unlike a selected field, the event keeps
- * line breaks.
- */
-export const bodyScript = `
-for (const button of document.querySelectorAll('[data-copy-body]')) {
-  button.hidden = false;
-  button.addEventListener('click', async () => {
-    const encoded = button.parentNode.querySelector('[download]').getAttribute('href').split(',')[1];
-    const bytes = Uint8Array.from(atob(encoded), (byte) => byte.charCodeAt(0));
-    const text = new TextDecoder('utf-8', { ignoreBOM: true }).decode(bytes);
-    const write = (event) => {
-      event.preventDefault();
-      event.clipboardData.setData('text/plain', text);
-    };
-    document.addEventListener('copy', write);
-    const isCopied = document.execCommand('copy');
-    document.removeEventListener('copy', write);
-    if (isCopied || await navigator.clipboard?.writeText(text).then(() => true, () => false)) button.textContent = button.dataset.copied;
-  });
-}
-`;

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { extname } from 'node:path';
 import { asset, type Asset, html, isAssetExtension, theme as shared } from '../../../pages/src';
 import type { OptionPath } from '../../../options/src';
-import { script } from './script';
+import { script } from './script.generated';
 import { style } from './style';
 import { type ResolvedTheme, themeCss } from './theme';
 

@@ -1,5 +1,5 @@
 import { type Asset, asset, renderHtmlDocument, type Html, html, raw, theme } from '../../../../pages/src';
-import { script } from './script';
+import { script } from './script.generated';
 import { style } from './style';
 import type { PageContent, View } from './view';
 import { handlersPath } from './links';
