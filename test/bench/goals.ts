@@ -94,6 +94,7 @@ export const goals = {
   backlog: aimAt(0.95, 'Sent per second: beside up to a million other deliveries / without them'),
   held_snapshot: aimAt(0.97, 'Sent per second of 1,000, with lanes: while a backup holds a snapshot / before'),
   held_snapshot_delay: aimAt(1, 'Median delay after a snapshot was held for three minutes: graphile-worker / ours'),
+  start_cpu: count(2.3, 1, 'CPU time that the package adds to a start: ours / pg-boss'),
   admin_pages: aimAt(0.8, 'p95 of a page of the dashboard, the worst of all: 1,000 deliveries / 1,250,000'),
   handler_pages: count(300, 150, 'Median ms of the slowest page or tab, with 100 handlers and 1,100,000 deliveries'),
   handler_pages_stopped: count(undefined, 300, 'The same for the table while no worker runs any handler'),

@@ -24,6 +24,7 @@ import { recordPart } from './record';
 import { setUpsPart } from './set-ups';
 import { slotsPart } from './slots';
 import { snapshotPart } from './snapshot';
+import { startPart } from './start';
 import { subscribedPart } from './subscribed';
 import { webhooksPart } from './webhooks';
 import { wholeWayPart } from './whole-way';
@@ -52,6 +53,7 @@ export const publishedParts: readonly Part[] = [
 
 export const parts: readonly Part[] = [
   ...publishedParts,
+  startPart,
   importPart,
   outagePart,
   lanesPart,

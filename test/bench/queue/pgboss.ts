@@ -19,7 +19,7 @@ import { senderByHand, type WebhookJob } from './webhooks/by-hand';
 
 const queue = 'deliveries';
 
-interface PgBoss {
+export interface PgBoss {
   on(event: 'error', listener: (error: Error) => void): void;
   start(): Promise<void>;
   stop(options: { graceful: boolean }): Promise<void>;
