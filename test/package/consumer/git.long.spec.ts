@@ -35,7 +35,7 @@ function installedFiles(application: string): string[] {
 
 test('installed from a git URL with npm, the package has the files of the tarball, and delivers', async () => {
   const application = join(folder, 'with-npm');
-  await makeApplication(application, `git+file://${repository}`, nest12('commonjs'));
+  await makeApplication(application, `git+file://${repository}`, nest12('esm'));
   expect(installedFiles(application)).toEqual(tarball.files);
   expect(await useApplication(application)).toMatchObject(whatIsSeen);
 });

@@ -10,9 +10,9 @@ const sourcesIn = (folder: string) =>
     .map((path) => join(root, folder, path));
 
 /** The compiler's errors for these files and what they import. */
-function errorsOf(name: string, files: string[]) {
+function errorsOf(files: string[]) {
   const folder = join(root, '.data/types');
-  const config = join(folder, `${name}.json`);
+  const config = join(folder, 'tsconfig.json');
   mkdirSync(folder, { recursive: true });
   const include = [join(root, 'src/**/*.d.ts')];
   writeFileSync(
@@ -20,18 +20,17 @@ function errorsOf(name: string, files: string[]) {
     JSON.stringify({ extends: join(root, 'tsconfig.json'), compilerOptions: { incremental: false }, include, files }),
   );
   const tsc = join(root, 'node_modules/.bin/tsc');
-  const { status, stdout, stderr } = spawnSync(tsc, ['--noEmit', '-p', config], { encoding: 'utf8' });
+  const { status, stdout, stderr } = spawnSync(tsc, ['--noEmit', '--checkers', '1', '-p', config], {
+    encoding: 'utf8',
+  });
   return { status, output: stdout + stderr };
 }
 
-test('the code of the guides and of generated channels compiles', () => {
-  const files = [...sourcesIn('test/docs'), ...sourcesIn('templates')].filter((path) => !path.endsWith('.spec.ts'));
-  expect(files.length).toBeGreaterThan(20);
-  expect(errorsOf('docs', files)).toEqual({ status: 0, output: '' });
-});
-
-test('the compiler refuses what type tests expect it to refuse, and nothing else in them', () => {
-  const files = sourcesIn('test').filter((path) => /^\s*\/\/ @ts-expect-error/m.test(readFileSync(path, 'utf8')));
-  expect(files).toContain(join(root, 'test/webhooks/types.ts'));
-  expect(errorsOf('type-tests', files)).toEqual({ status: 0, output: '' });
+// One run of the compiler checks both, because most of its time goes into the libraries and their dependencies.
+test('the code of the guides and of generated channels compiles, and type tests have just the expected errors', () => {
+  const examples = [...sourcesIn('test/docs'), ...sourcesIn('templates')].filter((path) => !path.endsWith('.spec.ts'));
+  const typeTests = sourcesIn('test').filter((path) => /^\s*\/\/ @ts-expect-error/m.test(readFileSync(path, 'utf8')));
+  expect(examples.length).toBeGreaterThan(20);
+  expect(typeTests).toContain(join(root, 'test/webhooks/types.ts'));
+  expect(errorsOf([...examples, ...typeTests])).toEqual({ status: 0, output: '' });
 });
