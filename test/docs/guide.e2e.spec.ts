@@ -108,7 +108,7 @@ test("the guide's tests pass with Node’s test runner", async () => {
   // The tests refuse a URL that doesn't end with _test.
   const env = {
     ...keys,
-    SMTP_URL: 'smtp://localhost?jsonTransport=true',
+    SMTP_URL: (await startRelay()).url,
     DATABASE_URL: `${database.url}?application_name=shop_test`,
     NODE_ENV: undefined,
   };

@@ -30,7 +30,7 @@ test('tells the CRM about an account, even after an outage', async (t) => {
   assert.ok(crm.requests.length > 5);
 
   crm.always(204);
-  await deliveries.settled();
+  await deliveries.drain({ until: '2h' });
   const [delivery] = await deliveries.recordedFor('crm', { payload: { accountId } });
   assert.equal(delivery?.status, 'succeeded');
   assert.deepEqual(crm.requests.at(-1)?.json(), { accountId });
