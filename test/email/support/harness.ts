@@ -34,8 +34,9 @@ export function useMail(scope: Pick<FixtureOptions, 'database'> = {}) {
   beforeEach(() => onCleanup(() => jest.restoreAllMocks()));
   if (scope.database === 'shared') {
     afterEach(async () => {
-      for (const table of ['deliveries', 'events', 'delivery_pauses', 'webhook_paces'])
+      for (const table of ['deliveries', 'events', 'delivery_pauses', 'webhook_paces']) {
         await database.query(`DELETE FROM deliveries.${table}`);
+      }
     });
   }
 
