@@ -163,7 +163,7 @@ export function readOptions(given: OutboundHttpOptions): Settings {
     resolver: options.resolver ?? dnsResolver(),
     keepAlive: options.keepAlive,
     // Many firewalls answer 403 to requests without one. A test compares the version with package.json.
-    userAgent: options.userAgent ?? 'nest-deliveries/1.6.0',
+    userAgent: options.userAgent ?? 'nest-deliveries/1.7.0',
   };
 }
 

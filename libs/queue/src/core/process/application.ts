@@ -5,7 +5,7 @@ import { basename, dirname, isAbsolute, join, relative } from 'node:path';
  * The version of this package. It is a constant because a bundled application has no package.json for it, and a test
  * compares the two.
  */
-export const libraryVersion = '1.6.0';
+export const libraryVersion = '1.7.0';
 
 /** The name and version of an application, which all its replicas share. */
 export interface Application {
