@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { createWriteStream } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { until } from '../support/until';
 
@@ -15,35 +15,42 @@ export function accepts(port: number): Promise<boolean> {
 /** Starts one bash, which keeps its variables, folder and background jobs between commands, as a terminal does. */
 export function startShell(cwd: string, env: NodeJS.ProcessEnv, logFile: string) {
   // The shell leads a process group, so that `close` also ends its background jobs.
-  const child = spawn('bash', ['-eu', '-o', 'pipefail'], { cwd, env, detached: true });
+  const child = spawn('bash', ['-eu', '-o', 'pipefail'], {
+    cwd,
+    env,
+    detached: true,
+    stdio: ['pipe', 'ignore', 'ignore'],
+  });
   const closed = once(child, 'close');
-  let output = '';
-  let isClosed = false;
-  child.on('close', () => (isClosed = true));
-  child.stdout.setEncoding('utf8').on('data', (text: string) => (output += text));
-  child.stdout.pipe(createWriteStream(logFile));
-  child.stdin.write('exec 2>&1\n');
+  // A pipe wouldn't do. Background jobs of Node make it non-blocking, and `curl` then fails whenever it is full.
+  writeFileSync(logFile, '');
+  child.stdin.write(`exec >>'${logFile}' 2>&1\n`);
+  const output = (): string => readFileSync(logFile, 'utf8');
 
   return {
     /** All that the commands and their background jobs have printed. */
-    output: () => output,
+    output,
 
     /** Runs commands, and returns what was printed meanwhile. Throws if one of them fails. */
     async type(commands: string): Promise<string> {
-      const start = output.length;
+      const start = output().length;
       const marker = '<commands have ended>';
       child.stdin.write(`{\n${commands}\n} </dev/null\necho '${marker}'\n`);
       await until(
         `this has ended: ${commands}`,
-        () => child.exitCode !== null || output.includes(marker, start),
+        () => child.exitCode !== null || output().includes(marker, start),
         180_000,
       );
-      if (child.exitCode !== null) throw new Error(`A command has failed:\n${commands}\n${output.slice(start)}`);
-      return output.slice(start);
+      if (child.exitCode !== null) throw new Error(`A command has failed:\n${commands}\n${output().slice(start)}`);
+      return output().slice(start);
     },
 
     async close(): Promise<void> {
-      if (!isClosed) process.kill(-child.pid!, 'SIGKILL');
+      try {
+        process.kill(-child.pid!, 'SIGKILL');
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+      }
       await closed;
     },
   };

@@ -195,7 +195,7 @@ interface TimeLimits {
 /** Explains an error of a transaction's first round trip, which may have had to open the connection. */
 function explainFirstError(error: unknown, limits: TimeLimits): unknown {
   const password = passwordProblemOf(error);
-  // The application may catch the error of its own function by its class.
+  // The application may catch the error of its password function by its class.
   if (password && isOfPasswordFunction(error)) return error;
   if (password) return new Error(obstacleInWords(password), { cause: error });
   const tls = tlsProblemOf(error);
