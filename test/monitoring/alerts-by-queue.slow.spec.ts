@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { load } from 'js-yaml';
 import { findProgram, isMissing } from '../support/find-program';
 import { beside, type Neighbour, type RuleTest } from './support/beside';
-import { testRules } from './support/promtool';
+import { testQueries, testRules } from './support/promtool';
+import { isLongRun, longOnly } from '../support/long-run';
 
 const tests = join(__dirname, 'alert-rules.test.yml');
 const promtool = findProgram('promtool');
@@ -15,9 +16,13 @@ const promtool = findProgram('promtool');
     queue: 'queue="billing",queue_id="57a9e0"',
     isPaused: true,
   };
+  const legacy = { target: 'job="legacy",instance="a"' };
   const neighbours: [string, Neighbour[]][] = [
-    ['a healthy queue, and one of 1.2.0', [healthy, { target: 'job="legacy",instance="a"' }]],
-    ['a paused queue with the same name, job and instance', [paused]],
+    ['a healthy queue, one of 1.2.0, and a paused one with the same name', [healthy, legacy, paused]],
+    ...longOnly<[string, Neighbour[]]>(
+      ['a healthy queue, and one of 1.2.0', [healthy, legacy]],
+      ['a paused queue with the same name, job and instance', [paused]],
+    ),
   ];
 
   it.each(neighbours)('give the same alerts beside %s, with the name of their queue', (_, others) => {
@@ -30,20 +35,22 @@ const promtool = findProgram('promtool');
     ).toBe('');
   });
 
-  const info = (instance: string, queue: string, id: string, values: string): object => ({
+  const info = (instance: string, queue: string, id: string, values: string) => ({
     series: `deliveries_queue_info{job="api",instance="${instance}",queue="${queue}",queue_id="${id}"}`,
     values,
   });
-  const attempts = (instance: string, values: string, outcome = 'succeeded'): object => ({
+  const attempts = (instance: string, values: string, outcome = 'succeeded') => ({
     series: `deliveries_attempts_total{job="api",instance="${instance}",channel="push",outcome="${outcome}"}`,
     values,
   });
   /** @param queues those for which the alert has fired at any time; empty text for an alert without a queue */
-  const firedFor = (alertname: string, queues: string[], input_series: object[]): string => {
+  const firedFor = (alertname: string, queues: string[], input_series: { series: string }[]): string => {
     const expr = `group by (queue) (last_over_time(ALERTS{alertname="${alertname}",alertstate="firing"}[1d]))`;
     const exp_samples = queues.map((queue) => ({ labels: queue ? `{queue="${queue}"}` : '{}', value: 1 }));
     const promql_expr_test = [{ expr, eval_time: '200m', exp_samples }];
-    return testRules(promtool!, [{ interval: '1m', input_series, promql_expr_test }]);
+    const test = { interval: '1m', input_series, promql_expr_test };
+    // The long run also checks that no other rule fails on these series.
+    return isLongRun ? testRules(promtool!, [test]) : testQueries(promtool!, test);
   };
   const [untilReplaced, replacing] = ['1x132 stale', '_x130 1x70'];
 

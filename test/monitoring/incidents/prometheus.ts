@@ -1,4 +1,4 @@
-import { testRules, todaysRules } from '../support/promtool';
+import { testQueries, todaysRules } from '../support/promtool';
 
 /** Keeps what processes expose at fixed intervals, and lets promtool evaluate the shipped alert rules on it. */
 export class Prometheus {
@@ -45,7 +45,11 @@ export class Prometheus {
     return (this.scrapes - 1) * this.everyMinutes;
   }
 
-  private check(promtool: string, expectations: readonly object[], rules = todaysRules): string {
+  private check(
+    promtool: string,
+    expectations: readonly { expr: string; exp_samples: object[] }[],
+    rules = todaysRules,
+  ): string {
     const test = {
       interval: `${this.everyMinutes}m`,
       input_series: [...this.series].map(([series, values]) => ({
@@ -54,6 +58,6 @@ export class Prometheus {
       })),
       promql_expr_test: expectations.map((each) => ({ ...each, eval_time: `${this.minutes}m` })),
     };
-    return testRules(promtool, [test], rules);
+    return testQueries(promtool, test, rules);
   }
 }

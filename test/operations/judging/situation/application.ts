@@ -5,6 +5,7 @@ import { deliveryEvent, DeliveryHandler, type DeliveryHandlerOptions } from 'nes
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { DataSource } from 'typeorm';
 import type { TestOptions } from '../../../support/deliveries-app';
+import { rarePolls } from '../../../support/deliveries-app';
 
 export interface Order {
   readonly order: number;
@@ -14,6 +15,7 @@ export const orderPaid = deliveryEvent<Order>('order_paid');
 
 /** Retries come only when the test moves the clock. */
 export const pace: TestOptions = {
+  ...rarePolls,
   retry: Array.from({ length: 30 }, () => '3m' as const),
   lease: '3m',
   sendTimeout: '2m',

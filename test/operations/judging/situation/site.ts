@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { Logger, type Type } from '@nestjs/common';
-import { type DeliveryConditions, firstLine, QueueCounter, type Situation } from 'nest-deliveries';
+import { type DeliveryConditions, firstLine, type Situation } from 'nest-deliveries';
 import { Registry } from 'prom-client';
 import { plainLine } from '../../../../libs/operations/src';
 import { QueueState } from '../../../../libs/operations/src/judging/situation/queue-state';
@@ -16,6 +16,7 @@ import { spawnTs } from '../../../support/ts-child';
 import { until } from '../../../support/until';
 import { Prometheus } from '../../../monitoring/incidents/prometheus';
 import { type Crashing, orderPaid, pace } from './application';
+import { countAgain } from '../../../monitoring/support/counted';
 
 export const stepMinutes = 4;
 
@@ -96,11 +97,11 @@ export class Site {
   /** @param work runs in each step */
   async pass(minutes: number, work?: (step: number) => unknown): Promise<void> {
     for (let step = 0; step < minutes / stepMinutes; step += 1) {
-      await this.skip(stepMinutes);
+      if (step === 0) await this.catchUp();
+      await this.moveClock(stepMinutes);
       await work?.(step);
       await this.catchUp();
-      // The first call may join a pass that began earlier.
-      for (let nth = 0; nth < 2; nth += 1) await this.app.module.get(QueueCounter).runOnce();
+      await countAgain(this.app);
       this.prometheus.add({ app: await this.registry.metrics() });
     }
   }
@@ -108,11 +109,16 @@ export class Site {
   /** Lets time pass without scrapes. */
   async skip(minutes: number): Promise<void> {
     await this.catchUp();
+    await this.moveClock(minutes);
+  }
+
+  private async moveClock(minutes: number): Promise<void> {
     // As a live worker would have renewed them.
     const renew = `UPDATE deliveries.deliveries SET lease_expires_at = now() + interval '1 year' WHERE claim_token IS NOT NULL`;
     if (this.hasWorkers) await this.database.query(renew);
     await new TestClock(this.outsider.module.get(OwnDatabase), 'deliveries').advance(minutes * 60_000);
     this.minutes += minutes;
+    this.app.workers.wake();
   }
 
   /** For a stalled handler with a rate limit: waits until it has had its turn in this step. */
@@ -124,7 +130,10 @@ export class Site {
   async catchUp(): Promise<void> {
     if (this.hasWorkers) await until('the workers are idle', () => this.isIdle(), 60_000);
     await flushReports(this.app.module);
-    for (const { module } of [this.app, this.outsider]) await module.get(ProcessReports).report();
+    for (const { module } of [this.app, this.outsider]) {
+      // A report looks for mismatches only to log them.
+      await module.get(ProcessReports)['queueReport']({ findsMismatches: false });
+    }
   }
 
   async problems({ module, operations }: DeliveriesApp = this.app): Promise<Situation[]> {
