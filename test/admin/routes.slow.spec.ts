@@ -4,6 +4,7 @@ import { useApp } from '../support/fixture';
 import { ModulesContainer } from '@nestjs/core';
 import { until } from '../support/until';
 import { startDashboardApp, type DashboardApp } from './browser/support/dashboard-app';
+import { isLongRun } from '../support/long-run';
 
 const unknown = '0193abcd-0000-7000-8000-000000000001';
 
@@ -64,6 +65,9 @@ describe.each(['express', 'fastify'] as const)('the routes on %s', (platform) =>
   let app: DashboardApp;
   let id: string;
   let script: string;
+  /** CI tries each row on Express, and the first and last two on Fastify. */
+  const onPlatform = <Row>(rows: readonly Row[]): readonly Row[] =>
+    isLongRun || platform === 'express' ? rows : [...rows.slice(0, 2), ...rows.slice(-2)];
 
   beforeAll(async () => {
     app = await startDashboardApp(database.url, {
@@ -98,7 +102,7 @@ describe.each(['express', 'fastify'] as const)('the routes on %s', (platform) =>
              (SELECT jsonb_agg(to_jsonb(e) ORDER BY e.id) FROM deliveries.events e) AS events,
              (SELECT jsonb_agg(to_jsonb(p)) FROM deliveries.delivery_pauses p) AS pauses`);
 
-  it.each(routes)('%s %s requires the permission of the guard', async (method, path) => {
+  it.each(onPlatform(routes))('%s %s requires the permission of the guard', async (method, path) => {
     const before = await facts();
     for (const headers of [undefined, { cookie: `nest-deliveries-form=${token}`, 'sec-fetch-site': 'same-origin' }]) {
       const answer = await ask(method, path, headers);
@@ -144,7 +148,7 @@ describe.each(['express', 'fastify'] as const)('the routes on %s', (platform) =>
 
   const mine = { cookie: `operator=anna; nest-deliveries-form=${token}` };
 
-  it.each(actions)('%s rejects forms of other sites', async (path) => {
+  it.each(onPlatform(actions))('%s rejects forms of other sites', async (path) => {
     const before = await facts();
     for (const headers of [
       { ...mine, 'sec-fetch-site': 'cross-site' },
@@ -161,7 +165,7 @@ describe.each(['express', 'fastify'] as const)('the routes on %s', (platform) =>
     expect(await facts()).toEqual(before);
   });
 
-  it.each(routes.filter(([method]) => method === 'GET'))(
+  it.each(onPlatform(routes.filter(([method]) => method === 'GET')))(
     '%s %s can’t be cached by others or shown in a frame',
     async (method, path) => {
       const { status, headers } = await ask(method, path, { cookie: 'operator=anna' });

@@ -12,10 +12,11 @@ import { compileDeliveriesApp } from '../support/deliveries-app';
 import { startTcpProxy, type TcpProxy } from '../support/tcp-proxy';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
+import { longOnly } from '../support/long-run';
 
 const run = promisify(execFile);
 const folder = resolve('.data/terminus');
-const olderVersions = ['10.0.1', '10.3.0', '11.1.1'];
+const olderVersions = ['10.0.1', ...longOnly('10.3.0'), '11.1.1'];
 const packageOf = (version: string): string => (version === '12' ? '@nestjs/terminus' : `terminus-${version}`);
 
 let database: TestDatabase;

@@ -11,6 +11,7 @@ import { ServedPage } from '../admin/support/pages';
 import { handlerOf } from '../handlers/support';
 import { record } from '../support/fixture';
 import { differences, type Operation, operationsOf, tryOut } from '../support/open-api';
+import { isLongRun } from '../support/long-run';
 
 const envelope: NestInterceptor = { intercept: (_context, next) => next.handle().pipe(map((data) => ({ data }))) };
 const orderPaid = deliveryEvent<object>('order_paid', { subject: () => 'ord_123' });
@@ -62,19 +63,22 @@ describe.each(['express', 'fastify'] as const)('on %s', (platform) => {
     return (await stage.operations.replay({ handler: 'send-receipt', again: true }, { actor: 'anna' })).id;
   }
 
-  it('each JSON route gives its whole result to the interceptors', async () => {
-    const problems: string[] = [];
-    for (const operation of operations) {
-      const parameters = { id: await idFor(operation), endpoint: stage.ids.failing, message: stage.ids.message };
-      const response = await tryOut(await stage.app.getUrl(), operation, { parameters });
-      const text = await response.text();
-      const schema = operation.responses[response.status]?.content?.['application/json']?.schema;
-      if (!response.ok) problems.push(text);
-      else if (schema) problems.push(...differences(schema, JSON.parse(text).data, operation.path));
-      if (operation.method !== 'GET') await stage.restore();
-    }
-    expect(problems).toEqual([expect.stringContaining('has no subscription')]);
-  });
+  // JSON routes don't touch the platform's response, so one platform is enough for CI.
+  if (platform === 'express' || isLongRun) {
+    it('each JSON route gives its whole result to the interceptors', async () => {
+      const problems: string[] = [];
+      for (const operation of operations) {
+        const parameters = { id: await idFor(operation), endpoint: stage.ids.failing, message: stage.ids.message };
+        const response = await tryOut(await stage.app.getUrl(), operation, { parameters });
+        const text = await response.text();
+        const schema = operation.responses[response.status]?.content?.['application/json']?.schema;
+        if (!response.ok) problems.push(text);
+        else if (schema) problems.push(...differences(schema, JSON.parse(text).data, operation.path));
+        if (operation.method !== 'GET') await stage.restore();
+      }
+      expect(problems).toEqual([expect.stringContaining('has no subscription')]);
+    });
+  }
 
   it('no page or form is changed', async () => {
     const problems: string[] = [];

@@ -1,6 +1,7 @@
 import { useApp } from '../support/fixture';
 import type { SenderApp } from '../webhooks/support/sender-app';
 import { noNames, open, startWithPortal } from './support/visitor';
+import { firstInCi } from '../support/long-run';
 
 const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
@@ -181,8 +182,11 @@ describe('addresses and filters', () => {
       [`endpoints/${id}/resend`]: ['from', 'until'],
       [`messages/${message}`]: ['pending'],
     };
+    // CI sends NUL to each parameter, and all values to one text, one day, one time and one cursor.
+    const getsAllInCi = /^messages (search|day|before)$|resend from$/;
+    const garbageFor = (parameter: string) => (getsAllInCi.test(parameter) ? garbage : firstInCi(garbage));
     const paths = Object.entries(pages).flatMap(([path, names]) =>
-      names.flatMap((name) => garbage.map((value) => `${path}?${name}=${value}`)),
+      names.flatMap((name) => garbageFor(`${path} ${name}`).map((value) => `${path}?${name}=${value}`)),
     );
     const broken: string[] = [];
     for (const path of paths) if ((await visit(path)).status >= 500) broken.push(path);
@@ -200,7 +204,7 @@ describe('addresses and filters', () => {
       'messages/:message/skip': ['endpoint'],
     };
     const broken: string[] = [];
-    for (const [at, value] of ['\0', '\u202e\r\n', '__proto__', '1e999', 'x'.repeat(5_000)].entries()) {
+    for (const [at, value] of firstInCi(['\0', '\u202e\r\n', '__proto__', '1e999', 'x'.repeat(5_000)]).entries()) {
       // Each tenant has a limit of changes per minute.
       const own = { tenant: `garbage-${at}` };
       const { endpoint } = await sender.webhooks.of(own.tenant).create({ url });

@@ -9,6 +9,7 @@ import { describeInBrowser, TestBrowser } from './support/browser';
 import { startDashboardApp, type DashboardApp } from './support/dashboard-app';
 import { furnish } from './support/furnish';
 import { firstInCi, isLongRun } from '../../support/long-run';
+import { rarePolls } from '../../support/deliveries-app';
 
 const folder = join(__dirname, 'screenshots');
 
@@ -34,7 +35,10 @@ describeInBrowser('how the pages look', () => {
     const url = new URL(database.url);
     proxy = await startTcpProxy({ host: url.hostname, port: Number(url.port) });
     url.host = `127.0.0.1:${proxy.port}`;
-    [app, browser] = await Promise.all([startDashboardApp(url.href, { platform: 'fastify' }), TestBrowser.launch()]);
+    [app, browser] = await Promise.all([
+      startDashboardApp(url.href, { platform: 'fastify', deliveries: rarePolls }),
+      TestBrowser.launch(),
+    ]);
   });
 
   afterAll(async () => {
@@ -64,13 +68,12 @@ describeInBrowser('how the pages look', () => {
         const isLooked = (width === '1440') === (scheme === 'light');
         if (!isLooked && !isPictured) continue;
         const page = await open({ viewport, colorScheme: scheme, reducedMotion: 'reduce' });
-        for (const [name, address] of Object.entries(pages)) {
+        // The pages share their styles, so CI opens only the first one on the desktop.
+        for (const [name, address] of firstInCi(Object.entries(pages), width === '390' ? Infinity : 1)) {
           await page.goto(app.url + address);
           const overflow = await page.evaluate<number>('document.documentElement.scrollWidth - innerWidth');
           if (overflow > 0) findings.push(`${name}, ${width}: ${overflow} px wider than the screen`);
-          // The pages share their styles, so CI has axe check only the first few on the desktop.
-          const isChecked = isLooked && (width === '390' || firstInCi(Object.keys(pages), 5).includes(name));
-          const found = isChecked ? await seriousFindings(page) : [];
+          const found = isLooked ? await seriousFindings(page) : [];
           findings.push(...found.map((finding) => `${name}, ${width}, ${scheme}: ${finding}`));
           const path = join(folder, `${name}-${state}-${width}-${scheme}.png`);
           if (isPictured) await page.screenshot({ path, fullPage: true });

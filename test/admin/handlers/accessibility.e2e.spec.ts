@@ -5,6 +5,7 @@ import { useApp } from '../../support/fixture';
 import { seriousFindings } from '../browser/support/axe';
 import { describeInBrowser, TestBrowser } from '../browser/support/browser';
 import { fillStates, serve, Shop } from './application';
+import { longOnly } from '../../support/long-run';
 
 // With WRITE_DOCS=1, it retakes the manual's pictures of the dashboard. Install the font Inter first.
 const images = process.env.WRITE_DOCS ? join(__dirname, '../../../docs/images') : undefined;
@@ -46,7 +47,7 @@ describeInBrowser('the pages of handlers', () => {
 
   it.each([
     [1280, 'light', 'now', 'dashboard.png'],
-    [900, 'dark', 'handlers', null],
+    ...longOnly([900, 'dark', 'handlers', null]),
     [390, 'dark', 'handlers', 'dashboard-phone.png'],
     [360, 'light', 'handler?name=daily-report', null],
   ] as const)('fit %d px in %s mode, and are accessible: %s', async (width, colorScheme, path, image) => {

@@ -76,9 +76,10 @@ describe.each(['express', ...longOnly('fastify')] as const)(`on %s with INPUT_SE
       const targets = await find(stage);
       const fields = targets.flatMap((target) => target.fields.map(({ name }) => `${target.name} ${name}`));
       const faults: string[] = [];
+      const tried = new Set<string>();
       // What only reads comes first, since pages keep what they have read for some seconds.
       for (const target of targets.toSorted((a, b) => Number(a.changes) - Number(b.changes))) {
-        faults.push(...(await faultsOf(stage, target, known)));
+        faults.push(...(await faultsOf(stage, target, known, tried)));
       }
       expect(faults).toEqual([]);
       expect(fields).toEqual(expect.arrayContaining(expected));

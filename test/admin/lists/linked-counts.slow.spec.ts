@@ -1,11 +1,12 @@
 import { type Delivery, DeliveryChannel, type DeliveryEvent, failed } from 'nest-deliveries';
 import { OperationRunner } from '../../../libs/operations/src/changing/background/operation-runner';
-import { compileDeliveriesApp } from '../../support/deliveries-app';
+import { compileDeliveriesApp, rarePolls } from '../../support/deliveries-app';
 import { until } from '../../support/until';
 import { ServedPage, textOf } from '../support/pages';
 import { inDays, type Job, totalOf, useFilledLists } from './fixture';
 import { record } from '../../support/fixture';
 import { flushReports } from '../../support/reports';
+import { isLongRun } from '../../support/long-run';
 
 const fixture = useFilledLists();
 
@@ -25,9 +26,15 @@ async function idsOn(page: ServedPage): Promise<string[]> {
 /**
  * Visits every page that links lead to.
  *
+ * @param withTabs the lists whose tabs are followed too
+ * @param handlersInCi the handlers whose pages CI visits
  * @returns the linked numbers of deliveries, each with the number of rows that it opens
  */
-async function followNumbers(root: string, withTabs = /./): Promise<{ where: string; said: number; found: number }[]> {
+async function followNumbers(
+  root: string,
+  withTabs: RegExp,
+  handlersInCi = /./,
+): Promise<{ where: string; said: number; found: number }[]> {
   const opened = new Map<string, { page: ServedPage; rows?: number }>();
   const open = async (url: string) =>
     opened.get(url) ?? opened.set(url, { page: await ServedPage.open(url) }).get(url)!;
@@ -41,6 +48,7 @@ async function followNumbers(root: string, withTabs = /./): Promise<{ where: str
       const path = url.href.replace(root, '');
       // Other periods and single deliveries have no further counts.
       if (!url.href.startsWith(root) || /^messages\/|#|[?&](window|after)=/.test(path)) continue;
+      if (!isLongRun && path.startsWith('handler?') && !handlersInCi.test(path)) continue;
       const said = /(?:^|\s)(\d+)(?:\s|$)/.exec(text)?.[1];
       if (!path.startsWith('messages?')) toVisit.add(url.href);
       if (!path.startsWith('messages') || said === undefined) continue;
@@ -59,7 +67,7 @@ async function followNumbers(root: string, withTabs = /./): Promise<{ where: str
 }
 
 test('every linked number on every page opens exactly that many deliveries', async () => {
-  const numbers = await followNumbers(fixture.root);
+  const numbers = await followNumbers(fixture.root, isLongRun ? /./ : /handler=crm-eu&state=retrying/);
   expect(numbers.filter(({ said, found }) => said !== found)).toEqual([]);
   const pages = new Set(numbers.map(({ where }) => /^\w+/.exec(where)![0]));
   expect([...pages]).toEqual(expect.arrayContaining(['now', 'handlers', 'handler', 'messages', 'failures']));
@@ -80,7 +88,9 @@ class Partners {
 
 test('so does each number beside a channel with and without lanes, once the first line reports late work', async () => {
   const admin = { guards: [{ canActivate: () => true }], actor: () => 'ada' };
-  const app = (await compileDeliveriesApp(fixture.database.url, [Partners], { admin })).createNestApplication({
+  const app = (
+    await compileDeliveriesApp(fixture.database.url, [Partners], { ...rarePolls, admin })
+  ).createNestApplication({
     logger: false,
   });
   try {
@@ -98,7 +108,7 @@ test('so does each number beside a channel with and without lanes, once the firs
       UPDATE deliveries.deliveries SET created_at = created_at - interval '40 min', waiting_since = waiting_since - interval '40 min',
              due_at = due_at - interval '40 min' WHERE last_error IS NULL`);
     const root = `${await app.getUrl()}/admin/deliveries/`;
-    const numbers = await followNumbers(root, /partners/);
+    const numbers = await followNumbers(root, isLongRun ? /partners/ : /partners.*status=failed/, /name=loyalty/);
     expect(numbers.filter(({ said, found }) => said !== found)).toEqual([]);
     expect(numbers.map(({ where }) => where)).toContainEqual(expect.stringMatching(/^receivers: .*lane=hooli/));
   } finally {

@@ -3,6 +3,7 @@ import { handlerOf, orderPaid, orders, useHandlers } from '../../handlers/suppor
 import { record } from '../../support/fixture';
 import { idle } from '../../support/idle';
 import { until } from '../../support/until';
+import { longOnly } from '../../support/long-run';
 
 const fixture = useHandlers();
 const actor = 'ada';
@@ -56,8 +57,10 @@ afterEach(() => fixture.database.truncate('deliveries.delivery_receivers'));
 
 it.each<[string, Incident]>([
   ['the three oldest', { total: 33, hopeless: range(0, 3), ...alike }],
-  ['the oldest two thirds', { total: 45, hopeless: range(0, 30), ...alike }],
-  ['the newest', { total: 33, hopeless: range(21, 33), ...alike }],
+  ...longOnly<[string, Incident]>(
+    ['the oldest two thirds', { total: 45, hopeless: range(0, 30), ...alike }],
+    ['the newest', { total: 33, hopeless: range(21, 33), ...alike }],
+  ),
   [
     'both ends, with the status of an outage',
     { total: 40, hopeless: [...range(0, 8), ...range(32, 40)], ...unavailable },

@@ -279,9 +279,16 @@ const actions: Record<string, (made: Case) => Promise<boolean>> = {
 
 test.each(tableOf('actions'))('every action treats the state %s as the manual says', async (state, ...cells) => {
   const results: Record<string, string> = {};
+  let untouched: Case | undefined;
   for (const [name, act] of Object.entries(actions)) {
-    const made = await make(state);
+    const made: Case = untouched ?? (await make(state));
     const isChanged = await act(made);
+    // A refused action leaves the case for the next one, except for the one that lets the workers send.
+    untouched = isChanged || made.inFlight || name === 'send one' ? undefined : made;
+    if (untouched) {
+      results[name] = '–';
+      continue;
+    }
     await finish(made);
     await sendDue();
     const { status } = await sender.operations.show(made.id);

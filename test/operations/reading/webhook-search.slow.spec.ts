@@ -3,17 +3,19 @@ import { AttemptTally, DeliveriesModule, DeliveryCleaner, type MessageView, type
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { DataSource } from 'typeorm';
 import { describeWebhooks } from '../../../libs/commands/src/describe-webhooks';
-import { type CommandResult, runCommand } from '../../commands/support';
+import { type CommandResult, runCommand, runBin } from '../../commands/support';
 import { useApp } from '../../support/fixture';
-import { endOf, spawnTs } from '../../support/ts-child';
 import { SenderApp } from '../../webhooks/support/sender-app';
+import { resetQueue } from '../support/reset';
 
 const letIn: CanActivate = { canActivate: () => true };
 const actor = 'ada';
-const { database, keep } = useApp();
+const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
-beforeEach(async () => {
+afterEach(() => resetQueue(sender.app));
+
+beforeAll(async () => {
   const canSeePayload = (request: { headers: Record<string, string> }): boolean => request.headers.role === 'admin';
   sender = keep(await SenderApp.start(database.url, { deliveries: { admin: { guards: [letIn], canSeePayload } } }));
 });
@@ -217,9 +219,7 @@ it('finds messages and receivers in npx nest-deliveries, and warns of an unknown
   const { crm } = await order();
   const env = { DATABASE_URL: database.url };
   const [subject, receiver, paused, unknown] = [
-    await endOf(
-      spawnTs('libs/commands/src/bin.ts', { args: ['search', 'ord_123'], env, stdio: ['ignore', 'pipe', 'pipe'] }),
-    ),
+    await runBin(['search', 'ord_123'], env),
     await npx('search', 'hool'),
     await npx('pause', 'webhooks', '--lane', 'hooli: CRM'),
     await npx('pause', 'webhooks', '--lane', 'holi'),

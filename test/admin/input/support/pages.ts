@@ -118,9 +118,10 @@ export async function targetsOfPages(stage: Stage, root: string, starts: readonl
     for (const { name } of fields) seen.add(`${route} ${name}`);
     if (fields.length > 0) targets.push({ ...target, fields });
     // Pages of one route differ with the state of what they show, so several are read. The lists have dozens of
-    // combinations of three or more filters, and CI reads one page of each.
+    // combinations of three or more filters, and CI reads only those with a new field.
     const kind = `${route} ${found.fields.map(({ name }) => name).join()}`;
-    const maxVisits = isLongRun || found.fields.length <= 2 ? 6 : 1;
+    const visitsInCi = found.fields.length <= 2 ? 3 : Math.min(1, fields.length);
+    const maxVisits = isLongRun ? 6 : visitsInCi;
     if (found.method !== 'GET' || seen.has(found.url.href + kind) || (visits.get(kind) ?? 0) >= maxVisits) continue;
     seen.add(found.url.href + kind);
     visits.set(kind, (visits.get(kind) ?? 0) + 1);

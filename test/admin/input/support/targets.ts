@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Stage } from './stage';
 import { garbageFor, some, spellingsOf, uuids } from './values';
+import { isLongRun } from '../../../support/long-run';
 
 export type Values = Readonly<Record<string, unknown>>;
 
@@ -64,9 +65,15 @@ export const choiceNames = new Set(['channel', 'kind', 'status', 'state', 'type'
 /**
  * Sends spellings and garbage to each field of a target.
  *
+ * @param tried the fields of earlier targets. CI spells each name once, and tries the shared filter of lists once
  * @returns what went wrong
  */
-export async function faultsOf(stage: Stage, target: Target, known: ReadonlySet<string>): Promise<string[]> {
+export async function faultsOf(
+  stage: Stage,
+  target: Target,
+  known: ReadonlySet<string>,
+  tried: Set<string>,
+): Promise<string[]> {
   const faults: string[] = [];
   const send = async (name: string, value: unknown, fault?: (reply: Reply) => string | undefined): Promise<Reply> => {
     const values = value === undefined ? {} : { [name]: value };
@@ -80,11 +87,16 @@ export async function faultsOf(stage: Stage, target: Target, known: ReadonlySet<
     if (target.changes && reply.status < 400) await stage.restore();
     return reply;
   };
+  const hasListFilter = target.fields.some(({ name }) => /ordering-?key$/i.test(name));
   for (const { name, valid, isChoice = false, isJson = false } of target.fields) {
     const label = `${target.name} ${name}`;
+    const kind = `${name} ${target.changes} ${hasListFilter}`;
+    const isRepeated = tried.has(kind) && !isLongRun;
+    tried.add(kind);
+    if (isRepeated && hasListFilter) continue;
     for (const value of garbageFor(label, valid, isJson)) await send(name, value);
     const spellings = some(label, spellingsOf(name.replace(/^.*[.:]/, ''), valid, isChoice), 6);
-    if (spellings.length === 0) continue;
+    if (spellings.length === 0 || isRepeated) continue;
     // A page may repeat the value as it was typed.
     const resultOf = ({ status, text }: Reply): string => {
       const found = target.changes

@@ -3,8 +3,8 @@ import { Logger } from '@nestjs/common';
 import { DeliveryRecorder, draftsFrom, type Story } from 'nest-deliveries';
 import { ServedPage, textOf } from '../../../admin/support/pages';
 import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
-import { endOf, spawnTs } from '../../../support/ts-child';
 import { Emails, type Shop, startShop, stockCounted } from './shop';
+import { runBin } from '../../../commands/support';
 
 let database: TestDatabase;
 let shop: Shop;
@@ -111,10 +111,7 @@ it('answers with the story in the admin API', async () => {
 it.each(['story', 'search'])(
   'prints the story with `npx nest-deliveries %s`, which has no handlers',
   async (command) => {
-    const options = { args: [command, 'ord_123'], env: { DATABASE_URL: database.url } };
-    const { stdout, code } = await endOf(
-      spawnTs('libs/commands/src/bin.ts', { ...options, stdio: ['ignore', 'pipe', 'pipe'] }),
-    );
+    const { stdout, code } = await runBin([command, 'ord_123'], { DATABASE_URL: database.url });
     const lines = stdout.trimEnd().split('\n');
     expect(
       lines.map((line) =>

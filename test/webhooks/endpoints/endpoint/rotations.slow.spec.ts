@@ -18,7 +18,7 @@ import { open } from '../../../webhook-portal/support/visitor';
 import { acme, hmac } from '../formats/support';
 import { SenderApp } from '../../support/sender-app';
 import { newKeyring } from '../../support/webhooks-app';
-import { isLongRun } from '../../../support/long-run';
+import { isLongRun, longOnly } from '../../../support/long-run';
 
 const { database, keep } = useApp({ database: 'shared' });
 const keyring = newKeyring();
@@ -166,8 +166,7 @@ it.each(['format', 'rullst-v1'] as const)('the portal says until when the old se
 describe.each<Signature[]>([
   ['format'],
   ['standard'],
-  ['ed25519'],
-  ['rullst-v1'],
+  ...longOnly<Signature[]>(['ed25519'], ['rullst-v1']),
   ['rullst-v1', 'standard', 'ed25519'],
 ])('after random rotations, revocations and waits', (...signatures) => {
   const seeds = Array.from({ length: isLongRun ? 50 : 1 }, (_, index) => index + 1);

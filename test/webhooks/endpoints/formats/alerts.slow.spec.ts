@@ -1,4 +1,3 @@
-import { QueueCounter } from 'nest-deliveries';
 import type { WebhookFormat } from 'nest-deliveries/webhooks';
 import { Registry } from 'prom-client';
 import { Doctor } from '../../../../libs/operations/src';
@@ -8,6 +7,7 @@ import { findProgram, isMissing } from '../../../support/find-program';
 import { flushReports } from '../../../support/reports';
 import type { SenderApp } from '../../support/sender-app';
 import { logged, useFormats } from './support';
+import { countAgain } from '../../../monitoring/support/counted';
 
 const formats = useFormats();
 const promtool = findProgram('promtool');
@@ -34,8 +34,7 @@ beforeEach(async () => {
 /** Expects that exactly these alerts fire, if the metrics stay as they are now for 20 minutes. */
 async function expectAlerts(...alerts: string[]): Promise<void> {
   await flushReports(sender.app as never);
-  // The first call may join a pass that began earlier.
-  for (let nth = 0; nth < 2; nth += 1) await sender.app.get(QueueCounter).runOnce();
+  await countAgain({ module: sender.app });
   const prometheus = new Prometheus(4);
   for (let nth = 0; nth < 6; nth += 1) prometheus.add({ app: await registry.metrics() });
   expect(prometheus.differenceTo(promtool!, alerts)).toBe('');

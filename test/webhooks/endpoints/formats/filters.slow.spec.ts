@@ -4,8 +4,10 @@ import { LaneControl } from '../../../../libs/queue/src/upkeep/change/lane-contr
 import { until } from '../../../support/until';
 import type { Customer, SenderApp } from '../../support/sender-app';
 import { acme, bodiesAt, logged, publishMessage, useFormats } from './support';
+import { isLongRun } from '../../../support/long-run';
+import { rarePolls } from '../../../support/deliveries-app';
 
-const { start, database } = useFormats();
+const { start, share, database } = useFormats();
 
 const ofShopA = { format: 'acme', metadata: { shop: 'a' } };
 
@@ -47,38 +49,60 @@ it('a filtered message is not sent, and is no failure for the customer, operator
   expect(warnings).toEqual([]);
 });
 
-it('a filtered message does not fail at a disabled endpoint, or use up a rate limit', async () => {
-  const sender = await start({ formats: { acme } });
-  const [off, limited] = [await sender.customer(ofShopA), await sender.customer({ ...ofShopA, perSecond: 0.1 })];
-  await off.own.disable(off.id);
+describe('without workers', () => {
+  const shared = share(() => start({ formats: { acme } }));
 
-  for (const { tenant } of [off, limited]) {
-    for (const shop of ['b', 'b', 'b', 'a']) await publishMessage(sender, tenant, { data: { shop } });
-  }
-  await sender.tester.drain();
+  it('a filtered message does not fail at a disabled endpoint, or use up a rate limit', async () => {
+    const sender = shared();
+    const [off, limited] = [await sender.customer(ofShopA), await sender.customer({ ...ofShopA, perSecond: 0.1 })];
+    await off.own.disable(off.id);
 
-  expect(await countsAt(off)).toEqual({ filtered: 3, endpoint_disabled: 1 });
-  expect(await countsAt(limited)).toEqual({ filtered: 3, succeeded: 1 });
-});
+    for (const { tenant } of [off, limited]) {
+      for (const shop of ['b', 'b', 'b', 'a']) await publishMessage(sender, tenant, { data: { shop } });
+    }
+    await sender.tester.drain();
 
-it('the filter decides before each retry and resend, but not before a test', async () => {
-  const sender = await start({ formats: { acme } });
-  const customer = await sender.customer(ofShopA);
-  const { own, id, tenant, receiver } = customer;
-  const accepted = await publishMessage(sender, tenant, { data: { shop: 'a', n: 1 } });
-  await sender.tester.drain();
-  receiver.answer(() => 500);
-  await publishMessage(sender, tenant, { data: { shop: 'a', n: 2 } });
-  await sender.tester.drain();
+    expect(await countsAt(off)).toEqual({ filtered: 3, endpoint_disabled: 1 });
+    expect(await countsAt(limited)).toEqual({ filtered: 3, succeeded: 1 });
+  });
 
-  await own.update(id, { metadata: { shop: 'b' } });
-  await own.resend(accepted, id);
-  await sender.tester.drain({ until: '1m' });
-  expect(await countsAt(customer)).toEqual({ succeeded: 1, filtered: 2 });
-  await own.sendTest(id, 'order.refunded');
-  await sender.tester.drain();
+  it('the filter decides before each retry and resend, but not before a test', async () => {
+    const sender = shared();
+    const customer = await sender.customer(ofShopA);
+    const { own, id, tenant, receiver } = customer;
+    const accepted = await publishMessage(sender, tenant, { data: { shop: 'a', n: 1 } });
+    await sender.tester.drain();
+    receiver.answer(() => 500);
+    await publishMessage(sender, tenant, { data: { shop: 'a', n: 2 } });
+    await sender.tester.drain();
 
-  expect(bodiesAt(receiver).slice(2)).toEqual(['{"event":"order.refunded","payload":{"n":1}}']);
+    await own.update(id, { metadata: { shop: 'b' } });
+    await own.resend(accepted, id);
+    await sender.tester.drain({ until: '1m' });
+    expect(await countsAt(customer)).toEqual({ succeeded: 1, filtered: 2 });
+    await own.sendTest(id, 'order.refunded');
+    await sender.tester.drain();
+
+    expect(bodiesAt(receiver).slice(2)).toEqual(['{"event":"order.refunded","payload":{"n":1}}']);
+  });
+
+  it('a recovery comes back for a filtered message that was locked for a moment', async () => {
+    const sender = shared();
+    const customer = await sender.customer(ofShopA);
+    await publishMessage(sender, customer.tenant, { data: { shop: 'b' } });
+    const lanes = sender.app.get(LaneControl);
+    const discard = jest.spyOn(lanes, 'discard').mockImplementationOnce((...args) =>
+      sender.app.get(DataSource).transaction(async (tx) => {
+        await tx.query('SELECT FROM deliveries.deliveries FOR UPDATE');
+        return lanes.discard(...args);
+      }),
+    );
+
+    await customer.own.recover(customer.id);
+
+    expect(await discard.mock.results[0]?.value).toBe(0);
+    expect(await countsAt(customer)).toEqual({ filtered: 1 });
+  });
 });
 
 it('the filter decides before an extra attempt of a waiting message', async () => {
@@ -96,24 +120,6 @@ it('the filter decides before an extra attempt of a waiting message', async () =
 
   await until('it is filtered', async () => (await countsAt(customer)).filtered);
   expect(numbersAt(customer)).toEqual([1]);
-});
-
-it('a recovery comes back for a filtered message that was locked for a moment', async () => {
-  const sender = await start({ formats: { acme } });
-  const customer = await sender.customer(ofShopA);
-  await publishMessage(sender, customer.tenant, { data: { shop: 'b' } });
-  const lanes = sender.app.get(LaneControl);
-  const discard = jest.spyOn(lanes, 'discard').mockImplementationOnce((...args) =>
-    sender.app.get(DataSource).transaction(async (tx) => {
-      await tx.query('SELECT FROM deliveries.deliveries FOR UPDATE');
-      return lanes.discard(...args);
-    }),
-  );
-
-  await customer.own.recover(customer.id);
-
-  expect(await discard.mock.results[0]?.value).toBe(0);
-  expect(await countsAt(customer)).toEqual({ filtered: 1 });
 });
 
 it('subjects keep their order around filtered messages, and none is blocked', async () => {
@@ -150,21 +156,23 @@ describe.each([
   ['ordered, with one subject', true, () => 'order'],
   ['ordered, with many subjects', true, (n: number) => `order ${n}`],
 ])('a held endpoint, %s', (_, ordered, subjectOf) => {
-  const filteredCount = ordered ? 1_000 : 10_000;
+  const largeCount = ordered ? 1_000 : 10_000;
+  // The smaller count is still more than two batches.
+  const filteredCount = isLongRun ? largeCount : 600;
+  const deliveries = { ...rarePolls, channels: { webhooks: { retry: ['10h'] } } };
+  const shared = share(() => start({ formats: { acme } }, { workers: true, deliveries }));
 
   /**
    * An endpoint that has asked for a pause of an hour, and whose next probe is ten hours away. Behind it wait filtered
    * messages and one other.
    */
   async function held() {
-    const sender = await start(
-      { formats: { acme } },
-      { workers: true, deliveries: { channels: { webhooks: { retry: ['10h'] } } } },
-    );
+    const sender = shared();
     const customer = await sender.customer({ ...ofShopA, ordered });
     customer.receiver.answer(() => ({ status: 429, headers: { 'retry-after': '3600' } }));
     await publishMessage(sender, customer.tenant, { data: { shop: 'a', n: -1 } });
-    await until('it is held', async () => (await database.query('SELECT FROM deliveries.delivery_lanes')).length);
+    const holdSql = 'SELECT FROM deliveries.delivery_lanes WHERE lane = $1';
+    await until('it is held', async () => (await database.query(holdSql, [customer.id])).length);
     await database.query("UPDATE deliveries.delivery_lanes SET turn_at = now() + interval '10 h'");
     const filtered = Array.from({ length: filteredCount }, (_unused, n) => ({
       subject: subjectOf(n),
@@ -206,7 +214,8 @@ describe.each([
 
       await until('the probe has failed', async () => (await countsAt(customer))[429] === 2, 60_000);
       const [lane] = await database.query(
-        'SELECT held_until > now() AS is_held, turn_at > now() AS waits FROM deliveries.delivery_lanes',
+        'SELECT held_until > now() AS is_held, turn_at > now() AS waits FROM deliveries.delivery_lanes WHERE lane = $1',
+        [customer.id],
       );
       expect(lane).toEqual({ is_held: true, waits: true });
       expect(numbersAt(customer)).toEqual([-1, 1]);

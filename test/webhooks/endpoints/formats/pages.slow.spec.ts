@@ -3,7 +3,9 @@ import { eventType } from 'nest-deliveries/webhooks';
 import { until } from '../../../support/until';
 import { open } from '../../../webhook-portal/support/visitor';
 import type { SenderApp } from '../../support/sender-app';
-import { acme, hmac, logged, publishMessage, useFormats } from './support';
+import { acme, hmac, logged, publishMessage, useFormats, useSharedSender } from './support';
+import { rarePolls } from '../../../support/deliveries-app';
+import { resetQueue } from '../../../operations/support/reset';
 
 const formats = useFormats();
 
@@ -11,18 +13,21 @@ const eventTypes = {
   'order.paid': eventType<{ n: number }>({ description: 'Paid', example: { n: 1 }, schema: { title: 'OrderSchema' } }),
 };
 
-const start = (format = acme, more = {}) =>
-  formats.start(
-    { formats: { acme: format }, defaultFormat: 'acme', ...more },
-    {
-      workers: true,
-      webhooks: { eventTypes, api: { guards: [{ canActivate: () => true }], tenantOf: () => 'a' } },
-      deliveries: {
-        admin: { guards: [{ canActivate: () => true }] },
-        imports: [WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' })],
-      },
-    },
-  );
+const options = {
+  workers: true,
+  webhooks: { eventTypes, api: { guards: [{ canActivate: () => true }], tenantOf: () => 'a' } },
+  deliveries: {
+    ...rarePolls,
+    admin: { guards: [{ canActivate: () => true }] },
+    imports: [WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' })],
+  },
+};
+
+const start = (format: typeof acme, more = {}) =>
+  formats.start({ formats: { acme: format }, defaultFormat: 'acme', ...more }, options);
+const shared = useSharedSender({ formats: { acme }, defaultFormat: 'acme' }, options);
+
+afterEach(() => resetQueue(shared().app));
 
 /** The parts of an OpenAPI operation that these tests read. */
 interface Operation {
@@ -86,7 +91,7 @@ describe('the catalogue, OpenAPI and the page of events', () => {
 
 describe('the portal', () => {
   it('creates an endpoint in the default format, with the secret as it was typed and no standard samples', async () => {
-    const sender = await start();
+    const sender = shared();
     const receiver = await sender.receiver();
     const secret = 'sixteen or more characters ';
     const form = await open(sender, { tenant: 'a' }, 'endpoints/new');
@@ -108,7 +113,7 @@ describe('the portal', () => {
   });
 
   it('says that the old secret signs until the overlap ends, and offers to switch', async () => {
-    const sender = await start();
+    const sender = shared();
     const { own, id, tenant } = await sender.customer();
 
     const rotated = await (await open(sender, { tenant }, `endpoints/${id}/rotate`)).press('Rotate secret');
@@ -120,7 +125,7 @@ describe('the portal', () => {
   });
 
   it('shows the body of one endpoint, and links to those of the others', async () => {
-    const sender = await start();
+    const sender = shared();
     const { own, tenant, receiver } = await sender.customer({ description: 'Old' });
     const { endpoint } = await own.create({ url: receiver.url, description: 'New', format: null });
     const message = await publishMessage(sender, tenant, { data: { n: 7 } });
@@ -200,7 +205,7 @@ describe('the portal', () => {
   });
 
   it('does not say that a resent message is on its way if the format filters it', async () => {
-    const sender = await start();
+    const sender = shared();
     const { tenant } = await sender.customer({ metadata: { shop: 'a' } });
     const message = await publishMessage(sender, tenant, { data: { shop: 'b' } });
     await sender.tester.settled();
@@ -223,7 +228,7 @@ describe('the portal', () => {
 });
 
 it('the JSON API uses the default format, takes a secret at a rotation, and shows the body of an endpoint', async () => {
-  const sender = await start();
+  const sender = shared();
   const { url } = await sender.receiver();
   const call = async (path: string, body?: object) => {
     const init = body && {
@@ -249,7 +254,7 @@ it('the JSON API uses the default format, takes a secret at a rotation, and show
 });
 
 it('operators see the body that was sent', async () => {
-  const sender = await start();
+  const sender = shared();
   const { tenant } = await sender.customer();
   await publishMessage(sender, tenant, { data: 1 });
   const { deliveries } = await sender.operations.list({ channel: 'webhooks' });

@@ -4,6 +4,7 @@ import { useApp } from '../../../support/fixture';
 import { SenderApp } from '../../support/sender-app';
 import { receivers } from './receivers';
 import { hmac, publishMessage } from './support';
+import { isLongRun } from '../../../support/long-run';
 
 const text = JSON.stringify;
 const hex = randomBytes(32).toString('hex');
@@ -155,7 +156,15 @@ beforeAll(async () => {
   sender = keep(await SenderApp.start(database.url, { webhooks: { endpoints: { formats } } }));
 });
 
-it.each(Object.keys(receivers))(
+const stylesInCi = [
+  'body signed, with an event header',
+  'milliseconds and body signed, with standard headers too',
+  'body signed if there is a secret, with a count of retries',
+  'an array, unsigned',
+  'a form from a template of the customer',
+];
+
+it.each(isLongRun ? Object.keys(receivers) : stylesInCi)(
   'a receiver gets its exact request through a retry, a test and a rotation: %s',
   async (name) => {
     const { secret, format } = styles[name]!;

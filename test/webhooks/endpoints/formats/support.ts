@@ -23,24 +23,27 @@ export const bodiesAt = ({ arrivals }: TestReceiver) => arrivals.map(({ body }) 
 
 /** Starts an application for each call of `start`, on a database that the tests of a file share. */
 export function useFormats() {
-  const { database, keep } = useApp({ database: 'shared' });
+  const { database, keep, share } = useApp({ database: 'shared' });
   afterEach(async () => {
     jest.restoreAllMocks();
-    await database.query(
-      'TRUNCATE deliveries.webhook_endpoints, deliveries.webhook_messages, deliveries.deliveries, deliveries.delivery_receivers, deliveries.delivery_lanes CASCADE',
+    await database.truncate(
+      'deliveries.webhook_endpoints, deliveries.webhook_messages, deliveries.deliveries, deliveries.delivery_receivers, deliveries.delivery_lanes',
     );
   });
   return {
     database,
+    share,
     start: async (endpoints: EndpointOptions, options: SenderAppOptions = {}) =>
       keep(await SenderApp.start(database.url, { ...options, webhooks: { endpoints, ...options.webhooks } })),
   };
 }
 
 /** One application with its own database for all tests of a block. Each customer is a new tenant, so nothing is emptied. */
-export function useSharedSender(endpoints: EndpointOptions): () => SenderApp {
+export function useSharedSender(endpoints: EndpointOptions, options: SenderAppOptions = {}): () => SenderApp {
   const { database, keep, share } = useApp({ database: 'shared' });
-  return share(async () => keep(await SenderApp.start(database.url, { webhooks: { endpoints } })));
+  return share(async () =>
+    keep(await SenderApp.start(database.url, { ...options, webhooks: { endpoints, ...options.webhooks } })),
+  );
 }
 
 /** Publishes a message of the type `order.paid`, and returns its id. */

@@ -1,10 +1,11 @@
 // @starts-first
 import { liveMonth } from './month';
 import { minute } from './time';
+import { isLongRun } from '../../../support/long-run';
 
 const seeds = process.env.MONTH_SEED?.split(',').map(Number) ?? [1];
-// The long run has twice as many.
-const customers = Number(process.env.MONTH_CUSTOMERS ?? 12);
+// month.long.spec.ts has 24.
+const customers = Number(process.env.MONTH_CUSTOMERS ?? (isLongRun ? 12 : 5));
 
 it.each(seeds)(
   'a month of webhooks goes as the guides say (seed %i)',

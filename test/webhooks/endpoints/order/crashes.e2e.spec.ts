@@ -9,9 +9,9 @@ import { gate, until } from '../../../support/until';
 import { type PublisherProcess, startPublisher } from '../../support/publisher-process';
 import { startTestReceiver } from '../../../support/receiver';
 import { oneEventType, startWebhooksApp } from '../../support/webhooks-app';
-import { longOnly } from '../../../support/long-run';
+import { longOnly, isLongRun } from '../../../support/long-run';
 
-const [subjects, rounds] = [100, 6];
+const [subjects, rounds] = [100, isLongRun ? 6 : 3];
 const settings = { retry: { first: 20, max: 100 }, sendTimeout: '5s', lease: '10s' } as const;
 
 type Row = [release: string, spawn: Parameters<typeof startPublisher>[0]];

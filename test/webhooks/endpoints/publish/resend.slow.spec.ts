@@ -5,6 +5,7 @@ import { useApp } from '../../../support/fixture';
 import { gate, until } from '../../../support/until';
 import type { Answer } from '../../../support/receiver';
 import { type Customer, idsAt, SenderApp } from '../../support/sender-app';
+import { firstInCi } from '../../../support/long-run';
 
 const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
@@ -45,8 +46,10 @@ describe.each<[string, (customer: Customer, message: string) => Promise<unknown>
     'an operator’s send all',
     ({ id }) => sender.operations.begin('send', { channel: 'webhooks', lane: id }, { actor: 'ada' }),
   ],
-])('%s', (_click, click) => {
-  it.each<Answer>([500, { status: 429, headers: { 'retry-after': '600' } }])(
+])('%s', (name, click) => {
+  const answers: Answer[] = [500, { status: 429, headers: { 'retry-after': '600' } }];
+
+  it.each(name === 'Resend' ? answers : firstInCi(answers))(
     'leaves the schedule of a waiting message as it is, if it gets %j',
     async (answer) => {
       const customer = await sender.customer();

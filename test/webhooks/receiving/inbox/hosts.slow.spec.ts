@@ -19,6 +19,7 @@ import { secrets } from '../../../handlers/inbox-app';
 import { handlerOf, useHandlers } from '../../../handlers/support';
 import { behindParser, express, type Host, lambda, likeVercel, node, reading } from './hosts';
 import { fromGitHub, jsonOf, type Platform, platforms, serve, type Setup } from './support';
+import { firstInCi, isLongRun } from '../../../support/long-run';
 
 const serverlessHttp = require('serverless-http');
 const serverlessExpress = (app: unknown) => require('@codegenie/serverless-express')({ app });
@@ -138,15 +139,31 @@ const requests: [body: Buffer, headers?: object, wire?: Buffer][] = [
   [json, { 'content-encoding': 'gzip' }, gzipSync(json)],
   [Buffer.alloc(0)],
 ];
+/** In CI, a controller's route gets each kind of request only behind the parsers of Nest. */
+const requestsTo = (path: string, row: string) =>
+  path === '/own' && row !== 'the parsers of Nest' ? firstInCi(requests) : requests;
+
+/** CI tries each row on Express. Of the rows for both platforms, Fastify gets one for each way to get the bytes. */
+const onFastifyInCi = [
+  'the parsers of Nest',
+  'several readers in turn',
+  'serverless-http, HTTP API, data and end',
+  'that host, then data and end',
+  'a host that parses and keeps rawBody',
+];
+const rowsOf = (platform: Platform) =>
+  Object.entries(rows).filter(([name, { only }]) =>
+    only ? only === platform : isLongRun || platform === 'express' || onFastifyInCi.includes(name),
+  );
 
 describe.each(platforms)('on %s', (platform) => {
-  it.each(Object.entries(rows).filter(([, { only = platform }]) => only === platform))(
+  it.each(rowsOf(platform))(
     'stores the exact bytes, and refuses forged and oversized bodies, behind %s',
-    async (_, { host = node, use = [], collectors = 0 }) => {
+    async (name, { host = node, use = [], collectors = 0 }) => {
       const post = host(await start(platform, { main: (app) => use.forEach((each) => app.use(each)) }));
       const large = Buffer.from(jsonOf(limit + 1));
       for (const path of paths) {
-        for (const [index, [body, headers, wire = body]] of requests.entries()) {
+        for (const [index, [body, headers, wire = body]] of requestsTo(path, name).entries()) {
           collected = [];
           const status = await answered(post(path, wire, fromGitHub(body, { ...headers })));
           expect({ path, index, status }).toEqual({ path, index, status: 200 });
@@ -156,7 +173,9 @@ describe.each(platforms)('on %s', (platform) => {
         expect(await answered(post(path, large, fromGitHub(large), true))).toBe(413);
       }
       await fixture.ended();
-      expect(handled.toSorted()).toEqual(paths.flatMap(() => requests.map(([body]) => base64(body))).toSorted());
+      expect(handled.toSorted()).toEqual(
+        paths.flatMap((path) => requestsTo(path, name).map(([body]) => base64(body))).toSorted(),
+      );
     },
   );
 

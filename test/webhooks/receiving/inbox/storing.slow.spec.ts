@@ -7,7 +7,7 @@ import { received, WebhookInbox, WebhookStorage } from 'nest-deliveries/webhooks
 import { Registry } from 'prom-client';
 import { Webhook } from 'svix';
 import { WorkerDatabase } from '../../../../libs/queue/src';
-import { startDeliveriesApp } from '../../../support/deliveries-app';
+import { startDeliveriesApp, rarePolls } from '../../../support/deliveries-app';
 import { startTcpProxy } from '../../../support/tcp-proxy';
 import { until } from '../../../support/until';
 import {
@@ -55,45 +55,79 @@ function svixHeaders(body: string, prefix: string) {
   };
 }
 
-it.each<[string, string, (body: string) => object]>([
-  ['stripe', 'invoice.paid', stripeHeaders],
-  ['github', 'issues', gitHubHeaders],
-  ['svix', 'invoice.paid', (body) => svixHeaders(body, 'svix')],
-  ['svix', 'invoice.paid', (body) => svixHeaders(body, 'webhook')],
-  ['custom', 'invoice.paid', (body) => ({ 'x-signature': stripeHeaders(body)['stripe-signature'] })],
-])('takes a request signed by the library of %s, and stores nothing if a byte differs', async (source, kind, sign) => {
-  const got: unknown[] = [];
-  const { base } = await start([
-    handlerOf(received(source, kind), { name: 'a' }, (payload, { message }) => got.push(payload, message?.kind)),
-  ]);
-  const body = invoicePaid();
-  const headers = sign(body);
-  expect(await post(base, source, body.replace('evt_1', 'evt_2'), headers)).toMatchObject({ status: 401 });
-  expect(await post(base, source, body, {})).toMatchObject({ status: 401 });
-  for (const table of ['webhook_inbox', 'webhook_receipts', 'deliveries']) expect(await count(table)).toBe(0);
-  expect(await post(base, source, body, headers)).toEqual({ status: 201, state: 'stored' });
-  await fixture.ended();
-  expect(got).toEqual([JSON.parse(body), kind]);
+describe('with a handler for each sender', () => {
+  let got: unknown[];
+  beforeEach(() => void (got = []));
+  const noting = (source: string, kind = 'invoice.paid') =>
+    handlerOf(received(source, kind), { name: source }, (payload, { message }) => got.push(payload, message?.kind));
+  const shared = fixture.share(() =>
+    start([noting('stripe'), noting('github', 'issues'), noting('svix'), noting('custom')], rarePolls),
+  );
+
+  it.each<[string, string, (body: string) => object]>([
+    ['stripe', 'invoice.paid', stripeHeaders],
+    ['github', 'issues', gitHubHeaders],
+    ['svix', 'invoice.paid', (body) => svixHeaders(body, 'svix')],
+    ['svix', 'invoice.paid', (body) => svixHeaders(body, 'webhook')],
+    ['custom', 'invoice.paid', (body) => ({ 'x-signature': stripeHeaders(body)['stripe-signature'] })],
+  ])(
+    'takes a request signed by the library of %s, and stores nothing if a byte differs',
+    async (source, kind, sign) => {
+      const { base } = shared();
+      const body = invoicePaid();
+      const headers = sign(body);
+      expect(await post(base, source, body.replace('evt_1', 'evt_2'), headers)).toMatchObject({ status: 401 });
+      expect(await post(base, source, body, {})).toMatchObject({ status: 401 });
+      for (const table of ['webhook_inbox', 'webhook_receipts', 'deliveries']) expect(await count(table)).toBe(0);
+      expect(await post(base, source, body, headers)).toEqual({ status: 201, state: 'stored' });
+      await fixture.ended();
+      expect(got).toEqual([JSON.parse(body), kind]);
+    },
+  );
 });
 
-it('refuses a request of Stripe that is too old, and takes a repeat with other bytes for a duplicate', async () => {
-  const { base } = await start([credits]);
-  const old = stripeHeaders(invoicePaid(), Math.floor(Date.now() / 1_000) - 400);
-  expect(await post(base, 'stripe', invoicePaid(), old)).toMatchObject({ status: 401 });
-  expect(await post(base, 'stripe', invoicePaid())).toMatchObject({ state: 'stored' });
-  expect(await post(base, 'stripe', invoicePaid('evt_1', { pending: 2 }))).toMatchObject({ state: 'duplicate' });
-  const large = invoicePaid('evt_2', { text: 'x'.repeat(900_000) });
-  expect(await post(base, 'stripe', large)).toMatchObject({ state: 'stored' });
-  await fixture.ended();
-  expect(await fixture.counter()).toBe(2);
-});
+describe('with a transactional handler', () => {
+  const shared = fixture.share(() => start([credits], rarePolls));
 
-it('lets operators find a message by its sender’s id', async () => {
-  const { app, base } = await start([credits]);
-  for (const id of ['evt_1', 'evt_2']) await post(base, 'stripe', invoicePaid(id));
-  const hits = await app.get(DeliveryOperations).search('evt_2');
-  expect(hits).toMatchObject([{ kind: 'message', matched: 'key', message: { channel: 'handlers', key: 'evt_2' } }]);
-  await fixture.ended();
+  it('refuses a request of Stripe that is too old, and takes a repeat with other bytes for a duplicate', async () => {
+    const { base } = shared();
+    const old = stripeHeaders(invoicePaid(), Math.floor(Date.now() / 1_000) - 400);
+    expect(await post(base, 'stripe', invoicePaid(), old)).toMatchObject({ status: 401 });
+    expect(await post(base, 'stripe', invoicePaid())).toMatchObject({ state: 'stored' });
+    expect(await post(base, 'stripe', invoicePaid('evt_1', { pending: 2 }))).toMatchObject({ state: 'duplicate' });
+    const large = invoicePaid('evt_2', { text: 'x'.repeat(900_000) });
+    expect(await post(base, 'stripe', large)).toMatchObject({ state: 'stored' });
+    await fixture.ended();
+    expect(await fixture.counter()).toBe(2);
+  });
+
+  it('lets operators find a message by its sender’s id', async () => {
+    const { app, base } = shared();
+    for (const id of ['evt_1', 'evt_2']) await post(base, 'stripe', invoicePaid(id));
+    const hits = await app.get(DeliveryOperations).search('evt_2');
+    expect(hits).toMatchObject([{ kind: 'message', matched: 'key', message: { channel: 'handlers', key: 'evt_2' } }]);
+    await fixture.ended();
+  });
+
+  it('answers fifty copies at once with 2xx, and has one effect', async () => {
+    const { base } = shared();
+    const answers = await Promise.all(Array.from({ length: 50 }, () => post(base, 'stripe', invoicePaid())));
+    expect(answers.map(({ status }) => status)).toEqual(Array(50).fill(201));
+    expect(answers.filter(({ state }) => state === 'stored')).toHaveLength(1);
+    await fixture.ended();
+    expect(await fixture.counter()).toBe(1);
+  });
+
+  it('ignores a kind without a handler, but never acknowledges for a sender without one', async () => {
+    const { base } = shared();
+    expect(await post(base, 'stripe', invoicePaid('evt_1', { type: 'other' }))).toEqual({
+      status: 201,
+      state: 'ignored',
+    });
+    expect(await count('webhook_receipts')).toBe(0);
+    expect(await post(base, 'svix', '{}', svixHeaders('{}', 'svix'))).toMatchObject({ status: 500 });
+    expect(await post(base, 'stripe', invoicePaid('x'.repeat(256)))).toMatchObject({ status: 500 });
+  });
 });
 
 it('reads GitHub’s forms, selects by event or action, and takes a redelivery for a duplicate', async () => {
@@ -107,15 +141,6 @@ it('reads GitHub’s forms, selects by event or action, and takes a redelivery f
   expect(await post(base, 'github', body, headers)).toMatchObject({ state: 'duplicate' });
   await fixture.ended();
   expect(ran.toSorted()).toEqual(['issues a & ü', 'issues.opened a & ü']);
-});
-
-it('answers fifty copies at once with 2xx, and has one effect', async () => {
-  const { base } = await start([credits]);
-  const answers = await Promise.all(Array.from({ length: 50 }, () => post(base, 'stripe', invoicePaid())));
-  expect(answers.map(({ status }) => status)).toEqual(Array(50).fill(201));
-  expect(answers.filter(({ state }) => state === 'stored')).toHaveLength(1);
-  await fixture.ended();
-  expect(await fixture.counter()).toBe(1);
 });
 
 it('answers 5xx while PostgreSQL is down, handles the retry, and counts both for the sender', async () => {
@@ -137,17 +162,6 @@ it('answers 5xx while PostgreSQL is down, handles the retry, and counts both for
     'deliveries_inbox_messages_total{sender="stripe",outcome="not_stored"} 1',
     'deliveries_inbox_messages_total{sender="github",outcome="rejected"} 1',
   ]);
-});
-
-it('ignores a kind without a handler, but never acknowledges for a sender without one', async () => {
-  const { base } = await start([credits]);
-  expect(await post(base, 'stripe', invoicePaid('evt_1', { type: 'other' }))).toEqual({
-    status: 201,
-    state: 'ignored',
-  });
-  expect(await count('webhook_receipts')).toBe(0);
-  expect(await post(base, 'svix', '{}', svixHeaders('{}', 'svix'))).toMatchObject({ status: 500 });
-  expect(await post(base, 'stripe', invoicePaid('x'.repeat(256)))).toMatchObject({ status: 500 });
 });
 
 it('stores no body in plain text, not even in an ordering key', async () => {
