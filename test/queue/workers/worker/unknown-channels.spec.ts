@@ -1,6 +1,7 @@
 import { Module } from '@nestjs/common';
 import { LazyModuleLoader } from '@nestjs/core';
 import { DeliveriesHealthIndicator, succeeded } from 'nest-deliveries';
+import { QueueWatch } from '../../../../libs/operations/src/judging/situation/facts/queue-watch';
 import { runCommand } from '../../../commands/support';
 import { captureLog } from '../../faults/support/captured-log';
 import { enqueue } from '../../faults/support/enqueue';
@@ -20,6 +21,9 @@ let app: DeliveriesApp;
 
 const readiness = async (): Promise<object> => (await app.module.get(DeliveriesHealthIndicator).readiness()).deliveries;
 
+/** Skips the wait for the periodic check. The last test waits for it. */
+const checkNow = (): void => app.module.get(QueueWatch)['loop'].wake();
+
 test('deliveries of a removed channel are reported, and deleted only by a command', async () => {
   app = await fixture.start([mail.type, fax.type], { workers: 0 });
   await enqueue(app, fax, [{}, {}]);
@@ -32,6 +36,7 @@ test('deliveries of a removed channel are reported, and deleted only by a comman
   app = await fixture.start([mail.type], { listen: false });
   const lines = captureLog();
   const sentence = /^Deliveries of channel "fax" are waiting, but no process sends them\. .*"delete-channel fax"\.$/;
+  checkNow();
   await until('it is logged', () => lines.some((line) => sentence.test(line)));
   expect(await readiness()).toMatchObject({ status: 'up', notes: [expect.stringMatching(sentence)] });
 
@@ -73,6 +78,7 @@ test('a channel with a backlog is not reported while another application sends i
   await recording.operations.pause({ channel: 'paused' }, { actor: 'ada' });
 
   app = await fixture.start([mail.type], { listen: false });
+  checkNow();
   const notes = await until('it has checked', async () => Reflect.get(await readiness(), 'notes'));
   const { stdout } = await runCommand(['doctor'], database.url);
 
