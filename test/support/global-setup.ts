@@ -2,15 +2,17 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { ShouldInstrumentOptions } from '@jest/transform';
 import { Client } from 'pg';
 import { deliveriesMigrations } from '../../migrations';
 import type { Postgres } from '../../scripts/postgres/start-postgres';
 import { findKeptServer, putProgramsOnPath, startTestServer } from '../../scripts/test-server/test-server';
+import { addCounters, type Project } from './add-counters';
 import { findChromium } from './find-program';
 import { databaseUrl, TEMPLATE } from './test-database';
 
-/** The part of Jest's configuration that says how large the run is. */
-interface Run {
+/** The part of Jest's configuration that says how large the run is, and what it counts for coverage. */
+interface Run extends ShouldInstrumentOptions {
   readonly maxWorkers: number;
   readonly testPathPatterns: { isSet(): boolean };
 }
@@ -30,13 +32,17 @@ declare global {
   var testServers: Postgres[];
 }
 
+export default async function globalSetup(run: Run, project: Project): Promise<void> {
+  // Jest starts its workers with the flags of this process.
+  process.execArgv.push(...workerFlags);
+  await Promise.all([provideServers(run), run.collectCoverage ? addCounters(run, project) : undefined]);
+}
+
 /**
  * Provides the server of `TEST_DATABASE_URL` (needs a superuser or CREATEDB), the one of `npm run db`, or new ones
  * without durability. Sets `PATH`, `TEST_PG_SERVERS` and `TEST_CHROMIUM` for the workers.
  */
-export default async function globalSetup({ maxWorkers, testPathPatterns }: Run): Promise<void> {
-  // Jest starts its workers with the flags of this process.
-  process.execArgv.push(...workerFlags);
+async function provideServers({ maxWorkers, testPathPatterns }: Run): Promise<void> {
   await putProgramsOnPath().catch((error: Error) => {
     // With a given server, only the tests that start their own need the programs.
     if (!process.env.TEST_DATABASE_URL) throw error;
