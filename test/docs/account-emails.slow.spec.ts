@@ -8,7 +8,7 @@ import { DeliveryDrainer, DeliveryOperations, DeliveryRecorder } from 'nest-deli
 import { smtp } from '../email/support/mailer-app';
 import { type RawRelay, startRawRelay } from '../email/support/raw-relay';
 import { useHandlers } from '../handlers/support';
-import { compileDeliveriesApp } from '../support/deliveries-app';
+import { compileDeliveriesApp, rarePolls } from '../support/deliveries-app';
 import { until } from '../support/until';
 import { Addresses } from './account-emails/addresses';
 import { AnnouncementChannel } from './account-emails/announcement.channel';
@@ -48,6 +48,7 @@ async function startOn(platform: string, ...keys: string[]) {
   const mailer = MailerModule.forRoot({ transport: smtp(relay), defaults: { from: 'hello@app.example' } });
   const providers = [linkTokensProvider() as never, PasswordResets, Addresses, AnnouncementChannel, Announcements];
   const module = await compileDeliveriesApp(stage.database.url, providers, {
+    ...rarePolls,
     run: [],
     retry: ['1h'],
     imports: [mailer, ...emailModules()],

@@ -20,13 +20,19 @@ let database: TestDatabase;
 let app: DeliveriesApp;
 let tester: DeliveriesTester;
 
-beforeEach(async () => {
+beforeAll(async () => {
   database = await createTestDatabase();
   app = await startDeliveriesApp(database.url, [Reminders, ProductIndex], { imports: [DeliveriesTestingModule] });
   tester = app.module.get(DeliveriesTester);
 });
 
 afterEach(async () => {
+  await database.query('DROP SCHEMA IF EXISTS pgboss CASCADE; DROP TABLE IF EXISTS refunds, outbox');
+  await tester.reset();
+  app.module.get(ProductIndex).indexed.length = 0;
+});
+
+afterAll(async () => {
   await app.close();
   await database.drop();
 });

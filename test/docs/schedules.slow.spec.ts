@@ -5,6 +5,7 @@ import { Pool } from 'pg';
 import { DataSource } from 'typeorm';
 import { useHandlers } from '../handlers/support';
 import { hostDatabase, startApp } from '../support/deliveries-app';
+import { isLongRun } from '../support/long-run';
 import { Billing, Shops } from './schedules/billing';
 import { playThreeDays, runReportNow } from './schedules/calls';
 import { Carts, Database } from './schedules/carts';
@@ -74,15 +75,18 @@ describe.each(['TypeORM', 'pg'])('with %s', (client) => {
 
   if (client === 'pg') return;
 
-  test('a year in London has twelve invoices, first Mondays and last days', async () => {
+  // The shorter period still has the end of February, and the first month of summer time.
+  const dayCount = isLongRun ? 365 : 72;
+
+  test('each month in London has an invoice, a first Monday and a last day', async () => {
     const months: string[] = [];
     const shops: Shops = { activeIds: async () => ['a'], writeInvoice: async (_, month) => void months.push(month) };
     const { app, deliveries } = await start(Billing, Calendar, { provide: Shops, useValue: shops });
     const { firstMondays, lastDays } = app.get(Calendar);
     firstMondays.length = lastDays.length = 0;
-    await deliveries.drain({ until: '365d' });
+    await deliveries.drain({ until: `${dayCount}d` });
 
-    const days = Array.from({ length: 365 }, (_, n) => new Date(Date.UTC(year, 0, 21 + n)));
+    const days = Array.from({ length: dayCount }, (_, n) => new Date(Date.UTC(year, 0, 21 + n)));
     const datesOf = (fits: (day: Date) => boolean) => days.filter(fits).map((day) => day.toISOString().slice(0, 10));
     expect(months).toEqual(datesOf((day) => day.getUTCDate() === 1).map((date) => date.slice(0, 7)));
     expect(firstMondays).toEqual(datesOf((day) => day.getUTCDay() === 1 && day.getUTCDate() <= 7));

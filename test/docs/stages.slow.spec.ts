@@ -8,131 +8,121 @@ import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testi
 import { Webhooks } from 'nest-deliveries/webhooks';
 import { DataSource } from 'typeorm';
 import { hostDatabase, startApp } from '../support/deliveries-app';
-import { createTestDatabase, type TestDatabase } from '../support/test-database';
+import { useApp } from '../support/fixture';
 import { until } from '../support/until';
 import { Newsletter, Service } from './existing-application/listeners';
-import { safeForScripts, SignUps, WelcomeCredits } from './existing-application/stages';
+import { safeForScripts, SignUps } from './existing-application/stages';
+import { Credits } from './fragments/guide';
 import { Accounting, Invoices, orderPaid } from './fragments/readme';
 import { type eventTypes, publishPayment, Receipts, webhookImports } from './fragments/readme-senders';
+import { accountCreated } from './quick-start/events';
 
 // Runs the first and the last stage of docs/start/existing-application.md, and the README's job, email and webhook.
 
-let database: TestDatabase;
-const apps: INestApplicationContext[] = [];
+describe('seed scripts', () => {
+  const { database, keep } = useApp();
+  afterEach(() => void delete process.env.RECORD_ONLY);
 
-beforeEach(async () => {
-  database = await createTestDatabase();
-});
+  async function startAppModule(add: Service['add']): Promise<INestApplicationContext> {
+    @Module({
+      imports: [hostDatabase(database.url), ...safeForScripts()],
+      providers: [SignUps, Newsletter, { provide: Service, useValue: { add } }],
+    })
+    class AppModule {}
+    const app = await NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
+    return keep(app);
+  }
 
-afterEach(async () => {
-  delete process.env.RECORD_ONLY;
-  delete process.env.WEBHOOK_KEYS;
-  for (const app of apps.splice(0)) await app.close();
-  await database.drop();
-});
+  test.each(['1', 'true'])('a seed script with RECORD_ONLY=%s leaves its events to the application', async (value) => {
+    const [inScript, inApplication] = [jest.fn(), jest.fn()];
+    process.env.RECORD_ONLY = value;
+    const script = await startAppModule(inScript);
+    await script.get(SignUps).announce({ id: 'ada' }, 'en');
+    const operations = script.get(DeliveryOperations);
+    await until('the script has reported', async () => (await operations.processes()).length > 0);
+    expect(await operations.processes()).toMatchObject([{ channels: [] }]);
 
-async function startAppModule(add: Service['add']): Promise<INestApplicationContext> {
-  @Module({
-    imports: [hostDatabase(database.url), ...safeForScripts()],
-    providers: [SignUps, Newsletter, { provide: Service, useValue: { add } }],
-  })
-  class AppModule {}
-  const app = await NestFactory.createApplicationContext(AppModule, { logger: false, abortOnError: false });
-  apps.push(app);
-  return app;
-}
+    delete process.env.RECORD_ONLY;
+    await startAppModule(inApplication);
+    const succeeded = `SELECT FROM deliveries.deliveries WHERE status = 'succeeded'`;
+    await until('the handler has succeeded', async () => (await database.query(succeeded)).length > 0);
 
-test.each(['1', 'true'])('a seed script with RECORD_ONLY=%s leaves its events to the application', async (value) => {
-  const [inScript, inApplication] = [jest.fn(), jest.fn()];
-  process.env.RECORD_ONLY = value;
-  const script = await startAppModule(inScript);
-  await script.get(SignUps).announce({ id: 'ada' }, 'en');
-  const operations = script.get(DeliveryOperations);
-  await until('the script has reported', async () => (await operations.processes()).length > 0);
-  expect(await operations.processes()).toMatchObject([{ channels: [] }]);
-
-  delete process.env.RECORD_ONLY;
-  await startAppModule(inApplication);
-  const succeeded = `SELECT FROM deliveries.deliveries WHERE status = 'succeeded'`;
-  await until('the handler has succeeded', async () => (await database.query(succeeded)).length > 0);
-
-  expect(inApplication.mock.calls).toEqual([['ada']]);
-  expect(inScript).not.toHaveBeenCalled();
-});
-
-test.each(['', '0', 'false'])('an application with RECORD_ONLY=%s runs its handlers', async (value) => {
-  process.env.RECORD_ONLY = value;
-  const operations = (await startAppModule(jest.fn())).get(DeliveryOperations);
-  await until('the application has reported', async () => (await operations.processes()).length > 0);
-  expect(await operations.processes()).toMatchObject([{ channels: ['handlers'] }]);
-});
-
-test('the transactional handler writes once, although its first commit fails', async () => {
-  await database.query(`
-    CREATE TABLE credits (account_id text, amount int, attempt serial);
-    CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'The first commit fails'; END $$;
-    CREATE CONSTRAINT TRIGGER refuse AFTER INSERT ON credits INITIALLY DEFERRED
-      FOR EACH ROW WHEN (NEW.attempt = 1) EXECUTE FUNCTION refuse()`);
-  const app = await startApp({
-    imports: [hostDatabase(database.url), DeliveriesModule.forRoot(), DeliveriesTestingModule],
-    providers: [SignUps, WelcomeCredits],
+    expect(inApplication.mock.calls).toEqual([['ada']]);
+    expect(inScript).not.toHaveBeenCalled();
   });
-  apps.push(app);
 
-  await app.get(SignUps).announce({ id: 'ada' }, 'en');
-  await app.get(DeliveriesTester).settled();
-
-  expect(await database.query('TABLE credits')).toEqual([{ account_id: 'ada', amount: 100, attempt: 2 }]);
+  test.each(['', '0', 'false'])('an application with RECORD_ONLY=%s runs its handlers', async (value) => {
+    process.env.RECORD_ONLY = value;
+    const operations = (await startAppModule(jest.fn())).get(DeliveryOperations);
+    await until('the application has reported', async () => (await operations.processes()).length > 0);
+    expect(await operations.processes()).toMatchObject([{ channels: ['handlers'] }]);
+  });
 });
 
-test('the job writes the invoice of a paid order', async () => {
+describe('jobs, emails and webhooks', () => {
+  const { database, keep, share } = useApp({ database: 'shared' });
   const write = jest.fn();
-  const app = await startApp({
-    imports: [hostDatabase(database.url), DeliveriesModule.forRoot(), DeliveriesTestingModule],
-    providers: [Accounting, { provide: Invoices, useValue: { write } }],
-  });
-  apps.push(app);
-
-  await app.get(DeliveryRecorder).emit(orderPaid({ orderId: 'ord_1' }));
-  await app.get(DeliveriesTester).settled();
-
-  expect(write.mock.calls).toEqual([['ord_1']]);
-});
-
-test('the queued receipt is sent through the mailer', async () => {
   const send = jest.fn((mail: { data: object }, done: (error: null, info: object) => void) => done(null, mail.data));
-  const app = await startApp({
-    imports: [
+  const shop = share(async () => {
+    process.env.WEBHOOK_KEYS = `2026-09:${randomBytes(32).toString('base64')}`;
+    const imports = [
       hostDatabase(database.url),
       DeliveriesModule.forRoot(),
       DeliveriesTestingModule,
       EmailModule.forRoot({ encryptionKeys: `1:${randomBytes(32).toString('base64')}` }),
       MailerModule.forRoot({ transport: { name: 'test', version: '1', send }, defaults: { from: 'hi@shop.example' } }),
-    ],
-    providers: [Receipts],
+      ...webhookImports(),
+    ];
+    const providers = [Credits, Accounting, Receipts, { provide: Invoices, useValue: { write } }];
+    return keep(await startApp({ imports, providers }));
   });
-  apps.push(app);
 
-  await app.get(DataSource).transaction((tx) => app.get(Receipts).send(tx, 'ada@example.com', 'ord_1'));
-  await app.get(DeliveriesTester).settled();
+  // Nothing is sent to the webhook's endpoint, because no worker runs, and this deletes its delivery.
+  afterEach(() => shop().get(DeliveriesTester).reset());
+  afterAll(() => void delete process.env.WEBHOOK_KEYS);
 
-  expect(send.mock.calls.map(([mail]) => mail.data)).toMatchObject([
-    { to: 'ada@example.com', template: 'receipt', context: { orderId: 'ord_1' } },
-  ]);
-});
+  test('the transactional handler writes once, although its first commit fails', async () => {
+    await database.query(`
+    CREATE TABLE credits (account_id text, amount int, attempt serial);
+    CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'The first commit fails'; END $$;
+    CREATE CONSTRAINT TRIGGER refuse AFTER INSERT ON credits INITIALLY DEFERRED
+      FOR EACH ROW WHEN (NEW.attempt = 1) EXECUTE FUNCTION refuse()`);
+    const app = shop();
 
-test("the webhook is recorded for its customer's endpoint", async () => {
-  process.env.WEBHOOK_KEYS = `2026-09:${randomBytes(32).toString('base64')}`;
-  // Without workers, nothing is sent to the endpoint.
-  const app = await startApp({
-    imports: [hostDatabase(database.url), DeliveriesModule.forRoot(), DeliveriesTestingModule, ...webhookImports()],
+    await app.get(DeliveryRecorder).emit(accountCreated({ accountId: 'ada' }));
+    await app.get(DeliveriesTester).settled();
+
+    expect(await database.query('TABLE credits')).toEqual([{ account_id: 'ada', amount: 100, attempt: 2 }]);
   });
-  apps.push(app);
-  const webhooks = app.get<Webhooks<typeof eventTypes>>(Webhooks);
-  await webhooks.of('ada').create({ url: 'https://customer.example/hooks', eventTypes: ['order.paid'] });
 
-  await app.get(DataSource).transaction((tx) => publishPayment(webhooks, tx, 'ada', 'ord_1'));
+  test('the job writes the invoice of a paid order', async () => {
+    const app = shop();
 
-  const { items } = await webhooks.of('ada').messages();
-  expect(items).toMatchObject([{ type: 'order.paid' }]);
+    await app.get(DeliveryRecorder).emit(orderPaid({ orderId: 'ord_1' }));
+    await app.get(DeliveriesTester).settled();
+
+    expect(write.mock.calls).toEqual([['ord_1']]);
+  });
+
+  test('the queued receipt is sent through the mailer', async () => {
+    const app = shop();
+
+    await app.get(DataSource).transaction((tx) => app.get(Receipts).send(tx, 'ada@example.com', 'ord_1'));
+    await app.get(DeliveriesTester).settled();
+
+    expect(send.mock.calls.map(([mail]) => mail.data)).toMatchObject([
+      { to: 'ada@example.com', template: 'receipt', context: { orderId: 'ord_1' } },
+    ]);
+  });
+
+  test("the webhook is recorded for its customer's endpoint", async () => {
+    const app = shop();
+    const webhooks = app.get<Webhooks<typeof eventTypes>>(Webhooks);
+    await webhooks.of('ada').create({ url: 'https://customer.example/hooks', eventTypes: ['order.paid'] });
+
+    await app.get(DataSource).transaction((tx) => publishPayment(webhooks, tx, 'ada', 'ord_1'));
+
+    const { items } = await webhooks.of('ada').messages();
+    expect(items).toMatchObject([{ type: 'order.paid' }]);
+  });
 });

@@ -1,6 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { DeliveriesModule, DeliveryHandler, DeliveryRecorder, type Handling, type PayloadOf } from 'nest-deliveries';
-import type { EntityManager } from 'typeorm';
+import { DeliveriesModule, DeliveryRecorder } from 'nest-deliveries';
 import { signedUp } from './events';
 
 @Injectable()
@@ -9,14 +8,6 @@ export class SignUps {
 
   async announce(account: { id: string }, lang: string): Promise<void> {
     await this.recorder.emit(signedUp({ accountId: account.id, lang }));
-  }
-}
-
-@Injectable()
-export class WelcomeCredits {
-  @DeliveryHandler(signedUp, { name: 'credits', transactional: true })
-  async grant({ accountId }: PayloadOf<typeof signedUp>, { tx }: Handling<EntityManager>) {
-    await tx.query('INSERT INTO credits (account_id, amount) VALUES ($1, 100)', [accountId]);
   }
 }
 

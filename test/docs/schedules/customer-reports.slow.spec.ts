@@ -2,14 +2,15 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { BadRequestException } from '@nestjs/common';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
-import { useApplications } from '../../handlers/subscriptions/support';
 import { handlerOf } from '../../handlers/support';
+import { rarePolls } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
 import { CustomerReports, reportDue } from './customer-reports';
 
 // Runs the example "Schedules that customers choose" of docs/handlers/schedules.md.
 
 const page = readFileSync(join(__dirname, '../../../docs/handlers/schedules.md'), 'utf8');
-const stage = useApplications();
+const stage = useApp({ database: 'shared' });
 const year = new Date().getUTCFullYear() + 1;
 const hourMs = 3_600_000;
 
@@ -19,14 +20,21 @@ function lastSundayOf(month: number): number {
   return lastDay.getTime() - lastDay.getUTCDay() * 24 * hourMs;
 }
 
+const reported: { accountId: string; dueAt: string }[] = [];
+const sharedApp = stage.share(async () => {
+  await stage.database.query(/```sql\n(CREATE TABLE report_schedules.*?)```/s.exec(page)![1]!);
+  const report = handlerOf(reportDue, { name: 'report' }, (payload) => void reported.push(payload));
+  return stage.start([CustomerReports, report], { ...rarePolls, imports: [DeliveriesTestingModule] });
+});
+
+afterEach(async () => {
+  await stage.database.query('DELETE FROM report_schedules');
+  await sharedApp().module.get(DeliveriesTester).reset();
+});
+
 /** Saves a schedule in Berlin for each account, and lets their first reports run at `startsAt`. */
 async function start(startsAt: number, crons: Record<string, string>) {
-  await stage.database.query(/```sql\n(CREATE TABLE report_schedules.*?)```/s.exec(page)![1]!);
-  const reports: string[] = [];
-  const report = handlerOf(reportDue, { name: 'report' }, ({ accountId, dueAt }) => {
-    reports.push(`${accountId} ${(Date.parse(dueAt) - startsAt) / hourMs}`);
-  });
-  const app = await stage.start('shop', [CustomerReports, report], { imports: [DeliveriesTestingModule] });
+  const app = sharedApp();
   const service = app.module.get(CustomerReports);
   const deliveries = app.module.get(DeliveriesTester);
   const save = (accountId: string, cron: string, timeZone = 'Europe/Berlin') =>
@@ -36,7 +44,7 @@ async function start(startsAt: number, crons: Record<string, string>) {
   }
   await deliveries.clock.advance(startsAt - Date.now());
   await deliveries.drain();
-  reports.length = 0;
+  reported.length = 0;
 
   /** Runs one tick after each half hour. Returns the new reports, each with its planned time in hours after `startsAt`. */
   async function pass(hours: number): Promise<string[]> {
@@ -44,7 +52,10 @@ async function start(startsAt: number, crons: Record<string, string>) {
       await deliveries.clock.advance('30m');
       await deliveries.drain();
     }
-    return reports.splice(0).toSorted();
+    return reported
+      .splice(0)
+      .map(({ accountId, dueAt }) => `${accountId} ${(Date.parse(dueAt) - startsAt) / hourMs}`)
+      .toSorted();
   }
   return { service, deliveries, save, pass };
 }
