@@ -186,7 +186,8 @@ SELECT ${storyFunction ? storySql(schema, storyFunction, call) : call} AS answer
   const many = build('record_many', recordManyParameters);
   // An ordinary email has one name, which is the hash of its address.
   if (storyFunction !== 'record_subject') return { one, many };
-  const sql = `${insertOneSql(schema, `stored AS (${insertEmail}), `)} RETURNING ${storySql(schema, storyFunction, `''`)}`;
+  const inserts = insertOneSql(schema, `stored AS (${insertEmail}), `);
+  const sql = `${inserts} RETURNING ${storySql(schema, storyFunction, `''`)}`;
   const text = numberParameters([...recordOneParameters, ...lastParameters], sql);
   return { one: Object.assign(one, { cheaper: prepared('deliveries_insert_email', text) }), many };
 }
