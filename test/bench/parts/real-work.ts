@@ -2,7 +2,7 @@ import { type Part, type RatioOf, type Ratios, ratiosIn, type Run } from '../par
 import { jobMs, orderingKeys, type RealTurn, type RealWork, relayMs } from '../queue/scenarios/real-work';
 import { untuned } from './batches';
 import { networkDelay } from './pooler';
-import { cpuUnits, graphile, type LineOfTurns, measureTurns, notified, shopsOf, total } from './shops';
+import { cpuUnits, graphile, type LineOfTurns, measureTurns, notified, shopsOf, total, warmUpOrders } from './shops';
 
 type Work = RealWork['work'];
 
@@ -17,7 +17,7 @@ function linesOf(run: Run, work: Work): LineOfTurns<RealTurn>[] {
   const rounds = run.rounds(work === 'emails' ? 5 : 3, 11);
   const delays = { call: 'ms', p50: 'ms', ...(work === 'emails' && { 'p50 until nodemailer': 'ms' }) };
   return [
-    { what: realAtRate(work), units: { ...delays, ...costs }, turn: { count: 60, rate: realRate }, rounds },
+    { what: realAtRate(work), units: { ...delays, ...costs }, turn: { count: 50, rate: realRate }, rounds },
     { what: realBacklog(work), units: { rate: '/s', ...costs }, turn: { count: 400, isBacklog: true }, rounds },
   ];
 }
@@ -31,7 +31,8 @@ function realWorkPart(name: string, about: string, work: Work, ratiosOf: (ratio:
         run.peers.includes(peer === untuned ? graphile : peer),
       );
       const prepare = work === 'ordered jobs' ? { keys: orderingKeys } : {};
-      const warmUp = [{ count: 200 }, { count: run.quick ? 1_000 : 6_000 }, { count: 200, rate: 40 }];
+      const quickCount = work === 'emails' ? 2_400 : 1_000;
+      const warmUp = [{ count: 200 }, { count: run.quick ? quickCount : warmUpOrders }, { count: 200, rate: 40 }];
       const measured = await measureTurns(run, linesOf(run, work), (turns) => {
         const shops = Object.entries(shopsOf({ ...run, peers }, { kind: 'real work', work, warmUp, turns }));
         return Object.fromEntries(shops.map(([contender, order]) => [contender, { ...order, network, prepare }]));
