@@ -119,7 +119,8 @@ test("the guide's tests pass with Node’s test runner", async () => {
 
 test('the application is deployed with migrations, retries its failed emails, and reports an outage', async () => {
   await dataSource.setOptions({ url: database.url }).initialize();
-  await dataSource.runMigrations().finally(() => dataSource.destroy());
+  await dataSource.runMigrations();
+  await dataSource.destroy();
   const [migrate] = printedCommands('deployment.md', 'Tables');
   await migrate!();
   const relay = await startRelay();

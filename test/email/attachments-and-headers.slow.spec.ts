@@ -81,7 +81,7 @@ describe('with the default options', () => {
     ['a copy is deferred', bob, 450, 'succeeded', [1, 1]],
     ['the recipient is unknown', ada, 550, 'failed', [0, 0]],
     ['the recipient of a copy is unknown', bob, 550, 'succeeded', [1, 0]],
-  ])('nobody gets a message twice if %s [BL-070]', async (_what, refused, code, status, copies) => {
+  ])('no recipient gets a message twice if %s [BL-070]', async (_what, refused, code, status, copies) => {
     let times = 0;
     const { send, relay } = withMessage((to) => receiptTo(to, { cc: bob }), {
       onRecipient: (to) => (to === refused && ++times <= 2 ? code : undefined),

@@ -181,7 +181,7 @@ describe('with other settings', () => {
       }
     }
     const { sink, withEmail } = await stage.mail();
-    const imports = [...withEmail().imports!, DeliveriesTestingModule];
+    const imports = [...withEmail().imports, DeliveriesTestingModule];
     const app = await stage.start('shop', [ContactImports, ImportEmails], { ...options, imports });
     const { operations, deliveries, eventId, letRowsRun } = await startImport(app);
     await deliveries.drain({ until: '20s' });

@@ -27,7 +27,7 @@ const unsubscribeFlags = { ...actorFlag, ...jsonFlag };
 export class UnsubscribeCommand extends OperationsCommand {
   protected readonly usage = 'unsubscribe <handler>';
   protected readonly description =
-    'Stop collecting events for a removed handler, and cancel its unprepared deliveries for good';
+    'Stop collecting events for a removed handler, and cancel its unprepared deliveries permanently';
   protected readonly flags = unsubscribeFlags;
 
   protected async perform([handler]: OneArgument, flags: Flags<typeof unsubscribeFlags>): Promise<void> {
