@@ -3,7 +3,7 @@ import 'reflect-metadata';
 import 'pg';
 // The module loads TypeORM if it is installed, but then the application has loaded it already.
 import 'typeorm';
-import type { ModuleMetadata } from '@nestjs/common';
+import { Module, type ModuleMetadata } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import type * as Deliveries from 'nest-deliveries';
 import { createRequire } from 'node:module';
@@ -13,12 +13,15 @@ import type { PgBoss } from './pgboss';
 
 const [root, contender, url] = process.argv.slice(2) as [string, string, string];
 
+@Module({})
+class AppModule {}
+
 class Jobs {
   async run(): Promise<void> {}
 }
 
 const startNest = (metadata: ModuleMetadata): Promise<unknown> =>
-  NestFactory.createApplicationContext({ module: class Application {}, ...metadata }, { logger: ['error'] });
+  NestFactory.createApplicationContext({ module: AppModule, ...metadata }, { logger: ['error'] });
 
 async function startOurs(): Promise<void> {
   // An import would lead to the bench's own build, whose files aren't bundled.

@@ -132,8 +132,9 @@ describe('the tarball', () => {
 
   test('warns if a second copy is loaded', () => {
     const copy = join(folder, 'copy');
-    for (const name of ['package.json', 'build'])
+    for (const name of ['package.json', 'build']) {
       cpSync(join(tarball.source, name), join(copy, name), { recursive: true });
+    }
     symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
     const { stderr } = spawnSync(process.execPath, ['-r', tarball.source, '-r', copy, '-e', ''], { encoding: 'utf8' });
     expect(stderr).toContain(`nest-deliveries is installed twice, in ${tarball.source} and in ${realpathSync(copy)}.`);
