@@ -35,6 +35,7 @@ it.each<[string, Record<string, string>, RegExp]>([
   ['?sslrootcert=system', {}, /^$/],
   ['?sslmode=verify-full', { PGSSLROOTCERT: 'system' }, /^$/],
   ['?sslmode=verify-full', { PGSSLROOTCERT: 'missing.pem' }, /PGSSLROOTCERT is ignored.*cannot be read/],
+  ['?sslmode=verify-full', { NODE_OPTIONS: '--use-openssl-ca' }, /PGSSLROOTCERT is ignored.*add sslrootcert/],
   ['?sslmode=verify-full', { PGSSLROOTCERT: '', PGSSLCERT: 'ada.pem' }, /PGSSLCERT .*ignored.*sslcert and sslkey/],
 ])('a URL with the query %j connects unchanged beside %j', async (query, env, notes) => {
   const DATABASE_URL = url + query;

@@ -21,10 +21,23 @@ export function withAuthorityFromEnv(url: string, env: NodeJS.ProcessEnv): strin
   }
   const verifies = typeof ssl === 'object' ? ssl.rejectUnauthorized !== false : ssl;
   if (!verifies || env.PGSSLROOTCERT === 'system') return url;
+  if (usesOpenSslStore(env)) {
+    printNote(
+      "PGSSLROOTCERT is ignored, because it would replace OpenSSL's authorities. To use it, add sslrootcert to the URL.",
+    );
+    return url;
+  }
   const authority = tryReadFile(env.PGSSLROOTCERT);
   if (authority) return { connectionString: url, ssl: { ca: [authority, ...defaultAuthorities(env)] } };
   printNote('PGSSLROOTCERT is ignored, because its file is empty or cannot be read.');
   return url;
+}
+
+/** Whether Node.js trusts the authorities of OpenSSL, which it can't list. Some distributions build it that way. */
+function usesOpenSslStore(env: NodeJS.ProcessEnv): boolean {
+  const flags = [...process.execArgv, env.NODE_OPTIONS].join(' ').replaceAll('_', '-');
+  const isDefault = process.config.target_defaults?.defines?.includes('NODE_OPENSSL_CERT_STORE');
+  return flags.includes('--use-openssl-ca') || (isDefault && !flags.includes('--use-bundled-ca'));
 }
 
 /** Lists the authorities that Node.js trusts, which the option `ca` would replace. */

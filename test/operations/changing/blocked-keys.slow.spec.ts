@@ -137,6 +137,21 @@ describe('the dashboard', () => {
     expect(ran).toEqual([0]);
   });
 
+  it.each(['begin', 'selected'])('retries without asking for a script that posts to %s', async (action) => {
+    const token = 'a'.repeat(43);
+    const fields = action === 'begin' ? 'kind=retry&status=failed' : `act=send&id=${head}`;
+
+    await fetch(dashboard + action, {
+      method: 'POST',
+      headers: { cookie: `operator=grace; nest-deliveries-form=${token}` },
+      body: new URLSearchParams(`token=${token}&${fields}`),
+      redirect: 'manual',
+    });
+
+    await untilNextHasExpired();
+    expect(ran).toEqual([0]);
+  });
+
   it.each(['Cancel', 'Send now'])('asks after "%s" on selected deliveries', async (label) => {
     const question = await (await failedList()).click(label, { id: head });
     expect(question.text).toContain(warning);

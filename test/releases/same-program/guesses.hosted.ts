@@ -2,15 +2,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { type DeliveriesOptions, optionDefaults } from 'nest-deliveries';
-import { applyMigrations } from 'nest-deliveries/migrations';
-import { Client } from 'pg';
 import { DataSource } from 'typeorm';
 import { openPrisma } from '../../queue/database/transactions/clients/prisma';
 import { captureLog } from '../../queue/faults/support/captured-log';
 import { gate } from '../../support/until';
 import type { Hosted } from '../support/host.child';
 import { letter, openApp } from './small-app';
-import { closeAll, keep, outcomeOf, stage, storedDeliveries } from './stage';
+import { hostPrograms, keep, outcomeOf, stage, storedDeliveries } from './stage';
 
 const refuse = (): Promise<never> => Promise.reject(new RangeError('The card is refused.'));
 const countStored = async () => (await storedDeliveries()).length;
@@ -182,24 +180,4 @@ export const programs = {
 export type ProgramName = keyof typeof programs;
 export const programNames = Object.keys(programs) as ProgramName[];
 
-export async function start([, url]: string[]): Promise<Hosted> {
-  const client = new Client(url);
-  Object.assign(stage, { connection: url, client });
-  await client.connect();
-  await client.query('BEGIN; CREATE TABLE orders (id text PRIMARY KEY)');
-  await applyMigrations(
-    async (sql: string, values?: unknown[]) => (await client.query(sql, values)).rows,
-    'deliveries',
-  );
-  await client.query('COMMIT');
-
-  async function answer(name: ProgramName): Promise<object> {
-    await client.query('DELETE FROM deliveries.deliveries');
-    try {
-      return await programs[name].run();
-    } finally {
-      await closeAll();
-    }
-  }
-  return { answer, stop: () => client.end() };
-}
+export const start = ([, url]: string[]): Promise<Hosted> => hostPrograms(url!, programs);

@@ -1,7 +1,9 @@
 // What the cases share: the database of this release's process, and the resources to close after each case.
-import type { Client } from 'pg';
+import { applyMigrations } from 'nest-deliveries/migrations';
+import { Client } from 'pg';
+import type { Hosted } from '../support/host.child';
 
-/** `start` of `cases.hosted.ts` fills this in. */
+/** The `start` of a hosted file fills this in. */
 export const stage = {} as { connection: string; client: Client };
 
 const resources: { close(): unknown }[] = [];
@@ -24,3 +26,26 @@ export const storedDeliveries = async (): Promise<string[]> =>
       `SELECT concat_ws(' ', status, attempts, last_error) AS text FROM deliveries.deliveries ORDER BY 1`,
     )
   ).rows.map(({ text }) => text);
+
+/** Creates the tables, and runs each program that is asked for without the deliveries of earlier ones. */
+export async function hostPrograms(url: string, programs: Record<string, { run(): Promise<object> }>): Promise<Hosted> {
+  const client = new Client(url);
+  Object.assign(stage, { connection: url, client });
+  await client.connect();
+  await client.query('BEGIN; CREATE TABLE orders (id text PRIMARY KEY)');
+  await applyMigrations(
+    async (sql: string, values?: unknown[]) => (await client.query(sql, values)).rows,
+    'deliveries',
+  );
+  await client.query('COMMIT');
+
+  async function answer(name: string): Promise<object> {
+    await client.query('DELETE FROM deliveries.deliveries');
+    try {
+      return await programs[name]!.run();
+    } finally {
+      await closeAll();
+    }
+  }
+  return { answer, stop: () => client.end() };
+}

@@ -81,7 +81,7 @@ export class DeliveriesAdminController extends DeprecatedApiRoutes {
 
   @Post('deliveries/:id/cancel')
   @HttpCode(200)
-  @documented('Cancels a pending or failed delivery', { type: model.CancelledModel, body: model.CancelBody })
+  @documented('Cancels a pending or failed delivery', { type: model.CancelledModel, body: model.RetryBody })
   async cancel(@Param('id') id: string, @Body() body: unknown, @Req() request: unknown): Promise<model.CancelledModel> {
     const options = requireKnownKeys(readBody(body), ['restartAgeBehind']);
     return this.operations.cancel(id, { ...options, actor: await this.operators.requireActor(request) });

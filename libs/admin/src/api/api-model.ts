@@ -638,14 +638,13 @@ export class NoArgumentsBody {
   static readonly example: object = {};
 }
 
+/** The body of a retry or a cancel. A model named `CancelBody` could replace one of the application. */
 export class RetryBody {
   static readonly example: object = {};
 
   @ApiProperty({ type: Boolean, required: false, description: 'Also restart the age of the deliveries behind it' })
   restartAgeBehind?: boolean;
 }
-
-export class CancelBody extends RetryBody {}
 
 /** The request body that begins a bulk operation. */
 export class BeginBody {

@@ -66,11 +66,11 @@ export class DashboardActions {
     },
     begin: async (form, actor, view) => {
       const kind = read.choice(readSingleValue(form, 'kind'), 'kind', operationKinds);
-      const conditions = readConditions(form, view, ['kind', 'asOf', 'over', 'confirmed', 'restartAgeBehind']);
+      const conditions = readConditions(form, view, ['kind', 'asOf', 'over', 'mayAsk', 'restartAgeBehind']);
       const over = readOfferedDuration(form, 'over', spreadChoices);
       const asOf = readSingleValue(form, 'asOf');
-      // Menus retry without the confirmation page, which offers `restartAgeBehind`.
-      const isUnconfirmedRetry = kind === 'retry' && !form.has('confirmed');
+      // Menus retry without the confirmation page, which offers `restartAgeBehind`. A script can't answer that page.
+      const isUnconfirmedRetry = kind === 'retry' && form.has('mayAsk');
       if (isUnconfirmedRetry && expiryWarning(await this.finder.countBehind(kind, conditions))) {
         return { goTo: confirmHref(kind, conditions) };
       }
@@ -102,7 +102,7 @@ export class DashboardActions {
       let confirmation: string | undefined;
       for (const kind of kinds) {
         const { count, asOf, ...behind } = await this.operations.preview(kind, { ids });
-        if (expiryWarning(behind)) confirmation = confirmHref(kind, { ids });
+        if (form.has('mayAsk') && expiryWarning(behind)) confirmation = confirmHref(kind, { ids });
         else if (count > 0) await this.operations.begin(kind, { ids }, { actor, asOf });
         affectedCount += count;
       }

@@ -29,7 +29,7 @@ export function confirmPage(view: View, facts: ConfirmFacts): PageContent {
   const back = messagesHref(conditions);
   const isEmpty = preview.count === 0;
   const title = isEmpty ? `Nothing to ${kind}` : question(view, facts);
-  const fields = { ...conditionsToQuery(conditions), kind, asOf: preview.asOf, confirmed: 'yes' };
+  const fields = { ...conditionsToQuery(conditions), kind, asOf: preview.asOf };
   const restartChoice =
     expiryWarning(preview) !== undefined &&
     html`<label class="check"><input type="checkbox" name="restartAgeBehind" value="true" checked /> Restart the age of the later deliveries</label>`;

@@ -19,6 +19,7 @@ export function handlerButtons(view: View, handler: HandlerView): HtmlValue[] {
       label,
       action: 'begin',
       fields: {
+        mayAsk: 'yes',
         ...conditionsToQuery({
           ...handlerConditions(handler),
           ...(kind === 'send' ? { state: 'retrying' } : { status: 'failed' }),

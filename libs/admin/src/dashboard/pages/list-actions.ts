@@ -42,7 +42,7 @@ export function listActions(view: View, listed: ListSummary, asOf: Date): HtmlVa
     label: tab === 'failed' ? 'Retry all' : sendLabel,
     isKey: true,
     action: 'begin',
-    fields: { ...fields, kind },
+    fields: { ...fields, kind, mayAsk: 'yes' },
     explanation: html`${order} ${warning !== undefined && 'Scheduled ones keep their time.'} ${details}`,
     name: 'over',
     choices: spreadChoices,

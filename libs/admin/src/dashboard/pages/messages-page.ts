@@ -149,7 +149,7 @@ const selectableTable = (view: View, { conditions }: MessagesFacts, rows: readon
   ${
     view.canAct &&
     html`<form class="chosen" id="chosen" method="post" action="${view.root}selected" data-chosen>
-      ${hiddenInputs({ token: view.token, once: view.once, back: view.here })}
+      ${hiddenInputs({ token: view.token, once: view.once, back: view.here, mayAsk: 'yes' })}
       <output>Selected deliveries:</output>
       ${conditions.state !== 'scheduled' && html`<button class="slim key" name="act" value="send">${listsOnlyHandlers(view, conditions) ? 'Run now' : 'Send now'}</button>`}
       <button class="slim danger" name="act" value="cancel">Cancel</button>

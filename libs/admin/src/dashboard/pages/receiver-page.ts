@@ -165,6 +165,7 @@ function receiverButtons(view: View, receiver: ReceiverHealth): HtmlValue[] {
       isKey: kind === 'send' && canSendBacklog,
       action: 'begin',
       fields: {
+        mayAsk: 'yes',
         ...conditionsToQuery({
           ...receiverOrChannelConditions(receiver),
           status: kind === 'send' ? 'pending' : 'failed',

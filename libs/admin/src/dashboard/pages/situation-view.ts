@@ -177,6 +177,7 @@ function situationButton(view: View, situation: Situation, action: SituationActi
         isKey,
         action: 'begin',
         fields: {
+          mayAsk: 'yes',
           ...(messages && conditionsToQuery(messages)),
           asOf: at,
           kind: action === 'send_all' ? 'send' : 'retry',

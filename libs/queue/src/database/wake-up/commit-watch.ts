@@ -4,6 +4,7 @@ import type { CallerTransaction } from '../transaction/caller-transaction';
 import { WorkerDatabase } from '../connections/worker-database';
 import { type DueWork, DueWorkSum } from '../../core/delivery/due-work';
 import { inOwnContext } from '../../core/process/own-context';
+import { ownSubscribers } from '../clients/typeorm/data-source';
 import { Queue } from '../queue';
 import { WakeUps } from './wake-ups';
 import { OwnTransaction } from '../transaction/own-transaction';
@@ -38,6 +39,7 @@ export class CommitWatch implements EntitySubscriberInterface {
    * subscribers.
    */
   start(): void {
+    ownSubscribers.add(this);
     this.queue.dataSource?.subscribers.push(this);
     this.wakeUps.beforeStop = () => this.commits.flush();
   }
