@@ -119,6 +119,13 @@ export const emailCases = {
     };
   },
 
+  "a user's record as a copy, for a provider's SDK": async () => {
+    const { mails, queue, tester } = await openApp();
+    await queue.sendMail({ ...letter, cc: { email: 'bob@example.com' } });
+    await tester.drain();
+    return { cc: mails[0].cc ?? null };
+  },
+
   'a generated mock of MailerService': async () => {
     const mails: unknown[] = [];
     const { recorder, tester } = await openApp({

@@ -10,37 +10,40 @@ import type { Readings } from './shop';
 type Differences = Record<string, [released: unknown, today: unknown]>;
 
 /** When you move this to a newer release, empty the list below. */
-const release = '1.5.0';
+const release = '1.6.0';
 
-const behindMetric = (severity: string): string =>
-  `deliveries_situation{kind="behind",severity="${severity}",harm="",channel="webhooks",handler="",sender=""}`;
-const behindLine = 'acme: Acme is behind: N deliveries wait, the first has been due since <time>.';
+const outageLine =
+  'email.handlers has accepted nothing since <time>. Last error: connection failed (ECONNREFUSED). ' +
+  '6 deliveries are safe and waiting; everyone else is fine.';
+const throttled = (...attempts: number[]): string[] => attempts.map((count) => `pending ${count} 429`);
 
 /** The cases whose readings differ on purpose. */
 const intended: Partial<Record<CaseName, Differences>> = {
-  'ten requests that fill the pool of Prisma, and send emails': { 'all finish': [false, true] },
-  // Operators tell emails without a group apart by their template.
-  'what a test sees of queued emails': {
-    'fields of the payloads': [
-      ['data,group,toHash', 'data,group,toHash', 'data,group,toHash'],
-      ['data,group,template,toHash', 'data,group,toHash', 'data,group,toHash'],
-    ],
+  // The call had resolved without an email.
+  'an awaited email whose transaction has ended': { 'after a rollback': ['resolved', 'TransactionRequiredError'] },
+  // This is SendGrid's form of an address.
+  "a user's record as a copy, for a provider's SDK": { cc: [null, { email: 'bob@example.com' }] },
+  'a generated mock of MailerService': { 'emails that the mock got': [0, 1] },
+  // Retries run alone unless the handler has `batchRetries`.
+  'a batch handler that takes the last payload of a retry': { 'all are sent once': [false, true] },
+  'a batch handler that looks at the first payload, and works through the deliveries': {
+    'a row for each event': [false, true],
   },
-  // Mail programs sort several reset links by their dates.
-  'the Date of queued emails that have waited': { 'hours without the option date': [0, 2] },
-  // A backlog that waits for a rate which the user has set is planned.
-  'an endpoint with perSecond': {
-    [behindMetric('warning')]: [true, undefined],
-    [behindMetric('note')]: [undefined, true],
-    findings: [['warning behind webhooks'], ['note behind webhooks']],
+  'a batch handler that gives up a refused retry': { 'only one is given up': [false, true] },
+  'a relay that refuses connections': {
     'first line': [
-      `${behindLine} It takes N per delivery.`,
-      `${behindLine} It is sent as fast as its rate limit allows.`,
+      `${outageLine} Check your mail relay or provider first.`,
+      `${outageLine} Nothing accepts connections at that host and port. Check both, and that the server runs.`,
     ],
   },
-  // A stored tenant that differs from the current one may stand for several customers. The log warns of it.
-  "a batch handler whose tenant comes from the request's context": { calls: [1, 12] },
-  'migrations beside an open transaction': { whileOpen: ['55P03', 'applied'] },
+  // The hold no longer lasts for the backoff of one message, so the others are tried sooner.
+  'an endpoint that always answers 429': {
+    'deliveries_attempts_total{channel="webhooks",outcome="retried"}': [15, 17],
+    'deliveries_stuck{channel="webhooks"}': [3, 5],
+    'deliveries_send_duration_seconds_count{channel="webhooks"}': [15, 17],
+    'deliveries_time_to_send_seconds_count{channel="webhooks"}': [15, 17],
+    stored: [throttled(2, 2, 2, 3, 3, 3), throttled(2, 3, 3, 3, 3, 3)],
+  },
 };
 
 jest.setTimeout(600_000);
