@@ -1,10 +1,10 @@
 /** The README's label for a figure, and the table and row of docs/reference/benchmarks.md that has it. */
 const figures = [
-  ['Median delay of a handler at 200 per second, ms', '200 per second', 'Handler: median delay, ms'],
-  ['CPU time per order at 200 per second, µs', '200 per second', 'Handler: CPU time, µs'],
-  ['Orders per second, each with a handler', 'As many as possible', 'Handlers per second'],
-  ['Orders per second, each with a webhook', 'As many as possible', 'Webhooks per second'],
-  ["An empty handler's backlog with 100 slots, per second", 'Empty jobs per second', 'A handler with 100 slots'],
+  ['Emails at 20 per second: median delay, ms', 'Emails of 30 kB', '20 per second: median delay, ms'],
+  ['A backlog of emails: CPU time for each, µs', 'Emails of 30 kB', 'A backlog: CPU time, µs'],
+  ['Jobs of 50 ms at 20 per second: median delay, ms', 'Jobs of 50 ms', '20 per second: median delay, ms'],
+  ['A backlog of such jobs, per second', 'Jobs of 50 ms', 'A backlog: per second'],
+  ['A backlog of empty jobs without a network, per second', 'One process', 'Empty jobs per second'],
 ] as const;
 
 /** The cells of a Markdown table, with its head. */
@@ -22,7 +22,7 @@ export const cellsOf = (table: string): string[][] =>
 /** The README's table, with its head, from the page that the benchmark writes. */
 export function headlineFigures(page: string): string[][] {
   const tables = page.split('\n\n').map(cellsOf);
-  const [, ...queues] = tables.find((rows) => rows[0]?.[0] === '200 per second')![0]!;
+  const [, ...queues] = tables.find((rows) => rows[0]?.[0] === 'Emails of 30 kB')![0]!;
   const valuesOf = (head: string, name: string): string[] => {
     const [columns = [], ...rows] = tables.find((each) => each[0]?.[0] === head) ?? [];
     const row = rows.find(([first]) => first === name);

@@ -43,6 +43,7 @@ export const publishedParts: readonly Part[] = [
   diskPart,
   lifePart,
   idlePart,
+  startPart,
   webhooksPart,
   recordPart,
   drainPart,
@@ -53,7 +54,6 @@ export const publishedParts: readonly Part[] = [
 
 export const parts: readonly Part[] = [
   ...publishedParts,
-  startPart,
   importPart,
   outagePart,
   lanesPart,

@@ -5,7 +5,7 @@ import { Databases } from '../queue/databases';
 import { peers } from '../queue/peers';
 
 const root = join(__dirname, '../../../../..');
-const what = 'a start with one handler, in addition to NestJS, TypeORM and pg';
+export const oneStart = 'a start with one handler, in addition to NestJS, TypeORM and pg';
 
 function startProcess(contender: string, url: string): Figures {
   const args = [join(__dirname, '../queue/start-process.js'), root, contender, url];
@@ -24,8 +24,11 @@ export const startPart: Part = {
       // The first start creates the tables.
       for (const name of names) startProcess(name, url);
       const contenders = Object.fromEntries(names.map((name) => [name, async () => startProcess(name, url)]));
-      const measured = await takeTurns({ what, units: { cpu: 'ms' }, contenders, rounds: run.rounds(9, 21) }, run);
-      return { measured, ratios: { start_cpu: ratiosIn(measured)(what, 'cpu', 'ours', 'pg-boss') } };
+      const measured = await takeTurns(
+        { what: oneStart, units: { cpu: 'ms' }, contenders, rounds: run.rounds(9, 21) },
+        run,
+      );
+      return { measured, ratios: { start_cpu: ratiosIn(measured)(oneStart, 'cpu', 'ours', 'pg-boss') } };
     } finally {
       await databases.dropCopies();
     }

@@ -72,7 +72,9 @@ These settings apply to both pages, unless a section names others.
 - This package has its default options. Like pg-boss, it keeps finished rows; graphile-worker and BullMQ, with \`removeOnComplete\`, delete them. The cost of vacuum and of the
   later deletion [has its own table](#wal-and-clean-up).
 - At everyday rates and at saturation, each process first warms up with ${rounded(warmUpOrders)} orders. Several processes share that number, and the machine's cores.
-- Only the PgBouncer tables have a network delay.
+- For real work, pg-boss has 20 workers that fetch one job each, and \`key_strict_fifo\` for keys. graphile-worker has a named queue for each key, and then writes completions without delay.
+  With \`--quick\`, each process warms up with 2,800 emails or 1,400 jobs. All pools keep their idle connections.
+- Only real work and the PgBouncer tables have a network delay.
 
 ## Beside a careful sender
 
