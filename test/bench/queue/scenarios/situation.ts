@@ -1,5 +1,6 @@
+import { ModulesContainer } from '@nestjs/core';
 import { DeliveryOperations } from 'nest-deliveries';
-import { QueueState } from '../../../../libs/operations/src/judging/situation/queue-state';
+import type { QueueState } from '../../../../libs/operations/src/judging/situation/queue-state';
 import { type Figures, medianOf } from '../../part';
 import { monotonic } from '../contender';
 import { startApplication } from '../ours/application';
@@ -16,8 +17,11 @@ export interface SituationReads {
 export async function situationReads({ url }: Setting, { waiting, reads }: SituationReads): Promise<Figures> {
   const app = await startApplication(url, { workers: 0, metrics: false, cleanUpInterval: false });
   const times: number[] = [];
+  // The last release has this class in another folder, so the bench finds it by its name.
+  const providers = [...app.get(ModulesContainer).values()].flatMap((module) => Array.from(module.providers.values()));
+  const queueState = providers.find(({ name }) => name === 'QueueState')!.instance as QueueState;
   while (times.length < reads) {
-    app.get(QueueState).forget();
+    queueState.forget();
     const began = monotonic();
     const situation = await app.get(DeliveryOperations).situation();
     times.push(monotonic() - began);
