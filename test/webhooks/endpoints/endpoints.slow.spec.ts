@@ -313,8 +313,12 @@ it('deliveries to a disabled or deleted endpoint fail with that reason without d
   const { tenant, own } = dead;
   const alive = await register({ eventTypes: ['alive'] }, tenant);
   dead.receiver.answer(() => 503);
-  const waiting = await Promise.all(Array.from({ length: 50 }, () => publish(tenant, 'dead')));
-  await until('all were attempted', () => dead.receiver.arrivals.length >= 50);
+  const waiting: string[] = [];
+  // On a busy machine, many TLS handshakes at once can time out, which would put the endpoint on hold.
+  while (waiting.length < 50) {
+    waiting.push(await publish(tenant, 'dead'));
+    await until('all were attempted', () => dead.receiver.arrivals.length >= waiting.length);
+  }
   await own.disable(dead.id);
   for (let count = 0; count < 10; count += 1) await publish(tenant, 'alive');
   await arrived(alive.receiver, 10);

@@ -163,7 +163,6 @@ it('queries only at the poll interval while idle, and not at all while its slots
   expect(polls()).toBeLessThanOrEqual(ticks + 2);
   // At the start, each worker runs each kind of claim once.
   expect(sent('deliveries_claim') - claimsBefore).toBeLessThanOrEqual(2 * 3);
-  query.mockRestore();
 
   await enqueue(
     app,
@@ -171,11 +170,12 @@ it('queries only at the poll interval while idle, and not at all while its slots
     Array.from({ length: 20 }, () => ({ script: 'gated' })),
   );
   await until('all slots are full', () => channel.inFlight().length === 6);
-  const saturated = line.count('deliveries_claim');
-  const asked = line.count('deliveries_waiting');
+  // The line would also count a statement that was sent before, and is still on its way.
+  query.mockClear();
   const since = performance.now();
   await until('five polls have passed', () => performance.now() - since > 500);
-  expect(saturated() + asked()).toBe(0);
+  expect(sent('deliveries_claim') + sent('deliveries_waiting')).toBe(0);
+  query.mockRestore();
   release.open();
   await until('all have arrived', async () => (await countByStatus(database))['succeeded'] === 20);
 });
