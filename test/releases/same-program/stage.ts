@@ -27,7 +27,7 @@ export const storedDeliveries = async (): Promise<string[]> =>
     )
   ).rows.map(({ text }) => text);
 
-/** Creates the tables, and runs each program that is asked for without the deliveries of earlier ones. */
+/** Creates the tables, and runs each requested program. A program sees no deliveries of earlier ones. */
 export async function hostPrograms(url: string, programs: Record<string, { run(): Promise<object> }>): Promise<Hosted> {
   const client = new Client(url);
   Object.assign(stage, { connection: url, client });
