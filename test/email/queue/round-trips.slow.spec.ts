@@ -1,8 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { Client } from 'pg';
+import { until } from '../../support/until';
 import { reset, useQueue } from './support';
 
 const fixture = useQueue();
+
+/** Only commits wake the worker. A listener would start a scan when it connects, which may take a new email. */
+const onlyCommitsWake = { pollInterval: '1h', wakeUps: true, listen: false, workers: 1 } as const;
 
 /** Returns a function that lists the statements from now on that read stored emails. */
 function watchReads(): () => ('claim' | 'read')[] {
@@ -15,9 +19,10 @@ function watchReads(): () => ('claim' | 'read')[] {
 }
 
 it('reads a new email with its claim, unless it has more than 64 KiB', async () => {
-  const { emails, sent } = await fixture.start({ pollInterval: '1m', workers: 1 });
+  const { emails, sent, workers } = await fixture.start(onlyCommitsWake);
   const readsFor = async (bytes: number, group?: string) => {
     const content = randomBytes(bytes);
+    await until('no scan runs', () => workers['workers'].forChannel().every(({ isIdle }) => isIdle));
     const reads = watchReads();
     await emails.sendMail({ ...reset, attachments: [{ content }] }, { group });
     await fixture.ended();
@@ -35,7 +40,7 @@ it('reads a new email with its claim, unless it has more than 64 KiB', async () 
 });
 
 it("reads a backlog's emails together, and gives each delivery its own", async () => {
-  const { emails, recorder, sent } = await fixture.start({ pollInterval: '1m', workers: 1 });
+  const { emails, recorder, sent } = await fixture.start(onlyCommitsWake);
   const subjectsByMessageId: Record<string, string> = {};
   const reads = watchReads();
 
