@@ -4,7 +4,7 @@ import { Doctor } from '../../../../libs/operations/src';
 import { firstLine, plainLine } from '../../../../libs/operations/src/judging/situation/text/first-line';
 import { useApp } from '../../../support/fixture';
 import type { Answer } from '../../../support/receiver';
-import { until } from '../../../support/until';
+import { gate, until } from '../../../support/until';
 import { type Customer, idsAt, SenderApp } from '../../support/sender-app';
 import { newKeyring } from '../../support/webhooks-app';
 
@@ -26,7 +26,7 @@ async function start(workers = true): Promise<SenderApp> {
 }
 
 /** Lets the endpoint accept one message, and then gives it this answer. */
-async function acceptOneThen(customer: Customer, answer: Answer): Promise<void> {
+async function acceptOneThen(customer: Customer, answer: Answer | Promise<Answer>): Promise<void> {
   await customer.publish();
   await fixture.reach(1, 'succeeded');
   customer.receiver.answer(() => answer);
@@ -220,7 +220,6 @@ describe('a backlog at an endpoint that has asked to slow down', () => {
   it('goes out after a repair, without waiting for the end of the pause', async () => {
     const { sender, customer } = await throttledBacklog(slowDown(60));
     const repaired = await sender.receiver();
-    // A known gap: a refusal that is still in flight during the repair postpones its message for the whole pause.
     const storedPauseSql = `SELECT FROM deliveries.delivery_lanes
       WHERE NOT EXISTS (SELECT FROM deliveries.deliveries WHERE status = 'pending' AND claim_token IS NOT NULL)`;
     await until('the refusals are stored', async () => (await fixture.database.query(storedPauseSql)).length > 0);
@@ -230,6 +229,24 @@ describe('a backlog at an endpoint that has asked to slow down', () => {
     await until('the new receiver gets all messages', () => repaired.arrivals.length >= 30, 45_000);
     expect(new Set(idsAt(repaired)).size).toBe(30);
   });
+});
+
+it('ignores the pause that the old receiver asks for after a repair', async () => {
+  const sender = await start();
+  const customer = await sender.customer();
+  const [repaired, refusal] = [await sender.receiver(), gate()];
+  await acceptOneThen(
+    customer,
+    refusal.passed.then(() => slowDown(60)),
+  );
+  await customer.publish();
+  await until('the request is in flight', () => customer.receiver.arrivals.length === 2);
+
+  await customer.own.update(customer.id, { url: repaired.url });
+  refusal.open();
+
+  await until('the new receiver gets the message', () => repaired.arrivals.length > 0, 45_000);
+  expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }, { status: 'succeeded', attempts: 1 }]);
 });
 
 describe('an old backlog at an endpoint with its own perSecond', () => {

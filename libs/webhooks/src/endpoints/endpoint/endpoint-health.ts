@@ -10,7 +10,15 @@ import {
   retry,
 } from 'nest-deliveries';
 import { DeliveriesLogger } from '../../../../options/src';
-import { BatchLoader, classNameOf, LaneControl, QueueSeam, toQuery, webhooksChannel } from '../../../../queue/src';
+import {
+  BatchLoader,
+  classNameOf,
+  LaneControl,
+  maxBriefHoldMs,
+  QueueSeam,
+  toQuery,
+  webhooksChannel,
+} from '../../../../queue/src';
 import { KeyedMutex, withTimeout } from '../../../../utils/src';
 import { endpointByIdSql } from '../message/endpoint-by-id.sql';
 import { type EndpointIdentity } from './endpoint-store';
@@ -52,6 +60,9 @@ interface OverlapCounts {
 
 /** The kinds of errors that this application causes. They say nothing about the endpoint's health. */
 const localErrorKinds = new Set(['withdrawn', 'aborted']);
+
+/** The outcome of a request during which its endpoint was repaired. It is sent again, as if it had not been made. */
+const afterRepair: Outcome = postponed(0, { keepPlace: true });
 
 /**
  * Updates an endpoint's health after each request, and decides what the result means for the message. Database errors
@@ -109,6 +120,11 @@ export class EndpointHealth {
         );
         return outcome;
       }
+      if (outcome.type === 'postponed' && outcome.delay > maxBriefHoldMs) {
+        // A repair ends the pauses that are stored. This one isn't stored yet, and would outlast it.
+        const current = await this.healthLoader.load(endpoint.id).catch(() => undefined);
+        return current && current.health.version !== endpoint.health.version ? afterRepair : outcome;
+      }
       if (!('kind' in outcome) || localErrorKinds.has(outcome.kind)) return outcome;
       // Cancelled, so that it counts neither as a failed message nor as a problem for operators.
       if (trigger === 'test') return cancelled('test_failed');
@@ -146,8 +162,7 @@ export class EndpointHealth {
       const isChange = current && this.healthAfter(current, currentResult()) !== current.health;
       const health = isChange ? await this.updateHealth(endpoint, currentResult) : current?.health;
       if (!health) return outcome;
-      // The endpoint was repaired meanwhile: send the message again, as if this attempt had not been made.
-      if (health.version !== endpoint.health.version) return postponed(0, { keepPlace: true });
+      if (health.version !== endpoint.health.version) return afterRepair;
       return isGone && health.disabledFor === null ? retry(outcome.kind) : outcome;
     } catch (error) {
       this.warnHealthNotStored(endpoint, error);
