@@ -26,7 +26,12 @@ import type { Notice, View } from './view/view';
 import { numberText } from './view/text';
 
 /** Performs the action of a submitted form. Returns the notice for the next page, or the page that must confirm it. */
-type FormHandler = (form: URLSearchParams, actor: string, view: View) => Promise<Notice | { goTo: string } | undefined>;
+type FormHandler = (
+  form: URLSearchParams,
+  actor: string,
+  view: View,
+  query: URLSearchParams,
+) => Promise<Notice | { goTo: string } | undefined>;
 
 /** Performs the actions of the dashboard's forms, such as retry, cancel and pause. */
 @Injectable()
@@ -41,12 +46,18 @@ export class DashboardActions {
    *
    * @param action the last segment of the form's URL
    */
-  async run(action: string, form: URLSearchParams, actor: string, view: View): Promise<DashboardResponse> {
+  async run(
+    action: string,
+    form: URLSearchParams,
+    actor: string,
+    view: View,
+    query: URLSearchParams,
+  ): Promise<DashboardResponse> {
     const handleForm = Object.hasOwn(this.formHandlers, action) ? this.formHandlers[action] : undefined;
     if (!handleForm) {
       throw new InvalidRequestError('the address', `must end in one of ${Object.keys(this.formHandlers).join(', ')}`);
     }
-    const result = await handleForm(form, actor, view).catch(stateErrorToNotice);
+    const result = await handleForm(form, actor, view, query).catch(stateErrorToNotice);
     return result && 'goTo' in result ? result : { goTo: view.here, notice: result };
   }
 
@@ -64,13 +75,13 @@ export class DashboardActions {
       const others = failing.length > 0 ? failing : await this.operations.receivers({ channel: target.channel });
       return this.sendNextToReceiver(others.find(({ waiting }) => waiting > 0) ?? target, actor);
     },
-    begin: async (form, actor, view) => {
+    begin: async (form, actor, view, query) => {
       const kind = read.choice(readSingleValue(form, 'kind'), 'kind', operationKinds);
-      const conditions = readConditions(form, view, ['kind', 'asOf', 'over', 'mayAsk', 'restartAgeBehind']);
+      const conditions = readConditions(form, view, ['kind', 'asOf', 'over', 'restartAgeBehind']);
       const over = readOfferedDuration(form, 'over', spreadChoices);
       const asOf = readSingleValue(form, 'asOf');
       // Menus retry without the confirmation page, which offers `restartAgeBehind`. A script can't answer that page.
-      const isUnconfirmedRetry = kind === 'retry' && form.has('mayAsk');
+      const isUnconfirmedRetry = kind === 'retry' && query.has('mayAsk');
       if (isUnconfirmedRetry && expiryWarning(await this.finder.countBehind(kind, conditions))) {
         return { goTo: confirmHref(kind, conditions) };
       }
@@ -94,7 +105,7 @@ export class DashboardActions {
       if (failed.count > 0) await this.operations.begin('retry', conditions, { actor, restartAgeBehind: true });
       return undefined;
     },
-    selected: async (form, actor) => {
+    selected: async (form, actor, _view, query) => {
       const ids = form.getAll('id').map((id) => read.id(id, 'id'));
       if (ids.length === 0) return { tone: 'bad', text: ['Nothing was done: no delivery was selected.'] };
       const kinds = readSingleValue(form, 'act') === 'cancel' ? (['cancel'] as const) : (['retry', 'send'] as const);
@@ -102,7 +113,7 @@ export class DashboardActions {
       let confirmation: string | undefined;
       for (const kind of kinds) {
         const { count, asOf, ...behind } = await this.operations.preview(kind, { ids });
-        if (form.has('mayAsk') && expiryWarning(behind)) confirmation = confirmHref(kind, { ids });
+        if (query.has('mayAsk') && expiryWarning(behind)) confirmation = confirmHref(kind, { ids });
         else if (count > 0) await this.operations.begin(kind, { ids }, { actor, asOf });
         affectedCount += count;
       }

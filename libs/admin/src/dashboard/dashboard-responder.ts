@@ -97,9 +97,9 @@ export class DashboardResponder {
   async handleForm(
     request: IncomingRequest,
     response: unknown,
-    work: (form: URLSearchParams, actor: string, view: View) => Promise<DashboardResponse>,
+    work: (form: URLSearchParams, actor: string, view: View, query: URLSearchParams) => Promise<DashboardResponse>,
   ): Promise<void> {
-    await this.sendPage(request, response, async (view) => {
+    await this.sendPage(request, response, async (view, query) => {
       const form = await readForm(request);
       const why = crossSiteProblem(request, form);
       if (why !== undefined) return errorResponse(view, csrfProblem(why));
@@ -108,7 +108,7 @@ export class DashboardResponder {
       const key = form.has('once') ? JSON.stringify([actor, requestPath(request), form.toString()]) : undefined;
       for (const name of ['token', 'once', 'back']) form.delete(name);
       return this.sentForms.runOnce(key, () =>
-        work(form, actor, { ...view, here: isReturnAddress(back) ? back : 'now' }),
+        work(form, actor, { ...view, here: isReturnAddress(back) ? back : 'now' }, query),
       );
     });
   }

@@ -122,8 +122,8 @@ abstract class DashboardRoutes extends DeprecatedPages {
 
   @PostForm(':action')
   act(@Req() request: IncomingRequest, @Res() response: unknown, @Param('action') action: string): Promise<void> {
-    return this.responder.handleForm(request, response, (form, actor, view) =>
-      this.actions.run(action, form, actor, view),
+    return this.responder.handleForm(request, response, (form, actor, view, query) =>
+      this.actions.run(action, form, actor, view, query),
     );
   }
 }

@@ -1,7 +1,7 @@
 import type { HandlerView } from '../../../../operations/src';
 import { html, type HtmlValue } from '../../../../pages/src';
 import { isHold } from '../../../../queue/src';
-import { conditionsToQuery } from '../view/links';
+import { askingAction, conditionsToQuery } from '../view/links';
 import { form, menu, type View } from '../view/view';
 import { channelText } from '../view/text';
 import { handlerConditions } from './handler-table';
@@ -17,9 +17,8 @@ export function handlerButtons(view: View, handler: HandlerView): HtmlValue[] {
     !blockingPause &&
     menu(view, {
       label,
-      action: 'begin',
+      action: askingAction('begin'),
       fields: {
-        mayAsk: 'yes',
         ...conditionsToQuery({
           ...handlerConditions(handler),
           ...(kind === 'send' ? { state: 'retrying' } : { status: 'failed' }),

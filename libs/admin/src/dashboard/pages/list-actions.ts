@@ -1,6 +1,6 @@
 import { html, type HtmlValue } from '../../../../pages/src';
 import { type DeliveryConditions, selectsHandlers, type StateCounts } from '../../../../operations/src';
-import { conditionsToQuery, confirmHref } from '../view/links';
+import { askingAction, conditionsToQuery, confirmHref } from '../view/links';
 import { link, menu, type View } from '../view/view';
 import { numberText } from '../view/text';
 import { tabStates, tabName } from './list-tabs';
@@ -41,8 +41,8 @@ export function listActions(view: View, listed: ListSummary, asOf: Date): HtmlVa
   const start = menu(view, {
     label: tab === 'failed' ? 'Retry all' : sendLabel,
     isKey: true,
-    action: 'begin',
-    fields: { ...fields, kind, mayAsk: 'yes' },
+    action: askingAction('begin'),
+    fields: { ...fields, kind },
     explanation: html`${order} ${warning !== undefined && 'Scheduled ones keep their time.'} ${details}`,
     name: 'over',
     choices: spreadChoices,

@@ -9,7 +9,7 @@ import {
   type StateCounts,
 } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
-import { messagesHref } from '../view/links';
+import { askingAction, messagesHref } from '../view/links';
 import { emptyState, hiddenInputs, type PageContent, type View } from '../view/view';
 import { capitalized, bidiIsolated, numberText } from '../view/text';
 import { filterForm, filterValues, conditionLabel } from './filter-form';
@@ -148,8 +148,8 @@ const selectableTable = (view: View, { conditions }: MessagesFacts, rows: readon
   html`${messageTable(view, rows, { canSelect: view.canAct })}
   ${
     view.canAct &&
-    html`<form class="chosen" id="chosen" method="post" action="${view.root}selected" data-chosen>
-      ${hiddenInputs({ token: view.token, once: view.once, back: view.here, mayAsk: 'yes' })}
+    html`<form class="chosen" id="chosen" method="post" action="${view.root}${askingAction('selected')}" data-chosen>
+      ${hiddenInputs({ token: view.token, once: view.once, back: view.here })}
       <output>Selected deliveries:</output>
       ${conditions.state !== 'scheduled' && html`<button class="slim key" name="act" value="send">${listsOnlyHandlers(view, conditions) ? 'Run now' : 'Send now'}</button>`}
       <button class="slim danger" name="act" value="cancel">Cancel</button>

@@ -15,7 +15,14 @@ import {
 } from '../../../../operations/src';
 import { hasHandlers, isHold } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
-import { handlersPath, messagesHref, conditionsToQuery, waitingConditions, withQuery } from '../view/links';
+import {
+  askingAction,
+  handlersPath,
+  messagesHref,
+  conditionsToQuery,
+  waitingConditions,
+  withQuery,
+} from '../view/links';
 import { form, link, livePart, menu, type PageContent, type View } from '../view/view';
 import { capitalized, channelText, bidiIsolated, numberText } from '../view/text';
 import {
@@ -163,9 +170,8 @@ function receiverButtons(view: View, receiver: ReceiverHealth): HtmlValue[] {
     menu(view, {
       label,
       isKey: kind === 'send' && canSendBacklog,
-      action: 'begin',
+      action: askingAction('begin'),
       fields: {
-        mayAsk: 'yes',
         ...conditionsToQuery({
           ...receiverOrChannelConditions(receiver),
           status: kind === 'send' ? 'pending' : 'failed',

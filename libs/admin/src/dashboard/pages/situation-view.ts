@@ -9,6 +9,7 @@ import {
 import { handlersChannel, hasHandlers } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
 import {
+  askingAction,
   failingReceiversHref,
   handlerHref,
   messagesHref,
@@ -175,9 +176,8 @@ function situationButton(view: View, situation: Situation, action: SituationActi
             ? sendAllLabel(channel)
             : `Retry ${selectsMoreThanCounted(situation) ? 'all' : deliveriesText(failed)}`,
         isKey,
-        action: 'begin',
+        action: askingAction('begin'),
         fields: {
-          mayAsk: 'yes',
           ...(messages && conditionsToQuery(messages)),
           asOf: at,
           kind: action === 'send_all' ? 'send' : 'retry',
