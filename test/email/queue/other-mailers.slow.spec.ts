@@ -93,6 +93,25 @@ describe('an address in the form { email, name }', () => {
     expect(sent.map(({ cc }) => cc)).toEqual([to]);
   });
 
+  it('is left out if the SDK refuses it, but not as the first recipient or after a temporary error', async () => {
+    const calls: string[] = [];
+    const statuses = [503, undefined, 422, undefined, 422];
+    const answer = async ({ subject, cc }: any) => {
+      calls.push(`${subject} ${cc?.email}`);
+      const statusCode = statuses.shift();
+      return statusCode && { error: { statusCode } };
+    };
+    const { emails } = await fixture.start({ answer });
+
+    for (const more of [{ subject: 'outage' }, { subject: 'copy' }, { subject: 'first', to }]) {
+      await emails.sendMail({ ...reset, cc: { email: bob }, ...more });
+      await fixture.ended();
+    }
+
+    expect(calls).toEqual([`outage ${bob}`, `outage ${bob}`, `copy ${bob}`, 'copy undefined', `first ${bob}`]);
+    expect(await outcomes()).toEqual(['succeeded', 'succeeded', 'failed 422']);
+  });
+
   it.each([false, true])('is not lost in silence by nodemailer, which skips it (wrapped: %s)', async (isWrapped) => {
     const transporter = smtpTo(fixture.keep(await startRelay()));
     const transport = nodemailerTransport(isWrapped ? { sendMail: (mail) => transporter.sendMail(mail) } : transporter);

@@ -6,14 +6,20 @@ import { type Circumstances, judge, judgeRefusal, type Recipients } from '../ans
 import { readError } from '../answers/read-error';
 import { readReceipt, readSmtpError } from '../answers/read-smtp';
 import { resultOf, verdictOf } from '../answers/results';
-import { errorsInReceipt, withErrors } from '../answers/send-errors';
+import { errorsInReceipt, errorsOf, withErrors } from '../answers/send-errors';
 import { domainOf, type Sender } from '../compose/address';
 import { InvalidEmailError } from '../errors';
 import { openRecipients } from '../recipients/open-recipients';
 import type { MailerOptions, PreparedEmail, TransportResult } from '../transport';
 import { BuiltMessage } from './built-message';
 import { describeMailerError, quoteTemplate } from './describe-mailer-error';
-import { type AddressPolicy, extractAddresses, checkAddresses, findSkippedAddresses } from './mailer-addresses';
+import {
+  type AddressPolicy,
+  extractAddresses,
+  checkAddresses,
+  findSkippedAddresses,
+  hasOptionalEmailFields,
+} from './mailer-addresses';
 import { streamLargeAttachments } from './large-attachments';
 import { MailerContents } from './mailer-contents';
 import { countTransporters, type MailerSettings, memberOf, settingsOf, transporterFor } from './mailer-members';
@@ -56,6 +62,12 @@ interface MailerPolicy {
   readonly allowAddressLists: boolean;
   /** The option `from` with plain nodemailer. Unlike a mailer's default, it also replaces an email's empty `from`. */
   readonly from?: Sender | undefined;
+}
+
+/** Whether a provider has refused a request as invalid, or its SDK or wrapper has met a value of the wrong type. */
+function isRefusedAsInvalid(result: TransportResult): boolean {
+  if (result.outcome.type === 'failed') return verdictOf(result).stage === 'request' && !result.refused;
+  return errorsOf(result).some((error) => (Object(error) as Partial<Error>).name === 'TypeError' && !readError(error));
 }
 
 /** Sends through the application's `MailerService`, with its templates, defaults, plugins and transports. */
@@ -169,7 +181,14 @@ export class ApplicationMailer {
           hasNoDefaultSender: !defaultSender,
           accountReplies: this.policy.accountReplies,
         };
-        return this.send(narrowed, contents, { id, recipients, circumstances, date });
+        const result = await this.send(narrowed, contents, { id, recipients, circumstances, date });
+        const canRepeat = !contents.hasStreams && !context.signal.aborted;
+        if (!canRepeat || !isRefusedAsInvalid(result) || !hasOptionalEmailFields(mail)) return result;
+        // Only some SDKs know that form, and a copy must not cost the first recipient the email.
+        this.logger.warn(`Delivery ${id}: the email is tried again without its addresses of the form { email }.`);
+        const strictPolicy = { ...policy, allowsEmailField: false };
+        const repeated = await this.prepareChecked({ ...mail }, contents, { id, date }, strictPolicy).send(context);
+        return repeated.outcome.type === 'succeeded' ? withErrors(repeated, errorsOf(result)) : repeated;
       },
     };
   }

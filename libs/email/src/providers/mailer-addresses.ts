@@ -77,6 +77,13 @@ export function findSkippedAddresses(mail: MailerOptions, receipt: unknown, reci
   return recipients.filter((address) => withEmailField.has(address) && !sent.has(comparableAddress(address)));
 }
 
+/** Whether an email has addresses in the form `{ email }`, and can be sent without them. */
+export function hasOptionalEmailFields({ from, to, cc, bcc, replyTo }: MailerOptions): boolean {
+  const recipients = [to, cc, bcc].flat(Infinity).filter(Boolean);
+  const isRequired = [from, recipients[0]].flat(Infinity).some(hasEmailField);
+  return !isRequired && [recipients, replyTo].flat(Infinity).some(hasEmailField);
+}
+
 /** What to do with the entries of an address option that aren't one valid address. */
 export interface AddressPolicy {
   /** The option `allowAddressLists`. */

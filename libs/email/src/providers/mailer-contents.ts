@@ -53,6 +53,11 @@ export class MailerContents {
     }
   }
 
+  /** Whether the contents can be handed over only once. */
+  get hasStreams(): boolean {
+    return this.streams.length > 0;
+  }
+
   /** Returns the part whose reading caused an error, such as `attachments[0]`. A file name could name a person. */
   findFailedPart(error: unknown): string | undefined {
     const { path, sourceUrl } = Object(error) as { readonly path?: unknown; readonly sourceUrl?: unknown };
