@@ -106,7 +106,7 @@ describe.each(Object.entries(clients).map(([name, open], index) => ({ name, open
 
         const outcome = await outcomeOf(sendMail(apps.direct, 'late', kept));
 
-        expect(outcome).toEqual(isPrisma ? 'resolved' : refusal);
+        expect(outcome).toEqual(isPrisma || (isTypeOrm && !commits) ? 'resolved' : refusal);
         expect(await takeEmails(observer)).toEqual(isPrisma && commits ? ['late'] : []);
       }
     });
