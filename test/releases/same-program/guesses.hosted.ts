@@ -1,12 +1,13 @@
 // Programs whose results 1.6.0 changed, because it guessed what they meant. Each has the readings that are right.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TypeOrmModule } from '@nestjs/typeorm';
-import { type DeliveriesOptions, optionDefaults } from 'nest-deliveries';
+import { type DeliveriesOptions, openTransaction, optionDefaults } from 'nest-deliveries';
 import { DataSource } from 'typeorm';
 import { openPrisma } from '../../queue/database/transactions/clients/prisma';
 import { captureLog } from '../../queue/faults/support/captured-log';
 import { gate } from '../../support/until';
 import type { Hosted } from '../support/host.child';
+import { openWithHost } from './kept-transactions';
 import { letter, openApp } from './small-app';
 import { hostPrograms, keep, outcomeOf, stage, storedDeliveries } from './stage';
 
@@ -124,6 +125,19 @@ export const programs = {
         await outcomeOf(tx.query(`INSERT INTO orders VALUES ('1'), ('1')`));
         emails.push(outcomeOf(queue.sendMail(letter, { tx })));
       });
+      await Promise.all(emails);
+      return { stored: await countStored() };
+    },
+  },
+
+  'an unawaited email of a transactional method on Sequelize that throws, or has ignored an error': {
+    right: { stored: 0 },
+    async run() {
+      const { host, queue } = await openWithHost('sequelize');
+      const emails: Promise<unknown>[] = [];
+      const send = () => void emails.push(outcomeOf(queue.sendMail(letter)));
+      await outcomeOf(host.withTransaction(() => (send(), refuse())));
+      await host.withTransaction(() => outcomeOf(openTransaction(host.tx).query('SELECT 1 / 0', [])).then(send));
       await Promise.all(emails);
       return { stored: await countStored() };
     },

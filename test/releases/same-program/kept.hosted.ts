@@ -14,8 +14,10 @@ import { startTlsServer } from '../../queue/database/hosts/tls-server';
 import { openers } from '../../queue/database/transactions/clients/clients';
 import { openPrisma } from '../../queue/database/transactions/clients/prisma';
 import type { Hosted } from '../support/host.child';
+import { sendingPrograms } from './kept-sending';
+import { emailsAtCommitWith, transactionPrograms } from './kept-transactions';
 import { type AppOptions, letter, openApp } from './small-app';
-import { hostPrograms, keep, outcomeOf, stage, storedDeliveries } from './stage';
+import { column, endOf, hostPrograms, keep, outcomeOf, stage, storedDeliveries } from './stage';
 
 const orderPaid = deliveryEvent<string>('order_paid');
 
@@ -25,8 +27,6 @@ class Ledger {
 }
 
 const typeorm = () => TypeOrmModule.forRoot({ type: 'postgres', url: stage.connection });
-const endOf = (call: Promise<unknown>) => outcomeOf(call.then(() => 'resolved'));
-const column = async (sql: string) => (await stage.client.query({ text: sql, rowMode: 'array' })).rows.flat();
 
 /** Changes the database until the end of the program. */
 async function alter(change: string, undo: string): Promise<void> {
@@ -87,6 +87,8 @@ function alertsWith(...clients: (keyof ReturnType<typeof openers>)[]) {
 
 /** The programs that CI runs. */
 export const shortPrograms = {
+  ...transactionPrograms,
+
   'an unawaited email between a failed statement and the rollback': alertsWith('pg'),
 
   'calls beside a TransactionHost while two others wait for a locked key': {
@@ -147,6 +149,10 @@ export const shortPrograms = {
 
 export const programs = {
   ...shortPrograms,
+  ...sendingPrograms,
+
+  'emails that a transactional method on Sequelize does not await': emailsAtCommitWith('sequelize'),
+  'such emails on Postgres.js': emailsAtCommitWith('postgresJs'),
 
   'that email with further clients': alertsWith(
     'typeorm',
