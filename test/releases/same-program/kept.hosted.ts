@@ -14,6 +14,7 @@ import { startTlsServer } from '../../queue/database/hosts/tls-server';
 import { openers } from '../../queue/database/transactions/clients/clients';
 import { openPrisma } from '../../queue/database/transactions/clients/prisma';
 import type { Hosted } from '../support/host.child';
+import { routePrograms } from './kept-routes';
 import { sendingPrograms } from './kept-sending';
 import { emailsAtCommitWith, transactionPrograms } from './kept-transactions';
 import { type AppOptions, letter, openApp } from './small-app';
@@ -150,6 +151,7 @@ export const shortPrograms = {
 export const programs = {
   ...shortPrograms,
   ...sendingPrograms,
+  ...routePrograms,
 
   'emails that a transactional method on Sequelize does not await': emailsAtCommitWith('sequelize'),
   'such emails on Postgres.js': emailsAtCommitWith('postgresJs'),

@@ -14,6 +14,7 @@ import {
   Query,
   Req,
   Res,
+  type StreamableFile,
 } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { acceptEmptyDelete } from '../../../../pages/src';
@@ -266,11 +267,20 @@ export class TenantApiController implements OnModuleInit {
     query: fields.messageFilter,
     returns: 'csv',
   })
-  async exportMessages(@Req() request: unknown, @Query() query: unknown, @Res() response: unknown): Promise<void> {
+  async exportMessages(
+    @Req() request: unknown,
+    @Query() query: unknown,
+    @Res() response: unknown,
+  ): Promise<StreamableFile> {
     const webhooks = await this.tenantWebhooks(request);
     const chunks = await webhooks.exportMessages(readRequestFields(query, fields.messageFilter) as never);
-    // The application's interceptors would wrap a returned file, and serializing its stream can end the process.
-    this.host.httpAdapter.reply(response, csvFile(chunks), 200);
+    const file = csvFile(chunks);
+    // The route sends the file itself, because interceptors may wrap its result. They run first, and may add headers.
+    const { httpAdapter } = this.host;
+    setImmediate(() => httpAdapter.isHeadersSent(response) || httpAdapter.reply(response, file, 200));
+    // An interceptor that serializes the stream can end the process.
+    for (const name of Object.keys(file)) Object.defineProperty(file, name, { enumerable: false });
+    return file;
   }
 
   @Get('messages/:message')
