@@ -130,16 +130,28 @@ export const programs = {
     },
   },
 
-  'an unawaited email of a transactional method on Sequelize that throws, or has ignored an error': {
-    right: { stored: 0 },
+  'an unawaited email of a transactional method that throws, or has ignored an error': {
+    right: { storedWith: [] },
     async run() {
-      const { host, queue } = await openWithHost('sequelize');
-      const emails: Promise<unknown>[] = [];
-      const send = () => void emails.push(outcomeOf(queue.sendMail(letter)));
-      await outcomeOf(host.withTransaction(() => (send(), refuse())));
-      await host.withTransaction(() => outcomeOf(openTransaction(host.tx).query('SELECT 1 / 0', [])).then(send));
-      await Promise.all(emails);
-      return { stored: await countStored() };
+      const storedWith: string[] = [];
+      for (const client of ['sequelize', 'knex', 'kysely', 'postgresJs', 'drizzle'] as const) {
+        const { host, queue } = await openWithHost(client);
+        let email: Promise<unknown> | undefined;
+        const send = () => void (email = outcomeOf(queue.sendMail(letter)));
+        const methods = {
+          async throws() {
+            send();
+            throw new RangeError('The card is refused.');
+          },
+          ignores: () => outcomeOf(openTransaction(host.tx).query('SELECT 1 / 0', [])).then(send),
+        };
+        for (const [name, method] of Object.entries(methods)) {
+          await outcomeOf(host.withTransaction(method));
+          await email;
+          if ((await countStored()) > storedWith.length) storedWith.push(`${client} ${name}`);
+        }
+      }
+      return { storedWith };
     },
   },
 
