@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { startReceiver } from 'nest-deliveries/testing';
+import type { ReceiverHealth } from 'nest-deliveries';
 import { freePorts } from '../brokers/support/servers';
 import { command, commandsIn } from '../handlers/deployments/support/guide';
 import { useApp } from '../support/fixture';
@@ -199,12 +200,22 @@ test('the application is deployed with migrations, retries its failed emails, an
   const handlers = (await (await get('api/handlers')).json()) as { name: string }[];
   expect(handlers.find(({ name }) => name === 'email-queue')).toMatchObject({ settings: { maxAge: 3 * 86_400_000 } });
 
-  // An outage of the warehouse
+  // An invalid order, and then an outage of the warehouse
   const [pay] = curlCommandsIn('docs/guide/channel.md', url);
+  warehouse.always(422);
+  await pay!();
+  await until('the refusal is stored', async () => {
+    const receivers = (await (await get('api/receivers?channel=warehouse')).json()) as ReceiverHealth[];
+    return receivers.some(({ failingSince, failed }) => failingSince !== null && failed === 1);
+  });
+  expect(await statusOf('/health/warehouse')).toBe(200);
   warehouse.always(503);
   const order = await pay!();
-  await until('the check reports the outage', async () => (await statusOf('/health/warehouse')) === 503);
-  expect(warehouse.requests[0]!.json()).toEqual(order);
+  await until('the check reports the outage', async () => {
+    const response = await fetch(`${url}/health/warehouse`);
+    return (await response.text()).includes('"lastError":"503"') && response.status === 503;
+  });
+  expect(warehouse.requests[1]!.json()).toEqual(order);
   expect(await statusOf('/health/ready')).toBe(200);
   const metrics = await (await fetch(`${url}/metrics`)).text();
   expect(metrics).toContain('deliveries_listen_state');

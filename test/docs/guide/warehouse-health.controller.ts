@@ -17,6 +17,8 @@ export class WarehouseHealthController {
 
   private async warehouse(): Promise<HealthIndicatorResult> {
     const { failingSince, lastError, waiting } = await this.operations.receiver({ channel: 'warehouse' });
-    return { warehouse: failingSince ? { status: 'down', failingSince, lastError, waiting } : { status: 'up' } };
+    // An invalid order sets failingSince too, but leaves nothing waiting.
+    const isDown = failingSince !== null && waiting > 0;
+    return { warehouse: isDown ? { status: 'down', failingSince, lastError, waiting } : { status: 'up' } };
   }
 }
