@@ -31,7 +31,8 @@ async function look(page: Page, name: string): Promise<void> {
 }
 
 describeInBrowser('in a browser', () => {
-  const { start } = useFormats();
+  const { database, start } = useFormats();
+  afterEach(() => database.query('DELETE FROM deliveries.delivery_operations'));
 
   it.each(isPictured ? [phone, desktop] : [phone])(
     'a filtered message and the confirmation of Cancel all are readable at $viewport.width pixels',
