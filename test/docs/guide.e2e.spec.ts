@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { startReceiver } from 'nest-deliveries/testing';
 import type { ReceiverHealth } from 'nest-deliveries';
-import { freePorts } from '../brokers/support/servers';
 import { command, commandsIn } from '../handlers/deployments/support/guide';
 import { useApp } from '../support/fixture';
 import { endOf, runTs, spawnTs } from '../support/ts-child';
@@ -14,6 +13,7 @@ import { curlCommandsIn } from './curl-commands';
 import { fileOf, guideBlocks } from './guide-blocks';
 import dataSource from './guide/data-source';
 import { accepts } from './shell';
+import { freePort } from '../support/free-ports';
 
 // Follows docs/guide with its own code, its test relay, and the commands and requests that it prints. The application
 // of the first handler is in quick-start/, and the finished one in guide/. guide.long.spec.ts types the whole guide
@@ -26,7 +26,7 @@ const newKey = () => `1:${randomBytes(32).toString('base64')}`;
 const keys = { EMAIL_KEYS: newKey(), WEBHOOK_KEYS: newKey() };
 
 async function startRelay() {
-  const [port] = (await freePorts(1)) as [number];
+  const port = await freePort();
   const code = guideBlocks.find((block) => fileOf(block) === 'relay.cjs')!.code.replace('2525', String(port));
   const cwd = mkdtempSync(join(tmpdir(), 'nest-deliveries-guide-'));
   const child = spawn(process.execPath, ['-e', code], { cwd, env: { NODE_PATH: resolve('node_modules') } });
@@ -49,7 +49,7 @@ async function startRelay() {
 
 async function startApplication(folder: string, env: Record<string, string | undefined>) {
   const crm = fixture.keep(await startReceiver());
-  const [port] = (await freePorts(1)) as [number];
+  const port = await freePort();
   const child = spawnTs(`test/docs/${folder}/main.ts`, {
     env: { DATABASE_URL: database.url, CRM_URL: crm.url, PORT: String(port), ...env },
   });

@@ -4,13 +4,13 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { freePorts } from '../brokers/support/servers';
 import { packPackage, root } from '../package/consumer/support/tarball';
 import { useApp } from '../support/fixture';
 import { databaseUrl } from '../support/test-database';
 import { until } from '../support/until';
 import { applyBlock, fileOf, guideBlocks } from './guide-blocks';
 import { accepts, startShell } from './shell';
+import { freePorts } from '../support/free-ports';
 
 const fixture = useApp({ empty: true });
 const { database } = fixture;

@@ -2,28 +2,20 @@ import { spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { emailAddress } from 'nest-deliveries/email';
 import { until } from '../support/until';
 import { readers, receiptTo, statuses, useMail } from './support/harness';
+import { freePorts } from '../support/free-ports';
 
 const program = process.env.TEST_MAILPIT ?? 'mailpit';
 const isInstalled = spawnSync(program, ['--help']).status === 0;
 if (!isInstalled) process.stderr.write('Skipped: tests with Mailpit. Install it, or set TEST_MAILPIT to its path.\n');
 
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
-}
-
 /** Mailpit on loopback. It gets no environment, so it has no relay to forward to. */
 async function startMailpit() {
-  const [port, http] = [await freePort(), await freePort()];
+  const [port, http] = (await freePorts(2)) as [number, number];
   const folder = mkdtempSync(join(tmpdir(), 'mailpit-'));
   const flags = `--smtp 127.0.0.1:${port} --listen 127.0.0.1:${http} --smtp-allowed-recipients @example.com$ --enable-chaos
     --smtp-auth-accept-any --smtp-auth-allow-insecure --smtp-disable-rdns --disable-version-check --compression 0`;

@@ -3,7 +3,6 @@
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer, type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { packPackage, root } from '../package/consumer/support/tarball';
@@ -13,6 +12,7 @@ import { until } from '../support/until';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { checkout, lastRelease, type Release, releases } from './support/checkout';
 import { isLongRun } from '../support/long-run';
+import { freePort } from '../support/free-ports';
 
 /** The first application of a release's documentation. */
 interface FirstApplication {
@@ -114,14 +114,6 @@ function copyPrograms(release: Release, to: string) {
   for (const path of [`test/${consumerOf(release)}`, ...examples.map(({ name }) => `test/docs/${name}`)]) {
     cpSync(join(from, path), join(to, path), { recursive: true });
   }
-}
-
-async function freePort() {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
 }
 
 test('the documented examples of the releases compile', () => {

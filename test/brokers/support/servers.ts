@@ -3,12 +3,12 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { findProgram } from '../../support/find-program';
 import { until } from '../../support/until';
+import { freePorts, freePort } from '../../support/free-ports';
 
 /** Debian's /usr/sbin/rabbitmq-server is a wrapper that only root and the user rabbitmq may run. */
 export const rabbitMqProgram = findProgram('/usr/lib/rabbitmq/bin/rabbitmq-server', 'rabbitmq-server');
@@ -35,14 +35,6 @@ export const startLimit = 300_000;
 export const password = 's3cret/pass';
 /** Both servers refuse larger messages. */
 export const largestMessage = 100_000;
-
-export async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
-  await Promise.all(servers.map((server) => once(server, 'listening')));
-  const ports = servers.map((server) => (server.address() as AddressInfo).port);
-  await Promise.all(servers.map((server) => once(server.close(), 'close')));
-  return ports;
-}
 
 /** A child that runs until it is killed, or until this process exits. */
 class Program {
@@ -92,7 +84,7 @@ async function serve(scheme: string, port: number, folder: string, main: Program
 /** @param options.storage the server's limit in bytes */
 export async function startNats({ jetStream = true, storage = 0 } = {}): Promise<Server> {
   const folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-nats-'));
-  const [port] = (await freePorts(1)) as [number];
+  const port = await freePort();
   const users = [
     { user: 'app', password },
     { user: 'limited', password, permissions: { publish: ['*.allowed'] } },

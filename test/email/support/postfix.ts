@@ -10,11 +10,11 @@ import {
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { until } from '../../support/until';
+import { freePort } from '../../support/free-ports';
 
 const master = '/usr/lib/postfix/sbin/master';
 
@@ -28,14 +28,6 @@ export interface Postfix {
   /** The messages that it has accepted. */
   queued(): Promise<{ recipients: string[]; source: string }[]>;
   close(): Promise<void>;
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), 'close');
-  return port;
 }
 
 /**

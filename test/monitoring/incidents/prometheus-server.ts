@@ -5,9 +5,9 @@ import { createServer } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { listen } from '../../outbound-http/listen';
-import { freePorts } from '../../brokers/support/servers';
 import { until } from '../../support/until';
 import { todaysRules } from '../support/promtool';
+import { freePort } from '../../support/free-ports';
 
 export interface Result {
   readonly metric: Readonly<Record<string, string>>;
@@ -36,7 +36,7 @@ export class PrometheusServer {
     this.folder = mkdtempSync(join(tmpdir(), 'prometheus-'));
     const config = join(this.folder, 'prometheus.yml');
     writeFileSync(config, JSON.stringify({ global, rule_files: [todaysRules], scrape_configs: jobs }));
-    this.address = `127.0.0.1:${(await freePorts(1))[0]}`;
+    this.address = `127.0.0.1:${await freePort()}`;
     const flags = [
       `--config.file=${config}`,
       `--storage.tsdb.path=${this.folder}/data`,

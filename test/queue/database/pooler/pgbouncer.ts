@@ -1,10 +1,10 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync, chmodSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client } from 'pg';
 import { findProgram, isMissing } from '../../../support/find-program';
+import { freePort } from '../../../support/free-ports';
 
 export interface PgBouncer {
   readonly url: string;
@@ -98,14 +98,4 @@ export async function discardAll(poolerUrl: string): Promise<void> {
     await client.end();
   };
   await Promise.all(Array.from({ length: 10 }, discard));
-}
-
-function freePort(): Promise<number> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.listen(0, '127.0.0.1', () => {
-      const { port } = server.address() as { port: number };
-      server.close(() => resolve(port));
-    });
-  });
 }
