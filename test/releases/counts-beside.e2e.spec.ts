@@ -1,6 +1,7 @@
 // 1.6.0 counted the backlog separately for each gauge and check, so it is an independent source of the right numbers.
 import { useApp } from '../support/fixture';
 import { firstInCi } from '../support/long-run';
+import { stopAutovacuum } from '../support/test-database';
 import { start } from './support/counts.hosted';
 import { fillRandomQueue } from './support/random-queue';
 import { useRelease } from './support/release-process';
@@ -22,6 +23,8 @@ const addWorkerSql = `
            'handlers', (SELECT jsonb_agg(h || '{"runs": true}') FROM jsonb_array_elements(p.handlers) h))) worker`;
 
 beforeAll(async () => {
+  // Another plan for the second reading could change the order of equal findings.
+  await database.query(stopAutovacuum);
   // The database's clock stands still, so that ages are equal too.
   for (const clock of ['now', 'statement_timestamp', 'clock_timestamp']) {
     await database.query(`

@@ -134,21 +134,30 @@ it.each<[name: string, buffers: number, read: (operations: DeliveryOperations) =
   expect(Math.max(...buffersOfEach)).toBeLessThanOrEqual(most);
 });
 
-it('says what is true for two receivers among 2,000', async () => {
-  const situation = await app.operations.situation();
-  expect(plainLine(firstLine(situation))).toMatch(
-    /^initech has answered 503 since .* 12,000 deliveries are safe and waiting/,
-  );
-  expect(situation.further[0]).toMatchObject({ receiver: { name: 'hooli' }, waiting: 672 });
-});
-
 it('finds out who fails without reading the deliveries of other receivers', async () => {
   const pages = async (): Promise<number> =>
     (await workOf(database, () => app.module.get(OwnDatabase).rows(failingSql('deliveries')))).buffers;
   const withBoth = await pages();
   await database.query(`UPDATE deliveries.delivery_receivers SET failing_since = NULL WHERE lane = 'initech'`);
   const withHooli = await pages();
+  await database.query(
+    `UPDATE deliveries.delivery_receivers SET failing_since = last_failure_at - interval '55 min' WHERE lane = 'initech'`,
+  );
   expect(withHooli).toBeLessThanOrEqual(134);
   // A page of the index holds at least 50 of Initech's 12,000 deliveries.
   expect(withBoth - withHooli).toBeLessThanOrEqual(12_000 / 50);
+});
+
+it('says what is true for two receivers among 2,000', async () => {
+  // Retries have fallen due since the table was filled, and would show on a slow machine that no worker runs.
+  await database.query(
+    `UPDATE deliveries.deliveries SET due_at = due_at + interval '1 h'
+      WHERE status = 'pending' AND due_at < now() + interval '1 min'`,
+  );
+  app.module.get(QueueState).forget();
+  const situation = await app.operations.situation();
+  expect(plainLine(firstLine(situation))).toMatch(
+    /^initech has answered 503 since .* 12,000 deliveries are safe and waiting/,
+  );
+  expect(situation.further[0]).toMatchObject({ receiver: { name: 'hooli' }, waiting: 672 });
 });
