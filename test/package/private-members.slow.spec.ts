@@ -2,13 +2,30 @@
 // would throw, and a guarantee would end in silence. Each title names the member and the file that relies on it.
 /* oxlint-disable no-underscore-dangle -- these are the names in the other packages */
 import { Socket } from 'node:net';
-import { Inject, Module, type Type } from '@nestjs/common';
-import { ModulesContainer, NestFactory, Reflector, RouterModule } from '@nestjs/core';
+import {
+  type CallHandler,
+  Controller,
+  Get,
+  Inject,
+  Injectable,
+  Module,
+  type Type,
+  UseInterceptors,
+} from '@nestjs/common';
+import {
+  APP_INTERCEPTOR,
+  ApplicationConfig,
+  ModulesContainer,
+  NestFactory,
+  Reflector,
+  RouterModule,
+} from '@nestjs/core';
 import { RouteConfig } from '@nestjs/platform-fastify';
 import { ScheduleModule } from '@nestjs/schedule';
 import { MailerModule, MailerService } from '@nestjs-modules/mailer';
 import { HandlebarsAdapter } from '@nestjs-modules/mailer/adapters/handlebars.adapter';
 import { createTransport } from 'nodemailer';
+import { map } from 'rxjs';
 import { openers } from '../queue/database/transactions/clients/clients';
 import { useApp } from '../support/fixture';
 
@@ -399,6 +416,37 @@ describe('NestJS', () => {
       receive(this: void): void {}
     }
     expect(Reflect.getMetadata('__fastify_route_config__', Routes.prototype.receive)).toEqual({ isMarked: true });
+  });
+
+  it('addGlobalInterceptor, in a constructor, puts a class outermost in its own module only (download.interceptor.ts)', async () => {
+    const wrapIn = (name: string) => (_: unknown, next: CallHandler) =>
+      next.handle().pipe(map((text) => `${name}(${text})`));
+    @Injectable()
+    class Ours {
+      constructor(config: ApplicationConfig) {
+        config.addGlobalInterceptor(Ours as never);
+      }
+      intercept = wrapIn('ours');
+    }
+    @Controller('application')
+    class ApplicationRoutes {
+      @Get()
+      read() {
+        return 'route';
+      }
+    }
+    @Controller('library')
+    @UseInterceptors(Ours)
+    class LibraryRoutes extends ApplicationRoutes {}
+    @Module({ controllers: [LibraryRoutes] })
+    class Library {}
+    const theirs = { provide: APP_INTERCEPTOR, useValue: { intercept: wrapIn('theirs') } };
+    @Module({ imports: [Library], controllers: [ApplicationRoutes], providers: [theirs] })
+    class Root {}
+    const app = fixture.keep(await NestFactory.create(Root, { logger: false, abortOnError: false }));
+    await app.listen(0, '127.0.0.1');
+    const read = async (path: string) => (await fetch(`${await app.getUrl()}/${path}`)).text();
+    expect([await read('library'), await read('application')]).toEqual(['ours(theirs(ours(route)))', 'theirs(route)']);
   });
 
   it('the token SCHEDULE_MODULE_OPTIONS has the options of ScheduleModule (cron-switch.ts)', async () => {

@@ -75,7 +75,14 @@ const forAll = [
   'generated-handler',
 ];
 /** These need NestJS 10.2. */
-const forLast = ['admin/admin-api', 'inbox/hosts', 'inbox/http', 'receiving/receive', 'webhook-portal/forms'];
+const forLast = [
+  'admin/admin-api',
+  'inbox/hosts',
+  'inbox/http',
+  'pages/interceptors',
+  'receiving/receive',
+  'webhook-portal/forms',
+];
 
 const commandLine = `
   const { CommandFactory } = require('nest-commander');

@@ -1,12 +1,14 @@
 // Programs of 1.6.0 that call its routes, or run their interceptors around them.
-import type { NestInterceptor } from '@nestjs/common';
+import { ForbiddenException, type NestInterceptor, StreamableFile } from '@nestjs/common';
 import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { Test } from '@nestjs/testing';
+import type { Response } from 'express';
 import { DeliveriesModule } from 'nest-deliveries';
 import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
 import { DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { eventType, WebhookKeyring, WebhooksModule } from 'nest-deliveries/webhooks';
-import { tap } from 'rxjs';
+import { text } from 'node:stream/consumers';
+import { delay, mergeMap } from 'rxjs';
 import { encryptionKeys, from, letter } from './small-app';
 import { createRole, keep, releasedRights, stage } from './stage';
 
@@ -39,21 +41,59 @@ async function openSite({ connection = stage.connection, isFastify, interceptors
   return { app, url: await app.getUrl() };
 }
 
-const exported = { status: 200, header: 'no-store', isCsv: true };
+/** What an interceptor does with a route's result, after it has awaited other work. */
+const lateSteps: Record<string, (file: StreamableFile, response: Response) => unknown> = {
+  header(file, response) {
+    response.header('x-cache', 'no-store');
+    return file;
+  },
+  rename: (file) => new StreamableFile(file.getStream(), { ...file.options, disposition: 'inline' }),
+  upload: async (file) => ({ isUploaded: (await text(file.getStream())).includes('subject') }),
+  throw: () => Promise.reject(new ForbiddenException({ refused: true })),
+  refuse(_file, response) {
+    response.status(402);
+    return { refused: true };
+  },
+};
+
+const exported = { status: 200, header: null, disposition: 'attachment; filename="webhook-messages.csv"', body: 'CSV' };
+const refused = { header: null, disposition: null, body: '{"refused":true}' };
+const afterLateSteps = {
+  header: { ...exported, header: 'no-store' },
+  rename: { ...exported, disposition: 'inline' },
+  upload: { ...exported, disposition: null, body: '{"isUploaded":true}' },
+  throw: { ...refused, status: 403 },
+  refuse: { ...refused, status: 402 },
+};
 
 export const routePrograms = {
-  'an interceptor that adds a header to the result of the CSV export': {
-    kept: { express: exported, fastify: exported },
+  'an interceptor that awaits other work, and then changes the response of the CSV export': {
+    kept: { express: afterLateSteps, fastify: afterLateSteps },
     async run() {
-      const noStore: NestInterceptor = {
+      const late: NestInterceptor = {
         intercept: (context, next) =>
-          next.handle().pipe(tap(() => context.switchToHttp().getResponse().header('x-cache', 'no-store'))),
+          next.handle().pipe(
+            delay(20),
+            mergeMap(async (file) => {
+              const http = context.switchToHttp();
+              return lateSteps[http.getRequest().headers['x-step']]!(file, http.getResponse());
+            }),
+          ),
       };
       async function download(isFastify: boolean) {
-        const { url } = await openSite({ isFastify, interceptors: [noStore] });
-        const response = await fetch(`${url}/webhooks/messages.csv`);
-        const isCsv = (await response.text()).includes('subject');
-        return { status: response.status, header: response.headers.get('x-cache'), isCsv };
+        const { url } = await openSite({ isFastify, interceptors: [late] });
+        const results: Record<string, unknown> = {};
+        for (const step of Object.keys(lateSteps)) {
+          const response = await fetch(`${url}/webhooks/messages.csv`, { headers: { 'x-step': step } });
+          const body = await response.text();
+          results[step] = {
+            status: response.status,
+            header: response.headers.get('x-cache'),
+            disposition: response.headers.get('content-disposition'),
+            body: body.includes('subject') ? 'CSV' : body,
+          };
+        }
+        return results;
       }
       return { express: await download(false), fastify: await download(true) };
     },

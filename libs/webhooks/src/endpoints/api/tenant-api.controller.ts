@@ -13,8 +13,8 @@ import {
   Post,
   Query,
   Req,
-  Res,
   type StreamableFile,
+  UseInterceptors,
 } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { acceptEmptyDelete } from '../../../../pages/src';
@@ -37,6 +37,7 @@ import { Webhooks } from '../tenant/webhooks';
 import type { ResolvedTenantApi } from './api-options';
 import { csvFile } from './csv-file';
 import { documented } from './documented';
+import { asDownload, DownloadInterceptor } from './download.interceptor';
 import { readRequestFields } from './read-request-fields';
 import * as fields from './request-fields';
 
@@ -263,24 +264,15 @@ export class TenantApiController implements OnModuleInit {
   }
 
   @Get('messages.csv')
+  @UseInterceptors(DownloadInterceptor)
   @documented('Exports all messages that match the same filters as CSV', {
     query: fields.messageFilter,
     returns: 'csv',
   })
-  async exportMessages(
-    @Req() request: unknown,
-    @Query() query: unknown,
-    @Res() response: unknown,
-  ): Promise<StreamableFile> {
+  async exportMessages(@Req() request: object, @Query() query: unknown): Promise<StreamableFile> {
     const webhooks = await this.tenantWebhooks(request);
     const chunks = await webhooks.exportMessages(readRequestFields(query, fields.messageFilter) as never);
-    const file = csvFile(chunks);
-    // The route sends the file itself, because interceptors may wrap its result. They run first, and may add headers.
-    const { httpAdapter } = this.host;
-    setImmediate(() => httpAdapter.isHeadersSent(response) || httpAdapter.reply(response, file, 200));
-    // An interceptor that serializes the stream can end the process.
-    for (const name of Object.keys(file)) Object.defineProperty(file, name, { enumerable: false });
-    return file;
+    return asDownload(request, csvFile(chunks));
   }
 
   @Get('messages/:message')
