@@ -1,6 +1,8 @@
 // Programs of 1.6.0 whose provider or receiver refuses something.
 import { deliveryEvent, DeliveryHandler, retry } from 'nest-deliveries';
-import { nodemailerTransport } from 'nest-deliveries/email';
+import { EmailHandler, nodemailerTransport } from 'nest-deliveries/email';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { until } from '../../support/until';
 import { type AppOptions, encryptionKeys, from, letter, openApp } from './small-app';
 import { column, createRole, releasedRights, stage, storedDeliveries } from './stage';
@@ -37,6 +39,29 @@ export const sendingPrograms = {
           await queue.sendMail({ ...letter, subject, ...further });
         }
       }
+      await tester.drain();
+      return { sent, statuses: await statuses() };
+    },
+  },
+
+  "a user's record as a copy of an email with a stream, for an SDK that takes only text": {
+    kept: { sent: ['Invoice 7'], statuses: ['succeeded'] },
+    async run() {
+      const invoiceIssued = deliveryEvent<number>('invoice_issued');
+      class Invoices {
+        @EmailHandler(invoiceIssued, { name: 'invoice' })
+        compose(number: number): any {
+          const attachments = [{ filename: 'invoice.txt', content: Readable.from([`Invoice ${number}`]) }];
+          return { ...letter, cc: { email: 'bob@example.com' }, attachments };
+        }
+      }
+      const sent: string[] = [];
+      const send = async ({ cc, attachments }: any) => {
+        const content = await text(attachments[0].content);
+        return cc?.email ? refusal(422, 'validation_error') : void sent.push(content);
+      };
+      const { recorder, tester } = await openWithSdk(send, { providers: [Invoices] });
+      await recorder.emit(invoiceIssued(7));
       await tester.drain();
       return { sent, statuses: await statuses() };
     },

@@ -117,14 +117,16 @@ export class ApplicationMailer {
     const contents = new MailerContents(options);
     try {
       contents.check();
+      // A transporter of nodemailer has a transport inside, and a wrapper around an SDK has none.
+      const isSdk = !memberOf(transporterFor(this.mailer, options), 'transporter');
       return this.prepareChecked(
         { ...options, ...contents.options },
         contents,
         { id, date },
         {
           allowsLists: this.policy.allowAddressLists,
-          // A transporter of nodemailer has a transport inside, and a wrapper around an SDK has none.
-          allowsEmailField: !memberOf(transporterFor(this.mailer, options), 'transporter'),
+          // A stream can be read only once, so its email couldn't be repeated if the SDK refused such a copy.
+          allowsEmailField: isSdk && !(contents.hasStreams && hasOptionalEmailFields(options)),
           onDropped,
         },
       );
