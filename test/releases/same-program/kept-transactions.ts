@@ -4,7 +4,7 @@ import { TypeOrmModule } from '@nestjs/typeorm';
 import { ClsPluginTransactional, TransactionHost } from '@nestjs-cls/transactional';
 import { deliveryEvent, DeliveryHandler } from 'nest-deliveries';
 import { ClsModule } from 'nestjs-cls';
-import { DataSource } from 'typeorm';
+import { DataSource, type ReplicationMode } from 'typeorm';
 import { openers } from '../../queue/database/transactions/clients/clients';
 import { gate } from '../../support/until';
 import { letter, openApp } from './small-app';
@@ -76,6 +76,28 @@ export const transactionPrograms = {
         runner.startTransaction = (isolation) => ((startCount += 1), begin(isolation));
         return runner;
       };
+      await queue.sendMail(letter);
+      return { startCount };
+    },
+  },
+
+  'a subclass of DataSource that prepares each transaction': {
+    kept: { startCount: 1 },
+    async run() {
+      let startCount = 0;
+      class TenantDataSource extends DataSource {
+        override createQueryRunner(mode?: ReplicationMode) {
+          const runner = super.createQueryRunner(mode);
+          const begin = runner.startTransaction.bind(runner);
+          runner.startTransaction = (isolation) => ((startCount += 1), begin(isolation));
+          return runner;
+        }
+      }
+      const orm = TypeOrmModule.forRootAsync({
+        useFactory: () => ({ type: 'postgres', url: stage.connection }),
+        dataSourceFactory: async (options) => new TenantDataSource(options!),
+      });
+      const { queue } = await openApp({ imports: [orm] });
       await queue.sendMail(letter);
       return { startCount };
     },
