@@ -9,7 +9,8 @@ import {
   NotFoundException,
   ServiceUnavailableException,
 } from '@nestjs/common';
-import { catchError, type Observable } from 'rxjs';
+import type { Observable } from 'rxjs';
+import { catchError } from 'rxjs/operators';
 import {
   type DeliveriesError,
   DeliveryNotFoundError,

@@ -1,4 +1,5 @@
-import { isObservable, lastValueFrom, type Observable, takeUntil } from 'rxjs';
+import { isObservable, lastValueFrom, type Observable } from 'rxjs';
+import { takeUntil } from 'rxjs/operators';
 import { DeliveriesLogger } from '../../options/src';
 import {
   abortOfOpenAttempt,

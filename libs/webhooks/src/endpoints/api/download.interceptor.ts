@@ -8,7 +8,8 @@ import {
   StreamableFile,
 } from '@nestjs/common';
 import { ApplicationConfig } from '@nestjs/core';
-import { map, type Observable } from 'rxjs';
+import type { Observable } from 'rxjs';
+import { map } from 'rxjs/operators';
 
 /** The file that a route has returned for each request. */
 const downloads = new WeakMap<object, StreamableFile>();
