@@ -53,7 +53,10 @@ async function burstWithLimit(limit: number) {
   const { queue } = await openApp({ connection, transaction: (run) => knex.transaction(run) });
   const busy = await times<any>(5, () => knex.transaction());
   await client.query(`ALTER ROLE "${role}" CONNECTION LIMIT ${limit}`);
-  const count = async () => (await client.query('SELECT FROM pg_stat_activity WHERE usename = $1', [role])).rows.length;
+  // The pools of workers and operations store no email, and background jobs add to them at any time.
+  const sql = `SELECT FROM pg_stat_activity
+    WHERE usename = $1 AND application_name NOT IN ('nest-deliveries', 'nest-deliveries operations')`;
+  const count = async () => (await client.query(sql, [role])).rows.length;
   const before = await count();
   const emails = times(50, () => outcomeOf(queue.sendMail(letter)));
   await Promise.race([emails, sleep(1_000)]);
