@@ -58,6 +58,7 @@ const last = {
   '@nestjs/terminus': '10',
   '@nestjs/typeorm': '10',
   '@willsoto/nestjs-prometheus': '6',
+  'class-transformer': '0.5',
   'nest-commander': '3.15.0',
   'prom-client': '15',
   'reflect-metadata': '0.2',
