@@ -40,3 +40,20 @@ it('lets another type pass after three rounds of one type, although no acceptanc
   refuseNext('order.refunded');
   expect(groups.isBystander(['order.paid'])).toBe(true);
 });
+
+it.each([
+  { accepted: ['paid'], refused: ['refunded', 'refunded'], pausedForMs: 1_000 },
+  { accepted: ['paid'], refused: ['refunded'], pausedForMs: 0 },
+  { accepted: [], refused: ['refunded', 'refunded'], pausedForMs: 0 },
+  { accepted: ['refunded', 'paid', 'paid', 'paid', 'paid'], refused: ['refunded', 'refunded'], pausedForMs: 0 },
+  { accepted: ['paid'], refused: ['refunded', 'paid', 'refunded', 'paid', 'refunded'], pausedForMs: 0 },
+])('pauses refunds alone for $pausedForMs ms after accepting $accepted and refusing $refused', (answers) => {
+  const groups = new RefusedGroups();
+  let now = 0;
+  jest.spyOn(performance, 'now').mockImplementation(() => now);
+
+  for (const type of answers.accepted) groups.accepted([type], now, false);
+  for (const type of answers.refused) groups.refused([type], (now += 1_000), 0, false);
+
+  expect(groups.pausedForMs(['refunded'])).toBe(answers.pausedForMs);
+});

@@ -151,7 +151,9 @@ export class RefusedGroups {
     // If the receiver mainly serves this group, the group's limit may well be that of the receiver.
     const acceptances = this.recentlyAccepted.filter((groups) => groups.includes(name)).length;
     const isMinority = acceptances < this.recentlyAccepted.length / 4;
-    const isSingledOut = group.score >= groupThreshold.score && isReceiverOpen && isMinority;
+    // A closed group at the front of a queue keeps the others from showing that the receiver is open.
+    const mayHideOthers = isRepeated && acceptances === 0;
+    const isSingledOut = group.score >= groupThreshold.score && (isReceiverOpen || mayHideOthers) && isMinority;
     const pauseMs = Math.max(doubledPauseMs(group.pauseMs), Math.min(requestedPauseMs, maxRequestedPauseMs));
     group.pauseMs = isSingledOut ? pauseMs : 0;
     group.refusedAt = performance.now();

@@ -1,8 +1,8 @@
 import { secondMs } from '../../../../utils/src';
 import type { UnpacedSummary } from './learned-rate';
 
-/** How many answers are kept, and for how long. */
-const maxAnswers = 100;
+/** How many answers are kept, and for how long. They must span several bursts, because a single one shows no rate. */
+const maxAnswers = 300;
 const maxAnswerAgeMs = 30 * secondMs;
 /** A shorter time says little about a rate, so acceptances are spread over at least this long. */
 const minSpanMs = 100;
