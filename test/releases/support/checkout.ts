@@ -16,6 +16,7 @@ export const releases = {
   '1.4.0': '16d0526471f6f7c334af963f8bfd21df890fbf81',
   '1.5.0': 'e174c8d408d3559a145a15b617dd92f1426df5a2',
   '1.6.0': '0a9a352c7a550881ebcee71e432a5eda21b814e6',
+  '1.7.0': '4603e0a03c43b70e8c706db2c6f7abf39c5d20c6',
 } as const;
 
 export type Release = keyof typeof releases;
