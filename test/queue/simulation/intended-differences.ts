@@ -2,7 +2,7 @@ import type { Release } from '../../releases/support/checkout';
 import type { Regression } from './compare';
 
 /** Today's code is compared with this release. When you move it to a newer one, empty the list below. */
-export const lastRelease: Release = '1.6.0';
+export const lastRelease: Release = '1.7.0';
 
 interface IntendedDifference extends Pick<Regression, 'kind' | 'lane'> {
   /** The name of a plan, or a seed. */
