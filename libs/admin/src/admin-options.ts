@@ -1,5 +1,5 @@
 import type { CanActivate, ModuleMetadata, Type } from '@nestjs/common';
-import { byDefault, flag, type Given, like, OptionPath, required } from '../../options/src';
+import { byDefault, flag, type Given, like, OptionPath, required, text } from '../../options/src';
 import { DeliveriesOptionsError } from '../../queue/src';
 import { injectsReflector } from '../../pages/src';
 
@@ -68,6 +68,12 @@ export const adminOptions = {
    * Default: yes.
    */
   canAct: requestCallbackOption<boolean>('canAct'),
+  /** A name such as `'staging'`, shown in the dashboard's header and in the title of each page. Default: none. */
+  environment: text(
+    /^[^\p{Cc}]{0,400}$/u,
+    'must be one line of at most 400 characters',
+    "Write, for example, environment: 'staging'",
+  ),
   /** Whether to serve the JSON API. */
   api: byDefault(true, flag),
   /** Whether the JSON API is part of the application's OpenAPI document, which `@nestjs/swagger` creates. */
@@ -89,7 +95,11 @@ export const adminOptions = {
 export interface AdminOptions extends Given<typeof adminOptions> {}
 
 /** The admin options with defaults applied. */
-export type ResolvedAdminOptions = Required<Omit<AdminOptions, 'actor'>> & Pick<AdminOptions, 'actor'>;
+export type ResolvedAdminOptions = Required<Omit<AdminOptions, 'actor' | 'environment'>> &
+  Pick<AdminOptions, 'actor' | 'environment'>;
+
+/** The injection token of the option `environment`. */
+export const environmentToken = Symbol('nest-deliveries admin: environment');
 
 /**
  * Validates the admin options and applies their defaults.
@@ -104,6 +114,7 @@ export function resolveAdminOptions(given: AdminOptions, defaultPath: string): R
     decorators: options.decorators ?? defaultDecorators(options.guards),
     imports: options.imports ?? [],
     path: (options.path ?? defaultPath).replaceAll(/^\/|\/$/g, ''),
+    environment: options.environment?.trim() || undefined,
     canSeePayload: options.canSeePayload ?? (() => false),
     canAct: options.canAct ?? (() => true),
   };

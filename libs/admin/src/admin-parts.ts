@@ -8,7 +8,7 @@ import {
   type Type,
 } from '@nestjs/common';
 import { adminPathToken, DeliveriesOptionsError } from '../../queue/src';
-import { resolveAdminOptions, type AdminOptions, type ResolvedAdminOptions } from './admin-options';
+import { environmentToken, resolveAdminOptions, type AdminOptions, type ResolvedAdminOptions } from './admin-options';
 import { DeliveriesAdminController } from './api/admin.controller';
 import { DashboardActions } from './dashboard/dashboard-actions';
 import { DashboardPages } from './dashboard/dashboard-pages';
@@ -47,8 +47,9 @@ export function adminParts(
     ...(dashboard ? [dashboard] : []),
   ];
   for (const controller of controllers) decorateRoutes(controller, resolved.decorators);
+  const signIn = dashboard && resolved.signInPage ? [signInModule(dashboard, resolved.environment)] : [];
   return {
-    imports: [...resolved.imports, ...(dashboard && resolved.signInPage ? [signInModule(dashboard)] : [])],
+    imports: [...resolved.imports, ...signIn],
     controllers,
     providers: [
       { provide: Operators, useValue: new Operators(resolved) },
@@ -60,12 +61,12 @@ export function adminParts(
           refuse: (advice, cause) => new DeliveriesOptionsError(`DeliveriesModule: admin: ${advice}`, cause),
         } satisfies ConfiguredGuards,
       },
-      ...(dashboard ? dashboardProviders(dashboard, resolved.path) : []),
+      ...(dashboard ? dashboardProviders(dashboard, resolved) : []),
     ],
   };
 }
 
-function dashboardProviders(controller: Type, path: string): Provider[] {
+function dashboardProviders(controller: Type, { path, environment }: ResolvedAdminOptions): Provider[] {
   const site = { name: 'dashboard', logContext: 'Deliveries', path, firstPage: 'now', controllers: [controller] };
   return [
     DashboardPages,
@@ -74,6 +75,7 @@ function dashboardProviders(controller: Type, path: string): Provider[] {
     DashboardActions,
     DashboardResponder,
     SiteRoutes.providerFor(site),
+    { provide: environmentToken, useValue: environment },
   ];
 }
 

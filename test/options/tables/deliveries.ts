@@ -154,6 +154,14 @@ const admin: OptionTable = {
     actor: { takes: [() => 'ada'], sense: ['a function'] },
     canSeePayload: { takes: [() => true], sense: ['a function'] },
     canAct: { takes: [() => true], sense: ['a function'] },
+    environment: {
+      takes: ['staging', 'x'.repeat(400)],
+      sense: ['no text', 'some text'],
+      refuses: [
+        ['x'.repeat(401), 'at most 400'],
+        ['two\nlines', 'one line'],
+      ],
+    },
     api: { takes: [false], sense: ['true', 'false'] },
     dashboard: { takes: [false], sense: ['true', 'false'] },
     openApi: { takes: [false], sense: ['true', 'false'] },

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { Injectable } from '@nestjs/common';
+import { Inject, Injectable } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
 import { DeliveriesLogger } from '../../../options/src';
 import { ChannelList } from '../../../operations/src';
@@ -17,6 +17,7 @@ import {
   pageDepth,
 } from '../../../pages/src';
 import { codeOf } from '../../../queue/src';
+import { environmentToken } from '../admin-options';
 import { Operators } from '../operators';
 import type { DashboardResponse } from './answer';
 import { type Problem, problemPage } from './pages/other-pages';
@@ -44,6 +45,7 @@ export class DashboardResponder {
     private readonly operators: Operators,
     private readonly channels: ChannelList,
     private readonly routes: SiteRoutes,
+    @Inject(environmentToken) private readonly environment: string | undefined,
   ) {}
 
   /** Renders a page and sends it, or sends the redirect that `work` returns. Errors become error pages. */
@@ -66,6 +68,7 @@ export class DashboardResponder {
       canAct: false,
       canSeePayload: false,
       canSignOut: hasSignedIn(request),
+      environment: this.environment,
       hasOnlyHandlers: await this.channels.hasOnlyHandlers(),
       isRefresh,
       notice,

@@ -52,6 +52,9 @@ const maxTokenLength = 3_800;
 /** Node's own response object, which the sign-in middleware gets on both Express and Fastify. */
 type RawResponse = ServerResponse & { readonly req: IncomingMessage };
 
+/** Answers the current request with the sign-in page. */
+type ShowPage = (problem: string | undefined) => void;
+
 /**
  * Serves the sign-in page, sign-out and assets, and gives all other requests an `Authorization` header from the cookie.
  * It runs before all guards, global ones included.
@@ -60,24 +63,20 @@ async function signInMiddleware(
   request: IncomingMessage & IncomingRequest,
   response: RawResponse,
   next: (error?: unknown) => void,
+  environment: string | undefined,
 ): Promise<void> {
+  const showPage: ShowPage = (problem) => sendSignInPage(request, response, problem, environment);
   const path = requestPath(request);
   const assetName = /\/assets\/([^/]+)$/.exec(path)?.[1];
   try {
     if (assetName !== undefined && request.method === 'GET') sendAsset(response, assetName);
-    else if (request.method === 'POST' && /\/sign-out\/?$/.test(path)) await signOut(request, response);
+    else if (request.method === 'POST' && /\/sign-out\/?$/.test(path)) await signOut(request, response, showPage);
     else if (!/\/sign-in\/?$/.test(path)) {
       const token = requestCookie(request, accessCookieName);
       if (token && request.headers.authorization === undefined) request.headers.authorization = `Bearer ${token}`;
       next();
-    } else if (request.method === 'POST') await signIn(request, response);
-    else {
-      sendSignInPage(
-        request,
-        response,
-        requestQuery(request).has('refused') ? 'This token is not accepted.' : undefined,
-      );
-    }
+    } else if (request.method === 'POST') await signIn(request, response, showPage);
+    else showPage(requestQuery(request).has('refused') ? 'This token is not accepted.' : undefined);
   } catch (error) {
     next(error);
   }
@@ -94,23 +93,31 @@ function sendAsset(response: RawResponse, name: string): void {
 }
 
 /** Handles the sign-in form: stores the pasted access token in a cookie, and redirects to the dashboard. */
-async function signIn(request: IncomingMessage & IncomingRequest, response: RawResponse): Promise<void> {
+async function signIn(
+  request: IncomingMessage & IncomingRequest,
+  response: RawResponse,
+  showPage: ShowPage,
+): Promise<void> {
   const form = await readForm(request);
   const access = (form.get('access') ?? '').trim().replace(/^bearer\s+/i, '');
   if (crossSiteProblem(request, form) !== undefined) {
-    return sendSignInPage(request, response, 'The form was outdated. Try again.');
+    return showPage('The form was outdated. Try again.');
   }
-  if (!tokenPattern.test(access)) return sendSignInPage(request, response, 'This is not an access token.');
+  if (!tokenPattern.test(access)) return showPage('This is not an access token.');
   if (access.length > maxTokenLength) {
-    return sendSignInPage(request, response, `The token is longer than ${maxTokenLength} characters.`);
+    return showPage(`The token is longer than ${maxTokenLength} characters.`);
   }
   redirectWithCookie(request, response, { cookie: access, page: returnPage(form.get('back')) });
 }
 
-async function signOut(request: IncomingMessage & IncomingRequest, response: RawResponse): Promise<void> {
+async function signOut(
+  request: IncomingMessage & IncomingRequest,
+  response: RawResponse,
+  showPage: ShowPage,
+): Promise<void> {
   const form = await readForm(request);
   if (crossSiteProblem(request, form) !== undefined) {
-    return sendSignInPage(request, response, 'The form was outdated. Try again.');
+    return showPage('The form was outdated. Try again.');
   }
   redirectWithCookie(request, response, { cookie: '; Max-Age=0', page: 'sign-in' });
 }
@@ -130,7 +137,12 @@ function redirectWithCookie(
 }
 
 /** Sends the sign-in page, with the status 401 if there is a problem to show. */
-function sendSignInPage(request: IncomingRequest, response: RawResponse, problem: string | undefined): void {
+function sendSignInPage(
+  request: IncomingRequest,
+  response: RawResponse,
+  problem: string | undefined,
+  environment: string | undefined,
+): void {
   const { token, cookie } = formToken(request);
   const view = {
     root: './',
@@ -140,6 +152,7 @@ function sendSignInPage(request: IncomingRequest, response: RawResponse, problem
     canAct: false,
     canSeePayload: false,
     canSignOut: false,
+    environment,
     notice: problem === undefined ? undefined : ({ tone: 'bad', text: [problem] } as const),
   };
   response.statusCode = problem === undefined ? 200 : 401;
@@ -192,11 +205,16 @@ export class SignInFilter extends BaseExceptionFilter implements ExceptionFilter
 }
 
 /** Creates a module that installs the sign-in middleware for the routes of the dashboard. */
-export function signInModule(controller: Type): Type {
+export function signInModule(controller: Type, environment: string | undefined): Type {
   @Module({})
   class SignInModule implements NestModule {
     configure(consumer: MiddlewareConsumer): void {
-      consumer.apply(signInMiddleware).forRoutes(controller);
+      const middleware = (
+        request: IncomingMessage & IncomingRequest,
+        response: RawResponse,
+        next: () => void,
+      ): Promise<void> => signInMiddleware(request, response, next, environment);
+      consumer.apply(middleware).forRoutes(controller);
     }
   }
   return SignInModule;

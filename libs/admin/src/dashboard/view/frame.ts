@@ -61,12 +61,14 @@ const signOutForm = ({ root, token }: View): Html =>
 /** Renders the whole HTML document around a page's content, with navigation, search box and notice. */
 export const renderDocument = (page: PageContent, view: View): string =>
   renderHtmlDocument({
-    title: page.title,
+    // The environment comes first, because a narrow tab shows only the start of the title.
+    title: view.environment === undefined ? page.title : `${view.environment} · ${page.title}`,
     site: 'Deliveries',
     styles: [`${view.root}assets/${staticAssets.style.name}`],
     script: `${view.root}assets/${staticAssets.script.name}`,
     icon: `${view.root}assets/${staticAssets.icon.name}`,
     body: html`<header class="bar">
+          ${view.environment !== undefined && html`<p class="environment"><bdi>${view.environment}</bdi></p>`}
           <div class="top">
             <b class="brand">${raw(logoSvg)} Deliveries</b>
             ${page.isBare !== true && navigation(page, view)} ${view.canSignOut && signOutForm(view)}

@@ -4,6 +4,7 @@ body { background: var(--surface) }
 main, .top { max-width: 78rem; padding-inline: 1.5rem }
 main { padding-top: 1.75rem }
 .bar { border-bottom: 1px solid var(--border); background: var(--background) }
+.environment { margin: 0; padding: .2rem .75rem; background: color-mix(in srgb, var(--accent) 18%, var(--background)); font-size: var(--text-s); font-weight: 600; text-align: center }
 .top { gap: 0 2rem; border: 0 }
 .brand { display: flex; align-items: center; gap: .55rem; font-size: var(--text-l); letter-spacing: -.01em }
 .brand svg { width: 1.5rem; height: 1.5rem }

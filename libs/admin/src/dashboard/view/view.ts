@@ -24,6 +24,8 @@ export interface View {
   readonly canSeePayload: boolean;
   /** Whether the user came through the sign-in page. */
   readonly canSignOut: boolean;
+  /** The option `environment`, such as `staging`. */
+  readonly environment?: string | undefined;
   /** Whether all deliveries are for handlers. Pages then don't speak of channels, lanes and receivers. */
   readonly hasOnlyHandlers?: boolean;
   /** Whether an open page is fetching itself again, which replaces only its live parts. */
