@@ -776,6 +776,7 @@ BEGIN
   END IF;
   RETURN NEW;
 END $function$;
+REVOKE ALL ON FUNCTION announce_pause() FROM PUBLIC;
 
 -- The handlers that must not start without a claim. An empty name stands for all
 CREATE OR REPLACE FUNCTION deliveries.closed_handlers(event_type text)
@@ -839,6 +840,7 @@ CREATE OR REPLACE FUNCTION deliveries.drop_ended_streaks(most integer)
 AS $function$
 DECLARE dropped integer;
 BEGIN
+  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'DELETE') THEN RETURN 0; END IF;
   DELETE FROM "deliveries".delivery_streaks WHERE delivery_id = ANY (ARRAY (
     SELECT s.delivery_id FROM "deliveries".delivery_streaks s WHERE ((SELECT d.status FROM "deliveries".deliveries d WHERE d.id = s.delivery_id) IN ('pending', 'failed')) IS NOT TRUE
      LIMIT most FOR UPDATE SKIP LOCKED));
@@ -861,6 +863,7 @@ BEGIN
   END IF;
   RETURN NULL;
 END $function$;
+REVOKE ALL ON FUNCTION drop_late_lease() FROM PUBLIC;
 
 -- Keeps messages and stacks only for the last three attempts of a delivery
 CREATE OR REPLACE FUNCTION deliveries.drop_older_details()
@@ -1164,9 +1167,13 @@ CREATE OR REPLACE FUNCTION deliveries.next_incoming_ordinal()
  SET search_path TO 'pg_catalog', 'pg_temp'
 AS $function$
 DECLARE
-  counted bigint := nextval('"deliveries".incoming_order');
+  counted bigint;
   clock bigint := extract(epoch FROM clock_timestamp()) * 1000000;
 BEGIN
+  -- The trigger fan_out runs at the commit, when the transaction may have switched to a role without rights.
+  IF pg_trigger_depth() = 0 AND NOT (has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT')) THEN RETURN clock; END IF;
+  counted := nextval('"deliveries".incoming_order');
   -- If the clock was set back, the sequence keeps counting.
   RETURN CASE WHEN counted >= clock THEN counted ELSE setval('"deliveries".incoming_order', clock) END;
 END $function$;
@@ -1194,6 +1201,11 @@ CREATE OR REPLACE FUNCTION deliveries.note_backlogs()
 AS $function$
 DECLARE handler record; changed text;
 BEGIN
+  IF NOT ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT'))
+       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
+                     AND (has_any_column_privilege(granted.oid, '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(granted.oid, '"deliveries".deliveries', 'INSERT')))) THEN RETURN; END IF;
   FOR handler IN
     SELECT h.channel, array_agg(h.destination) AS destinations, array_agg(h.may_have_backlog) AS noted, bool_or(h.subscribed OR starts_with(h.type, 'gave_up:') IS TRUE OR starts_with(h.type, 'email_sent:') IS TRUE) OR (
         SELECT true FROM "deliveries".deliveries i
@@ -1460,6 +1472,10 @@ CREATE OR REPLACE FUNCTION deliveries.record_story(answer text, names text, even
 AS $function$
 BEGIN
   IF answer IS NULL THEN RETURN NULL; END IF;
+  IF NOT (has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT')) THEN
+    RAISE insufficient_privilege USING MESSAGE = 'Only a role that may record events can call this function.';
+  END IF;
   IF names IS NOT NULL THEN
     INSERT INTO "deliveries".delivery_subjects
     SELECT * FROM json_to_recordset(names::json) AS n (event_id uuid, delivery_id uuid, kind text, name text);
@@ -1479,6 +1495,10 @@ CREATE OR REPLACE FUNCTION deliveries.record_subject(answer text, event_id text,
  SET search_path TO 'pg_catalog', 'pg_temp'
 AS $function$
 BEGIN
+  IF NOT (has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT')) THEN
+    RAISE insufficient_privilege USING MESSAGE = 'Only a role that may record events can call this function.';
+  END IF;
   INSERT INTO "deliveries".delivery_subjects VALUES (event_id::uuid, delivery_id::uuid, kind, name);
   RETURN answer;
 END $function$;
@@ -1561,6 +1581,11 @@ CREATE OR REPLACE FUNCTION deliveries.report_email_sender(process uuid, sender t
  SET jit TO 'off'
 AS $function$
 BEGIN
+  IF NOT ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT'))
+       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
+                     AND (has_any_column_privilege(granted.oid, '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(granted.oid, '"deliveries".deliveries', 'INSERT')))) THEN RETURN; END IF;
   UPDATE "deliveries".delivery_processes p SET email_sender = left(sender, 400)
    WHERE p.id = process AND p.email_sender IS DISTINCT FROM left(sender, 400);
 END $function$;
@@ -1575,6 +1600,11 @@ CREATE OR REPLACE FUNCTION deliveries.report_event_retention(process uuid, ms do
 AS $function$
 DECLARE own "deliveries".delivery_retentions;
 BEGIN
+  IF NOT ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT'))
+       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
+                     AND (has_any_column_privilege(granted.oid, '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(granted.oid, '"deliveries".deliveries', 'INSERT')))) THEN RETURN; END IF;
   INSERT INTO "deliveries".delivery_retentions (process_id, application, handlers, may_send, events_ms, started_at, seen_at)
   SELECT p.id, p.application, ARRAY (SELECT DISTINCT h.name FROM jsonb_to_recordset(p.handlers) AS h (name text)), p.may_send, ms, p.started_at, now()
     FROM "deliveries".delivery_processes p WHERE p.id = process
@@ -1599,6 +1629,11 @@ CREATE OR REPLACE FUNCTION deliveries.report_off_schedules(process uuid, schedul
  SET jit TO 'off'
 AS $function$
 BEGIN
+  IF NOT ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT'))
+       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
+                     AND (has_any_column_privilege(granted.oid, '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(granted.oid, '"deliveries".deliveries', 'INSERT')))) THEN RETURN; END IF;
   UPDATE "deliveries".delivery_processes p SET off_schedules = schedules WHERE p.id = process AND p.off_schedules <> schedules;
 END $function$;
 
@@ -1616,6 +1651,11 @@ DECLARE
   own "deliveries".delivery_processes;
   age float8;
 BEGIN
+  IF NOT ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT'))
+       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
+                     AND (has_any_column_privilege(granted.oid, '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(granted.oid, '"deliveries".deliveries', 'INSERT')))) THEN RETURN false; END IF;
   SELECT * INTO own FROM "deliveries".delivery_processes p WHERE p.id = (report->>'id')::uuid;
   own.started_at := coalesce(own.started_at, now() - (report->>'age')::float8 * interval '1 ms');
   age := date_part('epoch', now() - own.started_at);
@@ -1694,6 +1734,11 @@ CREATE OR REPLACE FUNCTION deliveries.report_shutdown_hooks(process uuid, has_ho
  SET jit TO 'off'
 AS $function$
 BEGIN
+  IF NOT ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT'))
+       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
+                     AND (has_any_column_privilege(granted.oid, '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(granted.oid, '"deliveries".deliveries', 'INSERT')))) THEN RETURN coalesce(has_hooks, false); END IF;
   IF has_hooks IS NULL AND NOT EXISTS (
     SELECT FROM "deliveries".delivery_processes p JOIN "deliveries".delivery_processes o ON o.application = p.application
      WHERE p.id = process AND o.has_shutdown_hooks) THEN
@@ -1996,6 +2041,10 @@ CREATE OR REPLACE FUNCTION deliveries.webhook_order_at_commit(ids uuid[])
  SET search_path TO 'pg_catalog', 'pg_temp'
 AS $function$
 BEGIN
+  IF NOT (has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT')) THEN
+    RAISE insufficient_privilege USING MESSAGE = 'Only a role that may record events can call this function.';
+  END IF;
   -- Overrides an earlier SET CONSTRAINTS ALL IMMEDIATE.
   SET CONSTRAINTS "deliveries".webhook_take_ordinals DEFERRED;
   INSERT INTO "deliveries".webhook_unnumbered (xid, deliveries) VALUES (pg_current_xact_id(), ids);

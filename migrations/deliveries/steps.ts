@@ -46,6 +46,7 @@ import { batchMembersStep } from './0051-batch-members';
 import type { MigrationStep } from './step';
 import { emailSendersStep } from './0052-email-senders';
 import { emailSubjectsStep } from './0056-email-subjects';
+import { callerChecksStep } from './0057-caller-checks';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -116,6 +117,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   freshStatisticsStep,
   pacedEndpointsStep,
   emailSubjectsStep,
+  callerChecksStep,
 ];
 
 /** The schema version that this release requires. */
