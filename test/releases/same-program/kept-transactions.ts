@@ -1,7 +1,8 @@
 // Programs of 1.6.0 whose calls meet the end of a transaction, a locked key or a limit of connections.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { TypeOrmModule } from '@nestjs/typeorm';
+import { getDataSourceToken, TypeOrmModule } from '@nestjs/typeorm';
 import { ClsPluginTransactional, TransactionHost } from '@nestjs-cls/transactional';
+import { TransactionalAdapterTypeOrm } from '@nestjs-cls/transactional-adapter-typeorm';
 import { deliveryEvent, DeliveryHandler } from 'nest-deliveries';
 import { ClsModule } from 'nestjs-cls';
 import { DataSource, type ReplicationMode } from 'typeorm';
@@ -57,6 +58,8 @@ export const emailsAtCommitWith = (name: ClientName) => ({
     return { outcomes: [...new Set(await Promise.all(emails))], stored: (await storedDeliveries()).length };
   },
 });
+
+const failedRequest = { request: 'QueryFailedError', email: 'resolved', stored: [] };
 
 export const transactionPrograms = {
   'emails that a transactional method on Knex does not await': emailsAtCommitWith('knex'),
@@ -120,6 +123,42 @@ export const transactionPrograms = {
         readings[name] = await email;
       }
       return { ...readings, stored: await storedDeliveries() };
+    },
+  },
+
+  'a mail service that nothing awaits, while the catch of a failed statement awaits something else': {
+    kept: { method: failedRequest, nested: failedRequest, dataSource: failedRequest, recorder: failedRequest },
+    async run() {
+      const adapter = new TransactionalAdapterTypeOrm({ dataSourceToken: getDataSourceToken() });
+      const cls = ClsModule.forRoot({ plugins: [new ClsPluginTransactional({ adapter })] });
+      const { app, queue, recorder } = await openApp({ imports: [typeorm(), cls] });
+      const host = app.get<TransactionHost<any>>(TransactionHost);
+      const dataSource = app.get(DataSource);
+      const transactions: Record<string, (work: (tx: any) => Promise<void>) => Promise<unknown>> = {
+        method: (work) => host.withTransaction(() => work(host.tx)),
+        nested: (work) => dataSource.transaction((tx) => tx.transaction(work)),
+        dataSource: (work) => dataSource.transaction(work),
+        recorder: (work) => recorder.transaction(work),
+      };
+      const readings: Record<string, unknown> = {};
+      for (const [name, transaction] of Object.entries(transactions)) {
+        const template = gate();
+        let email: Promise<unknown> | undefined;
+        const order = async (tx: any): Promise<void> => {
+          email = endOf(template.passed.then(() => queue.sendMail(letter, name === 'method' ? {} : { tx })));
+          try {
+            await tx.query('SELECT 1 / 0');
+          } catch (error) {
+            template.open();
+            // This stands for a report of the error to another service.
+            await sleep(100);
+            throw error;
+          }
+        };
+        const request = await outcomeOf(transaction(order));
+        readings[name] = { request, email: await email, stored: await storedDeliveries() };
+      }
+      return readings;
     },
   },
 

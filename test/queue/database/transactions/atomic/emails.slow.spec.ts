@@ -91,7 +91,7 @@ describe.each(Object.entries(clients).map(([name, open], index) => ({ name, open
         [['void mail', 'swallowed error', 'throw']],
         isTypeOrm ? [dropped] : [dropped, rejected],
       ],
-      ['had failed', ['swallowed error', 'await mail'], [rejected]],
+      ['had failed', ['swallowed error', 'await mail'], [isTypeOrm ? dropped : rejected]],
     ])('follows the manual if the transaction %s', async (_, program, allowed) => {
       const [call] = await runProgram('direct', program);
 

@@ -32,6 +32,43 @@ it.each([
   expect(counts).toEqual(expected);
 });
 
+describe('after a recorder.transaction', () => {
+  it.each(['TypeORM', 'typeorm-transactional', 'TypeORM with nestjs-cls'] as const)(
+    'a call that commits by itself still takes one round trip, on %s',
+    async (stack) => {
+      const shop = await fixture.start(stack, { run: [], max: 1 });
+      await shop.recorder.transaction(() => calls.sendMail(shop));
+      const client = await shop.dataSource.transaction((tx) => tx.queryRunner!.connect());
+      const query = jest.spyOn(client, 'query');
+
+      await calls.sendMail(shop);
+      await calls.emit(shop);
+
+      expect(query).toHaveBeenCalledTimes(2);
+    },
+  );
+
+  it.each(['before', 'after'])("the application's wrapper from %s it still sees a transaction", async (order) => {
+    const shop = await fixture.start('TypeORM', { run: [] });
+    const transact = () => shop.recorder.transaction(async () => undefined);
+    if (order === 'after') await transact();
+    const create = shop.dataSource.createQueryRunner.bind(shop.dataSource);
+    let startCount = 0;
+    shop.dataSource.createQueryRunner = (mode) => {
+      const runner = create(mode);
+      const begin = runner.startTransaction.bind(runner);
+      runner.startTransaction = (isolation) => ((startCount += 1), begin(isolation));
+      return runner;
+    };
+    await transact();
+    startCount = 0;
+
+    await calls.sendMail(shop);
+
+    expect(startCount).toBe(1);
+  });
+});
+
 it("queues an email in TypeORM's transaction with one round trip", async () => {
   const { dataSource, queue } = await fixture.start('TypeORM', { run: [] });
 
