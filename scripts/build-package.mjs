@@ -49,8 +49,11 @@ function entryScripts() {
   const factories = new Set(Object.values(schematics).map(({ factory }) => factory.replace(/#.*/, '.js')));
   return [
     ...Object.values(exports).flatMap((entryPoint) => (entryPoint.default ? [join(root, entryPoint.default)] : [])),
-    // These import the webhooks, which an application's bundler would otherwise add to `nest-deliveries/commands`.
-    ...['bin', 'run-standalone', 'describe-webhooks'].map((name) => join(build, `libs/commands/src/${name}.js`)),
+    // These load the webhooks or an HTTP adapter, which an application's bundler would otherwise try to add to
+    // `nest-deliveries/commands`.
+    ...['bin', 'run-standalone', 'describe-webhooks', 'commands/dashboard.command', 'dashboard/http-adapter'].map(
+      (name) => join(build, `libs/commands/src/${name}.js`),
+    ),
     ...[...factories].map((name) => join(build, dirname(collection), name)),
   ];
 }

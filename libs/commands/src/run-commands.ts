@@ -2,6 +2,7 @@ import type { INestApplicationContext, Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { Command } from 'commander';
 import { ChannelRegistry, markCommandProcess, wakeUpTimeMsOf } from '../../queue/src';
+import type { DeliveriesCommand } from './base/command';
 import { commands } from './deliveries-command.module';
 import { optional, startWithNestCommander } from './deprecated';
 import { endAfterOutput, exitAfterUsage, exitCodes, reportFailure } from './output';
@@ -22,7 +23,16 @@ const description = 'Manages the deliveries in the PostgreSQL database of DATABA
  * @param module imports `DeliveriesCommandModule`, `DeliveriesModule` and the channels
  * @param addOptions declares options that `module` reads from `process.argv` itself
  */
-export async function runCommands(module: Type, addOptions?: (program: Command) => void): Promise<void> {
+export function runCommands(module: Type, addOptions?: (program: Command) => void): Promise<void> {
+  return runCommandLine(module, commands, addOptions);
+}
+
+/** Does the work of {@link runCommands}, with the commands that `module` provides. */
+export async function runCommandLine(
+  module: Type,
+  commandTypes: readonly Type<DeliveriesCommand>[],
+  addOptions?: (program: Command) => void,
+): Promise<void> {
   markCommandProcess();
   // The reader closed the pipe, as in `nest-deliveries list | head`.
   process.stdout.on('error', (error: NodeJS.ErrnoException) =>
@@ -39,7 +49,7 @@ export async function runCommands(module: Type, addOptions?: (program: Command) 
     endAfterOutput();
   }, startTimeoutMs);
   try {
-    const { app, program } = (await startWithNestCommander(module)) ?? (await startApplication(module));
+    const { app, program } = (await startWithNestCommander(module)) ?? (await startApplication(module, commandTypes));
     clearTimeout(startTimer);
     addOptions?.(program);
     await program.parseAsync();
@@ -54,11 +64,14 @@ export async function runCommands(module: Type, addOptions?: (program: Command) 
 }
 
 /** Starts the application without nest-commander, and creates a commander program with the commands that it can run. */
-async function startApplication(module: Type): Promise<{ app: INestApplicationContext; program: Command }> {
+async function startApplication(
+  module: Type,
+  commandTypes: readonly Type<DeliveriesCommand>[],
+): Promise<{ app: INestApplicationContext; program: Command }> {
   const app = await NestFactory.createApplicationContext(module, { logger: false, abortOnError: false });
   const hasChannels = (optional<ChannelRegistry>(app, ChannelRegistry)?.all().length ?? 0) > 0;
   const program = new Command('deliveries').description(description).exitOverride(exitAfterUsage);
-  for (const type of commands) {
+  for (const type of commandTypes) {
     const command = app.get(type, { strict: false });
     if (hasChannels || !command.needsChannels) command.addTo(program);
   }

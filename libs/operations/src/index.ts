@@ -44,6 +44,7 @@ export {
   type DeliveryConditions,
   conditionKinds,
   isInstant,
+  readActor,
   readConditions,
   isUuid,
   listStart,

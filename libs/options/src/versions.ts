@@ -52,7 +52,7 @@ export function warnOfOutdatedPeers(): void {
 }
 
 /** Returns the version of a package that the process has loaded. Undefined if it is not loaded, and in a bundle. */
-function findLoadedVersion(name: string): string | undefined {
+export function findLoadedVersion(name: string): string | undefined {
   try {
     // Bundlers would try to follow `require.resolve`.
     const localRequire = createRequire(__filename);

@@ -124,7 +124,9 @@ describe('the tarball', () => {
       ...readdirSync(join(root, 'libs')).map((name) => `build/libs/${name}/src/bundle.js`),
       'build/migrations/bundle.js',
       ...doors.map(([, door]) => door.default.slice(2)),
-      ...['bin', 'run-standalone', 'describe-webhooks'].map((name) => `build/libs/commands/src/${name}.js`),
+      ...['bin', 'run-standalone', 'describe-webhooks', 'commands/dashboard.command', 'dashboard/http-adapter'].map(
+        (name) => `build/libs/commands/src/${name}.js`,
+      ),
       ...['add', 'generate'].map((name) => `build/libs/schematics/src/${name}.js`),
     ];
     expect(scripts).toEqual(expected.toSorted());

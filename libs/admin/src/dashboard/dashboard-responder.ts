@@ -16,7 +16,7 @@ import {
   crossSiteProblem,
   pageDepth,
 } from '../../../pages/src';
-import { codeOf } from '../../../queue/src';
+import { codeOf, Queue } from '../../../queue/src';
 import { environmentToken } from '../admin-options';
 import { Operators } from '../operators';
 import type { DashboardResponse } from './answer';
@@ -45,6 +45,7 @@ export class DashboardResponder {
     private readonly operators: Operators,
     private readonly channels: ChannelList,
     private readonly routes: SiteRoutes,
+    private readonly queue: Queue,
     @Inject(environmentToken) private readonly environment: string | undefined,
   ) {}
 
@@ -69,6 +70,7 @@ export class DashboardResponder {
       canSeePayload: false,
       canSignOut: hasSignedIn(request),
       environment: this.environment,
+      isCommand: this.queue.options.passive,
       hasOnlyHandlers: await this.channels.hasOnlyHandlers(),
       isRefresh,
       notice,

@@ -108,15 +108,22 @@ export function searchPage(view: View, facts: SearchFacts): PageContent {
       details: [
         customer !== undefined &&
           html`Only deliveries of <bdi>${customer}</bdi>. ${link(view, withQuery('search', { q: text }), 'Search all customers')}`,
-        hits.length === 0 &&
-          text.includes('@') &&
-          (view.canSeePayload
-            ? 'A queued email is found only by its first recipient, and not by a further one in to, cc or bcc.'
-            : 'Recipients were not searched, because you may not see them.'),
+        hits.length === 0 && unsearchedNote(view, text),
       ],
     })}
     ${hits.length === 0 ? card({ isFlush: true }, view.hasOnlyHandlers ? handlerSearchTips : searchTips) : results}`,
   };
+}
+
+/** Says what a search without results has left out, if the text may be an email address or a host. */
+function unsearchedNote({ isCommand, canSeePayload }: View, text: string): string | undefined {
+  if (isCommand && /[@.]/.test(text)) {
+    return 'This dashboard doesn’t have the application’s keys, so it can’t find queued emails by address, or endpoints by host.';
+  }
+  if (!text.includes('@')) return undefined;
+  return canSeePayload
+    ? 'A queued email is found only by its first recipient, and not by a further one in to, cc or bcc.'
+    : 'Recipients were not searched, because you may not see them.';
 }
 
 /** The tips that a search without results shows. */

@@ -26,6 +26,8 @@ export interface View {
   readonly canSignOut: boolean;
   /** The option `environment`, such as `staging`. */
   readonly environment?: string | undefined;
+  /** Whether the command `dashboard` serves the page. It has none of the application's keys. */
+  readonly isCommand?: boolean;
   /** Whether all deliveries are for handlers. Pages then don't speak of channels, lanes and receivers. */
   readonly hasOnlyHandlers?: boolean;
   /** Whether an open page is fetching itself again, which replaces only its live parts. */

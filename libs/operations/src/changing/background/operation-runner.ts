@@ -113,8 +113,10 @@ export class OperationRunner implements OnApplicationBootstrap, BeforeApplicatio
         while (!this.loop.isStopped && (await this.step()) !== undefined);
         next = await this.msUntilNextStep();
       }
-      const idleDelayMs = Math.max(idlePollIntervalMs, this.queue.options.pollInterval);
-      this.loop.wake(next === null ? idleDelayMs : Math.min(idlePollIntervalMs, Math.max(10, next)));
+      const { passive, pollInterval } = this.queue.options;
+      // A command works until the operations have ended, and doesn't poll for those of other processes.
+      if (next !== null) this.loop.wake(Math.min(idlePollIntervalMs, Math.max(10, next)));
+      else if (!passive) this.loop.wake(Math.max(idlePollIntervalMs, pollInterval));
       this.isFailing = false;
     } catch (error) {
       // 42501, insufficient_privilege: the role of a process that only records.

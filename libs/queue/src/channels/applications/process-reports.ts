@@ -178,7 +178,8 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     let rows: Row[] | undefined;
     const age = performance.now() - this.reportedAt;
     const isDue = age >= reportIntervalMs || age + this.queue.options.pollInterval >= overdueFactor * this.intervalMs;
-    if (isDue) {
+    // A command that continues a bulk action is no process of the application, unless it also sends.
+    if (isDue && (!this.queue.options.passive || this.drainedChannels.size > 0)) {
       this.pollReportCount += 1;
       const extraWork = async (run: SqlRunner): Promise<void> => {
         rows = await run<Row>(statement);
