@@ -423,6 +423,23 @@ CREATE TABLE delivery_removals (
 CREATE INDEX delivery_removals_age_idx ON delivery_removals USING btree (removed_at);
 CREATE TRIGGER drop_unused_subjects AFTER INSERT ON delivery_removals REFERENCING NEW TABLE AS noted FOR EACH STATEMENT EXECUTE FUNCTION drop_unused_subjects();
 
+-- The deliveries that were left out because their dedupe key was taken. A row is deleted with its event, or by a purge. Only its owner needs rights
+CREATE TABLE delivery_repeats (
+  event_id uuid NOT NULL,
+  -- The id that the delivery would have had
+  id uuid NOT NULL,
+  channel text NOT NULL,
+  -- Null unless the channel is one of handlers
+  handler text,
+  -- The delivery that had the key. It may have been deleted since
+  first_delivery_id uuid NOT NULL,
+  -- The result of hashed_recipient, because the row outlives the retention of deliveries
+  recipient jsonb,
+  CONSTRAINT delivery_repeats_pkey PRIMARY KEY (event_id, id)
+);
+-- For purges
+CREATE INDEX delivery_repeats_recipient_idx ON delivery_repeats USING gin (recipient jsonb_path_ops) WHERE recipient IS NOT NULL;
+
 -- Stored events that are given to a handler. Any process continues them; the lock on the row is the lease
 CREATE TABLE delivery_replays (
   id uuid NOT NULL,
@@ -936,7 +953,7 @@ BEGIN
 END $function$;
 REVOKE ALL ON FUNCTION drop_replay() FROM PUBLIC;
 
--- Deletes the names and causes of deleted events
+-- Deletes the names, causes and repeats of deleted events
 CREATE OR REPLACE FUNCTION deliveries.drop_stories()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -953,11 +970,13 @@ BEGIN
     SELECT s.ctid FROM "deliveries".delivery_subjects s WHERE s.event_id = ANY (ARRAY (SELECT id FROM removed)) ORDER BY s.event_id));
   DELETE FROM "deliveries".delivery_causes WHERE ctid = ANY (ARRAY (
     SELECT c.ctid FROM "deliveries".delivery_causes c WHERE c.event_id = ANY (ARRAY (SELECT id FROM removed)) ORDER BY c.event_id));
+  DELETE FROM "deliveries".delivery_repeats WHERE ctid = ANY (ARRAY (
+    SELECT r.ctid FROM "deliveries".delivery_repeats r WHERE r.event_id = ANY (ARRAY (SELECT id FROM removed)) ORDER BY r.event_id));
   RETURN NULL;
 END $function$;
 REVOKE ALL ON FUNCTION drop_stories() FROM PUBLIC;
 
--- Deletes a name with its last delivery. The subject of an event stays while it leads to what its handlers have recorded, and that of a queued email as long as its event
+-- Deletes a name with its last delivery. The subject of an event stays while it leads to a repeat or to what its handlers have recorded, and that of a queued email as long as its event
 CREATE OR REPLACE FUNCTION deliveries.drop_unused_subjects()
  RETURNS trigger
  LANGUAGE plpgsql
@@ -976,7 +995,8 @@ BEGIN
        AND CASE WHEN s.delivery_id <> '00000000-0000-0000-0000-000000000000' THEN (SELECT d.id FROM "deliveries".deliveries d WHERE d.id = s.delivery_id)
                 ELSE coalesce((SELECT c.event_id FROM "deliveries".delivery_causes c WHERE c.cause_event_id = s.event_id LIMIT 1),
                               (SELECT (SELECT d.id FROM "deliveries".deliveries d WHERE d.id = ANY (e.delivery_ids) LIMIT 1)
-                                 FROM "deliveries".events e WHERE e.id = s.event_id)) END IS NULL
+                                 FROM "deliveries".events e WHERE e.id = s.event_id),
+                              (SELECT r.id FROM "deliveries".delivery_repeats r WHERE r.event_id = s.event_id LIMIT 1)) END IS NULL
      ORDER BY s.event_id FOR UPDATE OF s SKIP LOCKED));
   RETURN NULL;
 END $function$;
@@ -1341,6 +1361,27 @@ BEGIN
   END LOOP;
 END $function$;
 
+-- Deletes the repeats whose recipient contains person, and returns their events
+CREATE OR REPLACE FUNCTION deliveries.purge_repeats(of_channel text, person jsonb)
+ RETURNS SETOF uuid
+ LANGUAGE plpgsql
+ STRICT SECURITY DEFINER ROWS 1
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE hashed CONSTANT jsonb := "deliveries".hashed_recipient(person);
+BEGIN
+  IF NOT has_table_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'DELETE') THEN
+    RAISE EXCEPTION 'permission denied for table deliveries' USING ERRCODE = 'insufficient_privilege';
+  END IF;
+  RETURN QUERY SELECT r.event_id FROM "deliveries".delivery_repeats r WHERE r.channel = of_channel AND r.recipient @> hashed;
+  IF NOT FOUND THEN RETURN; END IF;
+  -- A locked row is being deleted by clean-up or by another purge, and waiting for it could deadlock.
+  DELETE FROM "deliveries".delivery_repeats WHERE ctid = ANY (ARRAY (
+    SELECT r.ctid FROM "deliveries".delivery_repeats r WHERE r.channel = of_channel AND r.recipient @> hashed FOR UPDATE SKIP LOCKED));
+END $function$;
+
 -- For the recorder: stores one event for handlers, and leases its deliveries if they may run
 CREATE OR REPLACE FUNCTION deliveries.record_leased(token text, event_id text, event_type text, event_payload text, actor text, id_list text, lane_list text, destination_list text, traceparent text, claim_token text, lease_ms text)
  RETURNS text
@@ -1461,6 +1502,44 @@ BEGIN
   RETURN '[]';
 END $function$;
 
+-- Stores repeats, and returns true. are_listed: their events already list them as deliveries, which it corrects
+CREATE OR REPLACE FUNCTION deliveries.record_repeats(repeats json, are_listed boolean)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ STRICT SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+DECLARE listed record;
+BEGIN
+  IF NOT has_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'dedupe_key', 'INSERT') THEN
+    RAISE insufficient_privilege USING MESSAGE = 'Only a role that may record dedupe keys can record a repeat.';
+  END IF;
+  WITH given AS (
+    SELECT n.*, n.channel IN ('handlers', 'email.handlers') AS is_handler
+      FROM json_to_recordset(repeats) AS n (id uuid, event_id uuid, channel text, destination text, recipient text, first_delivery_id uuid)
+  ), stored AS (
+    INSERT INTO "deliveries".delivery_repeats (event_id, id, channel, handler, first_delivery_id, recipient)
+    SELECT event_id, id, channel, CASE WHEN is_handler THEN split_part(destination, ' ', 1) END, first_delivery_id, "deliveries".hashed_recipient(recipient::jsonb)
+      FROM given
+  )
+  -- A removal tells replays that the handler hasn't missed the event. Its trigger deletes the names of a listed delivery.
+  INSERT INTO "deliveries".delivery_removals (event_id, removed_at, delivery_ids, handlers)
+  SELECT event_id, clock_timestamp(), ARRAY[id], CASE WHEN is_handler THEN ARRAY[destination] END FROM given WHERE is_handler OR are_listed;
+  -- Reading the events without need would make SERIALIZABLE transactions conflict.
+  IF NOT are_listed THEN RETURN true; END IF;
+  FOR listed IN
+    SELECT n.event_id, array_agg(n.id) AS ids FROM json_to_recordset(repeats) AS n (id uuid, event_id uuid)
+     WHERE (SELECT d.id FROM "deliveries".deliveries d WHERE d.id = n.id) IS NULL GROUP BY n.event_id ORDER BY n.event_id
+  LOOP
+    UPDATE "deliveries".events e SET delivery_ids = ARRAY (
+      SELECT own.id FROM unnest(e.delivery_ids) WITH ORDINALITY AS own (id, place) WHERE own.id NOT IN (SELECT unnest(listed.ids)) ORDER BY own.place)
+     WHERE e.id = listed.event_id;
+  END LOOP;
+  RETURN true;
+END $function$;
+
 -- Stores names, and the cause of those events that exist. Returns answer, and does nothing if it is null
 CREATE OR REPLACE FUNCTION deliveries.record_story(answer text, names text, event_ids text, cause_event text, cause_delivery text)
  RETURNS text
@@ -1570,6 +1649,26 @@ BEGIN
     RAISE EXCEPTION '%', 'payload is too large or nested too deeply' USING ERRCODE = 'check_violation';
   END IF;
   RETURN NEW;
+END $function$;
+
+-- The repeats of an event, for roles that may read deliveries. The channel and the first delivery are null if they are unknown
+CREATE OR REPLACE FUNCTION deliveries.repeats_of(event uuid)
+ RETURNS TABLE(id uuid, channel text, handler text, first_delivery_id uuid)
+ LANGUAGE plpgsql
+ STABLE STRICT SECURITY DEFINER ROWS 1
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET enable_seqscan TO 'off'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  IF NOT has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'SELECT') THEN RETURN; END IF;
+  RETURN QUERY SELECT r.id, r.channel, r.handler, r.first_delivery_id FROM "deliveries".delivery_repeats r WHERE r.event_id = event;
+  -- Processes of 1.7.0 store only the removal of a delivery that the event doesn't list. A purge leaves the same.
+  RETURN QUERY
+  SELECT m.delivery_ids[1], NULL::text, split_part(m.handlers[1], ' ', 1), NULL::uuid FROM "deliveries".delivery_removals m
+   WHERE m.event_id = event AND cardinality(m.delivery_ids) = 1 AND m.handlers IS NOT NULL
+     AND (SELECT e.delivery_ids && m.delivery_ids FROM "deliveries".events e WHERE e.id = event) IS FALSE
+     AND (SELECT r.id FROM "deliveries".delivery_repeats r WHERE r.event_id = event AND r.id = m.delivery_ids[1]) IS NULL;
 END $function$;
 
 -- Stores email_sender for a process that has called report_process

@@ -47,6 +47,7 @@ import type { MigrationStep } from './step';
 import { emailSendersStep } from './0052-email-senders';
 import { emailSubjectsStep } from './0056-email-subjects';
 import { callerChecksStep } from './0057-caller-checks';
+import { repeatsStep } from './0058-repeats';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -118,6 +119,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   pacedEndpointsStep,
   emailSubjectsStep,
   callerChecksStep,
+  repeatsStep,
 ];
 
 /** The schema version that this release requires. */

@@ -68,6 +68,7 @@ const frozen: string[] = [
   '55 DeliveriesAddPacedEndpoints1769385600000 734f22ded4d86a86966c1314d20d2805',
   '56 DeliveriesKeepEmailSubjects1769472000000 88bdac05dc161700ec63a10e79edd7d3',
   '57 DeliveriesCheckCallers1769558400000 68ee57a75ac634757e77507356bc8b7e',
+  '58 DeliveriesRememberRepeats1769644800000 e0af81018ffa947ea5058c96726e515b',
 ];
 
 it('no migration has changed, and each is frozen', () => {

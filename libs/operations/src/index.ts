@@ -100,6 +100,7 @@ export {
   hitsOutsideStory,
   addsToSearchResults,
   recipientLabels,
+  repeatLabel,
   unlistedDeliveriesText,
 } from './reading/story/story-words';
 export { causeOf, type ErrorCause, errorCauses, errorInWords, type Failure, readFailure } from '../../monitoring/src';

@@ -29,7 +29,7 @@ export {
 } from './channels/registry/known-handlers';
 export { onlyRow } from './database/connections/only-row';
 export { outboxPrefix, webhookErrors, webhooksChannel } from './core/delivery/webhook-rows';
-export { eraseSql, notePurge, notePurgeSql } from './upkeep/clean-up/purge.sql';
+export { eraseRepeatsSql, eraseSql, notePurge, notePurgeSql } from './upkeep/clean-up/purge.sql';
 export { Schedule } from './core/calendar/schedule';
 export {
   hasSchedule,

@@ -14,14 +14,19 @@ const startupTables = [
   'webhook_places',
 ];
 
+/**
+ * The tables that a reset leaves alone if the role may not truncate them. An application without `EmailQueue` needs no
+ * rights on its table, and no reader finds a repeat whose event is gone.
+ */
+const optionalTables = ['queued_emails', 'delivery_repeats'];
+
 /** Empties the existing tables of all libraries. If the application has started, it keeps those filled at startup. */
 export function emptyTables({ database, schema }: QueueSeam, isStarted: boolean): Promise<void> {
   return database.transaction(async (run) => {
-    // An application without EmailQueue needs no rights on its table.
     const existing = await run<{ name: string }>(
       `SELECT name FROM unnest($1::text[]) name, to_regclass($2 || '.' || name) found
-        WHERE found IS NOT NULL AND (name <> 'queued_emails' OR has_table_privilege(found, 'TRUNCATE'))`,
-      [ownTables(), schema],
+        WHERE found IS NOT NULL AND (name <> ALL ($3::text[]) OR has_table_privilege(found, 'TRUNCATE'))`,
+      [ownTables(), schema, optionalTables],
     );
     const tables = existing.map(({ name }) => name).filter((name) => !isStarted || !startupTables.includes(name));
     if (tables.length === 0) return;

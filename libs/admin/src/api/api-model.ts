@@ -514,6 +514,13 @@ export class StoryEntryModel implements AllFields<StoryEntry, StoryEntryModel> {
   })
   counts?: StoryEntry['counts'];
   @ApiProperty({ type: Number, description: 'Deliveries that are no longer kept' }) deleted: number;
+  @ApiProperty({
+    type: [Object],
+    required: false,
+    description: 'The handlers or channels whose dedupe key the event has repeated',
+    example: [{ name: 'export', firstDeliveryId: '019ca884-5c40-7000-8000-3f1c2a9d7b10' }],
+  })
+  repeats?: StoryEntry['repeats'];
 }
 
 /** The timeline of a subject, such as an order, across all channels. */

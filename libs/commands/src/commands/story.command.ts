@@ -6,6 +6,7 @@ import {
   explainEmailError,
   type MessageDelivery,
   recipientLabels,
+  repeatLabel,
   type Story,
   storyDeliveries,
   type StoryEntry,
@@ -90,9 +91,17 @@ function storyEntryRows(entry: StoryEntry, story: Story): unknown[][] {
     const error = each.replacedBy ? '' : (each.lastError ?? '');
     return ['', `  ${channel}: ${name}`, deliveryStatusLabel(each), error, each.isDeleted ? '(deleted)' : each.id];
   });
+  const repeats = (entry.repeats ?? []).map(({ name, firstDeliveryId }) => [
+    '',
+    `  ${name}`,
+    repeatLabel(firstDeliveryId),
+    '',
+    firstDeliveryId ?? '',
+  ]);
   return [
     [entry.at, [verb, title, origin, note && `(${note})`].filter(Boolean).join(' '), '', '', ''],
     ...deliveries,
+    ...repeats,
     ...counts,
     ...(unlisted === '' ? [] : [['', `  ${unlisted}`, '', '', '']]),
   ];

@@ -39,6 +39,8 @@ const writingCalls: Record<string, string> = {
   next_incoming_ordinal: '',
   note_backlogs: '',
   note_purge: `'handlers', '{"id": 1}'`,
+  purge_repeats: `'handlers', '{"id": 1}'`,
+  record_repeats: `'[{"id": "${randomUUID()}", "event_id": "${eventId}", "channel": "post", "first_delivery_id": "${deliveryId}"}]', true`,
   record_story: `'', '[{"event_id": "${eventId}", "delivery_id": "${deliveryId}", "kind": "subject", "name": "order:1"}]', NULL, NULL, NULL`,
   record_subject: `'', '${eventId}', '${deliveryId}', 'subject', 'order:1'`,
   report_email_sender: `'${processId}', 'shop@example.com'`,
@@ -52,11 +54,13 @@ const writingCalls: Record<string, string> = {
   webhook_order_at_commit: `'{${deliveryId}}'`,
 };
 
-/** The functions that change deliveries that exist, or how they are sent. */
+/** The functions that change deliveries that exist, or how they are sent, and the one for dedupe keys. */
 const onlyForSenders = [
   'drop_ended_streaks',
   'mark_schedules',
   'note_purge',
+  'purge_repeats',
+  'record_repeats',
   'save_schedules',
   'take_seat',
   'unsubscribe_handler',
@@ -71,6 +75,8 @@ beforeAll(() =>
     SELECT deliveries.save_schedules('${schedule('nightly')}', 'shop');
     INSERT INTO deliveries.delivery_handlers (channel, destination, name, type, subscribed, application, settings)
     VALUES ('handlers', 'crm (order_paid)', 'crm', 'order_paid', true, 'shop', '{}');
+    INSERT INTO deliveries.delivery_repeats
+    VALUES ('${eventId}', '${processId}', 'handlers', 'crm', '${deliveryId}', deliveries.hashed_recipient('{"id": 1}'));
     INSERT INTO deliveries.delivery_streaks VALUES ('${deliveryId}', 'handlers', now(), 1, false, 'timeout')`),
 );
 

@@ -8,6 +8,7 @@ import {
   explainEmailError,
   type MessageDelivery,
   recipientLabels,
+  repeatLabel,
   type Story,
   type StoryEntry,
   unlistedDeliveriesText,
@@ -70,6 +71,7 @@ function storyEntryView(view: View, story: Story, entry: StoryEntry, hindrances:
     <ul>
       ${countsView(view, entry)}
       ${entry.deliveries.map((each) => deliveryView(view, each, hindrances))}
+      ${repeatViews(view, entry)}
       ${unlisted !== '' && html`<li class="dim">${unlisted}</li>`}
     </ul>
   </li>`;
@@ -83,6 +85,15 @@ function countsView(view: View, entry: StoryEntry): Html | false {
   });
   return links.length > 0 && html`<li><span class="dim">${countsLabel}</span> <span>${links}</span></li>`;
 }
+
+/** Renders the repeats of an event's dedupe keys, each with a link to its first delivery. */
+const repeatViews = (view: View, { repeats = [] }: StoryEntry): Html[] =>
+  repeats.map(
+    ({ name, firstDeliveryId: id }) => html`<li>
+      <span>${bidiIsolated(name)}</span>
+      <span class="dim">${repeatLabel(id)} ${id !== null && link(view, messageHref(id), id)}</span>
+    </li>`,
+  );
 
 /** Renders one delivery of a story (timeline): who gets it, and its state. */
 function deliveryView(view: View, delivery: MessageDelivery, hindrances: Hindrances): Html {

@@ -6,6 +6,7 @@ import {
   DeliveryNotFoundError,
   DeliveryStateError,
   type DeliveryStatus,
+  eraseRepeatsSql,
   eraseSql,
   GuardedStatement,
   lockedColumns,
@@ -206,9 +207,12 @@ interface ChangedRow {
   readonly restarted_behind: number;
 }
 
+/** An SQL condition: no delivery that a purge has found has an ordering key. */
+const isNoneOrdered = 'NOT EXISTS (SELECT FROM found WHERE found.is_ordered)';
+
 /**
- * Deletes a person's deliveries of a channel in the caller's transaction. Deletes nothing if one of them has an
- * ordering key, because that would change the sequence of the key.
+ * Deletes a person's deliveries and repeats of a channel in the caller's transaction. Deletes nothing if one of the
+ * deliveries has an ordering key, because that would change the sequence of the key.
  *
  * Rows are locked in order of id, so that two purges of the same person can't deadlock. Claims, settles and clean-up
  * skip the locked rows. The outcome of an attempt in flight is dropped, because its token is gone.
@@ -226,7 +230,8 @@ export const purgeSql = new NamedSql(
    WHERE d.channel = $channel::text AND d.recipient @> $recipient::text::jsonb AND ${isOpen('$token')}
    ORDER BY d.id::text COLLATE "C"
      FOR UPDATE
-), ${eraseSql(schema, 'SELECT id FROM found WHERE NOT EXISTS (SELECT FROM found WHERE found.is_ordered)')}`,
+), ${eraseSql(schema, `SELECT id FROM found WHERE ${isNoneOrdered}`)},
+${eraseRepeatsSql(schema, '$channel::text', '$recipient::text::jsonb', `${isOpen('$token')} AND ${isNoneOrdered}`)}`,
 );
 
 /** Builds the statement that runs {@link purgeSql} in the caller's transaction. */

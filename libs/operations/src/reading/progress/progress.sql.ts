@@ -90,6 +90,16 @@ const batchLinksSql = (schema: string): string => `
     SELECT d.event_id, d.id, d.event_id, NULL, NULL, NULL, NULL, NULL, 'link'
       FROM (${batchFirstsSql(schema, 'walk.batch_firsts')}) d`;
 
+/**
+ * The rows for the named handlers whose dedupe key the event $1 has repeated. Each leads to its first delivery, as a
+ * replaced one leads to its successor. Repeats further down aren't followed, because an import would then count the
+ * rows of other imports.
+ */
+const repeatsSql = (schema: string): string => `
+  SELECT $1::uuid, $1::uuid, $1::uuid, NULL, NULL, NULL, r.first_delivery_id, NULL, NULL
+    FROM ${schema}.repeats_of($1::uuid) r
+   WHERE r.handler = ANY ($2::text[]) AND r.first_delivery_id IS NOT NULL`;
+
 /** The deliveries in `walk` that have been the first of a batch, and the events that the walk has really reached. */
 const firstsInWalk = 'SELECT DISTINCT delivery_id FROM walk WHERE batch_role IS NOT NULL';
 const eventsInWalk = `SELECT event_id FROM walk WHERE batch_role IS DISTINCT FROM 'link'`;
@@ -112,6 +122,7 @@ WITH RECURSIVE walk (event_id, delivery_id, counts_for, name, outcome, is_active
                      batch_firsts, batch_role) AS (
   SELECT $1::uuid, NULL::uuid, NULL::uuid, NULL::text COLLATE "C", NULL::text COLLATE "C", NULL::boolean, NULL::uuid,
          NULL::uuid[], NULL::text
+   UNION ${repeatsSql(schema)}
    UNION
   SELECT next.* FROM walk CROSS JOIN LATERAL (${deliveriesSql(schema)}
      UNION ALL ${recordedEventsSql(schema)}

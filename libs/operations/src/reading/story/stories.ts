@@ -172,7 +172,7 @@ function selectStoryDeliveries(event: EventRow, { found, causes }: StoryNodes): 
 
 /** Drafts the timeline entry of an event, a received message, or directly enqueued deliveries. */
 function eventDraft(
-  { id, type, at, subject, label, causedBy, received }: EventRow,
+  { id, type, at, subject, label, causedBy, received, repeats }: EventRow,
   deliveryIds: string[],
   omitted: number,
 ): EntryDraft {
@@ -188,6 +188,7 @@ function eventDraft(
     sender: inboxSenderOf(received?.destination ?? '') ?? null,
     causedBy,
     omitted,
+    ...(repeats !== null && { repeats }),
     message: { channel: '', deliveryIds },
   };
 }

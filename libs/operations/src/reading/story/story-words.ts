@@ -87,12 +87,16 @@ export const countsLabel = 'All deliveries that followed from this event';
 export function unlistedDeliveriesText(entry: StoryEntry): string {
   const { deliveries, omitted, deleted } = entry;
   const count = (number: number, more = ''): string => `${number} ${more}${number === 1 ? 'delivery' : 'deliveries'}`;
-  if (deliveries.length + omitted + deleted === 0) return 'No deliveries';
+  if (deliveries.length + omitted + deleted === 0 && !entry.repeats) return 'No deliveries';
   const isUncounted = omitted > 0 && statusCountLabels(entry).length === 0;
   return [isUncounted && `${count(omitted, 'more ')} not shown`, deleted > 0 && `${count(deleted)} no longer kept`]
     .filter(Boolean)
     .join(', ');
 }
+
+/** The words for a repeat of a dedupe key in a timeline entry. The id of the first delivery follows, if it is known. */
+export const repeatLabel = (firstDeliveryId: string | null): string =>
+  firstDeliveryId === null ? 'repeat of an earlier delivery' : 'repeat of delivery';
 
 /** The notice on a page of a story (timeline) that leaves out entries or deliveries. */
 export const truncatedStoryNotice = 'This story is too large to show all of it.';

@@ -9,6 +9,7 @@ import {
 } from '../../../../queue/src';
 import { eventTreeSql } from '../../core/sql/event-tree.sql';
 import { maxCauseDepth } from '../../core/sql/subject.sql';
+import type { StoryEntry } from './story';
 
 /*
  * A node is an event with one of its deliveries, or with `wholeEvent`. Each statement follows indexes, so its cost
@@ -86,13 +87,15 @@ export interface EventRow {
   /** The ids of the event's first deliveries. */
   readonly ids: readonly string[];
   readonly count: number;
+  readonly repeats: NonNullable<StoryEntry['repeats']> | null;
   /** The payload and destination of one delivery of a received message. Only the inbox enqueues for handlers. */
   readonly received: { readonly id: string; readonly kind?: string; readonly destination: string } | null;
 }
 
 /**
- * Selects the events of a story, with their subject, cause and first deliveries. $1 ids · $2 maximum number of
- * deliveries of each
+ * Selects the events of a story, with their subject, cause, first deliveries and repeats.
+ *
+ * $1 ids · $2 maximum number of deliveries, and of repeats, of each
  */
 export const eventsSql = (schema: string): string => `
 SELECT e.id, nullif(e.type, 'delivery_enqueued') AS type, e.occurred_at AS at,
@@ -101,6 +104,9 @@ SELECT e.id, nullif(e.type, 'delivery_enqueued') AS type, e.occurred_at AS at,
          WHERE s.event_id = e.id AND s.delivery_id = '${wholeEvent}') AS subject,
        CASE WHEN e.type = '${queuedEmailType}' THEN ${queuedEmailLabelSql('e.payload')} END AS label,
        (SELECT c.cause_delivery_id FROM ${schema}.delivery_causes c WHERE c.event_id = e.id) AS "causedBy",
+       (SELECT json_agg(r) FROM (
+          SELECT DISTINCT coalesce(r.handler, r.channel) AS name, r.first_delivery_id AS "firstDeliveryId"
+            FROM ${schema}.repeats_of(e.id) r ORDER BY 1, 2 LIMIT $2) r) AS repeats,
        CASE WHEN e.type = 'delivery_enqueued' AND e.payload->>'channel' = '${handlersChannel}' THEN (
          SELECT d.payload || jsonb_build_object('destination', d.destination) FROM ${schema}.deliveries d
           WHERE d.id = ANY (e.delivery_ids) LIMIT 1) END AS received

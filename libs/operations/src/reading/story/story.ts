@@ -42,4 +42,11 @@ export interface StoryEntry {
   readonly counts?: Readonly<Record<DeliveryStatus, number>>;
   /** Number of deliveries that clean-up or a purge has deleted without keeping their outcome. */
   readonly deleted: number;
+  /** The deliveries that the event didn't get, because their dedupe keys were taken. Only set if there are any. */
+  readonly repeats?: readonly {
+    /** The name of the handler, or else of the channel. */
+    readonly name: string;
+    /** The delivery that had the key. Null after a purge of the repeat, and if release 1.7.0 recorded the event. */
+    readonly firstDeliveryId: string | null;
+  }[];
 }

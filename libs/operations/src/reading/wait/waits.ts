@@ -18,7 +18,7 @@ import { read } from '../../core/read';
 import type { JobStatus, WaitOptions } from './job-status';
 import { PollTicks } from './poll-ticks';
 import { type StatusRequest, StatusReader } from './status-reader';
-import { storedDeliveriesSql } from './status.sql';
+import { type MissingRow, missingSql } from './status.sql';
 import { unreadStatus } from './unread-status';
 
 /** The pauses between the first polls of a wait. */
@@ -41,6 +41,11 @@ const lockTimeoutCode = '55P03';
 /** The SQLSTATE classes of a refused login, an unknown database, and a missing right to connect. */
 const wrongSettingCodes = /^(28|3D|42)/;
 
+const deliveryIdAdvice =
+  'This is the id of a delivery. Pass the eventId that emit returned, or call show with this id.';
+const repeatAdvice =
+  'The event repeated a dedupeKey, and the first delivery with that key has been deleted or is unknown. It is unknown after a purge, and if release 1.7.0 recorded the event.';
+
 /** One running call of `waitFor`. */
 interface Wait {
   readonly eventId: string;
@@ -54,8 +59,8 @@ interface Wait {
 @Injectable()
 export class Waits implements OnModuleDestroy {
   private readonly statuses: StatusReader;
-  /** Checks in batches whether an id is that of a delivery, to explain a wrong `eventId`. */
-  private readonly isDelivery: BatchLoader<string, boolean>;
+  /** Finds out in batches why an id has no delivery, for the advice in the error. */
+  private readonly missing: BatchLoader<string, MissingRow>;
   /** Wakes waits with the same pause together, so that their polls share a statement. */
   private readonly ticks = new PollTicks();
   /** The waits in progress, which a shutdown lets finish. */
@@ -69,11 +74,7 @@ export class Waits implements OnModuleDestroy {
     private readonly handlers: KnownHandlers,
   ) {
     this.statuses = new StatusReader(workerDatabase, database);
-    this.isDelivery = new BatchLoader(async (ids) => {
-      const rows = await inOwnContext(() => database.rows<{ id: string }>(storedDeliveriesSql(schema), [ids]));
-      const stored = new Set(rows.map(({ id }) => id));
-      return ids.map((id) => stored.has(id));
-    });
+    this.missing = new BatchLoader((ids) => inOwnContext(() => database.rows<MissingRow>(missingSql(schema), [ids])));
   }
 
   async waitFor(id: unknown, name: unknown, options: WaitOptions): Promise<JobStatus> {
@@ -176,9 +177,10 @@ export class Waits implements OnModuleDestroy {
     if (found) return found;
     const { eventId, handler } = statusRequest;
     // It only improves the advice, so its failure must not replace the error.
-    if (!(await this.isDelivery.load(eventId).catch(() => false))) throw this.notFoundError(eventId, handler);
-    const advice = 'This is the id of a delivery. Pass the eventId that emit returned, or call show with this id.';
-    throw new DeliveryNotFoundError(eventId, false, handler, advice);
+    const missing = await this.missing.load(eventId).catch(() => undefined);
+    if (missing?.isDelivery) throw new DeliveryNotFoundError(eventId, false, handler, deliveryIdAdvice);
+    if (missing?.repeatedFor.includes(handler)) throw new DeliveryNotFoundError(eventId, false, handler, repeatAdvice);
+    throw this.notFoundError(eventId, handler);
   }
 
   /** Builds the error for an event without a delivery to this handler, with a suggestion if the name is unknown. */

@@ -20,9 +20,6 @@ import {
   insertOne,
   insertOrdered,
   insertManyValues,
-  recordRemovals,
-  recordRepeats,
-  repeatValues,
   type NewEvent,
   insertOneValues,
   insertOrderedValues,
@@ -32,6 +29,7 @@ import {
   insertsWithStory,
 } from './insert.sql';
 import { insertKeyedEmail, type KeyedEmail, keyedEmailValues, type KeyHolder } from './keyed-email.sql';
+import { recordRepeats, repeatValues } from './repeats.sql';
 
 /** The result of recording one draft. */
 export interface RecordedDelivery {
@@ -86,9 +84,7 @@ export class DeliveryInserter {
   private readonly dedupeHolders: GuardedStatement;
   /** The statement that finds the events that no savepoint's rollback has removed. */
   private readonly survivingEvents: GuardedStatement;
-  /** The statement that tells clean-up that an event lists a delivery that turned out to be a duplicate. */
-  private readonly neverInserted: GuardedStatement;
-  /** The statement that tells clean-up and replays which events were repeats for a handler. */
+  /** The statement that stores which delivery each repeat of a dedupe key points to. */
   private readonly recordRepeats: GuardedStatement;
   /** The statement that deletes the deliveries that a call inserted before it failed. */
   private readonly deleteDeliveries: GuardedStatement;
@@ -115,7 +111,6 @@ export class DeliveryInserter {
     this.insertKeyedEmail = insertKeyedEmail(schema);
     this.dedupeHolders = dedupeHolders(schema);
     this.survivingEvents = survivingEvents(schema);
-    this.neverInserted = recordRemovals(schema);
     this.recordRepeats = recordRepeats(schema);
     this.deleteDeliveries = deleteDeliveries(schema);
   }
@@ -192,10 +187,6 @@ export class DeliveryInserter {
       if (error instanceof DeliveriesError) await this.deleteInserted(tx, deliveries);
       throw error;
     }
-    const repeats = deliveries.filter(
-      ({ draft, recorded }) => recorded.state === 'duplicate' && hasHandlerDedupeKey(draft),
-    );
-    if (repeats.length > 0) await tx.query(this.recordRepeats, repeatValues(tx.token, repeats));
   }
 
   /**
@@ -242,13 +233,18 @@ export class DeliveryInserter {
   }
 
   /**
-   * Tells clean-up not to wait for these deliveries: their events already list them, but they turned out to be
-   * duplicates. {@link lockKeys} has already reported those of handlers.
+   * Stores those of `deliveries` that {@link lockKeys} has found to be duplicates, so that readers can follow them to
+   * their first deliveries, and a purge finds their events.
+   *
+   * @param areListed whether their events have been written, and list them as deliveries
    */
-  async reportDuplicatesToCleanUp(tx: CallerTransaction, deliveries: NewDelivery[]): Promise<void> {
-    const ofChannels = deliveries.filter(({ draft }) => !hasHandlerDedupeKey(draft));
-    const eventIds = [...new Set(ofChannels.map(({ eventId }) => eventId))];
-    if (eventIds.length > 0) await tx.query(this.neverInserted, [tx.token, toArrayLiteral(eventIds)]);
+  async insertRepeats(
+    tx: CallerTransaction,
+    deliveries: NewDelivery[],
+    { areListed }: { areListed: boolean },
+  ): Promise<void> {
+    const repeats = deliveries.filter(({ recorded }) => recorded.state === 'duplicate');
+    if (repeats.length > 0) await tx.query(this.recordRepeats, repeatValues(tx.token, repeats, areListed));
   }
 
   /** Tries once to insert deliveries with a dedupe key, and returns those that must be tried again. */

@@ -363,43 +363,6 @@ export const deleteDeliveries = (schema: string): GuardedStatement =>
   new GuardedStatement(`deleted AS (DELETE FROM ${schema}.deliveries WHERE id = ${anyId('$2')} AND ${isOpen()})`);
 
 /**
- * Records a removal for events that were written before their delivery turned out to be a duplicate. To clean-up, this
- * looks as if the delivery had been deleted. $2 is the list of event ids.
- */
-export const recordRemovals = (schema: string): GuardedStatement =>
-  new GuardedStatement(
-    `removal AS (
-  INSERT INTO ${schema}.delivery_removals (event_id, removed_at)
-  SELECT id, clock_timestamp()
-    FROM unnest($2::text::uuid[]) AS e (id)
-   WHERE ${isOpen()}
-)`,
-  );
-
-/** The columns that identify a handler's delivery that was left out as a repeat. */
-const repeatColumns = deliveryColumns.filter(({ name }) => ['id', 'event_id', 'destination'].includes(name));
-
-/**
- * Records the repeats of handlers as if their deliveries had been deleted, so that a replay doesn't take their events
- * for missed ones.
- */
-export const recordRepeats = (schema: string): GuardedStatement =>
-  new GuardedStatement(
-    `removal AS (
-  INSERT INTO ${schema}.delivery_removals (event_id, removed_at, delivery_ids, handlers)
-  SELECT n.event_id::uuid, clock_timestamp(), ARRAY[n.id::uuid], ARRAY[n.destination]
-    FROM ${recordsetSql(repeatColumns, '$2')}
-   WHERE ${isOpen()}
-)`,
-  );
-
-/** Builds the parameters of {@link recordRepeats}. */
-export const repeatValues = (token: SqlText, rows: readonly DeliveryRow[]): SqlText[] => [
-  token,
-  rowsToJson(repeatColumns, rows),
-];
-
-/**
  * Finds which of the events in $2 still exist in this transaction. Rolling back a savepoint removes those that were
  * recorded in it.
  */

@@ -36,6 +36,37 @@ export const eraseSql = (schema: string, ids: string): string => `erased AS (
 ${forgetEventsSql(schema)}`;
 
 /**
+ * Common table expressions that purge the repeats of dedupe keys, and empty their events like those of deliveries. They
+ * follow {@link eraseSql}.
+ *
+ * Clean-up may be deleting such an event, because it has no delivery. Waiting for that could deadlock, so a locked
+ * event is only marked.
+ *
+ * @param condition SQL without which nothing is purged
+ */
+export const eraseRepeatsSql = (
+  schema: string,
+  channel: string,
+  recipient: string,
+  condition: string,
+): string => `repeat AS MATERIALIZED (
+  SELECT ${schema}.purge_repeats(${channel}, ${recipient}) AS event_id WHERE ${condition}
+), repeated AS MATERIALIZED (
+  SELECT e.id FROM ${schema}.events e
+   WHERE e.id = ANY (ARRAY (SELECT event_id FROM repeat EXCEPT SELECT event_id FROM erased))
+     AND e.type <> 'delivery_enqueued'
+), idle AS MATERIALIZED (
+  SELECT e.id FROM ${schema}.events e
+   WHERE e.id = ANY (ARRAY (SELECT id FROM repeated))
+     AND (SELECT d.id FROM ${schema}.deliveries d WHERE d.id = ANY (e.delivery_ids) LIMIT 1) IS NULL
+     FOR UPDATE SKIP LOCKED
+), emptied_idle AS (${emptyEventsSql(schema, 'SELECT id FROM idle')}
+), marked_repeated AS (
+  INSERT INTO ${schema}.delivery_removals (event_id, removed_at)
+  SELECT id, ${purgeMark} FROM (SELECT id FROM repeated EXCEPT SELECT id FROM idle) busy
+)`;
+
+/**
  * The statement that runs before the purge of a channel of handlers. It waits for a preparation of incoming deliveries
  * that is in progress, so that the purge sees them, and records the purge for later preparations.
  *

@@ -76,13 +76,14 @@ export class PreparationStep {
     );
     await this.reactions.record(run, reacted);
     if (deliveries.length > 0) await this.moveToChannel(deliveries);
-    if (handler.hasDedupeKey) await this.dropRepeats(deliveries);
     // This comes before the purges, because a purged delivery that is still pending replaces the others of its key.
     if (deliveries.some(({ draft }) => hasLatestOnlyKey(draft))) await this.endOutdated(rows);
     if (deliveries.some(({ draft }) => draft.recipient !== null)) {
       const reacting = handler.sources.filter(({ reactsTo }) => reactsTo).map(({ destination }) => destination);
       await run(applyPurgesSql, { channel: handler.channel, ids: toIds(deliveries), reactingDestinations: reacting });
     }
+    // This comes after the purges, which would miss a repeat, and whose deliveries must not take a key.
+    if (handler.hasDedupeKey) await this.dropRepeats(deliveries);
     return { deliveries, failures, reacted, isFull: rows.length === maxDeliveriesPerStep };
   }
 
@@ -172,9 +173,8 @@ export class PreparationStep {
   /** Applies the handler's `dedupeKey` to prepared deliveries, such as those of a replay. */
   private async dropRepeats(deliveries: readonly NewDelivery[]): Promise<void> {
     const keyed = deliveries.filter(({ draft }) => draft.dedupeKey !== null);
-    const eventIds = keyed.map(({ eventId }) => eventId);
     const keys = keyed.map(({ draft }) => draft.dedupeKey);
-    await this.run(takeDedupeKeysSql, { channel: this.handler.channel, ids: toIds(keyed), eventIds, keys });
+    await this.run(takeDedupeKeysSql, { channel: this.handler.channel, ids: toIds(keyed), keys });
   }
 
   /**

@@ -128,27 +128,33 @@ UPDATE ${schema}.deliveries d
  WHERE ${byId('d', 'n.id')}`;
 
 /**
- * Gives each free dedupe key to its first prepared delivery, and deletes the deliveries whose key belongs to another
- * event. So a replay with `again` repeats only the event that has the key. If a recorder takes a key meanwhile, the
- * unique index fails the step.
+ * Gives each free dedupe key to its first prepared delivery, and turns the deliveries whose key belongs to another
+ * event into repeats. So a replay with `again` runs only the event that has the key. If a recorder takes a key
+ * meanwhile, the unique index fails the step.
  */
 export const takeDedupeKeysSql = new NamedSql(
-  ['channel', 'ids', 'eventIds', 'keys'],
+  ['channel', 'ids', 'keys'],
   (schema) => `
 WITH given AS MATERIALIZED (
-  SELECT n.id, n.event_id, n.dedupe_key,
-         row_number() OVER (PARTITION BY n.dedupe_key ORDER BY n.place) = 1 AS is_first,
-         (SELECT d.event_id FROM ${schema}.deliveries d
-           WHERE d.channel = $channel AND d.dedupe_key = n.dedupe_key) AS holder_event_id
-    FROM unnest($ids::uuid[], $eventIds::uuid[], $keys::text[]) WITH ORDINALITY AS n (id, event_id, dedupe_key, place)
+  SELECT n.id, n.dedupe_key, holder.event_id = own.event_id AS has_own_key,
+         coalesce(holder.id, first_value(n.id) OVER (PARTITION BY n.dedupe_key ORDER BY n.place)) AS first_id
+    FROM unnest($ids::uuid[], $keys::text[]) WITH ORDINALITY AS n (id, dedupe_key, place)
+   CROSS JOIN LATERAL (SELECT d.event_id FROM ${schema}.deliveries d WHERE d.id = n.id OFFSET 0) own
+    LEFT JOIN LATERAL (
+      SELECT d.id, d.event_id FROM ${schema}.deliveries d
+       WHERE d.channel = $channel AND d.dedupe_key = n.dedupe_key OFFSET 0) holder ON true
 ), taken AS (
   UPDATE ${schema}.deliveries d
      SET dedupe_key = given.dedupe_key, dedupe_digest = '${firstWinsDigest}'
     FROM given
-   WHERE ${byId('d', 'given.id')} AND given.is_first AND given.holder_event_id IS NULL
+   WHERE ${byId('d', 'given.id')} AND given.id = given.first_id
+), repeat AS (
+  DELETE FROM ${schema}.deliveries d
+   WHERE d.id = ANY (ARRAY (SELECT id FROM given WHERE id <> first_id AND has_own_key IS NOT TRUE))
+  RETURNING d.id, d.event_id, d.channel, d.destination, d.recipient::text,
+            (SELECT jsonb_object_agg(id, first_id) FROM given) ->> d.id::text AS first_delivery_id
 )
-DELETE FROM ${schema}.deliveries d
- WHERE d.id = ANY (ARRAY (SELECT id FROM given WHERE coalesce(holder_event_id <> event_id, NOT is_first)))`,
+SELECT ${schema}.record_repeats(json_agg(repeat), true) FROM repeat`,
 );
 
 /**
