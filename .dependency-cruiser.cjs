@@ -93,6 +93,7 @@ module.exports = {
       'limits',
       'attempt',
       'worker',
+      'catch-up',
     ]),
     {
       name: 'connections',

@@ -76,6 +76,10 @@ CREATE TABLE deliveries (
   batch_events uuid[],
   -- If it has run in the batches of other deliveries: the first delivery of each
   batch_firsts uuid[],
+  -- The due time that its last random backoff drew. The end of an outage brings the retry forward only while due_at equals this
+  backoff_due_at timestamp with time zone,
+  -- How soon after its last attempt that retry may come
+  backoff_min_ms double precision,
   CONSTRAINT deliveries_pkey PRIMARY KEY (id)
 ) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=500, autovacuum_analyze_scale_factor=0.002);
 -- For operators: when the messages of a failing receiver expire
@@ -400,6 +404,8 @@ CREATE TABLE delivery_receivers (
   -- The last failure after which the delivery is retried. Before failing_since: the receiver refuses its messages
   last_retry_at timestamp with time zone,
   last_error text,
+  -- Renewed by the process that brings the retries of its last outage forward
+  catching_up_until timestamp with time zone,
   CONSTRAINT delivery_receivers_pkey PRIMARY KEY (channel, lane)
 ) WITH (fillfactor=50);
 -- For the receivers that fail now

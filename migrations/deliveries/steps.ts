@@ -48,6 +48,8 @@ import { emailSendersStep } from './0052-email-senders';
 import { emailSubjectsStep } from './0056-email-subjects';
 import { callerChecksStep } from './0057-caller-checks';
 import { repeatsStep } from './0058-repeats';
+import { randomBackoffsStep } from './0059-random-backoffs';
+import { catchUpsStep } from './0060-catch-ups';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -120,6 +122,8 @@ export const migrationSteps: readonly MigrationStep[] = [
   emailSubjectsStep,
   callerChecksStep,
   repeatsStep,
+  randomBackoffsStep,
+  catchUpsStep,
 ];
 
 /** The schema version that this release requires. */

@@ -1,6 +1,7 @@
 import type { DeliveriesLogger } from '../../options/src';
 import { durationText } from '../../queue/src';
 import { minuteMs } from '../../utils/src';
+import { downThresholds } from './receivers.sql';
 
 /** The shortest time between two warnings, for a receiver that keeps failing and recovering. */
 const minWarningIntervalMs = minuteMs;
@@ -44,6 +45,10 @@ export class OutageLog {
   recordSuccess(): void {
     const { streak } = this;
     this.streak = undefined;
-    if (streak?.isLogged) this.logger.log(this.rules.describeEnd(durationText(performance.now() - streak.since)));
+    if (!streak?.isLogged) return;
+    const durationMs = performance.now() - streak.since;
+    const hasCatchUp = streak.failures >= downThresholds.minFailures && durationMs >= downThresholds.minDurationMs;
+    const when = hasCatchUp ? 'now, unless they have fixed delays or maxAttempts' : 'when they are due';
+    this.logger.log(`${this.rules.describeEnd(durationText(durationMs))} Waiting retries follow ${when}.`);
   }
 }

@@ -1,11 +1,14 @@
-import { NamedSql } from '../../queue/src';
+import { emailHandlersChannel, NamedSql } from '../../queue/src';
+import { isDown, relayDownSinceSql } from './receivers.sql';
+import { failsAtRelay } from './relay-outages';
 
 /**
  * Merges the reports of a process into the receivers' rows. Processes can write in any order: a report says when a
  * receiver first failed and when it last succeeded, and the latest success of all reports decides which failures still
  * count.
  *
- * If a receiver that failed for at least a minute, at least three times, succeeds again, its outage is inserted.
+ * If a receiver that failed for at least a minute, at least three times, succeeds again, its outage is inserted. The
+ * statement returns those outages, so only one process learns of each.
  *
  * All times are ages in ms, because the clocks of processes differ. The tenant is read from the delivery, so that a
  * late report doesn't store the name of a tenant that has been erased.
@@ -61,32 +64,56 @@ outage AS (
      AND r.failures + report.failures_before >= 3
    ORDER BY r.channel, r.lane
   ON CONFLICT DO NOTHING
+  RETURNING channel, lane, since, until
+),
+merged AS (
+  INSERT INTO ${schema}.delivery_receivers AS r
+         (channel, lane, tenant, failing_since, failures, errors_differ, last_success_at, last_failure_at,
+          last_retry_at, last_error)
+  SELECT channel, lane, tenant, failing_since, failures, errors_differ, last_success_at, last_failure_at, last_retry_at,
+         last_error
+    FROM report
+   ORDER BY channel, lane
+  ON CONFLICT (channel, lane) DO UPDATE
+     SET (tenant, failing_since, failures, errors_differ, last_success_at, last_failure_at, last_retry_at,
+          last_error) = (
+       SELECT coalesce(nullif(excluded.tenant, ''), r.tenant),
+              least(CASE WHEN before THEN greatest(r.failing_since, success) END,
+                    CASE WHEN after THEN greatest(excluded.failing_since, success) END),
+              CASE WHEN before THEN r.failures ELSE 0 END + CASE WHEN after THEN excluded.failures ELSE 0 END,
+              (before AND r.errors_differ) OR (after AND excluded.errors_differ)
+                OR (before AND after AND r.last_error <> excluded.last_error),
+              success,
+              greatest(r.last_failure_at, excluded.last_failure_at),
+              greatest(r.last_retry_at, excluded.last_retry_at),
+              CASE WHEN excluded.last_failure_at >= coalesce(r.last_failure_at, '-infinity')
+                   THEN excluded.last_error ELSE r.last_error END
+         FROM (SELECT success,
+                      r.failures > 0 AND (success IS NULL OR r.last_failure_at > success) AS before,
+                      excluded.failures > 0 AND (success IS NULL OR excluded.last_failure_at > success) AS after
+                 FROM (SELECT greatest(r.last_success_at, excluded.last_success_at) AS success) latest) merged)
+  RETURNING 1
 )
-INSERT INTO ${schema}.delivery_receivers AS r
-       (channel, lane, tenant, failing_since, failures, errors_differ, last_success_at, last_failure_at, last_retry_at,
-        last_error)
-SELECT channel, lane, tenant, failing_since, failures, errors_differ, last_success_at, last_failure_at, last_retry_at,
-       last_error
-  FROM report
- ORDER BY channel, lane
-ON CONFLICT (channel, lane) DO UPDATE
-   SET (tenant, failing_since, failures, errors_differ, last_success_at, last_failure_at, last_retry_at, last_error) = (
-     SELECT coalesce(nullif(excluded.tenant, ''), r.tenant),
-            least(CASE WHEN before THEN greatest(r.failing_since, success) END,
-                  CASE WHEN after THEN greatest(excluded.failing_since, success) END),
-            CASE WHEN before THEN r.failures ELSE 0 END + CASE WHEN after THEN excluded.failures ELSE 0 END,
-            (before AND r.errors_differ) OR (after AND excluded.errors_differ)
-              OR (before AND after AND r.last_error <> excluded.last_error),
-            success,
-            greatest(r.last_failure_at, excluded.last_failure_at),
-            greatest(r.last_retry_at, excluded.last_retry_at),
-            CASE WHEN excluded.last_failure_at >= coalesce(r.last_failure_at, '-infinity')
-                 THEN excluded.last_error ELSE r.last_error END
-       FROM (SELECT success,
-                    r.failures > 0 AND (success IS NULL OR r.last_failure_at > success) AS before,
-                    excluded.failures > 0 AND (success IS NULL OR excluded.last_failure_at > success) AS after
-               FROM (SELECT greatest(r.last_success_at, excluded.last_success_at) AS success) latest) merged)`,
+-- The condition locks the receivers before the outages, as older releases do. Otherwise the two could deadlock.
+SELECT * FROM outage WHERE (SELECT count(*) FROM merged) > 0`,
 );
+
+/**
+ * Selects the email handlers whose outage ends with the success of another one, because they share its relay. It must
+ * run before that success is merged. With several transports, the handlers together may never look down, so it is
+ * enough that the one that succeeds was.
+ *
+ * $1 the lanes that have succeeded · $2 the age of the first of those successes, in ms
+ */
+export const endedRelayOutagesSql = (schema: string): string => `
+SELECT r.channel, r.lane, r.failing_since AS since, clock_timestamp() - $2::float8 * interval '1 ms' AS until
+  FROM ${schema}.delivery_receivers r
+ WHERE r.channel = '${emailHandlersChannel}'
+   AND ${failsAtRelay('r')}
+   AND (${relayDownSinceSql(schema)} IS NOT NULL OR EXISTS (
+         SELECT FROM ${schema}.delivery_receivers back
+          WHERE back.channel = '${emailHandlersChannel}' AND back.lane = ANY ($1::text[])
+            AND ${failsAtRelay('back')} AND ${isDown('back')}))`;
 
 /**
  * Adds attempts to the counts: of channels by minute, of lanes by ten minutes.

@@ -2,6 +2,9 @@ import { Injectable } from '@nestjs/common';
 import { DeliveriesLogger } from '../../options/src';
 import {
   AttemptObserver,
+  CatchUps,
+  emailHandlersChannel,
+  type EndedOutage,
   type EndedSend,
   type SendSubscriber,
   codeOf,
@@ -10,11 +13,12 @@ import {
   Loop,
   OwnDatabase,
   Queue,
+  type SqlRunner,
   type ValuesOf,
 } from '../../queue/src';
 import { withTimeout } from '../../utils/src';
 import { beginWorkloadSampleSql, sampleWorkloadSql } from './due.sql';
-import { addCountsSql, failingReceiversSql, mergeReceiversSql } from './receiver-reports.sql';
+import { addCountsSql, endedRelayOutagesSql, failingReceiversSql, mergeReceiversSql } from './receiver-reports.sql';
 import {
   type AttemptCount,
   type ChannelCount,
@@ -54,6 +58,8 @@ interface ReportBatch {
   readonly channels: ReadonlyMap<string, ChannelCount>;
   /** `performance.now()` in the middle of the time that the counts cover. */
   readonly at: number;
+  /** Whether a success among the reports may end an outage of the email handlers' relay. */
+  readonly mayEndRelayOutage?: boolean;
 }
 
 /**
@@ -66,7 +72,7 @@ export class ReceiverReports implements SendSubscriber {
   private readonly logger = new DeliveriesLogger();
   /** The outcomes of this process's attempts that have not been written yet. */
   private readonly tally = new ReceiverTally();
-  private readonly statements: Record<'failing' | 'due', string>;
+  private readonly statements: Record<'failing' | 'due' | 'relay', string>;
   private readonly loop = new Loop(() => this.writeDue());
   /** The batches that wait to be written, oldest first. */
   private unwritten: ReportBatch[] = [];
@@ -85,6 +91,8 @@ export class ReceiverReports implements SendSubscriber {
    * minute.
    */
   private readonly nextSampleAt = new Map<string, number>();
+  /** Whether this process has learned of a failing email handler since it last reported an accepted email. */
+  private mayRelayBeDown = false;
   /** Whether a failed write has been logged since the last successful one. */
   private hasLoggedWriteError = false;
 
@@ -92,12 +100,14 @@ export class ReceiverReports implements SendSubscriber {
     private readonly database: OwnDatabase,
     { schema }: Queue,
     observer: AttemptObserver,
+    private readonly catchUps: CatchUps,
   ) {
     observer.subscribe(this);
     observer.onFlush(() => this.flush());
     this.statements = {
       failing: failingReceiversSql(schema),
       due: sampleWorkloadSql(schema),
+      relay: endedRelayOutagesSql(schema),
     };
   }
 
@@ -166,6 +176,7 @@ export class ReceiverReports implements SendSubscriber {
       this.allFailingReadAt = now;
     }
     for (const row of rows) this.failing.set(receiverKey(row), row.failures);
+    this.mayRelayBeDown ||= rows.some(({ channel }) => channel === emailHandlersChannel);
     this.failingReadAt = now;
   }
 
@@ -178,10 +189,13 @@ export class ReceiverReports implements SendSubscriber {
     if (all) this.receiversWrittenAt = now;
     if (counts) this.countsWrittenAt = now;
     for (let from = 0; from < receivers.length; from += batchSize) {
-      this.unwritten.push({ receivers: receivers.slice(from, from + batchSize), channels: new Map(), at: now });
+      const part = receivers.slice(from, from + batchSize);
+      this.unwritten.push({ receivers: part, channels: new Map(), at: now, mayEndRelayOutage: this.mayRelayBeDown });
     }
     if (channels.size > 0) this.unwritten.push({ receivers: [], channels, at: now - countsIntervalMs / 2 });
+    if (receivers.some(({ report }) => hasAcceptedEmail(report))) this.mayRelayBeDown = false;
     for (const { report } of receivers) {
+      this.mayRelayBeDown ||= report.channel === emailHandlersChannel && report.failingSince !== undefined;
       if (report.failingSince === undefined) this.failing.delete(receiverKey(report));
       else this.failing.set(receiverKey(report), (this.failing.get(receiverKey(report)) ?? 0) + report.failures);
     }
@@ -189,19 +203,23 @@ export class ReceiverReports implements SendSubscriber {
 
   /**
    * Whether a report shows that its receiver starts or stops failing, and so must be written at once. Three failures in
-   * a row count as an outage, so that applies to each of the first three.
+   * a row count as an outage, so that applies to each of the first three. A success ends an outage even if failures
+   * follow it, and that of one email handler ends those of the others.
    */
   private changesFailingState(report: ReceiverReport): boolean {
     const known = this.failing.get(receiverKey(report));
-    return report.failingSince === undefined ? known !== undefined : known === undefined || known < 3;
+    if (this.mayRelayBeDown && hasAcceptedEmail(report)) return true;
+    if (known === undefined) return report.failingSince !== undefined;
+    return report.firstSuccess !== undefined || known < 3;
   }
 
   /** Writes the oldest batch in one transaction, removes it from the backlog, and samples its channels' workload. */
   private async writeBatch(batch: ReportBatch): Promise<void> {
     let isDone = false;
+    let outages: readonly EndedOutage[] = [];
     try {
       await this.database.transaction(async (run) => {
-        if (batch.receivers.length > 0) await run(mergeReceiversSql, reportParameters(batch.receivers));
+        if (batch.receivers.length > 0) outages = await this.mergeReceivers(run, batch);
         await run(addCountsSql, countParameters(batch));
         isDone = true;
       }, statementTimeoutMs);
@@ -210,7 +228,18 @@ export class ReceiverReports implements SendSubscriber {
       if (!isDone) throw error;
     }
     this.unwritten.shift();
+    for (const outage of outages) this.catchUps.begin(outage);
     await this.sampleDue([...batch.channels.keys()]);
+  }
+
+  /** Stores the reports of a batch, and returns the outages that their successes have ended. */
+  private async mergeReceivers(run: SqlRunner, { receivers, mayEndRelayOutage }: ReportBatch): Promise<EndedOutage[]> {
+    const accepted = mayEndRelayOutage ? receivers.map(({ report }) => report).filter(hasAcceptedEmail) : [];
+    const lanes = accepted.map(({ lane }) => lane);
+    const ageMs = performance.now() - Math.min(...accepted.map(({ firstSuccess }) => firstSuccess!));
+    const ofRelay = accepted.length > 0 ? await run<EndedOutage>(this.statements.relay, [lanes, ageMs]) : [];
+    const ofReceivers: EndedOutage[] = await run(mergeReceiversSql, reportParameters(receivers));
+    return [...ofRelay, ...ofReceivers];
   }
 
   /**
@@ -229,6 +258,10 @@ export class ReceiverReports implements SendSubscriber {
     for (const channel of channels) this.nextSampleAt.set(channel, now + restOfMinute);
   }
 }
+
+/** Whether a report is that of an email handler, and has a success. */
+const hasAcceptedEmail = ({ channel, firstSuccess }: ReceiverReport): boolean =>
+  channel === emailHandlersChannel && firstSuccess !== undefined;
 
 /** Returns the key of a receiver in the map of failing receivers. */
 const receiverKey = ({ channel, lane }: { readonly channel: string; readonly lane: string }): string =>

@@ -356,6 +356,9 @@ export {
 } from './workers/attempt/attempt-observer';
 export type { DeliveredByHand } from './workers/attempt/call-result';
 export { maxBriefHoldMs } from './workers/attempt/claim-returns';
+export { awaitsRandomBackoff } from './workers/catch-up/catch-up.sql';
+export { CatchUps } from './workers/catch-up/catch-ups';
+export type { EndedOutage } from './workers/catch-up/outage-retries';
 export { DeliveryWorkers, type WorkerPulse } from './workers/worker/delivery-workers';
 export { queueProviders } from './providers';
 export { purgeHook } from './channels/registry/channel.decorator';

@@ -27,6 +27,7 @@ import { TransactionalSends } from './workers/send/transactional-sends';
 import { SurroundingTransaction } from './database/transaction/surrounding-transaction';
 import { WakeUps } from './database/wake-up/wake-ups';
 import { AttemptObserver, AttemptTally } from './workers/attempt/attempt-observer';
+import { CatchUps } from './workers/catch-up/catch-ups';
 import { DeliveryWorkers } from './workers/worker/delivery-workers';
 
 /** The Nest providers of the queue. Applications can inject the `exported` ones, but not the `internal` ones. */
@@ -61,6 +62,7 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
     AttemptObserver,
     TransactionalSends,
     Outputs,
+    CatchUps,
     // These two use factories because tests also construct them without a module.
     {
       provide: WorkerDatabase,

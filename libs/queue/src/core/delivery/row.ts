@@ -35,6 +35,8 @@ export interface Claim {
   readonly sharesAs?: { readonly group: string; readonly member: string } | undefined;
   /** When the next regular attempt is due, in ms since 1970, if this is an extra attempt. Otherwise null. */
   readonly plannedAt: number | null;
+  /** The end of its last random backoff, in ms since 1970, which a catch-up may have cut short. Null for none. */
+  readonly backoffDueAt: number | null;
 }
 
 /** What a channel has said about an attempt, or that a shutdown has interrupted it. */
@@ -106,6 +108,7 @@ export interface ClaimRow extends QueuePosition {
   readonly traceparent: string | null;
   readonly was_due_us: number;
   readonly planned_ms: number | null;
+  readonly backoff_due_ms: number | null;
   readonly claimed_ms: number;
   /** Whether the lane is on hold. Statements that don't claim from held lanes omit it. */
   readonly held?: boolean;
@@ -139,6 +142,7 @@ const deliveryColumns: Record<keyof Omit<ClaimRow, keyof QueuePosition | 'held'>
   traceparent: 'd.traceparent',
   was_due_us: '(extract(epoch FROM due.due_at) * 1000000)::float8',
   planned_ms: `date_part('epoch', d.planned_at) * 1000`,
+  backoff_due_ms: `date_part('epoch', d.backoff_due_at) * 1000`,
   claimed_ms: `date_part('epoch', clock_timestamp()) * 1000`,
 };
 /** SQL for each column that a claim returns, by the column's name. */
@@ -203,6 +207,7 @@ export function claimOf(
     askedAt,
     wasDueAt: row.was_due_us,
     plannedAt: row.planned_ms,
+    backoffDueAt: row.backoff_due_ms,
   };
 }
 

@@ -136,6 +136,7 @@ export class LeasedEvent {
       traceparent,
       was_due_us: this.dueAt,
       planned_ms: null,
+      backoff_due_ms: null,
       claimed_ms: at,
     };
     return claimOf(row, row, this.token, this.askedAt);

@@ -8,7 +8,7 @@ import type { Reactions } from '../../recording/reactions/reactions';
 import type { Call } from '../send/call';
 import type { Thrown } from '../../core/thrown/describe-thrown';
 import { describeThrown } from '../../core/thrown/describe-thrown';
-import { decideSettlement, type Settlement } from '../settle/decide-settlement';
+import { decideSettlement, minRetryDelayMs, type Settlement } from '../settle/decide-settlement';
 import { HookedWrite, type OutcomeToWrite, type Settled, type Settler, type SettleResult } from '../settle/settler';
 import type { AttemptObserver } from './attempt-observer';
 import { sharesRetries } from './batches';
@@ -63,6 +63,7 @@ interface Decision {
   readonly outcome: SendOutcome;
   readonly thrown: Thrown | undefined;
   readonly settlement: Settlement;
+  readonly minDelayMs: number | undefined;
 }
 
 /** The outcome that the metrics count for each status in which an attempt leaves its delivery. */
@@ -222,6 +223,7 @@ export class Finisher {
       token,
       attempt,
       settlement,
+      minDelayMs: decision.minDelayMs,
       thrown: describeThrown(decision.thrown, this.parts.errorDetails),
       startedAt: result.startedAt,
       took: handlerChannels.includes(channel.name) ? result.times?.took : undefined,
@@ -304,7 +306,9 @@ function decide(call: Call, claim: Claim, index: number, result: CallOutcomes, j
     sinceAccepted: now - claim.waitingSince,
     untilDeadline: deadline ? deadline.getTime() - now : undefined,
     untilPlanned: claim.plannedAt === null ? undefined : claim.plannedAt - now,
+    untilBackoffEnd: (claim.backoffDueAt ?? 0) - now,
   };
   const settlement = decideSettlement(outcome, claim.attemptSinceRetry, ages, call.channel, jitter);
-  return { claim, outcome, thrown: listedErrors?.get(index) ?? call.thrown, settlement };
+  const minDelayMs = settlement.status === 'pending' ? minRetryDelayMs(outcome, ages, call.channel) : undefined;
+  return { claim, outcome, thrown: listedErrors?.get(index) ?? call.thrown, settlement, minDelayMs };
 }

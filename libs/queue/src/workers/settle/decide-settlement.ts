@@ -16,6 +16,8 @@ export interface SettlementAges {
   readonly untilDeadline: number | undefined;
   /** The time until the next regular attempt, in ms. It is set only for an extra attempt. */
   readonly untilPlanned?: number | undefined;
+  /** The time until the end of the last random backoff, in ms. It is positive if a catch-up has cut that short. */
+  readonly untilBackoffEnd?: number | undefined;
 }
 
 /** The limits that a channel sets for the retries of its deliveries. */
@@ -122,7 +124,8 @@ function decideRetry(
   const pauseMs = isBareRateLimit ? backoff(1, limits.retry, random) : requestedDelayMs;
   if (ages.untilPlanned !== undefined) return afterExtraAttempt(kind, pauseMs, ages.untilPlanned);
 
-  const dueIn = Math.max(backoff(attempt, limits.retry, random), requestedDelayMs, ages.busyFor ?? 0);
+  const backoffMs = restOfBackoff(attempt, ages, limits) ?? backoff(attempt, limits.retry, random);
+  const dueIn = Math.max(backoffMs, requestedDelayMs, ages.busyFor ?? 0);
   const grownHoldMs = Math.max(dueIn, Math.min(backoff(Infinity, limits.retry, 1), maxGrownHoldMs));
   const hold = {
     ...(pauseMs > 0 && { holdLaneFor: Math.min(pauseMs, dueIn, maxHoldMs) }),
@@ -137,6 +140,33 @@ function decideRetry(
   return isOutOfAttempts || isTooLate
     ? { status: 'failed', attempt: { outcome: 'failed', error: kind }, ...hold }
     : { status: 'pending', attempt: { outcome: 'retried', error: kind }, dueIn, ...hold };
+}
+
+/**
+ * The rest of a backoff that a catch-up has cut short, in ms, if a new draw could give it too. The delivery returns to
+ * that time, because a longer draw could end it at its `maxAge` or deadline before the attempt that it would have had.
+ */
+function restOfBackoff(attempt: number, ages: SettlementAges, { retry }: SettlementLimits): number | undefined {
+  const restMs = ages.untilBackoffEnd ?? -Infinity;
+  return restMs >= backoff(attempt, retry, 0) && restMs <= backoff(attempt, retry, 1) ? restMs : undefined;
+}
+
+/**
+ * The bounds of a backoff whose retries may come early when an outage ends. A list of delays keeps its times. So does a
+ * backoff with `maxAttempts`, because an early attempt that fails would take the place of the last one.
+ */
+export const movableBackoffOf = ({ retry, maxAttempts }: SettlementLimits): BackoffBounds | undefined =>
+  isDelayList(retry) || maxAttempts !== undefined ? undefined : retry;
+
+/** The shortest delay to which a catch-up may cut the retry after this outcome, in ms. Undefined if it must not. */
+export function minRetryDelayMs(
+  outcome: Outcome | Interrupted,
+  ages: SettlementAges,
+  limits: SettlementLimits,
+): number | undefined {
+  const bounds = movableBackoffOf(limits);
+  if (!bounds || outcome.type !== 'retry' || retryAfterMs(outcome.retryAfter, ages.now)) return undefined;
+  return Math.max(backoff(1, bounds, 0), ages.busyFor ?? 0);
 }
 
 /**

@@ -94,9 +94,9 @@ outcome AS (
   SELECT *
     FROM unnest($ids::uuid[], $tokens::uuid[], $statuses::text[], $dueIn::float8[], $attemptOutcomes::text[],
                 $errors::text[], $startedAt::timestamptz[], $chainLeases::float8[],
-                $stillSending::boolean[]${details.outcomeArrays})
+                $stillSending::boolean[], $minDelays::float8[]${details.outcomeArrays})
          WITH ORDINALITY AS o (id, token, status, due_in, attempt_outcome, error, started_at, chain_lease,
-                               still_sending${details.outcomeColumns}, n)
+                               still_sending, min_delay${details.outcomeColumns}, n)
 ),
 -- Locks the deliveries that still have the token of their outcome.
 locked AS MATERIALIZED (
@@ -109,10 +109,16 @@ locked AS MATERIALIZED (
 settled AS (
   UPDATE ${schema}.deliveries d
      SET status = l.status,
-         due_at = CASE WHEN ${rules.keepsPlace} THEN d.due_at
-                       ELSE greatest(coalesce(d.planned_at, clock_timestamp() + l.due_in * interval '1 ms'),
-                                     clock_timestamp(),
-                                     CASE WHEN l.still_sending THEN d.lease_expires_at END) END,
+         (due_at, backoff_due_at) = (
+           SELECT due, CASE WHEN l.min_delay IS NULL THEN NULL
+                            WHEN ${isExtraAttemptSql} THEN d.backoff_due_at
+                            ELSE due END
+             FROM (SELECT CASE WHEN ${rules.keepsPlace} THEN d.due_at
+                               ELSE greatest(coalesce(d.planned_at, clock_timestamp() + l.due_in * interval '1 ms'),
+                                             clock_timestamp(),
+                                             CASE WHEN l.still_sending THEN d.lease_expires_at END) END AS due
+                   OFFSET 0) once),
+         backoff_min_ms = l.min_delay,
          attempts_at_retry = least(d.attempts, d.attempts_at_retry + (${rules.isUncounted})::integer),
          planned_at = NULL,
          settled_at = CASE WHEN l.due_in IS NULL THEN clock_timestamp() END,
@@ -196,6 +202,7 @@ SELECT CASE (SELECT count(*) FROM ${schema}.deliveries d WHERE d.id = o.id AND d
  * outcome.
  *
  * - `$dueIn`: the ms until the delivery is due again, or null unless it stays pending
+ * - `$minDelays`: the shortest delay in ms to which a catch-up may cut the retry, or null if it keeps its time
  * - `$attemptOutcomes` and `$errors`: null if the attempt needs no row
  * - `$chainLeases`: the lease for the chain in ms, or null for no chain
  * - `$stillSending`: whether the channel of an ordered delivery has not returned
@@ -213,6 +220,7 @@ export const settleSql = new NamedSql(
     'chainLeases',
     'stillSending',
     'chainToken',
+    'minDelays',
   ],
   (schema) => buildSettleSql(schema, noDetails, usualRules),
 );

@@ -124,7 +124,13 @@ const byOperator = { reason: 'operator', actor: 'ada' };
 export const pause = builder<Stored.PauseFacts>({ ...crm, ...byOperator, since, until: null, waiting: 3 });
 export const lagging = builder<Stored.LaggingFacts>({ ...crm, since, waiting: 20, averageMs: null, attempts: 0 });
 const pastOutage = { ...acme, since, until: minutesAgo(1), error: '503' };
-export const leftover = builder<Stored.LeftoverRetryFacts>({ ...pastOutage, waiting: 3, behind: 0, next: null });
+export const leftover = builder<Stored.LeftoverRetryFacts>({
+  ...pastOutage,
+  waiting: 3,
+  behind: 0,
+  next: null,
+  isCatchingUp: false,
+});
 export const recovered = builder<Stored.RecoveredFacts>({
   ...pastOutage,
   receivers: 1,

@@ -151,6 +151,8 @@ export interface LeftoverRetryFacts {
   readonly waiting: number;
   readonly behind: number;
   readonly next: Date | null;
+  /** Whether the workers are bringing the retries forward by themselves. */
+  readonly isCatchingUp: boolean;
 }
 
 /** Receivers of a channel that were down together and are back. */

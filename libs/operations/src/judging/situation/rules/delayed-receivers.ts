@@ -24,9 +24,11 @@ export const laggingFinding = (facts: LaggingFacts): Finding => ({
 
 /**
  * Reports the receivers of one channel whose outage has ended while messages still wait for their retry. Many such
- * receivers share one finding, and so do the email handlers whose relay was down.
+ * receivers share one finding, and so do the email handlers whose relay was down. It leaves out those with which the
+ * workers are catching up.
  */
-export function leftoverRetryFindings(leftovers: readonly LeftoverRetryFacts[], now: Date): Finding[] {
+export function leftoverRetryFindings(receivers: readonly LeftoverRetryFacts[], now: Date): Finding[] {
+  const leftovers = receivers.filter(({ isCatchingUp }) => !isCatchingUp);
   if (!isNonEmpty(leftovers)) return [];
   const isOfRelay = leftovers.every(({ channel, error }) => isRelayError(channel, error));
   const areShared = isOfRelay || leftovers.length >= manyReceivers;

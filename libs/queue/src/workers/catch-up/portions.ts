@@ -1,0 +1,57 @@
+import type { RetryProgress } from './catch-up.sql';
+
+/** How many released retries may be unfinished before any has succeeded, and however many have failed. */
+const minWindow = 10;
+/** The most released retries that may be unfinished. Each step reads them all. */
+const maxWindow = 5_000;
+/** How many successes make up for one failure. A receiver that fails more often gets fewer retries at once. */
+const successesPerFailure = 10;
+/** How many failures in a row show that the receiver is down again. A single one may be a bad payload. */
+const maxFailuresInRow = 3;
+/** Over how many steps the workers' pace is averaged. */
+const averagedSteps = 4;
+/** For how many steps the released retries should keep the workers busy. A new delivery waits behind that many. */
+const queuedSteps = 2;
+
+/** How many of the released retries are in each state. */
+export type ProgressCounts = Readonly<Record<RetryProgress, number>>;
+
+/**
+ * Decides how many retries each step of a catch-up releases. Two limits apply:
+ *
+ * - **For the receiver,** a window bounds the unfinished retries. As in TCP's slow start, it grows with each success.
+ * - **For new deliveries,** only as many retries may wait as the workers have lately started in two steps. So slow
+ *   handlers, rate limits, holds and pauses need no rule of their own.
+ */
+export class Portions {
+  private window = minWindow;
+  private failuresInRow = 0;
+  /** How many retries the workers have started in each of the last steps. */
+  private recentStarts: readonly number[] = [];
+  /** How many retries were waiting at the end of the last step. */
+  private waiting = 0;
+
+  /** Whether the receiver has stopped accepting the retries. */
+  get isReceiverDown(): boolean {
+    return this.failuresInRow >= maxFailuresInRow;
+  }
+
+  /** Takes note of what has happened since the last step, and returns the size of the next portion. */
+  next({ waiting, running, succeeded, failed }: ProgressCounts): number {
+    this.failuresInRow = succeeded > 0 ? 0 : this.failuresInRow + failed;
+    this.window = Math.max(minWindow, Math.min(maxWindow, this.window + succeeded - successesPerFailure * failed));
+    this.recentStarts = [...this.recentStarts, Math.max(0, this.waiting - waiting)].slice(-averagedSteps);
+    this.waiting = waiting;
+    if (failed > succeeded) return 0;
+
+    const startsPerStep = this.recentStarts.reduce((sum, count) => sum + count) / averagedSteps;
+    const roomInQueue = 1 + Math.floor(queuedSteps * startsPerStep) - waiting;
+    const roomInWindow = this.window - this.failuresInRow - waiting - running;
+    return Math.max(0, Math.min(roomInQueue, roomInWindow));
+  }
+
+  /** Takes note of how many retries a step has released. */
+  add(count: number): void {
+    this.waiting += count;
+  }
+}
