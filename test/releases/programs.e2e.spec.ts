@@ -27,6 +27,7 @@ interface FirstApplication {
 
 const welcome = { channel: 'welcome', tests: { 'welcome.test.js': String.raw`[1-9]\d+` } };
 const handlers = { channel: 'handlers', tests: { 'crm.test.js': '1', 'accounts.service.test.js': '1' } };
+const withoutDashboard = { ...handlers, tests: { 'accounts.service.test.js': '1' }, waitsForRequest: true } as const;
 const firstApplications: Record<Release, FirstApplication> = {
   '0.1.0': { first: 'readme', ...welcome },
   '1.0.0-rc.1': { first: 'quick-start', ...welcome },
@@ -37,7 +38,8 @@ const firstApplications: Record<Release, FirstApplication> = {
   '1.3.0': { first: 'quick-start', ...handlers },
   '1.4.0': { first: 'quick-start', ...handlers },
   '1.5.0': { first: 'quick-start', ...handlers },
-  '1.6.0': { first: 'quick-start', ...handlers, tests: { 'accounts.service.test.js': '1' }, waitsForRequest: true },
+  '1.6.0': { first: 'quick-start', ...withoutDashboard },
+  '1.7.0': { first: 'quick-start', ...withoutDashboard },
 };
 
 const allReleases = Object.keys(firstApplications) as Release[];

@@ -47,6 +47,9 @@ export const withCampaign = withFormats.slice(1);
 /** The releases that retry single recipients and whole batches, which `fill-retries.ts` uses. */
 export const withPartialRetries = withCampaign.slice(1);
 
+/** The releases with dedupe keys for handlers and emails, which `invoices.ts` uses. */
+export const withInvoices = withPartialRetries.slice(1);
+
 const root = join(__dirname, '..', '..', '..');
 /** Inside the repository, so that a release finds today's `node_modules`. */
 const cache = join(root, '.data', 'releases');

@@ -16,6 +16,7 @@ import {
   withCampaign,
   withFormats,
   withHousekeeping,
+  withInvoices,
   withPartialRetries,
   withStories,
   withStudio,
@@ -217,6 +218,17 @@ async function main(): Promise<void> {
     startShop(url, options, [], { smtpUrl, keyring: keyringOf('older'), ...api.options(), emailQueue }),
   );
 
+  let fillInvoicesWaiting: (() => Promise<void>) | undefined;
+  if (withInvoices.includes(release)) {
+    const { fillInvoices } = require('./fill-invoices') as typeof import('./fill-invoices');
+    const { emailQueueOf } = require('./campaign') as typeof import('./campaign');
+    const features = { smtpUrl, keyring: keyringOf('older'), ...api.options() };
+    fillInvoicesWaiting = await fillInvoices(url, query, expected, {
+      ...features,
+      emailQueue: emailQueueOf(smtpUrl, 'older'),
+    });
+  }
+
   if (withPartialRetries.includes(release)) {
     const { fillPartlySentEmail, fillFailedBatch } = require('./fill-retries') as typeof import('./fill-retries');
     await fillPartlySentEmail(url, query, expected, { smtpUrl, keyring: keyringOf('older'), ...api.options() });
@@ -251,6 +263,7 @@ async function main(): Promise<void> {
   await fillMoreWaiting?.('older');
   await fillMovedWaiting?.();
   await fillCampaignWaiting?.();
+  await fillInvoicesWaiting?.();
 
   shop = await start(0, 'newer', 'older');
   // The end of the overlap is encrypted, and has passed when a test runs. Only the new secret is sure to sign.
