@@ -1,5 +1,5 @@
 // Calls the admin API and the JSON API of webhooks as their OpenAPI document describes them.
-import { DocumentBuilder, SwaggerModule } from '@nestjs/swagger';
+import { DocumentBuilder, type OpenAPIObject, SwaggerModule } from '@nestjs/swagger';
 import { deliveryEvent, scheduled } from 'nest-deliveries';
 import { handlerOf } from '../handlers/support';
 import { record } from '../support/fixture';
@@ -9,6 +9,7 @@ import {
   type Operation,
   operationsOf,
   responseDifferences,
+  type Schema,
   tryOut,
 } from '../support/open-api';
 import { until } from '../support/until';
@@ -19,6 +20,7 @@ const orderPaid = deliveryEvent<{ orderId: string }>('order_paid', { subject: ({
 
 let stage: Stage;
 let root: string;
+let document: OpenAPIObject;
 let operations: Operation[];
 
 beforeAll(async () => {
@@ -31,7 +33,7 @@ beforeAll(async () => {
       handlerOf(scheduled('0 6 1 1 *'), { name: 'daily-report' }),
     ],
     beforeListen(app) {
-      const document = SwaggerModule.createDocument(app, new DocumentBuilder().build());
+      document = SwaggerModule.createDocument(app, new DocumentBuilder().build());
       SwaggerModule.setup('docs', app, document, { swaggerOptions: { validatorUrl: null } });
       operations = operationsOf(document);
     },
@@ -105,6 +107,41 @@ it('describes every field that a route names when it refuses an unknown one, and
   }
   expect(problems).toEqual([]);
   expect(compared).toBeGreaterThan(100);
+});
+
+it("describes the fields of every object that the customers' API returns", () => {
+  const isBare = ({ items, type, properties }: Schema): boolean =>
+    items ? isBare(items) : type === 'object' && !properties;
+  const schemas = operations
+    .filter(({ path }) => path.startsWith('/api/webhooks/'))
+    .map((operation) => {
+      const response = operation.responses[200] ?? operation.responses[201];
+      return { name: nameOf(operation), schema: response?.content?.['application/json']?.schema };
+    })
+    .filter(({ schema }) => schema);
+  expect(schemas).toHaveLength(16);
+  expect(schemas.filter(({ schema }) => isBare(schema!)).map(({ name }) => name)).toEqual([]);
+});
+
+it("refers to no named model in the customers' API, which could collide with one of the application", () => {
+  const paths = Object.entries(document.paths).filter(([path]) => path.startsWith('/api/webhooks/'));
+  expect(paths).not.toEqual([]);
+  expect(JSON.stringify(paths)).not.toContain('$ref');
+});
+
+it("describes the last recovery and resend of a customer's endpoint", async () => {
+  const endpoint = stage.ids.failing;
+  await stage.own.resendFailed(endpoint, await stage.own.countFailed(endpoint));
+  await stage.own.recover(endpoint);
+  for (const [path, field] of [
+    ['recovery', 'recovery'],
+    ['failed/resend', 'progress'],
+  ] as const) {
+    const read = operations.find((each) => nameOf(each) === `GET /api/webhooks/endpoints/{endpoint}/${path}`)!;
+    const response = await tryOut(root, read, { parameters: { endpoint } });
+    expect(await response.clone().json()).toMatchObject({ [field]: { count: expect.any(Number) } });
+    expect(await responseDifferences(read, response)).toEqual([]);
+  }
 });
 
 it('fills in no filter that would hide deliveries', async () => {

@@ -3,15 +3,10 @@ import { applyDecorators } from '@nestjs/common';
 import type { FieldKinds } from '../../../../options/src';
 import { ApiBody, ApiHeader, ApiOperation, ApiQuery, ApiResponse } from '../../../../pages/src';
 import { fieldSchemas } from './request-fields';
+import { responseSchemas } from './response-schemas';
 
-/** The responses of routes that succeed. */
-const responses = {
-  object: { status: 200, schema: { type: 'object' } },
-  created: { status: 201, schema: { type: 'object' } },
-  list: { status: 200, schema: { type: 'array', items: { type: 'object' } } },
-  csv: { status: 200, content: { 'text/csv': { schema: { type: 'string' } } } },
-  nothing: { status: 204 },
-} as const;
+/** The kinds of response to a request that succeeds. */
+type ResponseName = keyof typeof responseSchemas | 'csv' | 'nothing';
 
 /** The body of a `WebhookError`. No field is required, because the application's guards may respond differently. */
 const errorSchema = {
@@ -35,17 +30,16 @@ interface RouteDescription {
   readonly example?: object;
   /** Whether the route reads the header `Idempotency-Key`. */
   readonly idempotent?: boolean;
-  /** The kind of response. Default: `object`. */
-  readonly returns?: keyof typeof responses;
+  readonly returns: ResponseName;
 }
 
 /** Documents a route in OpenAPI. */
-export function documented(summary: string, route: RouteDescription = {}): MethodDecorator {
-  const { query = {}, body, required, example = {}, idempotent, returns = 'object' } = route;
+export function documented(summary: string, route: RouteDescription): MethodDecorator {
+  const { query = {}, body, required, example = {}, idempotent, returns } = route;
   const decorators: MethodDecorator[] = [
     ApiOperation({ summary }),
     ...Object.keys(query).map(documentedQuery),
-    ApiResponse({ ...responses[returns] }),
+    documentedResponse(returns),
     ApiResponse({ status: '4XX', schema: errorSchema, description: 'The request was refused.' }),
   ];
   if (body) {
@@ -62,4 +56,11 @@ export function documented(summary: string, route: RouteDescription = {}): Metho
 function documentedQuery(name: string): MethodDecorator {
   const { description, ...schema } = fieldSchemas[name]!;
   return ApiQuery({ name, required: false, description, schema });
+}
+
+function documentedResponse(name: ResponseName): MethodDecorator {
+  if (name === 'nothing') return ApiResponse({ status: 204 });
+  if (name === 'csv') return ApiResponse({ status: 200, content: { 'text/csv': { schema: { type: 'string' } } } });
+  const schema: object = responseSchemas[name];
+  return ApiResponse({ status: name === 'createdEndpoint' ? 201 : 200, schema });
 }

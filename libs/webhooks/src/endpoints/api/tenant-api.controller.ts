@@ -65,13 +65,13 @@ export class TenantApiController implements OnModuleInit {
   }
 
   @Get('event-types')
-  @documented('Lists the event types that endpoints can subscribe to', { returns: 'list' })
+  @documented('Lists the event types that endpoints can subscribe to', { returns: 'eventTypes' })
   eventTypes(): readonly CatalogEntry[] {
     return this.webhooks.catalog;
   }
 
   @Get('endpoints')
-  @documented('Lists the endpoints, sorted by id', { query: fields.endpointPage })
+  @documented('Lists the endpoints, sorted by id', { query: fields.endpointPage, returns: 'endpointPage' })
   async endpoints(@Req() request: unknown, @Query() query: unknown): Promise<WebhookPage<EndpointSummary>> {
     const { after } = readRequestFields(query, fields.endpointPage);
     return (await this.tenantWebhooks(request)).endpoints(after);
@@ -82,7 +82,7 @@ export class TenantApiController implements OnModuleInit {
     body: fields.newEndpoint,
     required: ['url'],
     example: { url: 'https://customer.example/webhooks' },
-    returns: 'created',
+    returns: 'createdEndpoint',
     idempotent: true,
   })
   async create(
@@ -95,7 +95,9 @@ export class TenantApiController implements OnModuleInit {
   }
 
   @Get('endpoints/:endpoint')
-  @documented('Shows an endpoint with its condition and its attempts of the last 24 hours')
+  @documented('Shows an endpoint with its condition and its attempts of the last 24 hours', {
+    returns: 'endpointSummary',
+  })
   async endpoint(@Req() request: unknown, @Param('endpoint') id: string): Promise<EndpointSummary> {
     return (await this.tenantWebhooks(request)).endpoint(id);
   }
@@ -103,6 +105,7 @@ export class TenantApiController implements OnModuleInit {
   @Get('endpoints/:endpoint/statistics')
   @documented('Shows the success rate and the latency of an endpoint over a `period`: 1h, 24h, 7d or 30d', {
     query: fields.statistics,
+    returns: 'statistics',
   })
   async statistics(
     @Req() request: unknown,
@@ -116,6 +119,7 @@ export class TenantApiController implements OnModuleInit {
   @documented('Changes the given settings of an endpoint', {
     body: fields.endpointSettings,
     example: { description: 'Production' },
+    returns: 'endpoint',
   })
   async update(
     @Req() request: unknown,
@@ -151,6 +155,7 @@ export class TenantApiController implements OnModuleInit {
   @documented('Creates a new secret. The old one stays valid for `overlap`, one day by default', {
     body: fields.rotation,
     idempotent: true,
+    returns: 'secrets',
   })
   async rotate(
     @Req() request: unknown,
@@ -174,6 +179,7 @@ export class TenantApiController implements OnModuleInit {
   @documented('Sends the example of an event type, by default of `webhook.test`', {
     body: fields.testMessage,
     idempotent: true,
+    returns: 'testMessage',
   })
   async test(
     @Req() request: unknown,
@@ -187,7 +193,7 @@ export class TenantApiController implements OnModuleInit {
   }
 
   @Get('endpoints/:endpoint/attempts')
-  @documented('Lists the attempts of an endpoint, newest first', { query: fields.attemptPage })
+  @documented('Lists the attempts of an endpoint, newest first', { query: fields.attemptPage, returns: 'attemptPage' })
   async attempts(
     @Req() request: unknown,
     @Param('endpoint') id: string,
@@ -201,6 +207,7 @@ export class TenantApiController implements OnModuleInit {
   @documented('Sends all waiting and failed messages of an endpoint, in the background', {
     body: fields.recovery,
     idempotent: true,
+    returns: 'recovery',
   })
   async recover(
     @Req() request: unknown,
@@ -213,7 +220,9 @@ export class TenantApiController implements OnModuleInit {
   }
 
   @Get('endpoints/:endpoint/recovery')
-  @documented('Shows the progress or the result of that. `recovery` is null if there was none in the last day')
+  @documented('Shows the progress or the result of that. `recovery` is null if there was none in the last day', {
+    returns: 'lastRecovery',
+  })
   async recovery(
     @Req() request: unknown,
     @Param('endpoint') id: string,
@@ -223,7 +232,7 @@ export class TenantApiController implements OnModuleInit {
 
   @Post('endpoints/:endpoint/failed/count')
   @HttpCode(200)
-  @documented('Counts the failed messages of an endpoint', { body: fields.timeSpan })
+  @documented('Counts the failed messages of an endpoint', { body: fields.timeSpan, returns: 'failedCount' })
   async countFailed(
     @Req() request: unknown,
     @Param('endpoint') id: string,
@@ -238,6 +247,7 @@ export class TenantApiController implements OnModuleInit {
     body: fields.resendFailed,
     required: ['asOf'],
     example: { asOf: '2026-03-01T08:30:00Z' },
+    returns: 'resentCount',
   })
   async resendFailed(
     @Req() request: unknown,
@@ -249,7 +259,9 @@ export class TenantApiController implements OnModuleInit {
   }
 
   @Get('endpoints/:endpoint/failed/resend')
-  @documented('Shows how far the last resend of failed messages has come. `progress` is null if there was none')
+  @documented('Shows how far the last resend of failed messages has come. `progress` is null if there was none', {
+    returns: 'lastResend',
+  })
   async resendProgress(
     @Req() request: unknown,
     @Param('endpoint') id: string,
@@ -258,7 +270,7 @@ export class TenantApiController implements OnModuleInit {
   }
 
   @Get('messages')
-  @documented('Lists messages, newest first', { query: fields.messagePage })
+  @documented('Lists messages, newest first', { query: fields.messagePage, returns: 'messagePage' })
   async messages(@Req() request: unknown, @Query() query: unknown): Promise<WebhookPage<MessageSummary>> {
     return (await this.tenantWebhooks(request)).messages(readRequestFields(query, fields.messagePage) as never);
   }
@@ -278,6 +290,7 @@ export class TenantApiController implements OnModuleInit {
   @Get('messages/:message')
   @documented('Shows a message with its attempts, and with its body as the first or the given `endpoint` gets it', {
     query: fields.message,
+    returns: 'message',
   })
   async message(
     @Req() request: unknown,
