@@ -14,7 +14,6 @@ import {
   VersioningType,
 } from '@nestjs/common';
 import { Reflector } from '@nestjs/core';
-import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { DocumentBuilder, SwaggerModule } from '@nestjs/swagger';
 import type * as Library from 'nest-deliveries';
 import {
@@ -33,6 +32,7 @@ import { compileDeliveriesApp } from '../support/deliveries-app';
 import { startTcpProxy } from '../support/tcp-proxy';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { insertDeliveries, quiet } from './support/table';
+import { createHttpApp, type Platform, platforms } from '../support/http-platforms';
 
 /** Tokens that the guard accepts, provided by one of the application's modules. */
 @Injectable()
@@ -86,15 +86,13 @@ afterAll(async () => {
 async function serve(
   options: AdminOptions | undefined,
   prepare: (app: INestApplication) => void = () => {},
-  fastify = false,
+  platform?: Platform,
 ): Promise<string> {
   const module = await compileDeliveriesApp(database.url, [mail.type], {
     ...quiet,
     ...(options && { admin: options }),
   });
-  const app: INestApplication = fastify
-    ? module.createNestApplication(new FastifyAdapter())
-    : module.createNestApplication();
+  const app = createHttpApp(module, platform);
   opened.push(app);
   prepare(app);
   await app.listen(0, '127.0.0.1');
@@ -160,10 +158,7 @@ const routes = (id: string): [method: string, path: string, body?: object][] => 
   ['POST', `replays/${id}/stop`, {}],
 ];
 
-describe.each([
-  ['Express', false],
-  ['Fastify', true],
-])('on %s', (_, fastify) => {
+describe.each(platforms)('on %s', (platform) => {
   let base: string;
   let app: INestApplication;
   const failures = async (count: number): Promise<string[]> => {
@@ -180,7 +175,7 @@ describe.each([
         made.setGlobalPrefix('v/1');
         made.enableVersioning({ type: VersioningType.URI });
       },
-      fastify,
+      platform,
     );
     base = `${url}/v/1/admin/deliveries/api`;
   });

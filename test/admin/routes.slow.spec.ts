@@ -5,6 +5,7 @@ import { ModulesContainer } from '@nestjs/core';
 import { until } from '../support/until';
 import { startDashboardApp, type DashboardApp } from './browser/support/dashboard-app';
 import { isLongRun } from '../support/long-run';
+import { platforms } from '../support/http-platforms';
 
 const unknown = '0193abcd-0000-7000-8000-000000000001';
 
@@ -58,14 +59,14 @@ const fields = {
   operation: unknown,
 };
 
-// Both platforms, because requests and responses go through Nest's adapters.
-describe.each(['express', 'fastify'] as const)('the routes on %s', (platform) => {
+// All platforms, because requests and responses go through Nest's adapters.
+describe.each(platforms)('the routes on %s', (platform) => {
   const prefix = platform === 'express' ? 'v1/ops' : undefined;
   const { database, keep } = useApp({ database: 'shared' });
   let app: DashboardApp;
   let id: string;
   let script: string;
-  /** CI tries each row on Express, and the first and last two on Fastify. */
+  /** CI tries each row on Express, and the first and last two on the others. */
   const onPlatform = <Row>(rows: readonly Row[]): readonly Row[] =>
     isLongRun || platform === 'express' ? rows : [...rows.slice(0, 2), ...rows.slice(-2)];
 
@@ -187,7 +188,7 @@ describe.each(['express', 'fastify'] as const)('the routes on %s', (platform) =>
   it('redirects from its base path to the first page, with and without a trailing slash', async () => {
     const bare = await fetch(app.url.slice(0, -1), { headers: { cookie: 'operator=anna' } });
     expect([bare.url, bare.status]).toEqual([`${app.url}now`, 200]);
-    expect((await ask('GET', 'now/', { cookie: 'operator=anna' })).status).toBe(platform === 'express' ? 200 : 404);
+    expect((await ask('GET', 'now/', { cookie: 'operator=anna' })).status).toBe(platform === 'fastify' ? 404 : 200);
   });
 
   it.each([

@@ -21,6 +21,7 @@ import {
   RouterModule,
 } from '@nestjs/core';
 import { RouteConfig } from '@nestjs/platform-fastify';
+import { NodeRouter } from '@nestjs/platform-node';
 import { ScheduleModule } from '@nestjs/schedule';
 import { MailerModule, MailerService } from '@nestjs-modules/mailer';
 import { HandlebarsAdapter } from '@nestjs-modules/mailer/adapters/handlebars.adapter';
@@ -372,6 +373,25 @@ describe('@nestjs-modules/mailer', () => {
 });
 
 describe('NestJS', () => {
+  it("a NodeRouter's stack has its middleware and tables of routes, and decides what runs (platform-node-router.ts)", () => {
+    const ran: string[] = [];
+    const step = (name: string) => (_request: unknown, _response: unknown, next: () => void) => (
+      ran.push(name),
+      next()
+    );
+    const [first, second] = [step('first'), step('second')];
+    const router = new NodeRouter(() => undefined);
+    const route = jest.spyOn(router, 'route');
+    router.use(first).post('/a', step('a')).post('/b', step('b')).use(second);
+    const { stack } = router as any;
+    expect(route).toHaveBeenCalledWith('POST', '/a', expect.any(Function));
+    expect(stack.map(({ handler }: any) => handler)).toEqual([first, undefined, second]);
+    stack[0].handler = step('replaced');
+    stack.unshift(stack.pop());
+    router({ method: 'POST', url: '/a' } as any, {} as any);
+    expect(ran).toEqual(['second', 'replaced', 'a']);
+  });
+
   it("a module's distance, set in a constructor, orders its hooks (lifecycle.module.ts)", async () => {
     const started: number[] = [];
     const destroyed: number[] = [];

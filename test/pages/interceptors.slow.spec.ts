@@ -12,6 +12,7 @@ import { handlerOf } from '../handlers/support';
 import { record } from '../support/fixture';
 import { differences, type Operation, operationsOf, tryOut } from '../support/open-api';
 import { isLongRun } from '../support/long-run';
+import { platforms } from '../support/http-platforms';
 
 const envelope: NestInterceptor = { intercept: (_context, next) => next.handle().pipe(map((data) => ({ data }))) };
 const orderPaid = deliveryEvent<object>('order_paid', { subject: () => 'ord_123' });
@@ -21,7 +22,7 @@ const pageRoutes = [
   ...surface.matchAll(/^route (admin|portal) (?:\/admin\/deliveries|\/webhooks\/link\S*:d)\/(?!api\/)(\S+) (\w+)$/gm),
 ];
 
-describe.each(['express', 'fastify'] as const)('on %s', (platform) => {
+describe.each(platforms)('on %s', (platform) => {
   let stage: Stage;
   let operations: Operation[];
 

@@ -1,6 +1,5 @@
 import { type INestApplication, Logger, type ModuleMetadata, RequestMethod, VersioningType } from '@nestjs/common';
 import { RouterModule } from '@nestjs/core';
-import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { DeliveriesModule } from 'nest-deliveries';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { WebhooksModule } from 'nest-deliveries/webhooks';
@@ -9,13 +8,14 @@ import { useApp } from '../support/fixture';
 import { newKeyring } from '../webhooks/support/webhooks-app';
 import { eventTypes } from '../webhook-portal/support/event-types';
 import { Seen } from '../webhook-portal/support/visitor';
+import { createHttpApp, type Platform, platforms } from '../support/http-platforms';
 
 type Exclusions = NonNullable<Parameters<INestApplication['setGlobalPrefix']>[1]>['exclude'];
 
 interface Setup {
   readonly exclude?: Exclusions;
   readonly imports?: ModuleMetadata['imports'];
-  readonly platform?: 'express' | 'fastify';
+  readonly platform?: Platform;
   readonly isSignedIn?: boolean;
   readonly baseUrl?: string;
 }
@@ -49,10 +49,7 @@ async function start({ exclude = [], imports = [], platform, isSignedIn = true, 
     ],
   });
   const options = { forceCloseConnections: true };
-  app =
-    platform === 'fastify'
-      ? module.createNestApplication(new FastifyAdapter(), options)
-      : module.createNestApplication(options);
+  app = createHttpApp(module, platform, options);
   app.setGlobalPrefix('api', { exclude });
   app.enableVersioning({ type: VersioningType.URI, defaultVersion: '1' });
   await app.listen(0, '127.0.0.1');
@@ -83,17 +80,20 @@ const mounted = RouterModule.register([
   { path: 'internal', module: DeliveriesModule },
 ]);
 const both = ['webhooks/{*path}', 'admin/deliveries/{*path}'];
+type Prefixes = Record<'start' | 'portal' | 'dashboard', string>;
 const belowBoth = ['webhooks/*path', 'admin/deliveries/*path'];
 
-test.each<[string, Setup, { start: string; portal: string; dashboard: string }]>([
+test.each<[string, Setup, Prefixes]>([
   ['other routes are excluded', { exclude: ['health'] }, { start: '/api', portal: '/api', dashboard: '/api' }],
   ['they are excluded', { exclude: both }, { start: '', portal: '', dashboard: '' }],
   ['all but their start pages are excluded', { exclude: belowBoth }, { start: '/api', portal: '', dashboard: '' }],
-  [
-    'all but their start pages are excluded on Fastify',
-    { exclude: belowBoth, platform: 'fastify' },
-    { start: '/api', portal: '', dashboard: '' },
-  ],
+  ...platforms
+    .slice(1)
+    .map((platform): [string, Setup, Prefixes] => [
+      `all but their start pages are excluded on ${platform}`,
+      { exclude: belowBoth, platform },
+      { start: '/api', portal: '', dashboard: '' },
+    ]),
   [
     'only their start pages are excluded',
     { exclude: ['webhooks', 'admin/deliveries'] },

@@ -2,6 +2,7 @@ import { useApp } from '../support/fixture';
 import type { SenderApp } from '../webhooks/support/sender-app';
 import { noNames, open, startWithPortal } from './support/visitor';
 import { firstInCi } from '../support/long-run';
+import { platforms } from '../support/http-platforms';
 
 const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
@@ -20,6 +21,17 @@ async function add(fields: Record<string, string>) {
   const page = await form.press('Add endpoint', { url, which: 'all', ...fields });
   return { page, endpoint: (await sender.webhooks.of(tenant).endpoints()).items[0] };
 }
+
+it.each(platforms.filter((platform) => platform !== 'express'))(
+  'a link, a form and its result work on %s',
+  async (platform) => {
+    const other = keep(await startWithPortal(database.url, { platform, webhooks: { http: { resolver: noNames } } }));
+    const form = await open(other, { tenant: platform }, 'endpoints/new');
+    const page = await form.press('Add endpoint', { url, which: 'all' });
+    expect([page.status, page.html]).toEqual([200, expect.stringContaining('whsec_')]);
+    expect((await other.webhooks.of(platform).endpoints()).items).toMatchObject([{ url }]);
+  },
+);
 
 describe('the form of an endpoint', () => {
   it.each([

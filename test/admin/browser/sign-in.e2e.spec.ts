@@ -1,9 +1,9 @@
 import { type CanActivate, type ExecutionContext, type INestApplication, Module } from '@nestjs/common';
 import { APP_GUARD } from '@nestjs/core';
-import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { useApp } from '../../support/fixture';
 import { describeInBrowser, TestBrowser } from './support/browser';
+import { createHttpApp, type Platform, platforms } from '../../support/http-platforms';
 
 /** Accepts only what API clients send. */
 class BearerGuard implements CanActivate {
@@ -35,22 +35,19 @@ describeInBrowser('an application whose guards accept only bearer tokens', () =>
   });
   afterEach(() => browser.requireContent());
 
-  async function serve(platform: 'express' | 'fastify'): Promise<string> {
+  async function serve(platform: Platform): Promise<string> {
     const module = await compileDeliveriesApp(database.url, [], {
       imports: [GuardedModule],
       admin: { guards: [BearerGuard], signInPage: true },
     });
-    const app: INestApplication =
-      platform === 'fastify'
-        ? module.createNestApplication(new FastifyAdapter(), { forceCloseConnections: true })
-        : module.createNestApplication({ forceCloseConnections: true });
+    const app: INestApplication = createHttpApp(module, platform, { forceCloseConnections: true });
     opened.push(app);
     app.setGlobalPrefix('v1');
     await app.listen(0, '127.0.0.1');
     return `${(await app.getUrl()).replace('127.0.0.1', 'localhost')}/v1/admin/deliveries/`;
   }
 
-  it.each(['express', 'fastify'] as const)('opens in a browser with a token, on %s', async (platform) => {
+  it.each(platforms)('opens in a browser with a token, on %s', async (platform) => {
     const url = await serve(platform);
     const context = await browser.context();
     const page = await browser.page(context);

@@ -55,7 +55,7 @@ const surfaces: readonly [name: string, find: (stage: Stage) => Target[] | Promi
   ['the commands', targetsOfCommands, ['list status', 'retry over', 'show argument:id', 'pause until']],
 ];
 
-describe.each(['express', ...longOnly('fastify')] as const)(`on %s with INPUT_SEED=${seed}`, (platform) => {
+describe.each(['express', ...longOnly('fastify', 'node')] as const)(`on %s with INPUT_SEED=${seed}`, (platform) => {
   let stage: Stage;
   let known: ReadonlySet<string>;
 

@@ -1,5 +1,4 @@
 import type { CanActivate, ExecutionContext, NestApplicationOptions } from '@nestjs/common';
-import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { type Delivery, DeliveryChannel, type DeliveryEvent, type Duration } from 'nest-deliveries';
 import { email, emailAddress, emailChannel, EmailChannel, EmailModule } from 'nest-deliveries/email';
 import {
@@ -16,6 +15,7 @@ import { from, receipt, templates } from '../../email/support/kinds';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { newKeyring } from '../../webhooks/support/webhooks-app';
 import { eventTypes } from './event-types';
+import { createHttpApp, type Platform } from '../../support/http-platforms';
 
 /** Allows the tenant named by the cookie `account`, like the login of an application. */
 class AccountGuard implements CanActivate {
@@ -60,7 +60,7 @@ export interface PortalApp {
 }
 
 export interface PortalAppOptions {
-  readonly platform?: 'express' | 'fastify';
+  readonly platform?: Platform;
   /** Whether endpoints may be on this machine. Default: true. */
   readonly testMode?: boolean;
   /** The pause between attempts. Default: a second, so that a repaired receiver gets its messages soon. */
@@ -93,10 +93,7 @@ export async function startPortalApp(
     ],
   });
   const nestOptions = { forceCloseConnections: true, ...options.nest };
-  const nest =
-    options.platform === 'fastify'
-      ? module.createNestApplication(new FastifyAdapter(), nestOptions)
-      : module.createNestApplication(nestOptions);
+  const nest = createHttpApp(module, options.platform, nestOptions);
   await nest.listen(0, '127.0.0.1');
   const { port } = nest.getHttpServer().address() as AddressInfo;
   const portal = nest.get(WebhookPortal);

@@ -8,14 +8,20 @@ import {
 import type { WebhooksOptions } from 'nest-deliveries/webhooks';
 import { listen } from '../../outbound-http/listen';
 import { SenderApp } from '../../webhooks/support/sender-app';
+import { type Platform } from '../../support/http-platforms';
 
 /** An application with workers and the portal. A failed message waits for an hour. */
 export const startWithPortal = (
   url: string,
-  { portal, webhooks }: { portal?: Partial<WebhookPortalOptions>; webhooks?: WebhooksOptions } = {},
+  {
+    portal,
+    webhooks,
+    platform,
+  }: { portal?: Partial<WebhookPortalOptions>; webhooks?: WebhooksOptions; platform?: Platform } = {},
 ): Promise<SenderApp> =>
   SenderApp.start(url, {
     workers: true,
+    ...(platform && { platform }),
     webhooks: { endpoints: { responses: true }, ...webhooks },
     deliveries: {
       channels: { webhooks: { retry: ['1h', '2h'] } },

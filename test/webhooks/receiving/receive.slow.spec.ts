@@ -1,6 +1,6 @@
 import { Controller, HttpCode, Inject, Module, Post, type INestApplication, type Type } from '@nestjs/common';
 import type { NestExpressApplication } from '@nestjs/platform-express';
-import { FastifyAdapter, type NestFastifyApplication } from '@nestjs/platform-fastify';
+import { FastifyAdapter } from '@nestjs/platform-fastify';
 import type { TestingModule } from '@nestjs/testing';
 import {
   Received,
@@ -25,6 +25,7 @@ import { useApp } from '../../support/fixture';
 import { gate, until } from '../../support/until';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { newSigningKey } from '../support/webhooks-app';
+import { createHttpApp, platforms } from '../../support/http-platforms';
 
 const key = newSigningKey('partner-1');
 const secret = new StandardSecret(`whsec_${randomBytes(32).toString('base64')}`);
@@ -75,9 +76,7 @@ const signed = (content: Buffer = body, messageId = id): Record<string, string> 
   ...key.sign({ id: messageId, kind: 'order.paid', timestamp: now(), body: content }),
 });
 
-const adapters = ['express', 'fastify'] as const;
-
-describe.each(adapters)('large webhooks with rawBody and raised parser limits, on %s', (adapter) => {
+describe.each(platforms)('large webhooks with rawBody and raised parser limits, on %s', (adapter) => {
   const mib = 1_024 * 1_024;
 
   /** @returns the responses to bodies of these sizes */
@@ -86,8 +85,10 @@ describe.each(adapters)('large webhooks with rawBody and raised parser limits, o
     const module = await compileDeliveriesApp(database.url, [], { run: [], imports: [webhooks, HooksModule] });
     const options = { rawBody: true, logger: false } as const;
     const app =
-      adapter === 'express'
-        ? module.createNestApplication<NestExpressApplication>(options).useBodyParser('json', { limit: bodyLimit })
+      adapter !== 'fastify'
+        ? (createHttpApp(module, adapter, options) as NestExpressApplication).useBodyParser('json', {
+            limit: bodyLimit,
+          })
         : module.createNestApplication(new FastifyAdapter(bodyLimit === mib ? {} : { bodyLimit }), options);
     await app.listen(0, '127.0.0.1');
     const responses = [];
@@ -123,17 +124,14 @@ describe.each(adapters)('large webhooks with rawBody and raised parser limits, o
   });
 });
 
-describe.each(adapters)('a route behind @VerifyWebhook, on %s', (adapter) => {
+describe.each(platforms)('a route behind @VerifyWebhook, on %s', (adapter) => {
   let app: INestApplication;
   let port: number;
 
   beforeAll(async () => {
     const module = await compile();
     const options = { rawBody: true, logger: false } as const;
-    app =
-      adapter === 'express'
-        ? module.createNestApplication(options)
-        : module.createNestApplication<NestFastifyApplication>(new FastifyAdapter(), options);
+    app = createHttpApp(module, adapter, options);
     await app.listen(0, '127.0.0.1');
     port = (app.getHttpServer().address() as AddressInfo).port;
   });

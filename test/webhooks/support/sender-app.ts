@@ -1,5 +1,4 @@
 import type { INestApplication } from '@nestjs/common';
-import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { DeliveryOperations } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import {
@@ -15,6 +14,7 @@ import { DataSource } from 'typeorm';
 import { compileDeliveriesApp, type TestOptions } from '../../support/deliveries-app';
 import { startTestReceiver, type TestReceiver } from '../../support/receiver';
 import { newKeyring } from './webhooks-app';
+import { createHttpApp, type Platform } from '../../support/http-platforms';
 
 export const catalogOf = (...types: string[]) =>
   Object.fromEntries(types.map((type) => [type, eventType<unknown>({ description: type, example: { n: 1 } })]));
@@ -22,7 +22,7 @@ export const catalogOf = (...types: string[]) =>
 export interface SenderAppOptions {
   /** Default: false, so that only `tester.drain()` sends. */
   readonly workers?: boolean;
-  readonly platform?: 'express' | 'fastify';
+  readonly platform?: Platform;
   readonly webhooks?: WebhooksOptions;
   readonly deliveries?: TestOptions;
 }
@@ -72,10 +72,7 @@ export class SenderApp {
       ],
     });
     const options = { forceCloseConnections: true };
-    const app =
-      platform === 'fastify'
-        ? module.createNestApplication(new FastifyAdapter(), options)
-        : module.createNestApplication(options);
+    const app = createHttpApp(module, platform, options);
     await app.listen(0, '127.0.0.1');
     return new SenderApp(app);
   }

@@ -1,10 +1,10 @@
 import type { CanActivate, ExecutionContext, INestApplication, NestInterceptor, Type } from '@nestjs/common';
-import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { DeliveryOperations, DeliveryRecorder, type DeliveryDraft } from 'nest-deliveries';
 import type { AddressInfo } from 'node:net';
 import { map } from 'rxjs';
 import { compileDeliveriesApp, type TestOptions } from '../../../support/deliveries-app';
 import { LettersChannel, ParcelsChannel, PartnersChannel, type Letter } from './channels';
+import { createHttpApp, type Platform } from '../../../support/http-platforms';
 
 /** Allows the user named by the cookie `operator` and sets `request.user`, like an application's guard. */
 class OperatorGuard implements CanActivate {
@@ -44,7 +44,7 @@ export interface DashboardApp {
 }
 
 export interface DashboardAppOptions {
-  readonly platform?: 'express' | 'fastify';
+  readonly platform?: Platform;
   readonly prefix?: string;
   readonly deliveries?: TestOptions;
   readonly providers?: readonly Type[];
@@ -60,10 +60,7 @@ export async function startDashboardApp(databaseUrl: string, options: DashboardA
     },
     ...options.deliveries,
   });
-  const nest =
-    options.platform === 'fastify'
-      ? module.createNestApplication(new FastifyAdapter(), { forceCloseConnections: true })
-      : module.createNestApplication({ forceCloseConnections: true });
+  const nest = createHttpApp(module, options.platform, { forceCloseConnections: true });
   nest.useGlobalInterceptors(envelope);
   if (options.prefix) nest.setGlobalPrefix(options.prefix);
   await nest.listen(0, '127.0.0.1');

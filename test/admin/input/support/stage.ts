@@ -1,5 +1,4 @@
 import type { INestApplication, Provider } from '@nestjs/common';
-import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { DeliveryOperations } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
@@ -11,6 +10,7 @@ import { createTestDatabase, type TestDatabase } from '../../../support/test-dat
 import { until } from '../../../support/until';
 import { startTestReceiver, type TestReceiver } from '../../../support/receiver';
 import { newKeyring } from '../../../webhooks/support/webhooks-app';
+import { createHttpApp, type Platform } from '../../../support/http-platforms';
 
 const eventTypes = {
   'order.paid': eventType<object>({ description: 'An order was paid.', example: {} }),
@@ -51,10 +51,7 @@ interface Additions {
   readonly beforeListen?: (app: INestApplication) => void;
 }
 
-export async function startStage(
-  platform: 'express' | 'fastify' = 'express',
-  additions: Additions = {},
-): Promise<Stage> {
+export async function startStage(platform: Platform = 'express', additions: Additions = {}): Promise<Stage> {
   const database = await createTestDatabase();
   const receivers = await Promise.all([204, 500, 410].map(answering));
   const logged: string[] = [];
@@ -135,7 +132,7 @@ async function answering(status: number): Promise<TestReceiver> {
 
 async function startApp(
   url: string,
-  platform: 'express' | 'fastify',
+  platform: Platform,
   logged: string[],
   { providers = [], beforeListen }: Additions,
 ): Promise<INestApplication> {
@@ -159,10 +156,7 @@ async function startApp(
   });
   const logger = { log: () => {}, warn: () => {}, error: (...parts: unknown[]) => logged.push(parts.join(' ')) };
   const options = { forceCloseConnections: true, logger };
-  const app =
-    platform === 'fastify'
-      ? module.createNestApplication(new FastifyAdapter(), options)
-      : module.createNestApplication(options);
+  const app = createHttpApp(module, platform, options);
   beforeListen?.(app);
   await app.listen(0, '127.0.0.1');
   return app;

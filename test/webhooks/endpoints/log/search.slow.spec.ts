@@ -4,11 +4,12 @@ import { DataSource } from 'typeorm';
 import { workOf } from '../../../admin/support/work';
 import { useApp } from '../../../support/fixture';
 import { SenderApp } from '../../support/sender-app';
+import { type Platform, platforms } from '../../../support/http-platforms';
 
 const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
-const start = (url: string, platform: 'express' | 'fastify' = 'express') =>
+const start = (url: string, platform: Platform = 'express') =>
   SenderApp.start(url, {
     platform,
     webhooks: { api: { guards: [{ canActivate: () => true }], tenantOf: ({ headers }) => headers['x-tenant'] } },
@@ -118,7 +119,7 @@ function cellsOf(text: string, separator: string): string[][] {
   return rows.slice(0, -1);
 }
 
-describe.each(['express', 'fastify'] as const)('the export on %s', (platform) => {
+describe.each(platforms)('the export on %s', (platform) => {
   let api: SenderApp;
 
   beforeAll(async () => void (api = await start(database.url, platform)));

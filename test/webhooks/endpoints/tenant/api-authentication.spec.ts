@@ -1,7 +1,8 @@
 import { useApp } from '../../../support/fixture';
 import { SenderApp } from '../../support/sender-app';
+import { platforms } from '../../../support/http-platforms';
 
-describe.each(['express', 'fastify'] as const)('the JSON API on %s', (platform) => {
+describe.each(platforms)('the JSON API on %s', (platform) => {
   const { database, keep } = useApp({ database: 'shared' });
   let sender: SenderApp;
   const guards = [{ canActivate: () => true }];

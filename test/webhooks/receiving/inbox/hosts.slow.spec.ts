@@ -9,6 +9,7 @@ import {
   Controller,
   HttpCode,
   type INestApplication,
+  Logger,
   type MiddlewareConsumer,
   Module,
   Post,
@@ -100,7 +101,7 @@ const any = { type: '*/*', limit: '1mb' };
 const keepRaw = (request: object, _: unknown, rawBody: Buffer) => Object.assign(request, { rawBody });
 
 interface Row {
-  readonly only?: Platform;
+  readonly only?: readonly Platform[];
   readonly host?: Host;
   readonly use?: Middleware[];
   /** How many of them collect the body. */
@@ -109,10 +110,17 @@ interface Row {
 
 const rows: Record<string, Row> = {
   'the parsers of Nest': {},
-  'express.json and urlencoded': { only: 'express', use: [express.json({ verify: keepRaw }), express.urlencoded()] },
-  'express.raw': { only: 'express', use: [express.raw(any)] },
-  'express.text': { only: 'express', use: [express.text(any)] },
-  'a parser inside a middleware, then data and end': { only: 'express', use: [wrappedJson, withEvents], collectors: 1 },
+  'express.json and urlencoded': {
+    only: ['express', 'node'],
+    use: [express.json({ verify: keepRaw }), express.urlencoded()],
+  },
+  'express.raw': { only: ['express', 'node'], use: [express.raw(any)] },
+  'express.text': { only: ['express', 'node'], use: [express.text(any)] },
+  'a parser inside a middleware, then data and end': {
+    only: ['express', 'node'],
+    use: [wrappedJson, withEvents],
+    collectors: 1,
+  },
   'data and end': { use: [withEvents], collectors: 1 },
   'a rawBody of text': { use: [asText] },
   'raw-body': { use: [collecting((request) => require('raw-body')(request))], collectors: 1 },
@@ -121,8 +129,8 @@ const rows: Record<string, Row> = {
   'a listener that does not wait': { use: [counting, waiting] },
   'serverless-http, REST API': { host: lambda(serverlessHttp, '1.0') },
   'serverless-http, HTTP API, data and end': { host: lambda(serverlessHttp, '2.0'), use: [withEvents], collectors: 1 },
-  '@codegenie/serverless-express': { only: 'express', host: lambda(serverlessExpress, '1.0') },
-  '@fastify/aws-lambda': { only: 'fastify', host: lambda(fastifyLambda, '2.0') },
+  '@codegenie/serverless-express': { only: ['express'], host: lambda(serverlessExpress, '1.0') },
+  '@fastify/aws-lambda': { only: ['fastify'], host: lambda(fastifyLambda, '2.0') },
   'a host that offers the bytes again': { host: likeVercel },
   'that host, then data and end': { host: likeVercel, use: [withEvents], collectors: 1 },
   'a host that parses and keeps rawBody': { host: behindParser(express.text({ ...any, verify: keepRaw })) },
@@ -143,17 +151,20 @@ const requests: [body: Buffer, headers?: object, wire?: Buffer][] = [
 const requestsTo = (path: string, row: string) =>
   path === '/own' && row !== 'the parsers of Nest' ? firstInCi(requests) : requests;
 
-/** CI tries each row on Express. Of the rows for both platforms, Fastify gets one for each way to get the bytes. */
-const onFastifyInCi = [
+/** CI tries each row on Express. The other platforms get one for each way to get the bytes. */
+const onOthersInCi = [
   'the parsers of Nest',
+  'express.json and urlencoded',
+  '@fastify/aws-lambda',
   'several readers in turn',
   'serverless-http, HTTP API, data and end',
   'that host, then data and end',
   'a host that parses and keeps rawBody',
 ];
 const rowsOf = (platform: Platform) =>
-  Object.entries(rows).filter(([name, { only }]) =>
-    only ? only === platform : isLongRun || platform === 'express' || onFastifyInCi.includes(name),
+  Object.entries(rows).filter(
+    ([name, { only }]) =>
+      (only?.includes(platform) ?? true) && (isLongRun || platform === 'express' || onOthersInCi.includes(name)),
   );
 
 describe.each(platforms)('on %s', (platform) => {
@@ -206,7 +217,9 @@ describe.each(platforms)('on %s', (platform) => {
     for (const host of [likeVercel, lambda(serverlessHttp, '2.0'), behindParser(express.json({ verify: keepRaw }))]) {
       expect(await answered(host(app)('/own/parsed', json, fromGitHub(json)))).toBe(201);
     }
-    expect(parsed).toEqual(Array(3).fill({ name: 'Zoë é', total: 1 }));
+    const value = { name: 'Zoë é', total: 1 };
+    // The parsers of @nestjs/platform-node keep the Buffer that serverless-http leaves as the body, on every route.
+    expect(parsed).toEqual([value, platform === 'node' ? json : value, value]);
   });
 
   it.each<[string, Host]>([
@@ -239,6 +252,11 @@ describe.each(platforms)('on %s', (platform) => {
     for (const path of paths) expect(await post(path, json, fromGitHub(json))).toBe(200);
     expect(seen).toEqual(platform === 'fastify' ? paths : ['/own']);
   });
+});
+
+it('warns that the parsers of an unknown HTTP adapter get the bodies first', async () => {
+  await start('express', { main: (app) => jest.spyOn(app.getHttpAdapter(), 'getType').mockReturnValue('h3') });
+  expect(Logger.prototype.warn).toHaveBeenCalledWith(expect.stringMatching(/HTTP adapter "h3".*rawBody: true/));
 });
 
 it.each(['onRequest', 'preParsing'])(

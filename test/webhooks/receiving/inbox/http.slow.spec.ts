@@ -6,6 +6,8 @@ import {
   Body,
   Controller,
   type INestApplication,
+  type MiddlewareConsumer,
+  Module,
   Post,
   type RawBodyRequest,
   Req,
@@ -100,10 +102,10 @@ describe.each(platforms)('on %s', (platform) => {
     app = await serve(database.url, platform, {
       receive,
       providers,
-      controllers: [OwnRoutes, ParsedRoutes, ...(platform === 'express' ? [Fallback] : [])],
+      controllers: [OwnRoutes, ParsedRoutes, ...(platform !== 'fastify' ? [Fallback] : [])],
       main(main) {
         main.setGlobalPrefix('api', { exclude: ['hooks/strict'] }).enableVersioning({ type: VersioningType.URI });
-        if (platform === 'express') main.useBodyParser('json', { limit: '1kb', type: ['json', 'text/x-json'] });
+        if (platform !== 'fastify') main.useBodyParser('json', { limit: '1kb', type: ['json', 'text/x-json'] });
         else {
           main.useBodyParser(/^text\/x-json/, {}, (_: unknown, body: Buffer, done: any) =>
             done(null, JSON.parse(String(body))),
@@ -191,7 +193,7 @@ describe.each(platforms)('on %s', (platform) => {
   it.each([
     ['application/json', '{"a":1}', { a: 1 }],
     ['text/x-json', '{"a":1}', { a: 1 }],
-    [form, 'a[b]=1', platform === 'express' ? { a: { b: '1' } } : { 'a[b]': '1' }],
+    [form, 'a[b]=1', platform !== 'fastify' ? { a: { b: '1' } } : { 'a[b]': '1' }],
     ['application/json', jsonOf(5_000), JSON.parse(jsonOf(5_000))],
     [form, `a=${'x'.repeat(200_000)}`, { a: 'x'.repeat(200_000) }],
   ])('gives a controller the parsed body too (%#)', async (type, body, parsed) => {
@@ -200,13 +202,13 @@ describe.each(platforms)('on %s', (platform) => {
   });
 
   it('leaves the parsers’ limits in force for other routes', async () => {
-    const body = jsonOf(platform === 'express' ? 2_000 : 1_100_000);
+    const body = jsonOf(platform !== 'fastify' ? 2_000 : 1_100_000);
     const post = (text: string, options = {}) =>
       send(`${base}/v1/own/settings`, '{', fromGitHub(text, { 'content-length': text.length }), options);
     expect(await post('{')).toMatchObject({ status: 400 });
-    // Fastify answers before it has read the body, and Express afterwards.
+    // Fastify answers before it has read the body, and the others afterwards.
     const large =
-      platform === 'express'
+      platform !== 'fastify'
         ? send(`${base}/v1/own/settings`, body, fromGitHub(body))
         : post(body, { before: new Promise(() => undefined) });
     expect(await large).toMatchObject({ status: 413 });
@@ -314,6 +316,44 @@ it.each(platforms)('serves its route on %s beside a global guard and a filter th
   } finally {
     await app.close();
   }
+});
+
+// Only this router prefers a specific route within a run of routes, and an earlier run to a later one.
+describe.each(platforms.filter((platform) => platform === 'node'))('the router of %s', (platform) => {
+  @Controller('hooks/tenants')
+  class Neighbour {
+    @Post('settings')
+    settings(): void {}
+  }
+
+  @Module({})
+  class WithMiddleware {
+    configure(consumer: MiddlewareConsumer): void {
+      consumer.apply((_request: unknown, _response: unknown, next: () => void) => next()).forRoutes(Neighbour);
+    }
+  }
+
+  it.each([
+    ['a more specific controller, with the limit of the parsers', [], 413],
+    ['the module’s route, if a middleware stands between it and that controller', [WithMiddleware], 200],
+  ])('gives a large body to %s', async (_name, imports, status) => {
+    keyStore = () => 'secret';
+    const app = await serve(database.url, platform, { receive, providers, imports, controllers: [Neighbour] });
+    try {
+      const body = jsonOf(200_000);
+      const post = async (path: string) =>
+        send(
+          `${await app.getUrl()}${path}`,
+          body,
+          fromGitHub(body, { 'x-signature': hmac('secret', body), 'x-id': path }),
+        );
+      expect(await post('/hooks/tenants/settings')).toMatchObject({ status });
+      for (const path of ['/hooks/github/', '/%68ooks/github?a=/b']) expect(await post(path)).toMatchObject(stored);
+      expect(await post('/hooks/%FF')).toMatchObject({ status: 400 });
+    } finally {
+      await app.close();
+    }
+  });
 });
 
 it.each<[Setup['receive'], string]>([

@@ -1,8 +1,7 @@
-// Receives GitHub's webhooks at /hooks: small-heap.child.ts <express|fastify> <database URL> <secret>
+// Receives GitHub's webhooks at /hooks: small-heap.child.ts <express|fastify|node> <database URL> <secret>
 import 'reflect-metadata';
 import { Injectable, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
-import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { ScheduleModule } from '@nestjs/schedule';
 import { DeliveriesModule, DeliveryHandler } from 'nest-deliveries';
 import { received, WebhookKeyring, WebhooksModule } from 'nest-deliveries/webhooks';
@@ -29,9 +28,9 @@ class Members {
 class AppModule {}
 
 async function main(): Promise<void> {
-  const app = await (platform === 'fastify'
-    ? NestFactory.create(AppModule, new FastifyAdapter(), { logger: ['error'] })
-    : NestFactory.create(AppModule, { logger: ['error'] }));
+  const { ExpressAdapter, FastifyAdapter, NodeAdapter } = require(`@nestjs/platform-${platform}`);
+  const Adapter = ExpressAdapter ?? FastifyAdapter ?? NodeAdapter;
+  const app = await NestFactory.create(AppModule, new Adapter(), { logger: ['error'] });
   await app.listen(0, '127.0.0.1');
   process.send!(await app.getUrl());
 }

@@ -3,13 +3,12 @@ import { once } from 'node:events';
 import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import type { INestApplication, Type } from '@nestjs/common';
-import { FastifyAdapter } from '@nestjs/platform-fastify';
 import { WebhooksModule, type WebhooksOptions } from 'nest-deliveries/webhooks';
 import { keyringOf, secrets } from '../../../handlers/inbox-app';
 import { compileDeliveriesApp, type TestOptions } from '../../../support/deliveries-app';
+import { createHttpApp, type Platform } from '../../../support/http-platforms';
 
-export const platforms = ['express', 'fastify'] as const;
-export type Platform = (typeof platforms)[number];
+export { type Platform, platforms } from '../../../support/http-platforms';
 
 export interface Setup extends TestOptions {
   readonly receive: NonNullable<WebhooksOptions['receive']>;
@@ -28,10 +27,7 @@ export async function serve(url: string, platform: Platform, setup: Setup): Prom
     ...options,
     imports: [webhooks, ...imports],
   });
-  const app =
-    platform === 'express'
-      ? module.createNestApplication({ logger: false })
-      : module.createNestApplication(new FastifyAdapter(), { logger: false });
+  const app = createHttpApp(module, platform, { logger: false });
   try {
     // `NestFactory` does this. Without it, `app.use` is missing on Fastify in NestJS 10.
     await app.getHttpAdapter().init?.();

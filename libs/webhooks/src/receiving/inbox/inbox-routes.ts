@@ -4,8 +4,10 @@ import { DeliveriesLogger } from '../../../../options/src';
 import { servedPath } from '../../../../pages/src';
 import { WebhookConfigurationError } from '../../core/errors';
 import { markRoute } from '../verify/early-bodies';
-import { ExpressBodies } from '../verify/express-bodies';
+import { ExpressRouter } from '../verify/express-router';
 import { readFastifyBodies } from '../verify/fastify-bodies';
+import { MiddlewareBodies } from '../verify/middleware-bodies';
+import { PlatformNodeRouter } from '../verify/platform-node-router';
 import { sourcesByMethod } from '../verify/verify-webhook';
 import { type PlatformRequest, WebhookReceivers } from '../verify/webhook-receivers';
 import type { WebhookVerifier } from '../verify/webhook-verifier';
@@ -25,6 +27,8 @@ const hasPath = (sender: WebhookVerifier): sender is RoutedSender => Boolean(sen
 export class InboxRoutes {
   /** The HTTP adapter. Undefined in a process without HTTP, or without a route for webhooks. */
   private adapter: AbstractHttpAdapter | undefined;
+  /** The router, if the adapter is that of `@nestjs/platform-node`. */
+  private nodeRouter: PlatformNodeRouter | undefined;
 
   constructor(
     private readonly host: HttpAdapterHost,
@@ -45,7 +49,10 @@ export class InboxRoutes {
     const hasControllers = this.markControllers();
     if (!adapter || (senders.length === 0 && !hasControllers)) return;
     this.adapter = adapter;
-    if (adapter.getType() === 'fastify') readFastifyBodies(adapter.getInstance());
+    const type = adapter.getType();
+    if (type === 'fastify') readFastifyBodies(adapter.getInstance());
+    else if (type === 'node') this.nodeRouter = new PlatformNodeRouter(adapter);
+    else if (type !== 'express') warnOfUnknownAdapter(type);
     requireDistinctPaths(senders);
     // Express takes the first route that matches, so `hooks/stripe` must come before `hooks/:tenant`.
     for (const sender of senders.toSorted((a, b) => (normalizedPath(a) < normalizedPath(b) ? -1 : 1))) {
@@ -54,8 +61,8 @@ export class InboxRoutes {
   }
 
   /**
-   * Checks that each sender with a path has a handler, and installs early body reading on Express. Call it after Nest
-   * has added the routes of controllers.
+   * Checks that each sender with a path has a handler, and installs early body reading in front of the middleware. Call
+   * it after Nest has added the routes of controllers.
    *
    * @throws WebhookConfigurationError
    */
@@ -69,8 +76,8 @@ export class InboxRoutes {
           `@DeliveryHandler(received('${unhandled.source}')), also to processes that only store.`,
       );
     }
-    if (adapter.getType() !== 'express') return;
-    new ExpressBodies(adapter.getInstance(), (source, refusal) => receivers.refuse(source, refusal)).install();
+    const router = adapter.getType() === 'express' ? new ExpressRouter(adapter.getInstance()) : this.nodeRouter;
+    if (router) new MiddlewareBodies(router, (source, refusal) => receivers.refuse(source, refusal)).install();
   }
 
   /**
@@ -124,6 +131,14 @@ export class InboxRoutes {
       return json(500, { statusCode: 500, message: 'Internal server error' });
     }
   }
+}
+
+/** Logs what an application must do itself if its HTTP adapter doesn't let the module read bodies early. */
+function warnOfUnknownAdapter(type: string): void {
+  new DeliveriesLogger('Webhooks').warn(
+    `The HTTP adapter "${type}" is not supported, so its body parsers get received webhooks first. ` +
+      "Create the application with rawBody: true, and raise the parsers' limits to those of the senders.",
+  );
 }
 
 /**

@@ -8,7 +8,7 @@ import { Refusal } from './refusal';
 import { SenderLog } from './sender-log';
 import { type Verification, WebhookVerifier, type WebhookVerifierOptions } from './webhook-verifier';
 
-/** The parts of an Express or Fastify request that are used here. */
+/** The parts of an HTTP adapter's request that are used here. */
 export interface PlatformRequest extends IncomingMessage {
   readonly originalUrl?: string;
   readonly params?: Record<string, string>;

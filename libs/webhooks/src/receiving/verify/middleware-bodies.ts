@@ -3,32 +3,33 @@ import { finished } from 'node:stream';
 import { earlyBodies, type EarlyRoute, parseBodyFallback, readBodyEarly, routeMarkFromHandler } from './early-bodies';
 import { Refusal } from './refusal';
 
-/** The `next` callback of an Express middleware. */
+/** The `next` callback of a middleware. */
 type Next = (error?: unknown) => void;
-/** An Express middleware or route handler. */
-type Handler = (request: ExpressRequest, response: ServerResponse, next: Next) => unknown;
+/** A middleware or route handler. */
+export type Handler = (request: RoutedRequest, response: ServerResponse, next: Next) => unknown;
 
-interface ExpressRequest extends IncomingMessage {
+/** A request of Express or of `@nestjs/platform-node`. */
+export interface RoutedRequest extends IncomingMessage {
   readonly method: string;
   readonly path: string;
   body?: unknown;
   rawBody?: Buffer;
 }
 
-/** An entry in the stack of Express's router: a middleware or a route. */
-interface Layer {
-  readonly name: string;
-  handle: Handler;
-  readonly route?: { readonly methods: Record<string, boolean>; readonly stack: readonly { handle: Handler }[] };
-  match(path: string): unknown;
+/** An application that passes each request through a stack of middleware. Calling it starts at the first one. */
+export interface MiddlewareApp extends Handler {
+  use(middleware: Handler | ((error: unknown, ...rest: Parameters<Handler>) => unknown)): void;
 }
 
-/** The parts of an Express application that early body reading uses. */
-export interface ExpressApp extends Handler {
-  readonly router: { readonly stack: Layer[] };
-  /** The router of Express 4, where reading `router` throws. */
-  readonly _router?: { readonly stack: Layer[] };
-  use(middleware: Handler | ((error: unknown, ...rest: Parameters<Handler>) => unknown)): void;
+/** What early body reading needs from the router of an HTTP adapter. */
+export interface MiddlewareRouter {
+  readonly app: MiddlewareApp;
+  /** Adds a middleware in front of those of the application. */
+  useFirst(middleware: Handler): void;
+  /** Replaces each middleware whose function has a matching name. */
+  wrapMiddleware(namePattern: RegExp, wrap: (middleware: Handler) => Handler): void;
+  /** Returns the handler of the route that will serve a request, if that is a webhook route. */
+  findWebhookHandler(request: RoutedRequest, response: ServerResponse): Handler | undefined;
 }
 
 /** Matches the `type` of the body-parser errors that must not reject a webhook with a valid signature. */
@@ -38,10 +39,8 @@ const tolerableParserErrors =
 /** Matches the names of body-parser's middleware functions. Nest recognises them by these names too. */
 const parserNamePattern = /^(json|urlencoded|raw|text)Parser$/;
 
-/** Reads the bodies of webhook routes on Express, before any other middleware runs. */
-export class ExpressBodies {
-  /** The router's layers for the routes that are marked as webhook routes. */
-  private webhookLayers: readonly Layer[] = [];
+/** Reads the bodies of webhook routes on Express and `@nestjs/platform-node`, before any other middleware runs. */
+export class MiddlewareBodies {
   /** The requests whose body was put back into the stream for the application's parsers. */
   private readonly awaitingParsers = new WeakSet<IncomingMessage>();
   /** Requests for the module's own routes, which need no parser. */
@@ -49,7 +48,7 @@ export class ExpressBodies {
 
   /** @param refuse records the refusal of a controller's request, and returns the error for it */
   constructor(
-    private readonly app: ExpressApp,
+    private readonly router: MiddlewareRouter,
     private readonly refuse: (source: string, refusal: Refusal) => unknown,
   ) {}
 
@@ -58,49 +57,29 @@ export class ExpressBodies {
    * and before Nest adds its error handler.
    */
   install(): void {
-    const { stack } = this;
-    this.webhookLayers = stack.filter((layer) => layer.route && routeMarkFromHandler(lastRouteHandler(layer)));
-    for (const layer of stack.filter(({ name }) => parserNamePattern.test(name))) {
-      layer.handle = new Proxy(layer.handle, {
-        apply: (parse, _, [request, response, next]: Parameters<Handler>) => {
-          if (request.readableEnded && earlyBodies.has(request)) markAsRead(request);
-          return this.moduleRouteRequests.has(request) ? next() : parse(request, response, next);
-        },
-      });
-    }
-    this.app.use((request: ExpressRequest, response: ServerResponse, next: Next) => {
-      const handler = this.findWebhookHandler(request);
+    const { router } = this;
+    router.wrapMiddleware(parserNamePattern, (parser) => this.skippable(parser));
+    router.useFirst((request: RoutedRequest, response: ServerResponse, next: Next) => {
+      const handler = earlyBodies.has(request) ? undefined : router.findWebhookHandler(request, response);
       const route = handler && routeMarkFromHandler(handler);
       if (!handler || !route) return next();
       // Express 4 doesn't pass a rejection to its error handlers.
       // oxlint-disable-next-line promise/no-callback-in-promise
       return this.read(handler, route, request, response, next).catch(next);
     });
-    // Move the new middleware to the front, but behind `expressInit`, which adds the methods of requests and responses
-    // in Express 4.
-    const front = stack.findIndex(({ name }) => name === 'expressInit') + 1;
-    stack.splice(front, 0, ...stack.splice(-1));
-    this.app.use((error: unknown, request: ExpressRequest, response: ServerResponse, next: Next) =>
+    router.app.use((error: unknown, request: RoutedRequest, response: ServerResponse, next: Next) =>
       this.afterParserError(error, request, response, next),
     );
   }
 
-  /** The middleware and routes of the application's router, in the order in which they run. */
-  private get stack(): Layer[] {
-    return (this.app['_router'] ?? this.app.router).stack;
-  }
-
-  /** Returns the handler of the webhook route that will serve a request, unless its body has already been read. */
-  private findWebhookHandler(request: ExpressRequest): Handler | undefined {
-    const matchesRequest = (layer: Layer): boolean => {
-      const { methods } = layer.route ?? {};
-      return Boolean(
-        methods && (methods['_all'] || methods[request.method.toLowerCase()]) && layer.match(request.path),
-      );
-    };
-    if (!this.webhookLayers.some(matchesRequest) || earlyBodies.has(request)) return undefined;
-    const first = this.stack.find(matchesRequest);
-    return first && this.webhookLayers.includes(first) ? lastRouteHandler(first) : undefined;
+  /** Wraps a parser, so that it skips the module's own routes and bodies that have been consumed. It keeps its name. */
+  private skippable(parser: Handler): Handler {
+    return new Proxy(parser, {
+      apply: (parse, _, [request, response, next]: Parameters<Handler>) => {
+        if (request.readableEnded && earlyBodies.has(request)) markAsRead(request);
+        return this.moduleRouteRequests.has(request) ? next() : parse(request, response, next);
+      },
+    });
   }
 
   /** Reads the body of a webhook request, and then passes the request on or refuses it. */
@@ -130,18 +109,15 @@ export class ExpressBodies {
       tolerableParserErrors.test(type) || (type === 'entity.verify.failed' && this.moduleRouteRequests.has(request));
     if (!isParserError || !this.awaitingParsers.delete(request)) return next(error);
     parseWithoutMiddleware(request);
-    finished(request.resume(), () => this.app(request, response, next));
+    finished(request.resume(), () => this.router.app(request, response, next));
   }
 }
 
-/** Returns the last handler of an Express route, which is the one that responds. */
-const lastRouteHandler = ({ route }: Layer): Handler => route!.stack.at(-1)!.handle;
-
 /** Sets `request.body` from the bytes that were read early, so that the application's parsers skip the request. */
-function parseWithoutMiddleware(request: ExpressRequest): void {
+function parseWithoutMiddleware(request: RoutedRequest): void {
   request.body = parseBodyFallback(request, earlyBodies.get(request) as Buffer);
   markAsRead(request);
 }
 
 /** Makes body-parser 1 skip a request, because it fails on a stream that has ended. Version 2 checks the stream. */
-const markAsRead = (request: ExpressRequest): ExpressRequest => Object.assign(request, { _body: true });
+const markAsRead = (request: RoutedRequest): RoutedRequest => Object.assign(request, { _body: true });

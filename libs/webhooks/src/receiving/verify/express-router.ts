@@ -1,0 +1,59 @@
+import { routeMarkFromHandler } from './early-bodies';
+import type { Handler, MiddlewareApp, MiddlewareRouter, RoutedRequest } from './middleware-bodies';
+
+/** An entry in the stack of Express's router: a middleware or a route. */
+interface Layer {
+  readonly name: string;
+  handle: Handler;
+  readonly route?: { readonly methods: Record<string, boolean>; readonly stack: readonly { handle: Handler }[] };
+  match(path: string): unknown;
+}
+
+/** The parts of an Express application that early body reading uses. */
+export interface ExpressApp extends MiddlewareApp {
+  readonly router: { readonly stack: Layer[] };
+  /** The router of Express 4, where reading `router` throws. */
+  readonly _router?: { readonly stack: Layer[] };
+}
+
+/** The router of Express 4 and 5. Create it when all routes exist. */
+export class ExpressRouter implements MiddlewareRouter {
+  /** The layers of the routes that are marked as webhook routes. */
+  private readonly webhookLayers: readonly Layer[];
+
+  constructor(readonly app: ExpressApp) {
+    this.webhookLayers = this.stack.filter((layer) => layer.route && routeMarkFromHandler(lastRouteHandler(layer)));
+  }
+
+  /** The middleware and routes of the application, in the order in which they run. */
+  private get stack(): Layer[] {
+    return (this.app['_router'] ?? this.app.router).stack;
+  }
+
+  useFirst(middleware: Handler): void {
+    const { stack } = this;
+    this.app.use(middleware);
+    // `expressInit` stays in front, because it adds the methods of requests and responses in Express 4.
+    const front = stack.findIndex(({ name }) => name === 'expressInit') + 1;
+    stack.splice(front, 0, ...stack.splice(-1));
+  }
+
+  wrapMiddleware(namePattern: RegExp, wrap: (middleware: Handler) => Handler): void {
+    for (const layer of this.stack) if (namePattern.test(layer.name)) layer.handle = wrap(layer.handle);
+  }
+
+  findWebhookHandler(request: RoutedRequest): Handler | undefined {
+    const matchesRequest = (layer: Layer): boolean => {
+      const { methods } = layer.route ?? {};
+      return Boolean(
+        methods && (methods['_all'] || methods[request.method.toLowerCase()]) && layer.match(request.path),
+      );
+    };
+    if (!this.webhookLayers.some(matchesRequest)) return undefined;
+    const first = this.stack.find(matchesRequest);
+    return first && this.webhookLayers.includes(first) ? lastRouteHandler(first) : undefined;
+  }
+}
+
+/** Returns the last handler of an Express route, which is the one that responds. */
+const lastRouteHandler = ({ route }: Layer): Handler => route!.stack.at(-1)!.handle;
