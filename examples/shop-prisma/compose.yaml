@@ -3,4 +3,4 @@ services:
     image: postgres:18
     environment:
       POSTGRES_PASSWORD: postgres
-    ports: ['5432:5432']
+    ports: ['127.0.0.1:5432:5432']

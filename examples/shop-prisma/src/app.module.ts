@@ -1,6 +1,8 @@
 import { Module } from '@nestjs/common';
 import { ScheduleModule } from '@nestjs/schedule';
+import { TerminusModule } from '@nestjs/terminus';
 import { DeliveriesModule } from 'nest-deliveries';
+import { HealthController } from './health.controller.js';
 import { OperatorsGuard } from './operators.guard.js';
 import { OrdersController } from './orders.controller.js';
 import { OrdersService } from './orders.service.js';
@@ -10,9 +12,10 @@ import { WarehouseChannel } from './warehouse.channel.js';
 @Module({
   imports: [
     ScheduleModule.forRoot(),
+    TerminusModule,
     DeliveriesModule.forRoot({ connection: process.env.DATABASE_URL, admin: { guards: [OperatorsGuard] } }),
   ],
-  controllers: [OrdersController],
+  controllers: [OrdersController, HealthController],
   providers: [PrismaService, OrdersService, WarehouseChannel],
 })
 export class AppModule {}

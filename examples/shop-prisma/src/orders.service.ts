@@ -13,7 +13,8 @@ export class OrdersService {
   place(item: string) {
     return this.prisma.$transaction(async (tx) => {
       const order = await tx.order.create({ data: { item } });
-      await this.recorder.record(tx, { type: 'order_placed', payload: { orderId: order.id, item } });
+      // The dashboard's search finds the order by its subject.
+      await this.recorder.record(tx, { type: 'order_placed', subject: order.id, payload: { orderId: order.id, item } });
       return order;
     });
   }

@@ -1,7 +1,9 @@
 import { Module } from '@nestjs/common';
 import { ScheduleModule } from '@nestjs/schedule';
+import { TerminusModule } from '@nestjs/terminus';
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesModule } from 'nest-deliveries';
+import { HealthController } from './health.controller';
 import { OperatorsGuard } from './operators.guard';
 import { Order } from './order.entity';
 import { OrdersController } from './orders.controller';
@@ -20,9 +22,10 @@ import { WarehouseChannel } from './warehouse.channel';
       installExtensions: false,
     }),
     ScheduleModule.forRoot(),
+    TerminusModule,
     DeliveriesModule.forRoot({ admin: { guards: [OperatorsGuard] } }),
   ],
-  controllers: [OrdersController],
+  controllers: [OrdersController, HealthController],
   providers: [OrdersService, WarehouseChannel],
 })
 export class AppModule {}

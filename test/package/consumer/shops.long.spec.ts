@@ -24,8 +24,8 @@ test.each(['shop-typeorm', 'shop-prisma'])('the example %s works after npm insta
   cpSync(join(root, 'examples', name), cwd, { recursive: true });
   await run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', tarball.path], { cwd });
   const database = await createTestDatabase({ empty: true });
-  // Its own test places an order, and expects it to arrive.
+  // Its own tests send an order, find it by its id, and ask the health check.
   const { stdout } = await run('npm', ['test'], { cwd, env: { ...process.env, DATABASE_URL: database.url } });
-  expect(stdout).toMatch(/^(#|ℹ) pass 1$/m);
+  expect(stdout).toMatch(/^(#|ℹ) pass 3$/m);
   await database.drop();
 });
