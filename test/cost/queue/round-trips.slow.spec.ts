@@ -1,6 +1,7 @@
 import { DeliveryWorkers, DeliveryRecorder } from 'nest-deliveries';
 import { received, WebhookInbox, WebhooksModule } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
+import { DataSource } from 'typeorm';
 import { openers } from '../../queue/database/transactions/clients/clients';
 import { runIn, startWith } from '../../handlers/clients';
 import { keyringOf, secrets } from '../../handlers/inbox-app';
@@ -50,23 +51,49 @@ it.each([
 });
 
 it.each([
-  [4, {}],
-  [5, { orderingKey: () => 'all' }],
-])('inbox.store takes %d round trips with BEGIN and COMMIT, and its handler runs', async (expected, options) => {
-  const receive = { github: { github: [secrets.github] } };
-  const { module } = await fixture.start([handlerOf(received('github'), { name: 'a', ...options })], {
-    imports: [WebhooksModule.forRoot({ keyring: keyringOf('a'), receive })],
-    // Without polls, only the wake-up can start a handler. The next delivery of a key may be left to a poll.
-    pollInterval: 'orderingKey' in options ? 50 : '1h',
-    wakeUps: true,
-    listen: false,
-  });
-  const store = (n: number) =>
-    module.get(WebhookInbox).store({ source: 'github', id: `${expected}-${n}`, kind: 'push', body: Buffer.from('{}') });
-  for (let n = 0; n < 10; n += 1) expect(await statementsBeside('webhook_receipts', () => store(n))).toBe(expected);
-  expect(await statementsBeside('webhook_receipts', () => store(0))).toBe(3);
-  expect(await fixture.ended()).toHaveLength(10);
-});
+  ['TypeORM', 1],
+  ['pg', 2],
+] as const)(
+  'an ordered record in a transaction of %s takes %d round trips, and one more above 20 deliveries',
+  async (name, expected) => {
+    const handler = handlerOf(orderPaid, { name: 'a', orderingKey: ({ orderId }) => orderId });
+    const app = await fixture.application(name, [handler], { workers: 0 });
+    const client =
+      name === 'pg' ? fixture.keep(await openers(require).pg(fixture.database.url)) : app.module.get(DataSource);
+    const roundTripsFor = async (count: number): Promise<number> => {
+      const transact = () => client.transaction((tx: any) => app.recorder.record(tx, orders(count)));
+      const beginAndCommit = 2;
+      return (await statementsBeside('delivery_orderings', transact)) - beginAndCommit;
+    };
+    await record(app, ...orders(1));
+    expect(await roundTripsFor(1)).toBe(expected);
+    expect(await roundTripsFor(20)).toBe(expected);
+    expect(await roundTripsFor(21)).toBe(expected + 1);
+    expect(await fixture.deliveries()).toHaveLength(43);
+  },
+);
+
+it.each([
+  ['without', {}],
+  ['with', { orderingKey: () => 'all' }],
+])(
+  'inbox.store takes 4 round trips with BEGIN and COMMIT %s an ordering key, and its handler runs',
+  async (name, options) => {
+    const receive = { github: { github: [secrets.github] } };
+    const { module } = await fixture.start([handlerOf(received('github'), { name: 'a', ...options })], {
+      imports: [WebhooksModule.forRoot({ keyring: keyringOf('a'), receive })],
+      // Without polls, only the wake-up can start a handler. The next delivery of a key may be left to a poll.
+      pollInterval: 'orderingKey' in options ? 50 : '1h',
+      wakeUps: true,
+      listen: false,
+    });
+    const store = (n: number) =>
+      module.get(WebhookInbox).store({ source: 'github', id: `${name}-${n}`, kind: 'push', body: Buffer.from('{}') });
+    for (let n = 0; n < 10; n += 1) expect(await statementsBeside('webhook_receipts', () => store(n))).toBe(4);
+    expect(await statementsBeside('webhook_receipts', () => store(0))).toBe(3);
+    expect(await fixture.ended()).toHaveLength(10);
+  },
+);
 
 it.each([
   ['pg', 2],

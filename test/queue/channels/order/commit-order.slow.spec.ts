@@ -108,6 +108,9 @@ it('a transaction that uses a locked key waits for the commit, and its delivery 
   await arrived(to, 'a', 0, 1, 2, 3);
   expect(to.mostInFlightOfAKey()).toBe(1);
   expect(await database.query('SELECT ordinal FROM deliveries.deliveries GROUP BY ordinal')).toHaveLength(4);
+  // The waiting call has read the clock only after it got the lock.
+  const byTime = await database.query(`SELECT payload->'n' AS n FROM deliveries.deliveries ORDER BY created_at`);
+  expect(byTime).toEqual([0, 1, 2, 3].map((n) => ({ n })));
 });
 
 it('a transaction that waits for a key locked in a savepoint continues when the other transaction ends, at the latest', async () => {

@@ -27,6 +27,7 @@ import {
   deleteDeliveries,
   insertsWithEmail,
   insertsWithStory,
+  insertWithOrdinals,
 } from './insert.sql';
 import { insertKeyedEmail, type KeyedEmail, keyedEmailValues, type KeyHolder } from './keyed-email.sql';
 import { recordRepeats, repeatValues } from './repeats.sql';
@@ -60,6 +61,15 @@ export interface NewDelivery extends DeliveryRow {
  */
 const maxDedupeTries = 20;
 
+/** The most deliveries whose insert also takes their ordinals. That statement compares each with all of their keys. */
+const maxDeliveriesWithOrdinals = 20;
+
+/** Whether one of these deliveries has an ordering key, and {@link DeliveryInserter.insertWithOrdinals} can write all. */
+export const mayInsertWithOrdinals = (deliveries: readonly NewDelivery[]): boolean =>
+  deliveries.length <= maxDeliveriesWithOrdinals &&
+  deliveries.some(({ draft }) => draft.orderingKey !== null) &&
+  deliveries.every(({ draft }) => draft.dedupeKey === null);
+
 /** Writes events and deliveries on the caller's connection. */
 @Injectable()
 export class DeliveryInserter {
@@ -74,6 +84,8 @@ export class DeliveryInserter {
   private readonly shortcuts: typeof this.inserts;
   /** The variants of {@link inserts} that also write the body of a queued email. */
   private readonly emailInserts: typeof this.inserts;
+  /** The variants of {@link inserts} that also take ordinals, which saves a round trip. */
+  private readonly insertsWithOrdinals: Record<StoryCall['of'] | 'plain', GuardedStatement>;
   /** The statement that assigns ordinals to the held-back deliveries of a batch, and inserts them. */
   private readonly insertOrdered: GuardedStatement;
   /** The statement that inserts the deliveries whose dedupe key is unused. */
@@ -105,6 +117,11 @@ export class DeliveryInserter {
       plain: insertsWithEmail(schema),
       record_subject: insertsWithEmail(schema, 'record_subject'),
       record_story: insertsWithEmail(schema, 'record_story'),
+    };
+    this.insertsWithOrdinals = {
+      plain: insertWithOrdinals(schema),
+      record_subject: insertWithOrdinals(schema, 'record_subject'),
+      record_story: insertWithOrdinals(schema, 'record_story'),
     };
     this.insertOrdered = insertOrdered(schema);
     this.insertDeduped = insertDeduped(schema);
@@ -145,6 +162,19 @@ export class DeliveryInserter {
     for (const { recorded } of plain) recorded.state = 'inserted';
   }
 
+  /** Does the work of both `lockKeys` and `insertPlain` in one statement, if {@link mayInsertWithOrdinals} allows it. */
+  async insertWithOrdinals(
+    tx: CallerTransaction,
+    events: NewEvent[],
+    deliveries: NewDelivery[],
+    story: StoryCall | undefined,
+  ): Promise<void> {
+    const keys = assignRelativeOrdinals(deliveries.filter(({ draft }) => draft.orderingKey !== null));
+    const values = [...insertManyValues(tx.token, events, deliveries), keys, ...(story?.values ?? [])];
+    await tx.query(this.insertsWithOrdinals[story?.of ?? 'plain'], values);
+    for (const { recorded } of deliveries) recorded.state = 'inserted';
+  }
+
   /**
    * Inserts ordered deliveries whose events have been written. One statement does the work of both `lockKeys` and
    * `insertPlain`.
@@ -153,12 +183,8 @@ export class DeliveryInserter {
    */
   async tryInsertOrdered(tx: CallerTransaction, eventIds: string[], deliveries: NewDelivery[]): Promise<boolean> {
     if (deliveries.some(({ draft }) => draft.dedupeKey !== null)) return false;
-    const keys = groupByOrderingKey(deliveries);
-    for (const group of keys.values()) assignOrdinalsEndingAt(0n, group);
-    const rows = await tx.query(
-      this.insertOrdered,
-      insertOrderedValues(tx.token, ordinalRequestJson(keys), eventIds, deliveries),
-    );
+    const keys = assignRelativeOrdinals(deliveries);
+    const rows = await tx.query(this.insertOrdered, insertOrderedValues(tx.token, keys, eventIds, deliveries));
     if (rows.length === 0) return false;
     for (const { recorded } of deliveries) recorded.state = 'inserted';
     return true;
@@ -291,6 +317,17 @@ export async function assignOrdinals(
   for (const row of await take(ordinalRequestJson(keys))) {
     assignOrdinalsEndingAt(BigInt(row.last_ordinal), keys.get(JSON.stringify([row.channel, row.ordering_key]))!);
   }
+}
+
+/**
+ * Numbers the deliveries of each ordering key up to 0, for a statement that adds the key's last ordinal.
+ *
+ * @returns the JSON parameter that says how many ordinals each key needs
+ */
+function assignRelativeOrdinals(ordered: readonly NewDelivery[]): string {
+  const keys = groupByOrderingKey(ordered);
+  for (const group of keys.values()) assignOrdinalsEndingAt(0n, group);
+  return ordinalRequestJson(keys);
 }
 
 /** The deliveries that share one channel and ordering key. */

@@ -296,6 +296,29 @@ export const insertOrderedValues = (
   });
 
 /**
+ * Builds the statement that takes ordinals, and then writes events and their deliveries. Its values are those of
+ * {@link insertMany}, then the keys, then those of the story. The ordinals in `$deliveries` are relative to the last
+ * one of their key.
+ *
+ * The argument of `record_many` reads `taken`, so the function starts only when all keys are locked. It then reads the
+ * clock, so the times of a key rise with its ordinals. `record_one` would store the time at which the statement began.
+ */
+export function insertWithOrdinals(schema: string, storyFunction?: StoryCall['of']): GuardedStatement {
+  const deliveries = `(
+    SELECT jsonb_agg(n.given || jsonb_build_object('ordinal', (n.given->>'ordinal')::bigint + (
+             SELECT last_ordinal
+               FROM taken
+              WHERE channel = n.given->>'channel' AND ordering_key = n.given->>'ordering_key')))::text
+      FROM jsonb_array_elements($deliveries::text::jsonb) AS n (given))`;
+  const call = `${schema}.record_many($token, $events, ${deliveries})`;
+  const sql = `WITH ${takeOrdinalsSql(schema, '$keys', isOpen('$token'))}
+SELECT ${storyFunction ? storySql(schema, storyFunction, call) : call} AS answer`;
+  const storyNames = storyFunction ? storyParameters[storyFunction] : [];
+  const text = numberParameters(['token', ...recordManyParameters, 'keys', ...storyNames], sql);
+  return answerStatement('deliveries_record_ordered', text);
+}
+
+/**
  * Inserts deliveries whose dedupe key is not used by a retained delivery of their channel. Waits for an open
  * transaction that inserted the same key, and inserts if that one rolls back. Rows are inserted in key order, so that
  * two calls with the same keys can't deadlock.

@@ -1,5 +1,5 @@
 import type { Search } from './support/search.child';
-import { combinationsWithEmails, useSearcher } from './support/searcher';
+import { combinations, combinationsWithEmails, useSearcher } from './support/searcher';
 
 describe('10,000 random programs', () => {
   const search = useSearcher();
@@ -11,6 +11,15 @@ describe('10,000 random programs', () => {
       expect(await search({ ...combination, count })).toEqual({ ran: count });
     },
   );
+});
+
+describe('random programs with ordering keys', () => {
+  const search = useSearcher();
+  const count = 40;
+
+  it.each(combinations)('store all or nothing with $client in the mode $mode (seed $seed)', async (combination) => {
+    expect(await search({ ...combination, count, isOrdered: true })).toEqual({ ran: count });
+  });
 });
 
 // Each search leaves out the steps with which another fault would break the same rule.

@@ -41,10 +41,14 @@ const once = { transactional: true, maxAttempts: 1 } as const;
 /** Its deliveries stay in the table. */
 @DeliveryChannel({ name: 'notes', maxAge: '1d', workers: 0 })
 export class Notes {
+  /** Gives each delivery its own ordering key, for which no other call waits. */
+  isOrdered = false;
+
   deliveries(event: DeliveryEvent) {
     if (!noted.is(event)) return [];
     const { name, isKeyed } = event.payload;
-    return [{ destination: name, payload: null, ...(isKeyed && { dedupeKey: name }) }];
+    const keys = { ...(isKeyed && { dedupeKey: name }), ...(this.isOrdered && { orderingKey: name }) };
+    return [{ destination: name, payload: null, ...keys }];
   }
   send = async () => succeeded();
 }

@@ -1,7 +1,7 @@
 // Answers each Search of the parent with its Result. As a separate process, it can run on a release, and sees unhandled rejections.
 import fc from 'fast-check';
 import { Client } from 'pg';
-import { type Application, type Mode, startApplication } from './application';
+import { type Application, type Mode, Notes, startApplication } from './application';
 import { accountTable, type ClientName } from './clients';
 import { execute, slow, spoiled, taken } from './execute';
 import { describeCall, inTransaction, judge, removeRows, type Violation } from './judge';
@@ -15,6 +15,8 @@ export interface Search {
   readonly without?: readonly LeftOut[];
   /** The events go to handlers, which must run exactly for those that commit. */
   readonly toHandlers?: boolean;
+  /** The deliveries have ordering keys. */
+  readonly isOrdered?: boolean;
   /** Adds emails and slow statements to the programs. */
   readonly standaloneCalls?: 'direct' | 'transaction';
   /** Ignores violations of the other rules. */
@@ -84,8 +86,11 @@ async function search(asked: Search): Promise<Result> {
   const { client, mode, seed, count, only, toHandlers, standaloneCalls } = asked;
   const without = [...(asked.without ?? []), ...(standaloneCalls ? [] : mailKinds)];
   await ready;
-  const start = (): Promise<Application> =>
-    startApplication(url, observer, client, mode, undefined, toHandlers, standaloneCalls);
+  const start = async (): Promise<Application> => {
+    const started = await startApplication(url, observer, client, mode, undefined, toHandlers, standaloneCalls);
+    started.nest.get(Notes).isOrdered = asked.isOrdered ?? false;
+    return started;
+  };
   let app = await start();
   let counterexample: Result['counterexample'];
   let shrinkUntil = Infinity;
