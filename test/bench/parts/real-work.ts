@@ -6,6 +6,7 @@ import { cpuUnits, graphile, type LineOfTurns, measureTurns, notified, shopsOf, 
 
 type Work = RealWork['work'];
 
+export const sharedJobs = 'jobs beside another handler' satisfies Work;
 export const realRate = 20;
 export const realAtRate = (work: Work): string => `real work: ${work}, ${realRate} per second`;
 export const realBacklog = (work: Work): string => `real work: a backlog of ${work}`;
@@ -16,10 +17,20 @@ const network = { delay: networkDelay, isPooled: false };
 function linesOf(run: Run, work: Work): LineOfTurns<RealTurn>[] {
   const rounds = run.rounds(work === 'emails' ? 5 : 3, 11);
   const delays = { call: 'ms', p50: 'ms', ...(work === 'emails' && { 'p50 until nodemailer': 'ms' }) };
-  return [
-    { what: realAtRate(work), units: { ...delays, ...costs }, turn: { count: 50, rate: realRate }, rounds },
-    { what: realBacklog(work), units: { rate: '/s', ...costs }, turn: { count: 400, isBacklog: true }, rounds },
-  ];
+  const atRate = {
+    what: realAtRate(work),
+    units: { ...delays, ...costs },
+    turn: { count: 50, rate: realRate },
+    rounds,
+  };
+  const backlog = {
+    what: realBacklog(work),
+    units: { rate: '/s', ...costs },
+    turn: { count: 400, isBacklog: true },
+    rounds,
+  };
+  // The slots that are kept for another handler matter only in a backlog.
+  return work === sharedJobs ? [backlog] : [atRate, backlog];
 }
 
 function realWorkPart(name: string, about: string, work: Work, ratiosOf: (ratio: RatioOf) => Ratios): Part {
@@ -46,13 +57,18 @@ export const realWorkParts: readonly Part[] = [
   realWorkPart('emails', `Queued emails to a relay that takes ${relayMs} ms`, 'emails', (ratio) => ({
     email_call: ratio(realAtRate('emails'), 'call', untuned, 'ours'),
     email_delay: ratio(realAtRate('emails'), 'p50', untuned, 'ours'),
+    email_backlog: ratio(realBacklog('emails'), 'rate', 'ours', untuned),
     email_backlog_cpu: ratio(realBacklog('emails'), total, untuned, 'ours'),
   })),
   realWorkPart('jobs', `Jobs of ${jobMs} ms`, 'jobs', (ratio) => ({
     job_delay: ratio(realAtRate('jobs'), 'p50', untuned, 'ours'),
     job_backlog: ratio(realBacklog('jobs'), 'rate', 'ours', untuned),
   })),
+  realWorkPart('shared-jobs', `Jobs of ${jobMs} ms in a process with a second handler`, sharedJobs, (ratio) => ({
+    shared_job_backlog: ratio(realBacklog(sharedJobs), 'rate', 'ours', untuned),
+  })),
   realWorkPart('ordered-jobs', `Jobs of ${jobMs} ms with ${orderingKeys} ordering keys`, 'ordered jobs', (ratio) => ({
+    ordered_job_call: ratio(realAtRate('ordered jobs'), 'call', untuned, 'ours'),
     ordered_job_delay: ratio(realAtRate('ordered jobs'), 'p50', untuned, 'ours'),
     ordered_job_backlog: ratio(realBacklog('ordered jobs'), 'rate', 'ours', untuned),
   })),

@@ -48,6 +48,8 @@ export interface RealJobs {
   readonly transporter: Transporter | undefined;
   /** Returns the ordering key of order `n`, if the jobs have keys. */
   readonly keyOf: ((n: number) => string) | undefined;
+  /** Whether our process has a second handler, which gets no jobs. The other queues keep no slots free for one. */
+  readonly sharesProcess: boolean;
 }
 
 export interface RealQueue extends Worker {

@@ -4,7 +4,7 @@ import { drained as emptyJobs } from '../parts/drain';
 import { atRate, everydayRates } from '../parts/everyday';
 import { atRest } from '../parts/idle';
 import { backlogs } from '../parts/production';
-import { realAtRate, realBacklog } from '../parts/real-work';
+import { realAtRate, realBacklog, sharedJobs } from '../parts/real-work';
 import { bull, careful, graphile, notified, polling, total } from '../parts/shops';
 import { withSlots } from '../parts/slots';
 import { backupPeriods } from '../parts/snapshot';
@@ -48,6 +48,8 @@ const realWorkRows = (work: Parameters<typeof realAtRate>[0]): Row[] => [
   { label: 'A backlog: CPU time, µs', what: realBacklog(work), figure: total },
 ];
 
+const sharedJobsRow: Row = { label: 'Beside a handler: per second', what: realBacklog(sharedJobs), figure: 'rate' };
+
 /** The kinds of work, each with its label. */
 export const kinds = [
   ['handlers', 'Handler'],
@@ -89,11 +91,11 @@ ${comparison('Emails of 30 kB', realWorkQueues, realWorkRows('emails'), result.m
 All queues send through the same pooled nodemailer, to a relay that takes 100 ms. Only this package encrypts the stored emails.
 The untuned graphile-worker has its defaults, so it neither locks jobs ahead nor gathers their completions.
 
-${comparison('Jobs of 50 ms', realWorkQueues, realWorkRows('jobs'), result.measured)}
+${comparison('Jobs of 50 ms', realWorkQueues, [...realWorkRows('jobs'), sharedJobsRow], result.measured)}
 
 ${comparison('With 100 ordering keys', realWorkQueues, realWorkRows('ordered jobs'), result.measured)}
 
-A lone handler gets 18 of our 20 slots, and one that takes over a second gets 15, so that another handler can start at once. That limits the rate of these backlogs.
+A lone handler gets all 20 slots. Beside a second handler, its backlog gets 18, or 15 if a job takes over a second, so that the other can start at once.
 
 ## At everyday rates
 

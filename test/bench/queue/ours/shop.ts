@@ -204,7 +204,8 @@ export const ourShop: Contender = {
   async realWork(_url, jobs) {
     const { dataSource, transporter } = jobs;
     if (!transporter) {
-      const app = await start(dataSource, { providers: [realHandlerOf(jobs)] });
+      const idleHandlers = jobs.sharesProcess ? [handlerOf(() => undefined, 1, eventType('order_cancelled'))] : [];
+      const app = await start(dataSource, { providers: [realHandlerOf(jobs), ...idleHandlers] });
       const recorder = app.get(DeliveryRecorder);
       return { add: ({ own }, job) => recorder.record(own, updated(job)), stop: () => app.close() };
     }
