@@ -7,6 +7,7 @@ import {
   inboxDestination,
   type Isolation,
   laneSettingNames,
+  type LoneHandler,
   moduleNameToken,
   reactionType,
   type Schedule,
@@ -318,6 +319,12 @@ function parseSources(argument: unknown, name: string, subject: string): Source[
 /** The `perSecond` of the handlers that have one, by name. */
 export const rateLimitsByHandler = (handlers: readonly Handler[]): Map<string, number> =>
   new Map(handlers.flatMap(({ name, perSecond }) => (perSecond === undefined ? [] : [[name, perSecond]])));
+
+/** Describes the only one of these handlers that this process runs. Returns undefined unless it runs exactly one. */
+export function loneHandlerOf(handlers: readonly Handler[]): LoneHandler | undefined {
+  const running = handlers.filter(({ lane }) => !lane.isOff);
+  return running.length === 1 ? { hasTenants: running[0]!.tenant !== undefined } : undefined;
+}
 
 /** The `globalConcurrency` of the handlers that have one, by name. */
 export const globalConcurrencyByHandler = (handlers: readonly Handler[]): Map<string, number> =>

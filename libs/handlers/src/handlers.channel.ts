@@ -25,6 +25,7 @@ import {
   type Handler,
   rateLimitsByHandler,
   globalConcurrencyByHandler,
+  loneHandlerOf,
   sendersOf,
   type Source,
 } from './find-handlers';
@@ -108,6 +109,7 @@ export class HandlersChannel implements ChannelHandler {
         withBatchRetries: new Set(all.filter(({ batchRetries }) => batchRetries).map(({ name }) => name)),
         limit: this.transactionLimit,
         prioritized,
+        lone: loneHandlerOf(all),
         holdsLanes: true,
       },
     };

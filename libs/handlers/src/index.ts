@@ -12,7 +12,14 @@ export {
 } from './delivery-event';
 export { DeliveryHandlers } from './delivery-handlers';
 export { HandlerDefinitionError } from './errors';
-export { type BuiltInHandler, type Handler, rateLimitsByHandler, sendersOf, type Source } from './find-handlers';
+export {
+  type BuiltInHandler,
+  type Handler,
+  loneHandlerOf,
+  rateLimitsByHandler,
+  sendersOf,
+  type Source,
+} from './find-handlers';
 export { draftsOf, handlerDraft, handlerNames } from './handler-draft';
 export {
   type BatchHandlerDecorator,

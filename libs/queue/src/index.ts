@@ -362,7 +362,7 @@ export type { EndedOutage } from './workers/catch-up/outage-retries';
 export { DeliveryWorkers, type WorkerPulse } from './workers/worker/delivery-workers';
 export { queueProviders } from './providers';
 export { purgeHook } from './channels/registry/channel.decorator';
-export { readWithClaim, type StartLimit, type Tuning, tuning } from './channels/registry/tuning';
+export { type LoneHandler, readWithClaim, type StartLimit, type Tuning, tuning } from './channels/registry/tuning';
 export { migrateSchema, schemaStatus, type SchemaStatus } from './seam/deprecated';
 export { DeliveriesLifecycleModule } from './workers/worker/lifecycle.module';
 

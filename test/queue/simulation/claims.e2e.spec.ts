@@ -12,8 +12,13 @@ const countClaims = (report: Report) => ({
   scans: countStatements(report, /^deliveries_(claim_lanes|heads)/),
 });
 
-async function claimsOf(settings: Omit<Plan, 'lanes'>, lane: Omit<LanePlan, 'name'>) {
-  return countClaims(await play({ warmUpMs: 6_000, ...settings, lanes: [{ name: 'crm', ...lane }] }));
+/** @param others Default: an idle handler, for which slots stay free. A worker without any couldn't waste claims */
+async function claimsOf(
+  settings: Omit<Plan, 'lanes'>,
+  lane: Omit<LanePlan, 'name'>,
+  others = [{ name: 'idle', takesMs: 0 }],
+) {
+  return countClaims(await play({ warmUpMs: 6_000, ...settings, lanes: [{ name: 'crm', ...lane }, ...others] }));
 }
 
 describe('a backlog', () => {
@@ -23,6 +28,12 @@ describe('a backlog', () => {
   it('takes at most 9 claims for 100 deliveries', async () => {
     const counts = await claimsOf(settings, { takesMs: 0, bursts });
     expect(counts.claims).toBeLessThanOrEqual(90);
+    expect(counts).toMatchSnapshot();
+  });
+
+  it('of a lone handler takes at most 6 claims for 100 deliveries', async () => {
+    const counts = await claimsOf(settings, { takesMs: 0, bursts }, []);
+    expect(counts.claims).toBeLessThanOrEqual(60);
     expect(counts).toMatchSnapshot();
   });
 

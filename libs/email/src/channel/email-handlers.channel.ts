@@ -14,6 +14,7 @@ import {
   type Handler,
   handlerNames,
   type HandlerRunner,
+  loneHandlerOf,
   type OpenedMessage,
   rateLimitsByHandler,
   resultOfHandler,
@@ -58,7 +59,7 @@ export class EmailHandlersChannel implements ChannelHandler {
     this.subscriptions = handlers.flatMap((handler) => handler.sources.map((source) => [handler, source] as const));
     this[tuning] = {
       // One refused or postponed email must not hold back the others of its handler.
-      handlers: { rates: rateLimitsByHandler(handlers), holdsLanes: false },
+      handlers: { rates: rateLimitsByHandler(handlers), lone: loneHandlerOf(handlers), holdsLanes: false },
       get reads(): Tuning['reads'] {
         return store?.claimReads;
       },

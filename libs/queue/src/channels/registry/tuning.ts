@@ -47,9 +47,17 @@ export interface Tuning {
     readonly limit?: StartLimit;
     /** The names of the handlers that have a `priority`. */
     readonly prioritized?: ReadonlySet<string>;
+    /** Set if the process runs only one of the channel's handlers, so that no other needs a slot. */
+    readonly lone?: LoneHandler | undefined;
     /** Whether the outcome of an attempt can put all deliveries of its handler on hold. */
     readonly holdsLanes: boolean;
   };
+}
+
+/** The only handler that a process runs in a channel. */
+export interface LoneHandler {
+  /** Whether the handler has the option `tenant`, so that its tenants compete for its slots. */
+  readonly hasTenants: boolean;
 }
 
 /** A semaphore on the attempts of several handlers together. Workers claim only as much as it lets start soon. */

@@ -1,3 +1,4 @@
+import type { LoneHandler } from '../../channels/registry/tuning';
 import { type DraftLimits, type MemberLimit, unlimited } from '../claim/limits';
 import type { ChannelLoad, GroupLoad, MemberLoad } from './load';
 
@@ -20,22 +21,29 @@ const keepFreePerSlowMember = 2;
  * - No group gets the last tenth of the slots, since any receiver can stop answering.
  * - Members that are slow or unknown get three quarters together, and leave a tenth to the rest of their group. Beyond
  *   that, a member that isn't known to be slow gets one slot to prove itself.
+ * - A lone handler gets the last tenth too, because no other group can need it. The limit on slow members applies only if
+ *   it has tenants.
  */
 export class ShareRules {
-  /** The last tenth of the slots, which no single group (usually a tenant) gets. */
+  /** The last tenth of the slots, which is kept for other groups, and for the fast members of a group. */
   readonly reservedSlots: number;
   /** How many slots a group (usually a tenant) may use while it has no rival. */
   private readonly usableSlots: number;
   /** How many slots a group (usually a tenant) may use while it has a rival. */
   readonly groupShare: number;
 
-  /** @param share the fraction for a group among groups, and for a member within its group: above 0, at most 1 */
+  /**
+   * @param share the fraction for a group among groups, and for a member within its group: above 0, at most 1
+   * @param lone set if the only group is a handler
+   */
   constructor(
     private readonly slots: number,
     private readonly share: number,
+    lone?: LoneHandler,
   ) {
-    this.reservedSlots = slots < minSlotsForReserve ? 0 : Math.floor(slots / 10);
-    this.usableSlots = slots - this.reservedSlots;
+    const hasSeveralMembers = !lone || lone.hasTenants;
+    this.reservedSlots = hasSeveralMembers && slots >= minSlotsForReserve ? Math.floor(slots / 10) : 0;
+    this.usableSlots = lone ? slots : slots - this.reservedSlots;
     this.groupShare = this.shareOfSlots(this.usableSlots);
   }
 
