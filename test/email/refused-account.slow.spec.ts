@@ -62,12 +62,12 @@ describe('with a relay', () => {
 
   it.each<[Step, Behaviour, string]>([
     ['greeting', 554, 'relay_refuses'],
+    ['AUTH', '550 5.7.30 Basic authentication is not supported', 'login_rejected'],
     ['MAIL', 550, 'relay_refuses'],
     ['RCPT', 530, 'login_rejected'],
     ['dot', quota, 'relay_refuses'],
     ...longOnly<[Step, Behaviour, string]>(
       ['EHLO', 550, 'relay_refuses'],
-      ['AUTH', 550, 'relay_refuses'],
       ['RCPT', '554 5.7.1 <CANARY>: Relay access denied', 'relay_refuses'],
       ['DATA', quota, 'relay_refuses'],
       ['dot', '454 Throttling failure: Daily message quota exceeded', 'relay_refuses'],

@@ -98,7 +98,7 @@ describe('replies of the relay', () => {
       const isFinal = [550, 552, 554].includes(code);
       // The steps before MAIL FROM are the same for every message.
       const fails = isFinal && !['greeting', 'EHLO', 'AUTH'].includes(step);
-      const ofFinal = fails ? (step === 'MAIL' ? 'sender' : undefined) : 'account';
+      const ofFinal = fails ? (step === 'MAIL' ? 'sender' : undefined) : step === 'AUTH' ? 'login' : 'account';
       return [
         step,
         {
@@ -109,6 +109,20 @@ describe('replies of the relay', () => {
       ];
     });
     expect(outcomes).toEqual(expected);
+  });
+
+  it.each([
+    ['550 5.7.30 Basic authentication is not supported for Client Submission.', 'login'],
+    ['550 5.7.139 Authentication unsuccessful, SmtpClientAuthentication is disabled', 'login'],
+    ['504 5.7.4 Unrecognized authentication type', 'login'],
+    ['550 5.7.1 Invalid credentials for relay', 'login'],
+    ['550 5.4.5 Daily user sending limit exceeded.', 'account'],
+    ['550 5.7.1 Your account has been suspended', 'account'],
+    ['550 Too many connections', undefined],
+  ])('%j at the login refuses %s', async (response, refused) => {
+    const relay = await raw({ AUTH: response });
+    const result = await clientOf(relay.port, { login: true }).send(message, never);
+    expect(result).toEqual({ outcome: { type: 'retry', kind: response.slice(0, 3) }, refused });
   });
 
   it('250 at each step: a successful send delivers one copy, any other none [MAIL-19]', async () => {

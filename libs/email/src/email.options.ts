@@ -153,8 +153,8 @@ const moduleOptions = {
     'Write perSecond: 30 / 60 for 30 a minute',
   ),
   /**
-   * `(error, delivery) => void`: gets the transport's own error for each failed attempt and each refused recipient. Its
-   * text can quote an address. Default: none.
+   * `(error, delivery) => void`: gets the transport's own error for each failed attempt and each refused recipient, and
+   * the error of an email that can't be built. Its text can quote an address. Default: none.
    */
   onSendError: like<(error: any, delivery: Delivery<any, any>) => unknown>(
     (value) => typeof value === 'function',

@@ -150,7 +150,10 @@ describe("the manual's recipe for Resend", () => {
   it.each<[string, string, Answer[]]>([
     ['a lost response', 'succeeded', ['lost', errorWith(503)]],
     ["a gateway's timeout", 'succeeded', [errorWith(504)]],
-    ['an error of the provider', 'failed 409', [errorWith(503)]],
+    ['an internal error', 'succeeded', [errorWith(500)]],
+    ["a CDN's timeout", 'succeeded', [errorWith(524)]],
+    ['a throttle', 'failed 409', [errorWith(429)]],
+    ['an outage of the provider', 'failed 409', [errorWith(503)]],
   ])('ends an email with a used key after %s as %s', async (_, outcome, earlier) => {
     const { emails } = await start([...earlier, usedKey]);
     await emails.sendMail(reset);

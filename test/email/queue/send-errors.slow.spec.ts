@@ -1,6 +1,6 @@
 // The option `onSendError`. `answers.slow.spec.ts` runs it with each transport.
 import { failed } from 'nest-deliveries';
-import { nodemailerTransport, outcomeOfSmtpError } from 'nest-deliveries/email';
+import { InvalidEmailError, nodemailerTransport, outcomeOfSmtpError } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
 import { until } from '../../support/until';
 import { receiptTo, useMail } from '../support/harness';
@@ -53,11 +53,29 @@ describe('with queued emails', () => {
     expect(log.join()).not.toContain('CANARY');
   });
 
-  it('gets an error that comes after the time limit, and none for an email that no transport got', async () => {
+  it('gets the InvalidEmailError of each email that no transport got', async () => {
+    const { emails, sent } = await fixture.start({ email: { onSendError } });
+    const mistakes = [{ to: 'ada.example.com' }, { to: undefined }, { to: `${ada}, bob@example.com` }, { to: '' }];
+
+    for (const mistake of mistakes) {
+      onSendError.mockClear();
+      const { deliveries } = await emails.sendMail({ ...reset, ...mistake });
+      await fixture.ended();
+
+      expect(onSendError.mock.calls).toEqual([
+        [expect.any(InvalidEmailError), expect.objectContaining({ id: deliveries[0]!.id })],
+      ]);
+      expect(errors()[0].path).toBe(Object.keys(mistake)[0]);
+    }
+    expect(await fixture.ended()).toMatchObject(mistakes.map(() => ({ status: 'failed', attempts: 1 })));
+    expect(sent).toEqual([]);
+  });
+
+  it('gets an error that comes after the time limit', async () => {
     let refuse: ((error: Error) => void) | undefined;
     const answer = () => new Promise((_, reject) => (refuse = reject));
     const { emails } = await fixture.start({ email: { onSendError }, answer, sendTimeout: 500 });
-    for (const to of [ada, 'typo']) await emails.sendMail({ ...reset, to });
+    await emails.sendMail(reset);
     await until('the email is overdue', async () => refuse && (await fixture.rows(`last_error = 'timeout'`)).length);
 
     refuse!(refusal(550));
@@ -102,6 +120,32 @@ describe('with a channel', () => {
     expect(await mail.ended()).toMatchObject([{ status: 'succeeded' }]);
     const response = expect.stringContaining('CANARY');
     expect(errors()).toMatchObject(cc.map((recipient: string) => ({ recipient, response })));
+  });
+
+  it('gets the errors of emails that cannot be built, but not the other errors of the channel', async () => {
+    const broken = new RangeError('No such name');
+    const unrendered = {
+      ...receiptTo(ada),
+      content: {
+        get customer() {
+          throw broken;
+        },
+      },
+    };
+    const message = jest
+      .fn()
+      .mockRejectedValueOnce(new Error('The database is down.'))
+      .mockReturnValueOnce(unrendered)
+      .mockImplementationOnce(() => receiptTo('typo'))
+      .mockReturnValue(undefined);
+    const { send } = await mail.start(undefined, { email: { onSendError, transport: { send: jest.fn() } }, message });
+
+    for (const to of ['a', 'b']) {
+      await send(to);
+      await mail.ended();
+    }
+
+    expect(errors()).toEqual([broken, expect.any(InvalidEmailError), expect.any(InvalidEmailError)]);
   });
 
   it("gets the error of an application's own transport, or else one with its code", async () => {

@@ -15,6 +15,7 @@ import {
 import {
   deniesRelaying,
   detectRefusal,
+  isAboutCredentials,
   isGreylisting,
   isThrottle,
   isTooLarge,
@@ -199,6 +200,8 @@ function judgeSmtpReply(reply: Reply, circumstances: Circumstances): Verdict {
 
   const isPermanent = status >= 500 && status < 600;
   const worded = detectRefusal(text, sender);
+  const namesOtherCause = worded === 'account' ? !isAboutCredentials(text) : isThrottle(text);
+  if (stage === 'login' && isPermanent && !namesOtherCause) return { outcome: retry(status), concerns: 'login' };
   // The text of a refusal differs by recipient, but its reply code and enhanced status code don't.
   const signature = `${status} ${/^\d+[ -](\d\.\d+\.\d+)/.exec(text)?.[1] ?? ''}`;
   if (worded === 'account' && isPermanent && stage === 'recipient') {
@@ -210,7 +213,7 @@ function judgeSmtpReply(reply: Reply, circumstances: Circumstances): Verdict {
   if (!isPermanent || isThrottle(text)) return { outcome: retry(status), concerns: concernOfDeferral(reply) };
 
   // The commands before MAIL FROM are the same for every message.
-  if (stage === 'session' || stage === 'login') return { outcome: retry(status), concerns: 'account' };
+  if (stage === 'session') return { outcome: retry(status), concerns: 'account' };
   // MAIL FROM may announce the size of the message.
   if (isTooLarge(text)) return { outcome: failed(status), concerns: 'message' };
   if (worded === 'sender' || stage === 'sender') return { outcome: failed(status), concerns: 'sender' };

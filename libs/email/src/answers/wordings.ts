@@ -58,6 +58,9 @@ const accountRefusalPatterns: readonly RegExp[] = [
   /(?<!email |recipient |recipient's |mailbox )\baccount (?:\w+ ){0,3}(?:suspended|disabled|paused|blocked|locked|terminated|banned|deactivated)/,
 ];
 
+/** Those among the refusals of the account that are about its credentials, or the way in which it logs in. */
+const credentialsPattern = /^5\d\d 5\.7\.(?:57|139) |invalid credentials|sasl login|authentication (?:is )?required/;
+
 /** Replies that refuse the address in `From`: those of Postfix, Microsoft 365, SendGrid, Resend and Postmark. */
 const senderRefusalPattern =
   /sender address rejected|sender verify failed|send ?as ?denied|^5\d\d 5\.7\.60 |verified sender identity|domain is not verified|sender signature/;
@@ -105,6 +108,9 @@ const normalizeReply = (reply: string): string =>
 /** Whether a reply asks the sender to slow down. */
 export const isThrottle = (reply: string): boolean =>
   throttlePattern.test(normalizeReply(reply)) && !singleMessagePattern.test(normalizeReply(reply));
+
+/** Whether a refusal of the account is about its credentials, and not about its quota or its state. */
+export const isAboutCredentials = (reply: string): boolean => credentialsPattern.test(normalizeReply(reply));
 
 /** Whether a reply says that the message is too large. */
 export const isTooLarge = (reply: string): boolean => tooLargePattern.test(normalizeReply(reply));

@@ -57,6 +57,11 @@ export class Dispatcher {
     );
   }
 
+  /** Passes the error of an email that never reaches a transport to the option `onSendError`. */
+  reportUnsent(delivery: Delivery, error: unknown): void {
+    void this.errorHook.report(error, delivery);
+  }
+
   private async dispatch(
     delivery: Delivery,
     email: PreparedEmail,

@@ -133,6 +133,7 @@ export class EmailSender {
     try {
       prepared = await this.prepareEmail(delivery, message, (error) => typos.push(error));
     } catch (error) {
+      this.reportUnsent(delivery, error);
       return failInvalidEmail(delivery, attempt, error);
     }
     if ('type' in prepared) return prepared;
@@ -148,6 +149,15 @@ export class EmailSender {
       });
       await withTimeout(Math.max(attempt.remaining(), 500), callbackDone);
     });
+  }
+
+  /**
+   * Passes the error of an email that can't be built to the option `onSendError`.
+   *
+   * @internal
+   */
+  reportUnsent(delivery: Delivery, error: unknown): void {
+    this.dispatcher?.reportUnsent(delivery, error);
   }
 
   /** Prepares a message for its transport, or returns a cancellation if the application has no transport for it. */
@@ -224,6 +234,8 @@ export async function loadAndSend(
       );
     }
   } catch (error) {
+    // A test's mock of the sender has only the public methods.
+    if (error instanceof InvalidEmailError) sender.reportUnsent?.(delivery, error);
     return failInvalidEmail(delivery, attempt, error);
   }
   if (message instanceof LazyEmail) return message.run(attempt, (mail) => sender.send(delivery, mail, attempt));

@@ -7,7 +7,10 @@ import type { ResolvedEmailOptions } from '../email.options';
 import { optionsToken } from '../tokens';
 import type { TransportResult } from '../transport';
 
-/** Passes the transports' errors to the option `onSendError`. It doesn't wait for that function. */
+/**
+ * Passes the errors of transports, and of emails that can't be built, to the option `onSendError`. It doesn't wait for
+ * that function.
+ */
 @Injectable()
 export class SendErrorHook {
   private readonly logger = new DeliveriesLogger('Email');
@@ -29,7 +32,8 @@ export class SendErrorHook {
     }
   }
 
-  private async report(error: unknown, delivery: Delivery): Promise<void> {
+  /** Reports one error. Never rejects. */
+  async report(error: unknown, delivery: Delivery): Promise<void> {
     const { onSendError } = this.options;
     try {
       await onSendError?.(originalError(error), delivery);

@@ -2,7 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { failed } from 'nest-deliveries';
 import { DeliveriesLogger } from '../../../options/src';
 import { QueueSeam, shutdownKind } from '../../../queue/src';
-import { isConnectionError } from '../answers/judge';
+import { isConnectionError, statusInCode } from '../answers/judge';
 import { resultOf, verdictOf } from '../answers/results';
 import { errorsOf, withErrors } from '../answers/send-errors';
 import { noAnswerCode } from '../breaker/transport-breaker';
@@ -11,8 +11,18 @@ import type { TransportResult } from '../transport';
 /** The error code of an email whose idempotency key belongs to another one. */
 const usedKeyCode = '409';
 
-/** The errors of attempts that ended without the provider's answer, besides failed connections. Gateways send 50x. */
-const unansweredCodes: readonly string[] = ['crashed', 'cancelled', shutdownKind, noAnswerCode, '502', '504'];
+/** The errors of attempts that ended without the provider's answer, besides failed connections. */
+const unansweredCodes: readonly string[] = ['crashed', 'cancelled', shutdownKind, noAnswerCode];
+
+/**
+ * Whether the provider may have sent the email in an attempt that ended with this error. A server or its gateway can
+ * fail after the work is done. Only 503 says that the server hasn't begun it.
+ */
+function mayHaveSent(error: string): boolean {
+  const status = statusInCode(error);
+  if (status !== undefined) return status >= 500 && status !== 503;
+  return unansweredCodes.includes(error) || isConnectionError(error);
+}
 
 /** Decides whose email a provider has sent, if it answers that the idempotency key was used for other content. */
 @Injectable()
@@ -26,7 +36,7 @@ export class UsedKeys {
     if (!verdictOf(result).isKeyUsed) return result;
     if (await this.mayHaveUsedKey(id)) return resultOf({ outcome: result.outcome });
     this.logger.warn(
-      `Delivery ${id}: another email has used its idempotency key (${usedKeyCode}). ` +
+      `Delivery ${id}: its idempotency key was already used for other content (${usedKeyCode}). ` +
         'If the key is the messageId, give each email its own, or leave that option out.',
     );
     return withErrors(resultOf({ outcome: failed(usedKeyCode), concerns: 'message' }), errorsOf(result));
@@ -40,6 +50,6 @@ export class UsedKeys {
       [id],
     );
     const wasUsedByOther = attempts.some(({ outcome, error }) => outcome === 'failed' && error === usedKeyCode);
-    return !wasUsedByOther && attempts.some(({ error }) => unansweredCodes.includes(error) || isConnectionError(error));
+    return !wasUsedByOther && attempts.some(({ error }) => mayHaveSent(error));
   }
 }

@@ -198,6 +198,10 @@ function templateOf({ template }: MailerOptions): Pick<QueuedEmailPayload, 'temp
   return isName ? { template } : {};
 }
 
+/** Matches the names that handlers, other queues and providers give to the option that sends later. */
+const laterOptionPattern = /^(?:delay|notBefore|startAfter|(?:send|run|scheduled)_?At)$/i;
+const laterAdvice = 'To send an email later, record an event for an @EmailHandler with delay or notBefore';
+
 /** Checks the second argument of `sendMail`, and copies `data`, which the caller may change before it is written. */
 function readOptions(
   options: SendMailOptions,
@@ -213,7 +217,10 @@ function readOptions(
   }
   const { tx, group = null, data = null, dedupeKey = null, ...others } = options;
   const [unknown] = Object.keys(others);
-  if (unknown !== undefined) throw new InvalidEmailError(`the option ${unknown}`, `is unknown. ${advice}`);
+  if (unknown !== undefined) {
+    const instead = laterOptionPattern.test(unknown) ? laterAdvice : advice;
+    throw new InvalidEmailError(`the option ${unknown}`, `is unknown. ${instead}`);
+  }
   return { tx, group: readGroup(group), data: copyData(data), dedupeKey: readDedupeKey(dedupeKey) };
 }
 
