@@ -153,6 +153,7 @@ export class DeliveryHandlers implements OnModuleInit {
     checkOverrides(byName, this.known.local, () => handlerNamesOnTokens(this.discovery, name));
     this.warnIfCronJobsDisabled();
     this.warnOfBatchesWithoutTenant();
+    this.warnOfSingleRetries();
     this.requireInbox();
     if (this.known.local.length === 0) return;
     const metric = new HandlerMetric(this.known.local);
@@ -234,6 +235,18 @@ export class DeliveryHandlers implements OnModuleInit {
         : "If it sets a context for a customer, return that customer from the option tenant. Otherwise, write tenant: () => 'all'.";
       new DeliveriesLogger().warn(
         `Handler "${name}" has a batchSize but no tenant, and handlers.around sees only the first payload of a batch. ${cure}`,
+      );
+    }
+  }
+
+  /** Warns of the batch handlers that don't set `batchRetries`, because one failed call can leave them far behind. */
+  private warnOfSingleRetries(): void {
+    if (this.queue.options.passive) return;
+    for (const { name, batchSize, batchRetries, lane } of this.all()) {
+      if (batchSize === undefined || batchRetries !== undefined || lane.isOff) continue;
+      new DeliveriesLogger().warn(
+        `Handler "${name}" runs each retry alone, so one failed batch takes up to ${batchSize} calls, and a backlog can grow, above all ` +
+          'with perSecond. If it handles all payloads in every attempt, set batchRetries: true. Otherwise, set batchRetries: false to end this warning.',
       );
     }
   }

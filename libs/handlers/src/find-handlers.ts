@@ -66,8 +66,8 @@ export interface Handler {
   readonly globalConcurrency: number | undefined;
   /** The most payloads per call. If it is set, `call` takes a list. */
   readonly batchSize: number | undefined;
-  /** Whether several retries may share a call. */
-  readonly batchRetries: boolean;
+  /** Whether several retries may share a call. It is undefined if the decorator doesn't say, and they then don't. */
+  readonly batchRetries: boolean | undefined;
   /** How long after its event or scheduled time a delivery counts as late, in ms. */
   readonly lateAfter: number | undefined;
   readonly recipient: ((payload: unknown) => unknown) | undefined;
@@ -216,6 +216,7 @@ function buildHandler(
   const laneDefaults = read.batchSize ? { concurrency: options.concurrency ?? 1 } : {};
   return {
     ...read,
+    batchRetries: Reflect.get(options, 'batchRetries') === undefined ? undefined : read.batchRetries,
     ...(schedule && !read.orderingKey && { latestOnly: () => read.name }),
     place,
     sources,

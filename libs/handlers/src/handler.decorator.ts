@@ -135,7 +135,7 @@ export interface BatchHandlerOptions<Payload = unknown> extends DeliveryHandlerO
   readonly batchSize: number;
   /**
    * Lets retries share calls too, so the method must handle all payloads in every attempt. Otherwise, each retry has
-   * its own call. Only with `batchSize`. Default: false.
+   * its own call. Only with `batchSize`, which warns at startup unless this is set. Default: false.
    */
   readonly batchRetries?: boolean;
 }

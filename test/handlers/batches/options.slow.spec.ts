@@ -1,3 +1,4 @@
+import { Logger } from '@nestjs/common';
 import { MailerModule } from '@nestjs-modules/mailer';
 import { scheduled } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
@@ -29,6 +30,23 @@ it.each([
 ])('%j is refused at the start', async (options, message) => {
   const provider = handlerOf(pageViewed, { name: 'analytics', ...options });
   await expect(fixture.start([provider])).rejects.toThrow(message);
+});
+
+it.each([
+  [{ perSecond: 2 }, {}, 1],
+  [{}, {}, 1],
+  [{ batchRetries: undefined }, { handlers: { byName: { analytics: { perSecond: 2 } } } }, 1],
+  [{ perSecond: 2, batchRetries: true }, {}, 0],
+  [{ perSecond: 2, batchRetries: false }, {}, 0],
+  [{ perSecond: 2 }, { handlers: { byName: { analytics: { concurrency: 0 } } } }, 0],
+])('with %j and the options %j, the start warns of single retries %i times', async (options, moduleOptions, count) => {
+  const warn = jest.spyOn(Logger.prototype, 'warn');
+  fixture.onCleanup(() => warn.mockRestore());
+
+  await fixture.start([batchHandler({ batchSize: 100, ...options }).provider], moduleOptions);
+
+  const advice = /^Handler "analytics" .*100 calls.*backlog.*batchRetries: true.*batchRetries: false/;
+  expect(warn.mock.calls.filter(([text]) => advice.test(String(text)))).toHaveLength(count);
 });
 
 it('an email handler refuses batchSize at the start', async () => {

@@ -37,7 +37,7 @@ it.each([
   ['returns nothing', () => currentShop.getStore()],
   ['throws', () => currentShop.getStore()!.toLowerCase()],
 ])('the stored tenant counts if the tenant function %s outside a request', async (_, tenant) => {
-  const { provider, calls } = batchHandler({ batchSize: 10, tenant });
+  const { provider, calls } = batchHandler({ batchSize: 10, batchRetries: false, tenant });
   const app = await fixture.start([provider], noWorkers);
   await currentShop.run('a', () => record(app, ...viewsOfShops('aa')));
   await currentShop.run('b', () => record(app, ...viewsOfShops('bb', 2)));
@@ -51,7 +51,7 @@ it.each([
   ['is random', () => randomUUID(), /must depend on the event alone/],
   ['returns nothing for these events', () => null, /stored without a tenant/],
 ])('one warning explains the calls with one payload if the tenant function %s', async (_, tenant, warning) => {
-  const { provider, calls } = batchHandler({ batchSize: 10, tenant });
+  const { provider, calls } = batchHandler({ batchSize: 10, batchRetries: false, tenant });
   const app = await fixture.start([provider], noWorkers);
   await currentShop.run('a', () => record(app, ...viewsOfShops('aaa')));
   await sendAll(app);
@@ -64,7 +64,7 @@ it.each([
   ['is silent if the handler has a tenant', { around }, { tenant: () => 'all' }, 0],
   ['is silent without handlers.around', {}, {}, 0],
 ])('the start %s', async (_, handlers, options, count) => {
-  await fixture.start([batchHandler({ batchSize: 10, ...options }).provider], { handlers });
+  await fixture.start([batchHandler({ batchSize: 10, batchRetries: false, ...options }).provider], { handlers });
   expect(fixture.warnings).toEqual(
     Array(count).fill(expect.stringMatching(/"analytics" has a batchSize but no tenant/)),
   );

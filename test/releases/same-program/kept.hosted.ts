@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { rootCertificates } from 'node:tls';
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { ClsPluginTransactional, TransactionHost } from '@nestjs-cls/transactional';
-import { deliveryEvent, DeliveryHandler, openTransaction } from 'nest-deliveries';
+import { deliveryEvent, DeliveryHandler, openTransaction, retry } from 'nest-deliveries';
 import { EmailHandler } from 'nest-deliveries/email';
 import { ClsModule } from 'nestjs-cls';
 import { DataSource, EntityManager } from 'typeorm';
@@ -91,6 +91,31 @@ export const shortPrograms = {
   ...transactionPrograms,
 
   'an unawaited email between a failed statement and the rollback': alertsWith('pg'),
+
+  'a batch handler with perSecond whose receiver fails one call': {
+    kept: { handled: 6, fallsBehindInSilence: false },
+    async run() {
+      const pageViewed = deliveryEvent<number>('page_viewed');
+      const sizes: number[] = [];
+      class Analytics {
+        @DeliveryHandler(pageViewed, { name: 'analytics', batchSize: 100, perSecond: 2, retry: [50] })
+        store(payloads: number[]) {
+          return sizes.push(payloads.length) === 1 ? retry(503) : undefined;
+        }
+      }
+      const { recorder } = await openApp({ providers: [Analytics] });
+      await recorder.emit([1, 2, 3, 4, 5, 6].map((n) => pageViewed(n)));
+      const warnings: string[] = [];
+      const { tester } = await openApp({ providers: [Analytics], hasWorkers: true, warnings });
+      await tester.settled({ within: '2m' });
+      const retries = sizes.slice(1);
+      const usesCallForEach = retries.every((size) => size === 1);
+      return {
+        handled: retries.reduce((sum, size) => sum + size, 0),
+        fallsBehindInSilence: usesCallForEach && !warnings.some((text) => text.includes('batchRetries')),
+      };
+    },
+  },
 
   'calls beside a TransactionHost while two others wait for a locked key': {
     kept: { others: ['resolved', 'resolved'], waiting: ['resolved', 'resolved'] },

@@ -17,9 +17,19 @@ export interface AppOptions extends DeliveriesOptions {
   /** A provider's token, and the value that a test puts in its place. */
   readonly override?: readonly [token: unknown, value: unknown];
   readonly hasWorkers?: boolean;
+  /** Gets the application's warnings. */
+  readonly warnings?: string[];
 }
 
-export async function openApp({ email, imports = [], providers, override, hasWorkers, ...options }: AppOptions = {}) {
+export async function openApp({
+  email,
+  imports = [],
+  providers,
+  override,
+  hasWorkers,
+  warnings,
+  ...options
+}: AppOptions = {}) {
   /** What the mocked transporter has got. */
   const mails: any[] = [];
   const transport = nodemailerTransport({ sendMail: async (mail) => void mails.push(mail) });
@@ -34,7 +44,7 @@ export async function openApp({ email, imports = [], providers, override, hasWor
   });
   if (override) builder.overrideProvider(override[0]).useValue(override[1]);
   const app = await builder.compile();
-  app.useLogger(false);
+  app.useLogger(warnings ? { log() {}, error() {}, warn: (text) => warnings.push(String(text)) } : false);
   await app.init();
   let closed: Promise<void> | undefined;
   const { close } = keep({ close: () => (closed ??= app.close()) });
