@@ -1,4 +1,4 @@
-import { parseBoolean, isObject, recognizeAcrossCopies, formatForError } from '../../options/src';
+import { parseBoolean, isObject, recognizeAcrossCopies, formatForError, trimAndUnquote } from '../../options/src';
 import { adviceForJobOption, Schedule, TimeZone } from '../../queue/src';
 import type { Handled } from './delivery-event';
 
@@ -99,7 +99,7 @@ export function readSchedule(
 
 /** Validates a cron expression, and returns its schedule in a time zone. */
 export function parseSchedule(expression: string, zone: TimeZone, refuse: Refuse): Schedule {
-  const text = expression.trim().replaceAll(/\s+/g, ' ');
+  const text = trimAndUnquote(expression).replaceAll(/\s+/g, ' ');
   const lead = `the cron expression ${formatForError(expression)}`;
   let schedule: Schedule;
   try {
@@ -170,7 +170,7 @@ function readZone(options: unknown, refuse: Refuse): TimeZone {
 
 /** Validates the name of a time zone. */
 export function parseZone(timeZone: unknown, refuse: Refuse): TimeZone {
-  const name = String(timeZone).trim();
+  const name = trimAndUnquote(String(timeZone));
   // Node reads BST as Bangladesh, ART (Argentina) as Egypt, and EST as a zone without summer time.
   if (/^([a-z]ST|ACT|ART|ECT)$/i.test(name)) {
     refuse(`the time zone ${formatForError(timeZone)} is ambiguous. ${zoneExample}`);

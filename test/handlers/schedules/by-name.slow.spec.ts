@@ -6,7 +6,7 @@ import { mailer } from '../integrations/support';
 import { handlerOf, orderPaid } from '../support';
 import { by, daily, tick, useSchedules } from './support';
 
-const { runs, report, start } = useSchedules();
+const { fixture, runs, report, start } = useSchedules();
 const withSchedule = (schedule: unknown, name = 'report') => ({
   handlers: { byName: { [name]: { schedule: schedule as never } } },
 });
@@ -30,6 +30,8 @@ const twoHoursBehind = 'America/Noronha';
 it.each<[string, Record<string, string>, string]>([
   ['nothing', {}, tick(0, 2)],
   ['the expression', { REPORT_CRON: ` ${daily(1).replaceAll(' ', '  ')}\r\n` }, tick(0, 3)],
+  ['the expression in quotes', { REPORT_CRON: `"${daily(1)}"` }, tick(0, 3)],
+  ['all in quotes', { REPORT_CRON: `'${daily(1)}'\r`, REPORT_ZONE: '"UTC"', REPORT_DISABLED: '"false"' }, tick(0, 1)],
   ['the time zone', { REPORT_ZONE: 'utc\n' }, tick(0)],
 ])("configuration that sets %s keeps the decorator's other values", async (_, variables, expected) => {
   const config = new ConfigService<Record<string, string | undefined>>(variables);
@@ -83,6 +85,32 @@ it('replaces the stored schedule in a deployment, skips its missed tick, and kee
   expect(await operations.schedules()).toMatchObject([{ handler: 'report', expression: daily(1) }]);
 });
 
+it('accepts quotes around the arguments of the decorator too', async () => {
+  const { tester } = await start([
+    report({}, undefined, scheduled(`"${daily()}"`, { timeZone: `'${twoHoursBehind}'` })),
+  ]);
+  await tester.drain({ until: '1d' });
+  expect(runs).toEqual([tick(0, 2)]);
+});
+
+it.each([
+  [{ cron: daily(1) }, `"${daily(1)}" (UTC)`],
+  [{ timeZone: twoHoursBehind }, `"${daily()}" (${twoHoursBehind})`],
+])("a worker that lacks %j warns once that it replaces that with the decorator's", async (schedule, configured) => {
+  const warningsOfStart = async (overrides: unknown) => {
+    const { tester, close } = await start([report()], withSchedule(overrides));
+    await tester.drain();
+    await tester.drain();
+    await close();
+    return fixture.warnings.splice(0);
+  };
+
+  expect([await warningsOfStart(schedule), await warningsOfStart(schedule)]).toEqual([[], []]);
+  expect(await warningsOfStart({ cron: undefined })).toEqual([
+    expect.stringContaining(`Handler "report" now has the schedule "${daily()}" (UTC) instead of ${configured}`),
+  ]);
+});
+
 it('applies to an email handler', async () => {
   const { tester } = await start([Emails], { ...withSchedule({ cron: daily(1) }, 'digest'), imports: mailer() });
   await tester.drain({ until: '1d' });
@@ -103,6 +131,7 @@ it.each<[string, unknown, string]>([
   ['report', { cron: '*/90 * * * *' }, '.cron: the cron expression "*/90 * * * *" has a step of 90 minutes'],
   ['report', { cron: 6 }, '.cron must be a cron expression; got 6'],
   ['report', { timeZone: 'Europe/Berln' }, '.timeZone: the time zone "Europe/Berln" is unknown'],
+  ['report', { timeZone: '"BST"' }, '.timeZone: the time zone "\\"BST\\"" is ambiguous'],
   ['digest', { timeZone: 'BST' }, '.timeZone: the time zone "BST" is ambiguous'],
   ['report', { disabled: 'staging' }, '.disabled must be true or false; got "staging"'],
   ['report', { timezone: 'UTC' }, ': there is no option "timezone"; the nearest is "timeZone"'],

@@ -73,7 +73,7 @@ describe('the start is refused', () => {
     ['rate(5 minutes)', 'as a step'],
     ['H 6 * * *', 'Jenkins'],
     ['CRON_TZ=Asia/Tokyo 0 6 * * *', 'as an option'],
-    ["'0 6 * * *'", 'Remove the quotes'],
+    ['`0 6 * * *`', 'Remove the quotes'],
     ['@every 5m', 'as a step'],
     ['5m', 'as a step'],
     ['@reboot', 'Use @yearly'],

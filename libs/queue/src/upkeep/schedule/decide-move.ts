@@ -25,6 +25,8 @@ export interface CursorMove {
   readonly ticks: readonly number[];
   /** The newest missed tick, if it is older than `maxAge`. */
   readonly expired?: number;
+  /** The stored cursor, if this move replaces its expression or time zone. */
+  readonly replaced?: ScheduleCursor | undefined;
 }
 
 /** Returns the move that starts a schedule at its next tick, because it is new, has changed or is on again. */
@@ -38,7 +40,8 @@ export function beginSchedule(
   const nextAt = schedule.after(Math.max(clock.now, lastAt ?? 0) + clockAhead) - clockAhead;
   const declared = { expression: schedule.expression, timeZone: schedule.zone.name, declaredAt: clock.startedAt };
   const isOff = offBy !== undefined;
-  return { cursor: { channel, name, version: version + 1, ...declared, lastAt, nextAt, isOff }, ticks: [] };
+  const replaced = stored && !hasSameExpression(stored, schedule) ? stored : undefined;
+  return { cursor: { channel, name, version: version + 1, ...declared, lastAt, nextAt, isOff }, ticks: [], replaced };
 }
 
 /** Whether a cursor has the same cron expression and time zone as this process's schedule. */

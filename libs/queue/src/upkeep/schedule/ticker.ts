@@ -19,6 +19,7 @@ import {
   clockSql,
   cursorsSql,
   declareSchedulesSql,
+  type ScheduleCursor,
   scheduleKey,
   type ScheduleMark,
   markSchedulesSql,
@@ -40,6 +41,8 @@ const rereadDelayMs = 250;
 const maxSleepMs = dayMs;
 /** How long shutdown waits for the ticker's last statements, in ms. */
 const shutdownTimeoutMs = 1_000;
+
+const scheduleText = ({ expression, timeZone }: ScheduleCursor): string => `"${expression}" (${timeZone})`;
 
 /** Records the ticks of this process's scheduled handlers. Without any, it sends no statement. See README.md. */
 @Injectable()
@@ -244,8 +247,15 @@ export class Ticker {
     ]);
   }
 
-  /** Wakes the workers for the ticks of a stored move, and warns if it has skipped a tick. */
-  private announce({ cursor: { channel, name }, ticks, expired }: CursorMove): void {
+  /** Wakes the workers for the ticks of a stored move, and warns if it has changed the schedule or skipped a tick. */
+  private announce({ cursor, ticks, expired, replaced }: CursorMove): void {
+    const { channel, name } = cursor;
+    if (replaced) {
+      this.logger.warn(
+        `Handler "${name}" now has the schedule ${scheduleText(cursor)} instead of ${scheduleText(replaced)}, because this ` +
+          "process has it. If you didn't intend that, give all processes the same code and the same values in handlers.byName.",
+      );
+    }
     if (ticks.length > 0) {
       this.wakeUps.committed([{ channel: incomingOf(channel), path: 'ordered', count: ticks.length }]);
     }
