@@ -130,6 +130,35 @@ it('follows the entry file of nest-cli.json', () => {
   expect(files['src/root.ts']).toContain('DeliveriesModule.forRoot()');
 });
 
+describe('with several projects in nest-cli.json', () => {
+  const library = { type: 'library', entryFile: 'index', sourceRoot: 'libs/shared/src' };
+  const api = { type: 'application', entryFile: 'main', sourceRoot: 'apps/api/src' };
+  const worker = { type: 'application', entryFile: 'worker', sourceRoot: 'apps/worker/src' };
+  const main = "import { Root } from './root';\nconst app = await NestFactory.create(Root);\n";
+
+  it.each([
+    ['a library', { sourceRoot: 'src', projects: { library } }, 'src/main.ts'],
+    ['a library before its own entry file', { projects: { library }, entryFile: 'server' }, 'src/server.ts'],
+    ['a second entry file', { projects: { worker: { ...worker, sourceRoot: 'src' } } }, 'src/main.ts'],
+    ['another default', { sourceRoot: api.sourceRoot, projects: { api, worker } }, 'apps/worker/src/worker.ts'],
+    [
+      'itself as the default',
+      { sourceRoot: worker.sourceRoot, projects: { api, worker } },
+      'apps/worker/src/worker.ts',
+    ],
+  ])('finds the application beside %s', (_, config, entry) => {
+    const sourceRoot = entry.replace(/\/[^/]+$/, '');
+    const sources = { 'src/worker.ts': main, [entry]: main, [`${sourceRoot}/root.ts`]: appModule('', '') };
+
+    for (const name of ['nest-cli.json', '.nest-cli.json']) {
+      const { files } = run({ ...sources, [name]: JSON.stringify(config) }, { sourceRoot });
+
+      expect(files[entry]).toContain('app.enableShutdownHooks();');
+      expect(files[`${sourceRoot}/root.ts`]).toContain('DeliveriesModule.forRoot()');
+    }
+  });
+});
+
 it('takes app.module.ts if main.ts leads to a file without a module', () => {
   const main = "import { AppModule } from './index';\nNestFactory.create(AppModule);";
   const { module } = run({ ...plain, 'src/main.ts': main, 'src/index.ts': "export * from './app.module';" });

@@ -1,10 +1,31 @@
 import { posix } from 'node:path';
 import { readText, type Tree } from './project';
 
-/** Returns the path of the source file that `nest start` runs. */
+/** The fields of `nest-cli.json` that say where an application starts. Its top level is the default application. */
+interface CliProject {
+  readonly sourceRoot?: string;
+  readonly entryFile?: string;
+  readonly projects?: Record<string, CliProject>;
+}
+
+/** Returns the path of the source file that `nest start` runs for the application in `sourceRoot`. */
 export function entryPath(tree: Tree, sourceRoot: string): string {
-  const entryFile = /"entryFile"\s*:\s*"([^"]+)"/.exec(readText(tree, 'nest-cli.json'))?.[1] ?? 'main';
-  return posix.join(sourceRoot, `${entryFile}.ts`);
+  const config = readCliConfig(tree);
+  const { sourceRoot: defaultRoot = 'src', entryFile: defaultEntry = 'main' } = config;
+  const pathOf = ({ entryFile = defaultEntry }: CliProject): string => posix.join(sourceRoot, `${entryFile}.ts`);
+  const paths = [config, ...Object.values(config.projects ?? {})]
+    .filter((project) => posix.relative(project.sourceRoot ?? defaultRoot, sourceRoot) === '')
+    .map(pathOf);
+  return paths.find((path) => tree.exists(path)) ?? pathOf(config);
+}
+
+/** Reads the configuration of the Nest CLI. A missing file counts as empty, and the CLI itself refuses an invalid one. */
+function readCliConfig(tree: Tree): CliProject {
+  try {
+    return Object(JSON.parse(readText(tree, 'nest-cli.json') || readText(tree, '.nest-cli.json'))) as CliProject;
+  } catch {
+    return {};
+  }
 }
 
 /** Returns the path of the module that the application's entry file starts, or else the usual `app.module.ts`. */
