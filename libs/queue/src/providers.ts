@@ -29,6 +29,7 @@ import { WakeUps } from './database/wake-up/wake-ups';
 import { AttemptObserver, AttemptTally } from './workers/attempt/attempt-observer';
 import { CatchUps } from './workers/catch-up/catch-ups';
 import { DeliveryWorkers } from './workers/worker/delivery-workers';
+import { MissingInitWarning } from './workers/worker/missing-init-warning';
 
 /** The Nest providers of the queue. Applications can inject the `exported` ones, but not the `internal` ones. */
 export const queueProviders: { readonly exported: readonly Type[]; readonly internal: readonly Provider[] } = {
@@ -63,6 +64,7 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
     TransactionalSends,
     Outputs,
     CatchUps,
+    MissingInitWarning,
     // These two use factories because tests also construct them without a module.
     {
       provide: WorkerDatabase,

@@ -10,7 +10,7 @@ const other: EntitySubscriberInterface = {};
 const start = (committed: WakeUps['committed'] = () => {}, database = {} as WorkerDatabase) => {
   const subscribers = [other];
   const wakeUps = { committed } as WakeUps;
-  const watch = new CommitWatch({ dataSource: { subscribers } } as unknown as Queue, wakeUps, database);
+  const watch = new CommitWatch({ dataSource: { subscribers }, start: {} } as unknown as Queue, wakeUps, database);
   return { subscribers, watch, wakeUps };
 };
 

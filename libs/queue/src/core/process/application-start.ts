@@ -2,6 +2,8 @@
 export class ApplicationStart {
   /** The work that runs at the end of the start; undefined once the application has started. */
   private deferredWork: (() => unknown)[] | undefined = [];
+  /** Runs whenever something is recorded. It is removed when Nest begins to call `onModuleInit`. */
+  onEarlyRecording: (() => void) | undefined;
   /** Whether `DeliveriesModule` has found the tables up to date. */
   hasTables = false;
   /**

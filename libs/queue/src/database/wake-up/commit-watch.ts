@@ -54,6 +54,7 @@ export class CommitWatch implements EntitySubscriberInterface {
 
   /** Remembers the deliveries that become due when this transaction commits. */
   note(tx: Pick<CallerTransaction, 'connection' | 'xid' | 'pgClient'>, due: readonly DueWork[]): void {
+    this.queue.start.onEarlyRecording?.();
     if (due.length === 0) return;
     const reportCommit = (): void => this.commits.addCommitted(new DueWorkSum().add(due).take());
     if (tx.connection instanceof SingleStatement) {
