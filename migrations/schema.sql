@@ -180,6 +180,8 @@ CREATE TABLE delivery_counts (
   delays integer[],
   -- Of a channel: how many deliveries were due in this minute, to estimate when a backlog is gone
   due integer,
+  -- Only for the channel *: the waiting deliveries in this minute, by channel and handler. The empty name has the total of a channel
+  waiting jsonb,
   CONSTRAINT delivery_counts_pkey PRIMARY KEY (channel, lane, at)
 ) WITH (fillfactor=70);
 -- For clean-up

@@ -50,6 +50,7 @@ import { callerChecksStep } from './0057-caller-checks';
 import { repeatsStep } from './0058-repeats';
 import { randomBackoffsStep } from './0059-random-backoffs';
 import { catchUpsStep } from './0060-catch-ups';
+import { waitingCountsStep } from './0061-waiting-counts';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -124,6 +125,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   repeatsStep,
   randomBackoffsStep,
   catchUpsStep,
+  waitingCountsStep,
 ];
 
 /** The schema version that this release requires. */

@@ -45,6 +45,7 @@ export async function insertHistory(
   await tx.query(receiversSql, [new Date(from)]);
   await tx.query(endpointsSql);
   await tx.query(countsSql, [new Date(from)]);
+  await tx.query(backlogSql, [new Date(from)]);
   const ended = outages.flatMap(({ tenant, since, until }) =>
     until === undefined ? [] : [{ tenant, since: new Date(since), until: new Date(until) }],
   );
@@ -81,15 +82,41 @@ UPDATE deliveries.webhook_endpoints e SET failing_since = r.failing_since, creat
   FROM deliveries.delivery_receivers r
  WHERE r.channel = 'webhooks' AND r.lane = e.id::text AND e.status = 'enabled'`;
 
+/** Where each entry of the library's histogram of waiting times begins, in ms. */
+const delayBoundsMs = [0, 10, 20, 50, 100, 200, 500, 1e3, 2e3, 5e3, 1e4, 3e4, 6e4, 3e5, 3.6e6];
+
+/** SQL aggregates for the entries of that histogram. */
+const delayCounts = delayBoundsMs.map((_, index) => `count(*) FILTER (WHERE error IS NULL AND delay = ${index + 1})`);
+
 /** Writes the counts of attempts since $1: for channels by minute, and for lanes by ten minutes. */
 const countsSql = `
-INSERT INTO deliveries.delivery_counts (channel, lane, at, succeeded, retried, took_ms)
+INSERT INTO deliveries.delivery_counts (channel, lane, at, succeeded, retried, took_ms, delays)
 SELECT channel, per.lane, date_bin(per.width, at, 'epoch'), count(*) FILTER (WHERE error IS NULL), count(error),
-       date_part('epoch', sum(took)) * 1000
+       date_part('epoch', sum(took)) * 1000, CASE per.lane WHEN '' THEN ARRAY[${delayCounts.join(', ')}] END
   FROM (${attemptsSql}) attempt
+ CROSS JOIN width_bucket(date_part('epoch', took) * 1000, '{${delayBoundsMs.join()}}'::float8[]) AS delay
  CROSS JOIN LATERAL (VALUES ('', interval '1 minute'), (nullif(lane, ''), interval '10 minutes')) AS per (lane, width)
  WHERE per.lane IS NOT NULL
  GROUP BY 1, 2, 3
+ON CONFLICT DO NOTHING`;
+
+/** Writes how many deliveries of each channel waited at the start of each minute since $1. */
+const backlogSql = `
+WITH change AS (
+  SELECT channel, date_trunc('minute', greatest(step.at + interval '1 minute', $1)) AS at, sum(step.size) AS size
+    FROM deliveries.deliveries
+   CROSS JOIN LATERAL (VALUES (waiting_since, 1), (CASE WHEN status <> 'pending' THEN greatest(settled_at, waiting_since) END, -1))
+         AS step (at, size)
+   WHERE step.at IS NOT NULL
+   GROUP BY 1, 2
+), backlog AS (
+  SELECT channel, at, coalesce(sum(size) OVER (PARTITION BY channel ORDER BY at), 0) AS waiting
+    FROM (SELECT channel FROM change UNION VALUES ('handlers'), ('email.handlers')) known
+   CROSS JOIN generate_series(date_trunc('minute', $1::timestamptz), now(), interval '1 minute') AS at
+    LEFT JOIN change USING (channel, at)
+)
+INSERT INTO deliveries.delivery_counts (channel, lane, at, waiting)
+SELECT '*', '', at, jsonb_object_agg(channel, jsonb_build_object('', waiting)) FROM backlog GROUP BY at
 ON CONFLICT DO NOTHING`;
 
 /** Stores the past outages $1 for each endpoint of their store. */

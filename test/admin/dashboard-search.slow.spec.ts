@@ -71,7 +71,7 @@ describe('finding a webhook in the dashboard', () => {
     const first = await search('order.shipped');
     expect(first.text).toContain('The newest 20 deliveries');
     const older = await first.follow(/^Older$/);
-    expect(older.rows('Deliveries').map((row) => row.split(' ')[1])).toEqual(['ord_1', 'ord_0']);
+    expect(older.rows('Deliveries').map((row) => row.split(' ')[0])).toEqual(['ord_1', 'ord_0']);
   });
 
   it('says what can be searched if nothing is found', async () => {

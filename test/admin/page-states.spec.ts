@@ -40,16 +40,22 @@ it.each([
 it.each([
   [{ pauses: [{ reason: 'retry_after' }] }, {}, 'plain No success yet'],
   [{ failingSince: now }, { kind: 'behind' }, 'bad Failing'],
-  [{ failingSince: now, lastError: 'format_failed' }, {}, 'warn Not sent'],
+  [{ failingSince: now, lastError: 'format_failed' }, {}, 'bad Not sent'],
   [{}, { kind: 'not_sending', error: 'crashed' }, 'bad Crashes'],
   [{}, { kind: 'not_sending' }, 'bad Not running'],
-  [{}, { kind: 'failed', harm: 'lost' }, 'warn Gave up'],
-  [{}, { kind: 'failed', harm: 'lost', blocked: 1 }, 'warn Stuck'],
+  [{}, { kind: 'failed', harm: 'lost' }, 'bad Gave up'],
+  [{}, { kind: 'failed', harm: 'lost', isOver: true }, 'warn Gave up'],
+  [{}, { kind: 'behind' }, 'warn Behind'],
+  [{}, { kind: 'behind', harm: 'late' }, 'bad Behind'],
+  [{}, { kind: 'failed', harm: 'lost', blocked: 1 }, 'bad Stuck'],
   [{}, { kind: 'obstacle' }, 'warn Warning'],
   [{}, { kind: 'answers_again' }, 'info Answers again'],
 ])('labels a receiver with %j and the problem %j', (fields, problem, expected) => {
   const receiver = { channel: 'webhooks', lane: 'a', pauses: [], ...fields };
-  const { tone, label } = receiverBadgeState(receiver as never, { receiver, further: [], ...problem } as never);
+  const { tone, label } = receiverBadgeState(
+    receiver as never,
+    { receiver, severity: 'warning', at: now, further: [], ...problem } as never,
+  );
   expect(`${tone} ${label}`).toBe(expected);
 });
 

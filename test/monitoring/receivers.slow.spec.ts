@@ -10,6 +10,7 @@ import { useApp } from '../support/fixture';
 
 const observer = { subscribe: () => undefined, onFlush: () => undefined } as unknown as AttemptObserver;
 const catchUps = { begin: () => undefined } as unknown as CatchUps;
+const samples = { sampleActive() {}, forgetTimes() {}, stop() {} } as never;
 let own: OwnDatabase;
 
 const { database } = useApp({ database: 'shared', tearDown: () => own.onApplicationShutdown() });
@@ -97,7 +98,13 @@ it('writes the first three failures after a second, further ones once a minute, 
     return [{ ms: minute }];
   };
   const connection = { rows: () => [], transaction: (work: (given: unknown) => unknown) => work(run) };
-  const reports = new ReceiverReports(connection as never, { schema: 'deliveries' } as Queue, observer, catchUps);
+  const reports = new ReceiverReports(
+    connection as never,
+    { schema: 'deliveries' } as Queue,
+    observer,
+    catchUps,
+    samples,
+  );
   for (let second = 0; second < 61; second += 1) {
     reports.add(attempt('a', '503'));
     await jest.advanceTimersByTimeAsync(1_000);
@@ -131,7 +138,7 @@ it('stores an outage from three failures and a minute on', async () => {
 
 it('forgets the oldest reports while the tables are missing', async () => {
   const missing = new OwnDatabase({ connectionString: database.url }, { max: 1, name: 'test', schema: 'missing' });
-  const reports = new ReceiverReports(missing, { schema: 'missing' } as Queue, observer, catchUps);
+  const reports = new ReceiverReports(missing, { schema: 'missing' } as Queue, observer, catchUps, samples);
   const kept: number[] = [];
   for (let nth = 0; nth < 210; nth += 1) {
     reports.add(attempt(`${nth}`, '503'));
@@ -147,7 +154,7 @@ it('reads thousands of dead receivers once, and then only those that have begun 
   const insert = `INSERT INTO deliveries.delivery_receivers (channel, lane, failing_since, failures) SELECT 'mail', $1::text || n, now() - $2::interval, 3
     FROM generate_series(1, $3::integer) n`;
   await database.query(insert, ['dead ', '30 days', 3_000]);
-  const reports = new ReceiverReports(own, { schema: 'deliveries' } as Queue, observer, catchUps);
+  const reports = new ReceiverReports(own, { schema: 'deliveries' } as Queue, observer, catchUps, samples);
   const clock = performance.now.bind(performance);
   let later = 0;
   const watch = jest.spyOn(performance, 'now').mockImplementation(() => clock() + later);

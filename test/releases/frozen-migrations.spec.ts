@@ -71,6 +71,7 @@ const frozen: string[] = [
   '58 DeliveriesRememberRepeats1769644800000 e0af81018ffa947ea5058c96726e515b',
   '59 DeliveriesNoteRandomBackoffs1769731200000 9ec1c37cc009c31a4ff6a868ba23c38d',
   '60 DeliveriesNoteCatchUps1769817600000 cfe32e91e02f8e1e1c7fded636c0c159',
+  '61 DeliveriesCountWaiting1769904000000 0fcf3781740b7aea7f216f20b61cf1af',
 ];
 
 it('no migration has changed, and each is frozen', () => {

@@ -14,7 +14,7 @@ import {
   unfinished,
 } from '../../queue/src';
 import { minuteMs } from '../../utils/src';
-import { hasKeyOf, postponedLookAhead, retriedOrPostponedSql } from './due.sql';
+import { hasKeyOf, maxExaminedHeads, postponedLookAhead, retriedOrPostponedSql } from './due.sql';
 
 /**
  * How long work may wait before it is late, unless its handler sets `lateAfter`. This is longer than a deployment or a
@@ -61,29 +61,59 @@ function laneOf(scope: Scope, stored = 'd.lane'): string {
 const fromChannel = ({ schema, channel }: Scope, where: string): string =>
   `FROM ${schema}.deliveries d WHERE ${where} AND d.channel = ${channel}`;
 
+/** SQL condition: the pending delivery `d` is retried or postponed, and so holds up its ordering key. */
+const holdsUpKey = ({ channel }: Scope): string => `(d.last_error IS NOT NULL
+              OR (${isHandlerChannelSql(channel)} AND ${awaitsItsTime} AND ${isPostponed}
+                  AND d.due_at <= now() + interval '${postponedLookAhead}'))`;
+
 /**
- * A query for the ordering keys in which a delivery is retried or postponed. During an outage, all retries may be a
- * whole backlog, so a few ordered deliveries are read directly.
+ * A query for the deliveries that may hold up an ordering key. During an outage, all retries may be a whole backlog, so
+ * a few ordered deliveries are read directly.
  */
-function retriedKeysSql(scope: Scope): string {
+function examinedSql(scope: Scope): string {
   const { schema, channel, isRough = false } = scope;
   const fromOrdered = fromChannel(scope, pendingIndexes.ordered.where);
   return `
   WITH ordered AS MATERIALIZED (SELECT EXISTS (SELECT ${fromOrdered} OFFSET ${directLookupLimit - 1}) AS are_many)
-  SELECT d.ordering_key,
-         min(${laneOf(scope)}) AS lane,
-         bool_and(d.due_at <= now()) AS is_due,
-         bool_or(${isLatestOnly('d')}) AS is_latest_only
+  SELECT *
     FROM (SELECT * FROM (${retriedOrPostponedSql(schema, channel)}) d WHERE (SELECT are_many FROM ordered)
            UNION ALL
           SELECT d.channel, d.ordering_key, d.lane, d.destination, d.due_at
             FROM (SELECT d.* ${fromOrdered} AND NOT (SELECT are_many FROM ordered) OFFSET 0) d
-           WHERE d.last_error IS NOT NULL
-              OR (${isHandlerChannelSql(channel)} AND ${awaitsItsTime} AND ${isPostponed}
-                  AND d.due_at <= now() + interval '${postponedLookAhead}')) d
+           WHERE ${holdsUpKey(scope)}) d
+   WHERE ${!isRough}`;
+}
+
+/** SQL condition: `examined` may lack retries. Only the table then tells which ordered deliveries are due. */
+const hasTooManyRetries = `(SELECT count(*) >= ${maxExaminedHeads} FROM examined)`;
+
+/** A query for the ordering keys in which a delivery is retried or postponed. It is empty if they are too many. */
+const retriedKeysSql = (scope: Scope): string => `
+  SELECT d.ordering_key,
+         min(${laneOf(scope)}) AS lane,
+         bool_and(d.due_at <= now()) AS is_due,
+         bool_or(${isLatestOnly('d')}) AS is_latest_only
+    FROM examined d
    WHERE d.ordering_key IS NOT NULL
-     AND ${!isRough}
+     AND NOT ${hasTooManyRetries}
    GROUP BY d.ordering_key`;
+
+/**
+ * Two queries for deliveries with an ordering key, of which only one runs. The first reads only their index. With too
+ * many retries, the second reads the same rows from the table, and sets `is_retry_due` for those that hold up their
+ * key.
+ */
+function orderedRowsQueries(scope: Scope, where: string, order = ''): string[] {
+  const select = (isRetryDue: string, condition: string): string => `(
+    SELECT ${laneOf(scope)} AS lane, d.waiting_since, d.ordering_key, d.status <> 'pending' AS has_ended,
+           ${isRetryDue} AS is_retry_due
+      ${fromChannel(scope, where)}
+       AND ${condition}
+     ${order}
+     LIMIT ${scope.limit ?? 'ALL'})`;
+  const fromIndex = select('NULL::boolean', `NOT ${hasTooManyRetries}`);
+  const fromTable = select(`CASE WHEN ${holdsUpKey(scope)} THEN d.due_at <= now() END`, hasTooManyRetries);
+  return [fromIndex, fromTable];
 }
 
 // The next fragments make up `part`, which has a row for each lane and `kind` of delivery.
@@ -123,13 +153,15 @@ const orderedCounts = `${commonCounts},
          NULL AS next,
          min(d.ordering_key) FILTER (WHERE ${isWaiting}) AS first_key`;
 
+const isPendingLatestOnly = ({ channel }: Scope): string =>
+  `${pendingIndexes.ordered.where} AND ${inLatestOnlyKeys(channel)}`;
+
 /** Counts the deliveries of `latestOnly` keys, in which none waits behind another. */
 const latestOnlyPartSql = (scope: Scope): string => `
-  SELECT d.lane, 'latestOnly' AS kind, ${orderedCounts}, 0 AS blocked, NULL AS failed_keys
-    FROM (SELECT ${laneOf(scope)} AS lane, d.waiting_since, d.ordering_key
-            ${fromChannel(scope, pendingIndexes.ordered.where)}
-             AND ${inLatestOnlyKeys(scope.channel)}
-           LIMIT ${scope.limit ?? 'ALL'}) d
+  SELECT d.lane, 'latestOnly' AS kind, ${orderedCounts},
+         count(*) FILTER (WHERE ${isWaiting} AND NOT d.is_retry_due) AS blocked,
+         NULL AS failed_keys
+    FROM (${orderedRowsQueries(scope, isPendingLatestOnly(scope)).join(' UNION ALL ')}) d
    GROUP BY ${hashedLane}`;
 
 /**
@@ -137,20 +169,22 @@ const latestOnlyPartSql = (scope: Scope): string => `
  * the keys that those block. `failed_keys` lists such keys if they also have a retry.
  */
 function orderedPartSql(scope: Scope): string {
-  const hasFailure = scope.isRough ? 'false' : 'bool_or(d.has_ended) OVER (PARTITION BY d.ordering_key)';
-  const inRange = (range: string): string => `
-    SELECT d.*, ${hasFailure} AS has_failure
-      FROM (SELECT ${laneOf(scope)} AS lane, d.waiting_since, d.ordering_key, d.status <> 'pending' AS has_ended
-              ${fromChannel(scope, unfinished('d'))}
-               AND ${range}
-             ${scope.isRough ? '' : 'ORDER BY d.ordering_key'}
-             LIMIT ${scope.limit ?? 'ALL'}) d`;
+  const anyInKey = (condition: string): string =>
+    scope.isRough ? 'false' : `bool_or(${condition}) OVER (PARTITION BY d.ordering_key)`;
+  const order = scope.isRough ? '' : 'ORDER BY d.ordering_key';
+  const ranges = besideLatestOnly(scope.channel).flatMap((range) =>
+    orderedRowsQueries(scope, `${unfinished('d')} AND ${range}`, order),
+  );
+  const withKeyState = (rows: string): string => `
+    SELECT d.*, ${anyInKey('d.has_ended')} AS has_failure, ${anyInKey('d.is_retry_due IS NOT NULL')} AS is_held_up
+      FROM ${rows} d`;
   const hasRetry = hasKeyOf('SELECT ordering_key FROM retried');
+  const isBlocked = `d.has_failure OR ${hasRetry} OR d.is_held_up AND d.is_retry_due IS NOT TRUE`;
   return `
   SELECT d.lane, 'ordered' AS kind, ${orderedCounts},
-         count(*) FILTER (WHERE ${isWaiting} AND (d.has_failure OR ${hasRetry})) AS blocked,
+         count(*) FILTER (WHERE ${isWaiting} AND (${isBlocked})) AS blocked,
          array_agg(d.ordering_key) FILTER (WHERE d.has_failure AND ${hasRetry}) AS failed_keys
-    FROM (${besideLatestOnly(scope.channel).map(inRange).join(' UNION ALL ')}) d
+    FROM (${ranges.map(withKeyState).join(' UNION ALL ')}) d
    WHERE NOT d.has_ended
    GROUP BY ${hashedLane}`;
 }
@@ -238,7 +272,8 @@ export function backlogSql(schema: string, channel: string, options: CountOption
   const unordered = (['plain', 'inLane', 'parked'] as const).map((kind) => unorderedPartSql(scope, kind));
   const parts = [...unordered, latestOnlyPartSql(scope), orderedPartSql(scope)];
   return `
-WITH retried AS MATERIALIZED (${retriedKeysSql(scope)}),
+WITH examined AS MATERIALIZED (${examinedSql(scope)}),
+     retried AS MATERIALIZED (${retriedKeysSql(scope)}),
      counted AS MATERIALIZED (${parts.join(' UNION ALL ')}),
      part AS MATERIALIZED (SELECT * FROM counted UNION ALL ${retriesPartSql})
 SELECT json_strip_nulls(to_json(total)) AS backlog FROM (${totalsSql(scope)}) total`;

@@ -67,6 +67,11 @@ export class Backlogs {
     }
   }
 
+  /** Returns the backlogs of all channels that have been counted. */
+  all(): Backlog[] {
+    return [...this.byChannel.values()].map(({ backlog }) => backlog);
+  }
+
   /** Returns the backlog of a channel, or undefined if it has not been counted. */
   ofChannel(channel: string): Backlog | undefined {
     return this.byChannel.get(channel)?.backlog;

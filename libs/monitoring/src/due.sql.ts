@@ -17,7 +17,7 @@ export const maxCountedDeliveries = 1_000_000;
 
 /**
  * The most failed deliveries, and the most retries, that a count examines per channel as heads of blocked ordering
- * keys. Deliveries behind further heads count as due.
+ * keys. With more retries, `backlogSql` reads the table instead of looking them up.
  */
 export const maxExaminedHeads = 50_000;
 
@@ -96,7 +96,7 @@ export const latestOnlyWorkloadSql = (schema: string, channel: string): string =
 /**
  * A query for the workload of a channel, which the metrics call due: deliveries whose time has come, also running and
  * paused ones, without blocked ones and those of lanes on hold. The README compares it with the state `due`. The
- * chart's samples use this instead of `backlogSql`, because it skips most of what is scheduled.
+ * samples of workers use this if the metrics count the backlog, because it skips most of what is scheduled.
  *
  * @param channel SQL expression
  */
@@ -117,22 +117,3 @@ export function workloadSql(schema: string, channel: string): string {
                         THEN (${blockedSql(schema, channel)}) ELSE 0 END`;
   return `SELECT greatest(0, count(*) - ${blocked}) FROM (${due} UNION ALL (${latest})) d`;
 }
-
-/**
- * Prepares the transaction that samples the workload, and returns the `ms` until the next minute. Without these planner
- * settings, a backlog in one channel makes PostgreSQL read the whole table for each of the others.
- */
-export const beginWorkloadSampleSql = `
-SELECT set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true),
-       60000 - date_part('milliseconds', now()) AS ms`;
-
-/** Stores each channel's workload for the current minute, unless another process has done so. $1 channels */
-export const sampleWorkloadSql = (schema: string): string => `
-INSERT INTO ${schema}.delivery_counts AS c (channel, lane, at, due)
-SELECT channel.name, '', date_trunc('minute', now()), (${workloadSql(schema, 'channel.name')})
-  FROM unnest($1::text[]) AS channel (name)
- WHERE NOT EXISTS (
-   SELECT FROM ${schema}.delivery_counts c
-    WHERE c.channel = channel.name AND c.lane = '' AND c.at = date_trunc('minute', now()) AND c.due IS NOT NULL)
- ORDER BY channel.name
-ON CONFLICT (channel, lane, at) DO UPDATE SET due = coalesce(c.due, excluded.due)`;

@@ -1,5 +1,6 @@
 // What the libraries above this one use. Applications import from `nest-deliveries`.
 export { type Backlog, Backlogs } from './backlog';
+export type { WaitingSample } from './backlog-samples';
 export { backlogsSql, channelsWithHandlers, defaultLateAfterMs, minBacklog } from './backlog.sql';
 export { hasKeyOf, maxCountedDeliveries, postponedInKeysSql } from './due.sql';
 export {

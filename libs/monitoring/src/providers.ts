@@ -1,4 +1,5 @@
 import type { Provider, Type } from '@nestjs/common';
+import { BacklogSamples } from './backlog-samples';
 import { DatabaseProbe, DeliveriesHealthIndicator } from './health';
 import { DeliveriesMetrics } from './metrics';
 import { OlderTerminus } from './older-terminus';
@@ -9,5 +10,5 @@ import { ReceiverReports } from './receiver-reports';
 /** The Nest providers of metrics and health checks. Applications can inject the `exported` ones. */
 export const monitoringProviders: { readonly exported: readonly Type[]; readonly internal: readonly Provider[] } = {
   exported: [QueueCounter, DeliveriesMetrics, DeliveriesHealthIndicator],
-  internal: [ReceiverReports, ReceiverOutages, DatabaseProbe, OlderTerminus],
+  internal: [BacklogSamples, ReceiverReports, ReceiverOutages, DatabaseProbe, OlderTerminus],
 };

@@ -181,6 +181,14 @@ export class QueueCounter implements BeforeApplicationShutdown {
    * @internal
    */
   follower: Pick<Loop, 'runOnce' | 'isStopped'> | undefined;
+  /**
+   * Stores the backlogs of each count for the charts. Readiness doesn't wait for it.
+   *
+   * @internal
+   */
+  storeBacklogs: ((backlogs: readonly Backlog[]) => Promise<void>) | undefined;
+  /** The last call of `storeBacklogs`. */
+  private storing: Promise<void> | undefined;
   /** The `performance.now()` at which the last count ended. */
   private countedAt = -Infinity;
   /** The `performance.now()` at which the queue's identity was last read. */
@@ -244,6 +252,7 @@ export class QueueCounter implements BeforeApplicationShutdown {
   async runOnce(): Promise<void> {
     await this.loop.runOnce();
     await this.follower?.runOnce.running;
+    await this.storing;
   }
 
   /** Counts once, and replaces the values that metrics and readiness read. */
@@ -276,6 +285,7 @@ export class QueueCounter implements BeforeApplicationShutdown {
     };
     this.countedAt = performance.now();
     this.recordFailure(failed);
+    if (this.hasMetrics) this.storing = this.storeBacklogs?.(backlogs.all());
     if (this.follower?.isStopped === false) void this.follower.runOnce();
   }
 

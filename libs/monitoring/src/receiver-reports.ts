@@ -17,7 +17,7 @@ import {
   type ValuesOf,
 } from '../../queue/src';
 import { withTimeout } from '../../utils/src';
-import { beginWorkloadSampleSql, sampleWorkloadSql } from './due.sql';
+import { BacklogSamples } from './backlog-samples';
 import { addCountsSql, endedRelayOutagesSql, failingReceiversSql, mergeReceiversSql } from './receiver-reports.sql';
 import {
   type AttemptCount,
@@ -72,7 +72,7 @@ export class ReceiverReports implements SendSubscriber {
   private readonly logger = new DeliveriesLogger();
   /** The outcomes of this process's attempts that have not been written yet. */
   private readonly tally = new ReceiverTally();
-  private readonly statements: Record<'failing' | 'due' | 'relay', string>;
+  private readonly statements: Record<'failing' | 'relay', string>;
   private readonly loop = new Loop(() => this.writeDue());
   /** The batches that wait to be written, oldest first. */
   private unwritten: ReportBatch[] = [];
@@ -86,11 +86,6 @@ export class ReceiverReports implements SendSubscriber {
   private allFailingReadAt = -Infinity;
   /** The channels that the last full read of failing receivers covered. */
   private fullyReadChannels: readonly string[] = [];
-  /**
-   * The `performance.now()` from which each channel's workload is sampled again: the start of the database's next
-   * minute.
-   */
-  private readonly nextSampleAt = new Map<string, number>();
   /** Whether this process has learned of a failing email handler since it last reported an accepted email. */
   private mayRelayBeDown = false;
   /** Whether a failed write has been logged since the last successful one. */
@@ -101,12 +96,12 @@ export class ReceiverReports implements SendSubscriber {
     { schema }: Queue,
     observer: AttemptObserver,
     private readonly catchUps: CatchUps,
+    private readonly samples: BacklogSamples,
   ) {
     observer.subscribe(this);
     observer.onFlush(() => this.flush());
     this.statements = {
       failing: failingReceiversSql(schema),
-      due: sampleWorkloadSql(schema),
       relay: endedRelayOutagesSql(schema),
     };
   }
@@ -122,13 +117,13 @@ export class ReceiverReports implements SendSubscriber {
     await this.loop.runOnce.running;
     this.receiversWrittenAt = -Infinity;
     this.countsWrittenAt = -Infinity;
-    this.nextSampleAt.clear();
+    this.samples.forgetTimes();
     await this.loop.runOnce();
   }
 
   /** Writes the remaining reports and counts at shutdown, before the connections are closed. */
   async close(): Promise<void> {
-    await withTimeout(closeTimeoutMs, Promise.all([this.loop.stop(), this.flush()]));
+    await withTimeout(closeTimeoutMs, Promise.all([this.loop.stop(), this.samples.stop(), this.flush()]));
   }
 
   /** Writes the reports and counts whose time has come, and schedules another run while any remain. */
@@ -229,7 +224,7 @@ export class ReceiverReports implements SendSubscriber {
     }
     this.unwritten.shift();
     for (const outage of outages) this.catchUps.begin(outage);
-    await this.sampleDue([...batch.channels.keys()]);
+    await this.samples.sampleActive([...batch.channels.keys()]);
   }
 
   /** Stores the reports of a batch, and returns the outages that their successes have ended. */
@@ -240,22 +235,6 @@ export class ReceiverReports implements SendSubscriber {
     const ofRelay = accepted.length > 0 ? await run<EndedOutage>(this.statements.relay, [lanes, ageMs]) : [];
     const ofReceivers: EndedOutage[] = await run(mergeReceiversSql, reportParameters(receivers));
     return [...ofRelay, ...ofReceivers];
-  }
-
-  /**
-   * Stores the workload of these channels, once per minute. Later samples of a minute would be discarded, and
-   * PostgreSQL takes milliseconds to plan the statement.
-   */
-  private async sampleDue(active: readonly string[]): Promise<void> {
-    const now = performance.now();
-    const channels = active.filter((channel) => now >= (this.nextSampleAt.get(channel) ?? 0));
-    if (channels.length === 0) return;
-    const restOfMinute = await this.database.transaction(async (run) => {
-      const [row] = await run<{ ms: number }>(beginWorkloadSampleSql);
-      await run(this.statements.due, [channels]);
-      return row!.ms;
-    }, statementTimeoutMs);
-    for (const channel of channels) this.nextSampleAt.set(channel, now + restOfMinute);
   }
 }
 

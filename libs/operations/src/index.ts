@@ -14,7 +14,16 @@ export {
   type OperationStatus,
 } from './changing/background/operation';
 export { ChannelList, type ChannelState } from './judging/overview/channel-list';
-export { type Chart, type ChartBucket, type ChartOptions, type Outage } from './judging/overview/chart';
+export {
+  type BacklogPoint,
+  type Chart,
+  type ChartBucket,
+  type ChartOptions,
+  Charts,
+  type Outage,
+} from './judging/overview/chart';
+export { ReceiverList } from './judging/overview/receiver-list';
+export { delayBounds } from '../../monitoring/src';
 export { DeliveryOperations } from './delivery-operations';
 export { emailEventTitle } from './reading/describe/email-events';
 export { explainEmailError } from './reading/describe/email-errors';
@@ -73,7 +82,7 @@ export type { PauseOptions, PauseResult } from './changing/immediate/pauses';
 export type { PauseTarget, PauseView } from './reading/channels/pause-list';
 export { type SearchHit, type SearchOptions } from './reading/search/search';
 export type { HandlerFilter, HandlerSettings, HandlerView } from './judging/handlers/handler';
-export { activeFirst, problemsOfHandler } from './judging/handlers/handler-health';
+export { activeFirst, isInTrouble, problemsOfHandler } from './judging/handlers/handler-health';
 export { handledEventTypes, HandlerTable } from './judging/handlers/handler-table';
 export {
   eitherDayText,

@@ -110,9 +110,9 @@ describe('a finding whose list has more than it counts promises no number', () =
     expect(first.heading).toContain('Run all This may include more deliveries than are counted here.');
     expect(await allThatWait(first)).toBe(16);
 
-    await run(jobs('once', 1, { does: 'throw' }));
+    await run(jobs('once', 3, { does: 'throw' }));
     const below = await firstPage();
-    expect(below.text).toMatch(/once has given up.*Retry 1 delivery.*15 deliveries wait/);
+    expect(below.text).toMatch(/once has given up.*Retry 3 deliveries.*15 deliveries wait/);
     expect(() => below.follow(/15 deliveries/)).toThrow('No link matches');
     expect(await allThatWait(below)).toBe(16);
   });

@@ -20,12 +20,12 @@ describe('a list', () => {
   });
 
   test.each([
-    ['state=running&handler=export', /export Running for \d+ s$/],
-    ['state=due&handler=loyalty', /loyalty Due for \d+ s$/],
-    ['state=due&handler=ledger', /ledger Blocked by an earlier delivery for \d+ s$/],
-    ['state=due&handler=search', /search Paused for \d+ s$/],
-    ['state=retrying&handler=welcome', /welcome Retrying Error .*s again in \d+ min$/],
-    ['state=scheduled&handler=review-request', /review-request Scheduled in 7 days$/],
+    ['state=running&handler=export', /export Running for \d+ s .*\d\d:\d\d UTC$/],
+    ['state=due&handler=loyalty', /loyalty Due for \d+ s .*\d\d:\d\d UTC$/],
+    ['state=due&handler=ledger', /ledger Blocked by an earlier delivery for \d+ s .*\d\d:\d\d UTC$/],
+    ['state=due&handler=search', /search Paused for \d+ s .*\d\d:\d\d UTC$/],
+    ['state=retrying&handler=welcome', /welcome Retrying Error .*s again in \d+ min .*\d\d:\d\d UTC$/],
+    ['state=scheduled&handler=review-request', /review-request Scheduled in 7 days .*\d\d:\d\d UTC$/],
     ['status=succeeded&handler=payments', /payments Succeeded [\d.]+ m?s .*\d\d:\d\d UTC$/],
   ])('of %s shows the time that matters', async (query, row) => {
     expect((await rowsOf(query))[0]).toMatch(row);
@@ -33,10 +33,10 @@ describe('a list', () => {
 
   test('of scheduled deliveries begins with the soonest, and marks a replaced one', async () => {
     expect((await rowsOf('state=scheduled')).slice(0, 4)).toEqual([
-      expect.stringMatching(/reminder Scheduled in 24 h$/),
+      expect.stringMatching(/reminder Scheduled in 24 h .*\d\d:\d\d UTC$/),
       expect.stringMatching(/reminder Replaced by a newer delivery will not run$/),
-      expect.stringMatching(/reminder Scheduled in 3 days$/),
-      expect.stringMatching(/welcome Scheduled in 4 days$/),
+      expect.stringMatching(/reminder Scheduled in 3 days .*\d\d:\d\d UTC$/),
+      expect.stringMatching(/welcome Scheduled in 4 days .*\d\d:\d\d UTC$/),
     ]);
   });
 
@@ -94,7 +94,7 @@ describe('a run', () => {
   });
 
   test.each([
-    ['export', `status = 'pending'`, /^export has been running for \d+ s$/],
+    ['export', `status = 'pending'`, /^export has been running for \d+ s .*\d\d:\d\d UTC$/],
     ['crm', `status = 'succeeded'`, /^crm succeeded at /],
     ['crm', `status = 'pending'`, /^crm threw TypeError$/],
     ['crm', `status = 'failed'`, /^crm gave up$/],

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client } from 'pg';
-import { ReceiverReports } from '../../../libs/monitoring/src/receiver-reports';
+import { BacklogSamples } from '../../../libs/monitoring/src/backlog-samples';
 import { LeasedEvent } from '../../../libs/queue/src/recording/lease/leased-event';
 import { order, useLeases } from '../../handlers/leases/fixture';
 import { until } from '../../support/until';
@@ -57,13 +57,13 @@ it('emit prepares its statement, without a further round trip', async () => {
 });
 
 it('a busy process asks for a sample of its backlog once a minute', async () => {
-  const reports = (await fixture.start([handler()], { workers: 0 })).module.get(ReceiverReports);
+  const samples = (await fixture.start([handler()], { workers: 0 })).module.get(BacklogSamples);
   const query = jest.spyOn(Client.prototype, 'query');
   const now = jest.spyOn(performance, 'now');
   const samplesAt = async (ms: number): Promise<number> => {
     now.mockReturnValue(ms);
-    await reports['sampleDue'](['handlers']);
-    return query.mock.calls.filter(([each]: any[]) => each.text?.includes('(channel, lane, at, due)')).length;
+    await samples.sampleActive(['handlers']);
+    return query.mock.calls.filter(([each]: any[]) => each.text?.includes('"withoutWorkload"')).length;
   };
   expect([await samplesAt(0), await samplesAt(0), await samplesAt(60_000)]).toEqual([1, 1, 2]);
 });

@@ -30,7 +30,7 @@ const surveyingStatements = {
   'clean-up finds idle receivers and rate limits without an index': /DELETE FROM \S+(delivery_receivers|webhook_paces)/,
   'erasing an address searches the payloads of all events': /^WITH found AS .* FROM \S+events e .*'toHash'/,
   "a throttled backlog searches its channel's index entries for new emails": /d\.due_at < d\.waiting_since \+ interval/,
-  'the chart counts what is due': /delivery_counts AS c \(channel, lane, at, due\)/,
+  'the sample of a minute counts what waits': /delivery_counts AS c \(channel, lane, at, due\)|^SELECT total\.backlog/,
   'old purges are compared with the latest 1,000 events': /^DELETE FROM \S+delivery_purges/,
   "an endpoint's log reads its latest 1,000 attempts": /^SELECT a.message_id, .* FROM \S+webhook_attempts a/,
 };

@@ -422,6 +422,8 @@ class ProblemFields {
   @ApiProperty({ type: Object, nullable: true, description: 'Conditions that select its messages' })
   messages: DeliveryConditions | null;
   @ApiProperty({ type: [String] }) actions: readonly SituationAction[];
+  @ApiProperty({ type: Boolean, required: false, description: 'Set for a warning about something that has ended' })
+  isOver?: boolean;
   @ApiProperty({ type: Boolean, description: 'Whether there is no other problem' }) isOnly: boolean;
   /** When the state of the queue was read, by the database's clock. */
   @ApiProperty(dateTimeSchema) at: Date;
@@ -441,6 +443,8 @@ export class SituationModel extends ProblemFields implements AllFields<Situation
   @ApiProperty({ type: [ProblemModel], description: 'The other problems, worst first' }) further: readonly Situation[];
 }
 
+const waitSchema = { type: Number, required: false, nullable: true } as const;
+
 /** The counts of attempts in one time interval of a chart. */
 export class BucketModel implements AllFields<ChartBucket, BucketModel> {
   @ApiProperty(dateTimeSchema) from: Date;
@@ -452,6 +456,14 @@ export class BucketModel implements AllFields<ChartBucket, BucketModel> {
   @ApiProperty({ type: Number }) failed: number;
   @ApiProperty({ type: Number, required: false, description: 'Average duration of an attempt, with `channel`' })
   averageMs?: number;
+  @ApiProperty({ type: Number, required: false, description: 'Waiting deliveries at the last count, if there was one' })
+  waiting?: number;
+  @ApiProperty({
+    ...waitSchema,
+    description: 'Half of the successes ended this soon after they were due. Null: over 1 h',
+  })
+  medianWaitMs?: number | null;
+  @ApiProperty({ ...waitSchema, description: 'The 95th percentile of the same time' }) p95WaitMs?: number | null;
 }
 
 /** A period in which a receiver was failing. */

@@ -15,6 +15,7 @@ import {
   hitsOutsideStory,
   addsToSearchResults,
   listStart,
+  type Outage,
   read,
   ReceiverNames,
   type SearchHit,
@@ -66,20 +67,33 @@ export class DashboardPages {
     const table = slow.fallBackOnTimeout('the handlers', this.operations.handlers(), undefined);
     const [situation] = await Promise.all([this.operations.situation(), Promise.allSettled([numbers, table])]);
     if (situation.kind === 'database_down') {
-      const emptyFacts = { operations: [], chart: undefined, outages: [], channels: [], handlers: [] };
+      const emptyFacts = {
+        operations: [],
+        chart: undefined,
+        history: undefined,
+        outages: [],
+        channels: [],
+        handlers: [],
+      };
       return { page: nowPage(view, { situation, window, ...emptyFacts }), status: 503 };
     }
     const [[channels, lastHour], handlers] = await Promise.all([numbers, table]);
-    const [chart, day, operations] = await Promise.all([
-      window === '1h' ? lastHour : slow.fallBackOnTimeout('the chart', this.operations.chart({ window }), undefined),
+    const [history, day, operations] = await Promise.all([
+      slow.fallBackOnTimeout('the chart', this.operations.chart({ window }), undefined),
       slow.fallBackOnTimeout('past outages', this.operations.chart({ window: '1d' }), undefined),
       slow.fallBackOnTimeout('running operations', recentOperations(this.operations, view), []),
     ]);
+    const chart = window === '1h' ? lastHour : history;
     const all = (window === '1h' ? day : chart)?.outages ?? [];
-    const outages = all.filter(({ until, failed }) => until !== null && failed > 0).slice(0, 3);
+    // An outage that has just ended explains the backlog of its receiver.
+    const isBehind = ({ channel, lane }: Outage): boolean =>
+      [situation, ...situation.further].some(
+        ({ receiver, waiting }) => waiting > 0 && receiver?.channel === channel && receiver.lane === lane,
+      );
+    const outages = all.filter((each) => each.until !== null && (each.failed > 0 || isBehind(each))).slice(0, 3);
     return {
       page: slow.addTimeoutWarning(
-        nowPage(view, { situation, window, chart, outages, channels, handlers, operations }),
+        nowPage(view, { situation, window, chart, history, outages, channels, handlers, operations }),
       ),
     };
   }

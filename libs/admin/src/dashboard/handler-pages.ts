@@ -1,6 +1,7 @@
 import { Injectable } from '@nestjs/common';
 import { matchChoice, cleanPasted } from '../../../options/src';
 import {
+  Charts,
   DeliveryFinder,
   DeliveryOperations,
   type DeliveryRow,
@@ -71,6 +72,7 @@ export class HandlerPages {
     private readonly table: HandlerTable,
     private readonly finder: DeliveryFinder,
     private readonly descriptions: Descriptions,
+    private readonly charts: Charts,
   ) {}
 
   /** Renders the table of all handlers, filtered by name or event type. */
@@ -112,8 +114,9 @@ export class HandlerPages {
       this.handlers.all(),
     ]);
     const slow = new SlowParts();
-    const [chart, latest, recent, failures, replays = [], processes] = await Promise.all([
+    const [chart, backlog, latest, recent, failures, replays = [], processes] = await Promise.all([
       slow.fallBackOnTimeout('the charts', operations.chart({ window, channel, lane: name }), undefined),
+      slow.fallBackOnTimeout('the charts', this.charts.readBacklog(window, channel, name), undefined),
       slow.fallBackOnTimeout('the latest deliveries', this.loadLatestRows(view, handler), undefined),
       slow.fallBackOnTimeout('running operations', recentOperations(operations, view), []),
       slow.fallBackOnTimeout('the failures', this.loadFailureGroups(view, handler), []),
@@ -132,6 +135,7 @@ export class HandlerPages {
         handler,
         situation,
         chart,
+        backlog,
         window,
         failures,
         processes,

@@ -6,6 +6,7 @@ import {
   Failures,
   read,
   type ReceiverHealth,
+  ReceiverList,
 } from '../../../operations/src';
 import { handlerChannels } from '../../../queue/src';
 import type { DashboardResponse } from './answer';
@@ -29,6 +30,7 @@ export class ReceiverPages {
     private readonly finder: DeliveryFinder,
     private readonly groups: Failures,
     private readonly channels: ChannelList,
+    private readonly receivers: ReceiverList,
     private readonly handlerPages: HandlerPages,
   ) {}
 
@@ -40,10 +42,8 @@ export class ReceiverPages {
     if (channel === undefined ? view.hasOnlyHandlers : handlerChannels.includes(channel)) {
       return this.handlerPages.list(view, new URLSearchParams());
     }
-    const [receivers, situation] = await Promise.all([
-      this.operations.receivers({ channel, failing, limit }),
-      this.operations.situation(),
-    ]);
+    const situation = await this.operations.situation();
+    const receivers = await this.receivers.listUrgentFirst({ channel, failing, limit }, situation);
     const page = receiversPage(view, { channel, isFailing: failing, limit, receivers, situation });
     return { page: new SlowParts().addTimeoutWarning(page, situation) };
   }
@@ -103,10 +103,11 @@ export class ReceiverPages {
   /** Loads the health of a channel and its first receivers. The counts of a channel with lanes include all of them. */
   private async loadChannel(channel: string): Promise<{ receiver: ReceiverHealth; others: readonly ReceiverHealth[] }> {
     const receiver = await this.operations.receiver({ channel });
-    const [all, channels] = await Promise.all([
-      this.operations.receivers({ channel: receiver.channel, limit: maxLoadedReceivers }),
-      this.operations.channelStates(),
-    ]);
+    const [situation, channels] = await Promise.all([this.operations.situation(), this.operations.channelStates()]);
+    const all = await this.receivers.listUrgentFirst(
+      { channel: receiver.channel, limit: maxLoadedReceivers },
+      situation,
+    );
     const others = all.filter(({ lane }) => lane !== null);
     const channelState = others.length > 0 && channels.find((each) => each.channel === receiver.channel);
     if (!channelState) return { receiver, others };

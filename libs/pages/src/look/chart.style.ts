@@ -5,6 +5,7 @@ export const chartStyle = `
 .time-chart .warn { --ink: color-mix(in srgb, var(--warn) 20%, #eda02b) }
 .time-chart .bad { --ink: color-mix(in srgb, var(--bad) 60%, #e5484d) }
 .time-chart :is(.info, .plain) { --ink: var(--tone) }
+.time-chart .gap { --ink: color-mix(in srgb, var(--dim) 16%, transparent) }
 .time-chart figcaption { display: flex; flex-wrap: wrap; align-items: baseline; justify-content: space-between; gap: .25rem 1.5rem; margin-bottom: 1.1rem }
 .time-chart figcaption b { margin-inline-end: .4rem }
 .time-chart [data-summary] { display: inline-block }
@@ -17,8 +18,9 @@ export const chartStyle = `
 .plot .drawing { touch-action: pan-y; user-select: none; -webkit-user-select: none }
 .plot path, .plot rect { vector-effect: non-scaling-stroke }
 .plot .grid { stroke: var(--border) }
-.plot .bars { fill: var(--ink) }
+.plot :is(.bars, .gap) { fill: var(--ink) }
 .plot :is(.curve, .dots) { fill: none; stroke: var(--ink); stroke-width: 2; stroke-linecap: round; stroke-linejoin: round }
+.plot .dashed { stroke-dasharray: 2 5 }
 .plot .dots { stroke-width: 4 }
 .plot .hit { fill: transparent }
 .plot .hit:hover, .plot a.in .hit { fill: color-mix(in srgb, var(--text) 12%, transparent) }

@@ -5,6 +5,8 @@ import type { Tone } from './parts';
 export interface Series {
   readonly label: string;
   readonly tone: Tone;
+  /** Whether its line is dashed, so that it differs from another by more than its color. */
+  readonly isDashed?: boolean;
 }
 
 /** The values of a chart at one time. */
@@ -32,6 +34,8 @@ export interface TimeChart {
   readonly format: (value: number) => string;
   /** The top of the scale, such as 100 for percentages. Default: a round number above the highest value. */
   readonly top?: number;
+  /** If set, times without any value are shaded, and the legend names them so. */
+  readonly gapLabel?: string;
   /** The link that opens the values as a table, and the heading of its first column. Default: in English. */
   readonly texts?: { readonly table: string; readonly time: string };
 }
@@ -54,7 +58,7 @@ export function timeChart(chart: TimeChart): Html {
   return html`<figure class="time-chart">
     <figcaption>
       <span><b>${title}</b> <span class="dim" data-summary="${summary}">${summary}</span></span>
-      ${series.length > 1 && html`<span class="legend">${series.map(({ label, tone }) => html`<span class="${tone}">${label}</span> `)}</span>`}
+      ${legend(chart)}
     </figcaption>
     <div class="plot" dir="ltr">
       <div class="scale" aria-hidden="true">${[top, top / 2, 0].map((value) => html`<span>${format(value)}</span>`)}</div>
@@ -66,14 +70,37 @@ export function timeChart(chart: TimeChart): Html {
         preserveAspectRatio="none"
         ${hasLinks && html`data-chart`}
       >
+        ${hasShadedGaps(chart) && drawGaps(points)}
         <path class="grid" d="${[0, height / 2, height].map((y) => `M0 ${y}H${width}`)}" />
-        ${series.map(({ tone }, seriesIndex) => (kind === 'bars' ? drawBars : drawLine)(points, seriesIndex, tone, top))}
+        ${series.map((each, seriesIndex) => (kind === 'bars' ? drawBars : drawLine)(points, seriesIndex, each, top))}
         ${points.map((point, at) => drawHitArea(chart, point, at))}
       </svg>
       <svg class="times" aria-hidden="true">${drawTimeLabels(points)}</svg>
     </div>
     ${valueTable(chart)}
   </figure>`;
+}
+
+const isGap = ({ values }: Point): boolean => values.every((value) => value === null);
+
+const hasShadedGaps = ({ gapLabel, points }: TimeChart): boolean => gapLabel !== undefined && points.some(isGap);
+
+/** Renders the legend of a chart that has several series, or shaded gaps. */
+function legend(chart: TimeChart): HtmlValue {
+  const named = chart.series.length > 1 ? chart.series : [];
+  const entries = [
+    ...named.map(({ label, tone }) => html`<span class="${tone}">${label}</span> `),
+    ...(hasShadedGaps(chart) ? [html`<span class="gap">${chart.gapLabel}</span>`] : []),
+  ];
+  return entries.length > 0 && html`<span class="legend">${entries}</span>`;
+}
+
+/** Shades the times without a value, so that they can't be taken for zero. */
+function drawGaps(points: readonly Point[]): Html {
+  const shapes = points.map(
+    (point, at) => isGap(point) && `M${at * pointWidth} 0h${pointWidth}v${height}h-${pointWidth}z`,
+  );
+  return html`<path class="gap" d="${shapes}" />`;
 }
 
 const sum = (values: Point['values']): number => values.reduce<number>((total, value) => total + (value ?? 0), 0);
@@ -93,7 +120,7 @@ function roundTop(highest: number): number {
 const roundCoordinate = (value: number): number => Math.round(value * 100) / 100;
 
 /** Draws the bars of one series, stacked on those of the series before it. */
-function drawBars(points: readonly Point[], seriesIndex: number, tone: Tone, top: number): Html {
+function drawBars(points: readonly Point[], seriesIndex: number, { tone }: Series, top: number): Html {
   // Even a single failure among thousands is visible.
   const toHeight = (value: number | null | undefined): number => (value ? Math.max(1.2, (value / top) * height) : 0);
   const shapes = points.map(({ values }, at) => {
@@ -111,14 +138,14 @@ function drawBars(points: readonly Point[], seriesIndex: number, tone: Tone, top
  * Draws one series as a line, with gaps where it has no value. Each value is also a dot, so that one between two gaps
  * is visible.
  */
-function drawLine(points: readonly Point[], seriesIndex: number, tone: Tone, top: number): Html {
+function drawLine(points: readonly Point[], seriesIndex: number, { tone, isDashed }: Series, top: number): Html {
   const coordinates = points.map(({ values }, at) => {
     const value = values[seriesIndex] ?? null;
     return value === null
       ? null
       : `${at * pointWidth + pointWidth / 2} ${roundCoordinate(height - (Math.min(value, top) / top) * height)}`;
   });
-  return html`<path class="curve ${tone}" d="${coordinates.map((coordinate, at) => coordinate && `${coordinates[at - 1] ? 'L' : 'M'}${coordinate}`)}" />
+  return html`<path class="curve ${tone}${isDashed && ' dashed'}" d="${coordinates.map((coordinate, at) => coordinate && `${coordinates[at - 1] ? 'L' : 'M'}${coordinate}`)}" />
     <path class="dots ${tone}" d="${coordinates.map((coordinate) => coordinate && `M${coordinate}h0`)}" />`;
 }
 

@@ -1,4 +1,5 @@
 import {
+  type BacklogPoint,
   type Chart,
   type DeliveryRow,
   explain,
@@ -17,6 +18,7 @@ import type { Sentence } from '../view/clock';
 import { handlersPath, messagesHref } from '../view/links';
 import { emptyState, link, livePart, type PageContent, type View } from '../view/view';
 import { bidiIsolated, numberText } from '../view/text';
+import { backlogChart } from './backlog-charts';
 import { attemptsChart, latencyChart, type ChartWindow, windowTabs } from './chart-view';
 import { failureGroupList } from './failure-view';
 import { handlerButtons } from './handler-buttons';
@@ -44,6 +46,8 @@ export interface HandlerFacts {
   readonly situation: Situation;
   /** The handler's attempts over time. Missing if the query timed out. */
   readonly chart: Chart | undefined;
+  /** The handler's waiting deliveries over time. Missing if the query timed out. */
+  readonly backlog: readonly BacklogPoint[] | undefined;
   /** The handler's latest deliveries. Missing if the query timed out. */
   readonly latest: readonly DeliveryRow[] | undefined;
   /** The processes of all applications. Missing if the query timed out or was not permitted. */
@@ -79,6 +83,7 @@ export function handlerPage(view: View, facts: HandlerFacts): PageContent {
     })}
     ${operationsView(view, operations)} ${replaysView(view, facts.replays)}
     ${livePart('numbers', stats([...stateStats(view, [handler], handlerConditions(handler)), averageStat]))}
+    ${livePart('backlog', backlogCard(view, facts))}
     ${livePart('failures', failures.length > 0 && card({ title: 'Failures', isFlush: true }, failureGroupList(view, failures)))}
     <div class="with-aside around">
       <div class="stack">${livePart('latest', latestDeliveriesCard(view, facts))}</div>
@@ -108,7 +113,7 @@ function triggerSentence(view: View, handler: HandlerView): HtmlValue {
     ? 'It is off in all processes, so the handler runs only on request'
     : html`The next run ${view.clock.sentence(next)}`;
   return html`Schedule: ${sourcesView(view, handler)}. ${plan}.
-  ${lastAt && html`The last one was due at ${view.clock.time(lastAt)}.`}`;
+  ${lastAt && html`The last one was due at ${view.clock.timeAndAge(lastAt)}.`}`;
 }
 
 /** One sentence for each current problem and pause of the handler. */
@@ -133,13 +138,18 @@ function latestDeliveriesCard(view: View, { handler, latest, hindrances }: Handl
   );
 }
 
+/** Renders the card with a handler's backlog over time. Its tabs set the period of all charts. */
+const backlogCard = (view: View, { handler, backlog, window }: HandlerFacts): HtmlValue =>
+  backlog &&
+  card(
+    { title: 'Backlog', beside: windowTabs(view, handlerWindows, window) },
+    backlogChart(view, backlog, handler.running + handler.due + handler.retrying),
+  );
+
 /** Renders the cards with a handler's attempts and durations over time. */
-const chartCards = (view: View, { handler, chart, window }: HandlerFacts): HtmlValue =>
+const chartCards = (view: View, { handler, chart }: HandlerFacts): HtmlValue =>
   chart && [
-    card(
-      { title: 'Activity', beside: windowTabs(view, handlerWindows, window) },
-      attemptsChart(view, chart, handlerConditions(handler)),
-    ),
+    card({ title: 'Activity' }, attemptsChart(view, chart, handlerConditions(handler))),
     chart.buckets.some(({ averageMs }) => averageMs !== undefined) && card({}, latencyChart(view, chart, 'Duration')),
   ];
 
@@ -150,7 +160,7 @@ function processesCard(view: View, { channel, name }: HandlerView, all: readonly
       status === 'live' && handlers.some((each) => each.runs && each.channel === channel && each.name === name),
   );
   const line = ({ application, version, host, pid, startedAt }: ProcessView): Html =>
-    html`<li><span>${host}:${pid}<br /><small class="dim">${bidiIsolated(application)} ${version}, since ${view.clock.time(startedAt)}</small></span></li>`;
+    html`<li><span>${host}:${pid}<br /><small class="dim">${bidiIsolated(application)} ${version}, since ${view.clock.timeAndAge(startedAt)}</small></span></li>`;
   return card(
     {
       title: 'Processes',

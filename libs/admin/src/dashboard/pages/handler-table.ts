@@ -2,6 +2,7 @@ import {
   type DeliveryConditions,
   eventText,
   type HandlerView,
+  isInTrouble,
   lastHourText,
   otherTriggerTexts,
   timingTexts,
@@ -95,8 +96,9 @@ export const stateStats = (view: View, handlers: readonly HandlerView[], conditi
     note: statNote(view, handlers, state),
   }));
 
-export function handlerBadge({ severity, label }: HandlerView): Html {
-  if (severity === 'critical') return badge('bad', label);
+export function handlerBadge(handler: HandlerView): Html {
+  const { severity, label } = handler;
+  if (isInTrouble(handler)) return badge('bad', label);
   if (severity === 'warning' || label === 'Retrying') return badge('warn', label);
   if (label === 'Healthy') return badge('good', label);
   return badge(label === 'Running' ? 'info' : 'plain', label);
@@ -171,7 +173,7 @@ function lastHourCell({ clock }: View, handler: HandlerView): Html {
   const text = lastHourText(handler);
   if (text !== undefined) return html`${sparkline(handler)} ${text}`;
   const { lastRunAt, running } = handler;
-  return html`<span class="dim">${running > 0 ? 'none finished' : 'no runs'}</span>${lastRunAt && html` <small>last at ${clock.time(lastRunAt)}</small>`}`;
+  return html`<span class="dim">${running > 0 ? 'none finished' : 'no runs'}</span>${lastRunAt && html` <small>last at ${clock.timeAndAge(lastRunAt)}</small>`}`;
 }
 
 /** Renders a handler's successes and failures of the last hour as a tiny bar chart. */

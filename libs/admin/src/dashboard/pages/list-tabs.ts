@@ -48,13 +48,23 @@ export function tabCount(tab: Tab, counts: StateCounts): CappedCount {
 const countText = ({ count, capped }: CappedCount): string | false =>
   capped ? count >= cappedCountThreshold && `${numberText(cappedCountThreshold)}+` : numberText(count);
 
+/** Formats the count on the current tab, which is that of the list's heading. */
+const headingCountText = ({ count, capped }: CappedCount): string => `${numberText(count)}${capped ? '+' : ''}`;
+
 /** Renders the state tabs of a list. A combination of pending states, which a link can select, gets an extra tab. */
-export function listTabs(view: View, conditions: DeliveryConditions, counts: StateCounts | undefined): Html {
+export function listTabs(
+  view: View,
+  conditions: DeliveryConditions,
+  counts: StateCounts | undefined,
+  headingCount: CappedCount | undefined,
+): Html {
   const { status, state, ...others } = conditions;
   const isCurrent = (tab: Tab): boolean => tabName(tab) === tabName(conditions);
   const extraTabs = [{}, ...singleStateTabs].some(isCurrent) ? [] : [{ status, state }];
+  const countOf = (tab: Tab): string | false | undefined =>
+    headingCount && isCurrent(tab) ? headingCountText(headingCount) : counts && countText(tabCount(tab, counts));
   const choices = [{}, ...extraTabs, ...singleStateTabs].map((tab) => ({
-    label: html`${capitalized(tabName(tab))} <span class="count">${counts && countText(tabCount(tab, counts))}</span>`,
+    label: html`${capitalized(tabName(tab))} <span class="count">${countOf(tab)}</span>`,
     href: view.root + messagesHref({ ...others, ...tab }),
     isCurrent: isCurrent(tab),
   }));

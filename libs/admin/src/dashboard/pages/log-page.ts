@@ -108,7 +108,7 @@ function logRow(view: View, event: AuditEvent, { operations, nameOf }: LogFacts)
       html`${typeof details.operation === 'string' ? describeBulkEntry(view, details, receiver) : describeSingleEntry(view, event, receiver)}
       ${stopped && html`<small>${view.clock.sentence(operationProgressSentence(view, stopped))}</small>`}`,
       actor === null ? 'Clean-up' : link(view, withQuery('log', { actor }), actor),
-      html`<span class="dim">${view.clock.time(occurredAt)}</span>`,
+      html`<span class="dim">${view.clock.age(occurredAt)}</span>`,
     ],
   };
 }

@@ -7,7 +7,7 @@ import {
   type MessageView,
   type Receiver,
 } from '../../../../operations/src';
-import { handlerHref, messageHref, receiverHref } from '../view/links';
+import { handlerHref, messageHref, receiverHref, withQuery } from '../view/links';
 import { link, type View } from '../view/view';
 import { durationText, bidiIsolated, spanText } from '../view/text';
 import { type Hindrances, type BadgeState, deliveryBadgeState } from './message-words';
@@ -97,6 +97,8 @@ interface OptionalColumn {
   readonly isShown: boolean;
   readonly column: Column;
   readonly cell: (row: MessageRow) => HtmlValue;
+  /** Set if the column can begin the rows. It returns the text by which a reader tells them apart. */
+  readonly name?: (row: MessageRow) => string | null;
 }
 
 /** Renders a table of deliveries, without the columns for which no row has a value. */
@@ -110,10 +112,16 @@ export function messageTable(view: View, sourceRows: readonly MessageRow[], opti
     { isShown: canSelect, column: { label: 'Select', kind: 'control' }, cell: checkboxCell },
     {
       isShown: true,
-      column: { label: 'Delivery', kind: 'main' },
+      column: { label: 'Delivery' },
+      name: ({ title }) => title,
       cell: (row) => [titleCell(view, row), idsWithoutSubject.has(row.id) && idAndPreview(row)],
     },
-    { isShown: has('subject'), column: { label: 'Subject' }, cell: ({ subject }) => clippedText(subject) },
+    {
+      isShown: has('subject'),
+      column: { label: 'Subject' },
+      name: ({ subject }) => subject,
+      cell: (row) => subjectCell(view, row),
+    },
     {
       isShown: has('customer') && !isOfOneReceiver,
       column: { label: 'Customer' },
@@ -122,6 +130,7 @@ export function messageTable(view: View, sourceRows: readonly MessageRow[], opti
     {
       isShown: !isOfOneReceiver || rows.some(needsDestination),
       column: { label: rows.every(rowHandlerName) ? 'Handler' : 'Receiver' },
+      name: (row) => rowHandlerName(row) ?? (needsDestination(row) ? row.destination : row.receiver.name),
       cell: (row) => receiverCell(view, row),
     },
     {
@@ -143,7 +152,10 @@ export function messageTable(view: View, sourceRows: readonly MessageRow[], opti
       cell: (row) => html`<span class="dim" data-live="time-${row.id}">${timeCell(view, row)}</span>`,
     },
   ];
-  const visibleColumns = columns.filter(({ isShown }) => isShown);
+  const visibleColumns = withLeadingColumn(
+    columns.filter(({ isShown }) => isShown),
+    rows,
+  );
   return table(
     'Deliveries',
     visibleColumns.map(({ column }) => column),
@@ -153,6 +165,25 @@ export function messageTable(view: View, sourceRows: readonly MessageRow[], opti
     })),
   );
 }
+
+/**
+ * Moves the column to the front in which neighbouring rows differ most often. The deliveries of one event then begin
+ * with their handlers, and those of one handler with their subjects.
+ */
+function withLeadingColumn(columns: readonly OptionalColumn[], rows: readonly MessageRow[]): OptionalColumn[] {
+  const countChanges = ({ name }: OptionalColumn): number =>
+    rows.filter((row, index) => index > 0 && name!(row) !== name!(rows[index - 1]!)).length;
+  const candidates = columns.filter(({ name }) => name && rows.every((row) => name(row) !== null));
+  const leading = candidates.toSorted((a, b) => countChanges(b) - countChanges(a))[0]!;
+  const others = columns.filter((column) => column !== leading);
+  return others.toSpliced(columns.indexOf(candidates[0]!), 0, {
+    ...leading,
+    column: { ...leading.column, kind: 'main' },
+  });
+}
+
+const subjectCell = (view: View, { subject }: MessageRow): HtmlValue =>
+  subject !== null && link(view, withQuery('search', { q: subject }), clippedText(subject));
 
 /** Leaves out the preview of a queued email's payload, which would show the hash of its address. */
 const withoutEmailPreview = (row: MessageRow): MessageRow =>
@@ -195,14 +226,14 @@ const durationCell = ({ progress }: MessageRow): string | false =>
 
 /** Renders the time that matters in the row's state: when it ended, how long it has run, or when it is due. */
 function timeCell({ clock }: View, { at, progress, state: { newer } }: MessageRow): HtmlValue {
-  if (!progress?.state) return clock.time(at);
+  if (!progress?.state) return clock.age(at);
   if (newer !== undefined) return 'will not run';
   const { state, dueAt, startedAt } = progress;
   // Processes of 1.1.0 and older don't store when an attempt begins.
-  if (state === 'running') return startedAt && clock.timeWithText(startedAt, `for ${spanText(startedAt, clock.now)}`);
+  if (state === 'running') return startedAt && clock.relativeTime(startedAt, `for ${spanText(startedAt, clock.now)}`);
   const ahead = state === 'retrying' ? 'again in' : 'in';
   const past = state === 'retrying' ? 'due for' : 'for';
-  return clock.timeWithText(
+  return clock.relativeTime(
     dueAt,
     dueAt > clock.now ? `${ahead} ${spanText(clock.now, dueAt)}` : `${past} ${spanText(dueAt, clock.now)}`,
   );

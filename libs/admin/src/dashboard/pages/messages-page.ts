@@ -53,7 +53,7 @@ export function messagesPage(view: View, facts: MessagesFacts): PageContent {
     ${card(
       { isFlush: true },
       html`<div class="toolbar">
-          ${listTabs(view, conditions, counts)} ${filterForm(view, { values: filterValues(view, conditions), channels })} ${filterChips(view, facts)}
+          ${listTabs(view, conditions, counts, count)} ${filterForm(view, { values: filterValues(view, conditions), channels })} ${filterChips(view, facts)}
         </div>
         <a class="new" href="" data-new hidden></a>`,
       page.deliveries.length > 0 ? selectableTable(view, facts, rows) : emptyListView(facts),

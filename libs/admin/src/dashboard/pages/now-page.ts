@@ -15,11 +15,12 @@ import type { Sentence } from '../view/clock';
 import { messagesHref, receiverHref, waitingConditions } from '../view/links';
 import { link, livePart, type PageContent, type View } from '../view/view';
 import { numberText } from '../view/text';
+import { backlogChart, waitingTimeChart } from './backlog-charts';
 import { attemptsChart, windowText, outagesView, chartTotals, type ChartWindow, windowTabs } from './chart-view';
 import { stateStats } from './handler-table';
 import { firstHandlerCard, handlersCard } from './handlers-page';
 import { operationsView, refreshIntervalMs } from './operation-view';
-import { situationView } from './situation-view';
+import { situationTone, situationView } from './situation-view';
 
 /** The data of the overview page "Now". */
 export interface NowFacts {
@@ -27,6 +28,8 @@ export interface NowFacts {
   readonly operations: readonly Operation[];
   /** The attempts over time. Missing if the database doesn't respond, or not in time. */
   readonly chart: Chart | undefined;
+  /** The backlog and the waiting time over the same period, which may be a few seconds older. */
+  readonly history: Chart | undefined;
   readonly window: ChartWindow;
   readonly outages: readonly Outage[];
   readonly channels: readonly ChannelState[];
@@ -55,6 +58,7 @@ export function nowPage(view: View, facts: NowFacts): PageContent {
     ...page,
     main: html`${situationView(view, situation)} ${operationsView(view, operations)}
     ${livePart('numbers', situation.kind === 'nothing_yet' ? firstSteps : overviewStats(view, facts))}
+    ${livePart('backlog', situation.kind !== 'nothing_yet' && backlogCard(view, facts))}
     ${livePart('handler-table', handlers && handlersCard(view, handlers))}
     ${livePart('chart', situation.kind !== 'nothing_yet' && chartCard(view, facts))} ${livePart('outages', outagesView(view, outages))}
     ${livePart('channels', channels.length > 0 && card({ title: 'Channels', isFlush: true }, channelTable(view, situation, channels)))}`,
@@ -100,9 +104,19 @@ function failedRemark(channels: readonly ChannelState[]): string {
   return `${atDisabled === failed ? 'all' : numberText(atDisabled)} at disabled receivers, which need no action`;
 }
 
-/** Renders the card "Activity": the chart of attempts, with tabs for its period. */
-const chartCard = (view: View, { chart, window }: NowFacts): HtmlValue =>
-  chart && card({ title: 'Activity', beside: windowTabs(view, nowWindows, window) }, attemptsChart(view, chart));
+/** Renders the card "Backlog", which shows whether workers catch up. Its tabs set the period of all charts. */
+function backlogCard(view: View, { history, window, channels }: NowFacts): HtmlValue {
+  if (!history) return false;
+  const waiting = channels.reduce((total, each) => total + each.waiting, 0);
+  return card(
+    { title: 'Backlog', beside: windowTabs(view, nowWindows, window) },
+    html`<div class="chart-pair">${backlogChart(view, history.buckets, waiting)} ${waitingTimeChart(view, history)}</div>`,
+  );
+}
+
+/** Renders the card "Activity": the chart of attempts. */
+const chartCard = (view: View, { chart }: NowFacts): HtmlValue =>
+  chart && card({ title: 'Activity' }, attemptsChart(view, chart));
 
 function channelTable(view: View, situation: Situation, channels: readonly ChannelState[]): Html {
   const count = (channel: string, status: 'pending' | 'failed', value: number, text: string): Html =>
@@ -139,10 +153,9 @@ function channelBadge({ channel, pauses, delivered, waiting }: ChannelState, sit
   const all = [situation, ...situation.further];
   if (pauses.some(({ reason }) => reason !== 'operator')) return badge('bad', 'Cannot send');
   if (pauses.length > 0 || all.some(({ kind }) => kind === 'all_paused')) return badge('plain', 'Paused');
-  const has = (severity: Situation['severity']): boolean =>
-    all.some((each) => each.severity === severity && (each.receiver?.channel ?? each.channel) === channel);
-  if (has('critical')) return badge('bad', 'Critical');
-  if (has('warning')) return badge('warn', 'Warning');
+  const worst = all.find((each) => (each.receiver?.channel ?? each.channel) === channel);
+  if (worst?.severity === 'critical') return badge('bad', 'Critical');
+  if (worst?.severity === 'warning') return badge(situationTone(worst), 'Warning');
   if (delivered > 0) return badge('good', 'Sending');
   return badge('plain', waiting > 0 ? 'Waiting' : 'Idle');
 }

@@ -64,11 +64,11 @@ function processRow({ clock }: View, process: ProcessView): Row {
   return {
     cells: [
       html`${bidiIsolated(application)} <small>${about.filter(Boolean).join(', ')}</small>`,
-      html`${processStatusBadges[status]} ${status !== 'live' && html`<span class="detail">since ${clock.time(process.seenAt)}</span>`}`,
+      html`${processStatusBadges[status]} ${status !== 'live' && html`<span class="detail">since ${clock.timeAndAge(process.seenAt)}</span>`}`,
       html`${host} <span class="detail">pid ${pid}</span>`,
       collapsibleNames(processWorkload(process)),
       collapsibleNames(process.records),
-      clock.time(process.startedAt),
+      clock.age(process.startedAt),
     ],
   };
 }

@@ -1,11 +1,13 @@
 import { html, type Html, table } from '../../../../pages/src';
 import { pendingText, type ReceiverHealth, type Situation } from '../../../../operations/src';
 import { isHold, webhookErrors, webhooksChannel } from '../../../../queue/src';
+import { dayMs } from '../../../../utils/src';
 import { messagesHref, receiverConditions, receiverHref, waitingConditions } from '../view/links';
 import { link, type View } from '../view/view';
 import { bidiIsolated, numberText } from '../view/text';
 import { stateView } from './message-table';
 import type { BadgeState } from './message-words';
+import { situationTone } from './situation-view';
 
 /** Returns the problems that the overview page reports about this receiver, worst first. */
 export const receiverProblems = ({ channel, lane }: ReceiverHealth, situation: Situation): Situation[] =>
@@ -19,27 +21,30 @@ export function receiverBadgeState(receiver: ReceiverHealth, situation: Situatio
   if (pauses.some(({ reason }) => !isHold(reason))) return { tone: 'plain', label: 'Paused', detail: [] };
   if (cause === 'disabled') return { tone: 'plain', label: 'Disabled', detail: [] };
   if (problem('not_sending')?.error === 'crashed') return { tone: 'bad', label: 'Crashes', detail: [] };
-  const lost = receiverProblems(receiver, situation).find(({ harm, blocked }) => harm === 'lost' && !blocked);
-  if (lost) return { tone: 'warn', label: 'Gave up', detail: [lost.error ?? ''] };
+  const [worst] = receiverProblems(receiver, situation);
+  const tone = worst && worst.severity !== 'note' ? situationTone(worst) : 'warn';
+  if (worst?.harm === 'lost' && !worst.blocked) return { tone, label: 'Gave up', detail: [worst.error ?? ''] };
   const rejects = problem('receiver_rejects');
   if (rejects) {
-    return { tone: 'warn', label: 'Rejects some', detail: [[rejects.title, rejects.error].filter(Boolean).join(': ')] };
+    return { tone, label: 'Rejects some', detail: [[rejects.title, rejects.error].filter(Boolean).join(': ')] };
   }
   const stuck = problem('stuck') ?? problem('failed');
-  if (stuck) return { tone: 'warn', label: 'Stuck', detail: [stuck.error ?? ''] };
+  if (stuck && !stuck.isOver) return { tone, label: 'Stuck', detail: [stuck.error ?? ''] };
   if (problem('not_sending')) return { tone: 'bad', label: 'Not running', detail: [] };
   if (failingSince && receiver.channel === webhooksChannel && lastError === webhookErrors.formatFailed) {
-    return { tone: 'warn', label: 'Not sent', detail: ['your format fails since ', failingSince] };
+    return { tone: 'bad', label: 'Not sent', detail: ['your format fails since ', failingSince] };
   }
   if (failingSince) {
+    // Like the first line, the badge stops asking for action after a day, because few such receivers are repaired.
+    const isAbandoned = !worst && situation.at.getTime() - failingSince.getTime() >= dayMs;
     return {
-      tone: 'bad',
+      tone: isAbandoned ? 'plain' : 'bad',
       label: 'Failing',
       detail: [lastError === null ? 'since ' : `${lastError} since `, failingSince],
     };
   }
   if (problem('obstacle')) return { tone: 'warn', label: 'Warning', detail: [] };
-  if (problem('behind')) return { tone: 'warn', label: 'Behind', detail: [] };
+  if (problem('behind')) return { tone, label: 'Behind', detail: [] };
   if (problem('answers_again')) return { tone: 'info', label: 'Answers again', detail: [] };
   return lastSuccessAt
     ? { tone: 'good', label: 'Accepting', detail: [] }
@@ -75,7 +80,7 @@ export function receiverTable(view: View, receivers: readonly ReceiverHealth[], 
         html`<span class="dim">${receiver.channel}</span>`,
         count(receiver, 'pending', receiver.waiting),
         count(receiver, 'failed', receiver.failed),
-        html`<span class="dim">${receiver.lastSuccessAt ? view.clock.time(receiver.lastSuccessAt) : 'Never'}</span>`,
+        html`<span class="dim">${receiver.lastSuccessAt ? view.clock.age(receiver.lastSuccessAt) : 'Never'}</span>`,
       ],
     })),
   );

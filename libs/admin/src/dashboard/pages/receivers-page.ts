@@ -60,8 +60,8 @@ export function receiversPage(
       title,
       details: [
         isFailing
-          ? 'The longest outage comes first.'
-          : 'Those that fail come first, then those with the latest attempt.',
+          ? 'Those with a warning come first, then the newest outages.'
+          : 'Those with a warning come first, then the newest outages, then the latest attempts.',
         receivers.length < all.length && html`Handlers have ${link(view, handlersPath, 'their own page')}.`,
       ],
       isLive: true,

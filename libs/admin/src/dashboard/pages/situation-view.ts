@@ -1,5 +1,6 @@
 import { badge, heading, html, type Html, type Tone } from '../../../../pages/src';
 import {
+  checksOmitted,
   explain,
   type PauseView,
   type Severity,
@@ -35,16 +36,27 @@ export const pauseDurationChoices = [
   { value: '', label: 'Until you resume it' },
 ] as const;
 
-/** The colour and label of the badge for each severity. */
-const severityBadges: Readonly<Record<Severity, readonly [Tone, string]>> = {
-  critical: ['bad', 'Critical'],
-  warning: ['warn', 'Warning'],
-  note: ['plain', 'Note'],
-  ok: ['good', 'Healthy'],
+const severityLabels: Readonly<Record<Severity, string>> = {
+  critical: 'Critical',
+  warning: 'Warning',
+  note: 'Note',
+  ok: 'Healthy',
 };
 
-const severityBadge = ({ kind, severity }: Situation): Html =>
-  kind === 'nothing_yet' ? badge('plain', 'Ready') : badge(...severityBadges[severity]);
+/**
+ * Returns the colour of a problem. Red is for what needs action now, so a warning is amber if its cause has ended, or
+ * if no work is late yet.
+ */
+export function situationTone({ severity, kind, harm, error, isOver }: Situation): Tone {
+  if (severity !== 'warning') return ({ critical: 'bad', note: 'plain', ok: 'good' } as const)[severity];
+  const canWait = kind === 'answers_again' || (kind === 'behind' && !harm) || error === checksOmitted;
+  return isOver || canWait ? 'warn' : 'bad';
+}
+
+const severityBadge = (situation: Situation): Html =>
+  situation.kind === 'nothing_yet'
+    ? badge('plain', 'Ready')
+    : badge(situationTone(situation), severityLabels[situation.severity]);
 
 /** Maximum number of problems that are visible below the worst one. The others open with a click. */
 const maxVisibleFurtherProblems = 4;

@@ -1,5 +1,5 @@
 import { requestCookie, type Html, html, type IncomingRequest } from '../../../../pages/src';
-import { bidiIsolated } from './text';
+import { bidiIsolated, spanText } from './text';
 import { minuteMs } from '../../../../utils/src';
 
 /** A text in parts, whose dates are formatted later in the user's time zone. */
@@ -7,6 +7,9 @@ export type Sentence = readonly (string | Date)[];
 
 /** The cookie in which the dashboard's script stores the browser's time zone. */
 const zoneCookie = 'nest-deliveries-zone';
+
+/** A sentence gives no age for a time that is more recent than this, so that it doesn't change with each refresh. */
+const minShownAgeMs = 90_000;
 
 /** Formats times in the user's time zone. Without scripts the zone is unknown, and times are in UTC. */
 export class Clock {
@@ -44,8 +47,24 @@ export class Clock {
     return this.timeWithText(at, this.text(at, referenceDate));
   }
 
+  /** Renders a time with its age, such as `00:03 (23 h ago)`. */
+  timeAndAge(at: Date, referenceDate?: Date): Html {
+    const hasAge = this.now.getTime() - at.getTime() >= minShownAgeMs;
+    return html`${this.time(at, referenceDate)}${hasAge && html` <span class="age">(${spanText(at, this.now)} ago)</span>`}`;
+  }
+
+  /** Renders the age of a past time for a table, such as `23 h ago`, above the time itself. */
+  age(at: Date): Html {
+    return this.relativeTime(at, `${spanText(at, this.now)} ago`);
+  }
+
+  /** Renders a text such as `in 7 days` above the time itself, because a tooltip would need a mouse. */
+  relativeTime(at: Date, text: string): Html {
+    return html`${this.timeWithText(at, text)} <small class="exact">${this.text(at)}</small>`;
+  }
+
   /** Renders a `<time>` element with a custom text, such as `in 7 days`, and the exact time as its tooltip. */
-  timeWithText(at: Date, text: string): Html {
+  private timeWithText(at: Date, text: string): Html {
     return html`<time datetime="${at.toISOString()}" title="${this.exact(at)}">${text}</time>`;
   }
 
@@ -55,11 +74,13 @@ export class Clock {
     return this.timeWithText(at, text);
   }
 
-  /** Renders a sentence as HTML, with its dates as `<time>` elements. */
+  /** Renders a sentence as HTML, with its dates as `<time>` elements and their ages. A period has only that of its end. */
   sentence(parts: Sentence): Html[] {
-    return this.formatParts(parts, (at, referenceDate) => this.time(at, referenceDate)).map((part) =>
-      typeof part === 'string' ? bidiIsolated(part) : part,
-    );
+    const beginsPeriod = (index: number): boolean =>
+      [' to ', ' and '].some((word) => word === parts[index + 1]) && parts[index + 2] instanceof Date;
+    return this.formatParts(parts, (at, referenceDate, index) =>
+      beginsPeriod(index) ? this.time(at, referenceDate) : this.timeAndAge(at, referenceDate),
+    ).map((part) => (typeof part === 'string' ? bidiIsolated(part) : part));
   }
 
   /** Formats a sentence and its dates as plain text, for example for the title of a page. */
@@ -68,11 +89,11 @@ export class Clock {
   }
 
   /** Formats the dates of a sentence, and names a day only once: `from 21 Dec 02:05 to 03:10`. */
-  private formatParts<T>(parts: Sentence, time: (at: Date, referenceDate: Date) => T): (string | T)[] {
+  private formatParts<T>(parts: Sentence, time: (at: Date, referenceDate: Date, index: number) => T): (string | T)[] {
     let referenceDate = this.now;
-    return parts.map((part) => {
+    return parts.map((part, index) => {
       if (!(part instanceof Date)) return part;
-      const written = time(part, referenceDate);
+      const written = time(part, referenceDate, index);
       referenceDate = part;
       return written;
     });

@@ -81,5 +81,6 @@ export const renderDocument = (page: PageContent, view: View): string =>
             html`<p class="notice ${view.notice.tone}" role="status">${view.clock.sentence(view.notice.text)}</p>`
           }
           ${page.main}
-        </main>`,
+        </main>
+        ${page.isBare !== true && html`<footer class="zone">Times are in ${view.clock.zone ?? 'UTC'}.</footer>`}`,
   });

@@ -28,6 +28,12 @@ main { padding-top: 1.75rem }
 .rows details { flex: 1 }
 .rows summary { color: var(--dim); cursor: pointer }
 .rows .rows { margin: .65rem calc(-1 * var(--inset)) -.65rem }
+.chart-pair { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 24rem), 1fr)); gap: 1.25rem 2.5rem }
+.chart-pair figcaption { min-height: 2.9rem; align-content: start }
+.chart-pair .legend { flex-basis: 100% }
+.zone { margin-top: -3rem; padding: 0 1rem 1.5rem; color: var(--dim); font-size: var(--text-xs); text-align: center }
+.age { white-space: nowrap }
+.exact { display: block; font-size: var(--text-xs); white-space: nowrap }
 .chart-card { display: grid; grid-template-columns: minmax(0, 1fr); gap: 1rem }
 
 .menu { position: relative }
@@ -67,7 +73,11 @@ progress.output { margin-bottom: .75rem }
 .table td.main { min-width: 10rem }
 .clipped { display: inline-block; max-width: 15rem; overflow: hidden; text-overflow: ellipsis; vertical-align: bottom; white-space: nowrap }
 .table .detail { margin-inline-start: .25rem; color: var(--dim); font-size: var(--text-s) }
-.table td:not(.main) a:not(:hover) { color: inherit }
+.table td:not(.main) a:not(:hover, .to) { color: inherit }
+/* A column is at least as wide as its longest word, so a name breaks only if it is wider than this limit. */
+.table td:not(.number, .control) > a { display: inline-block; max-width: 16rem; overflow-wrap: break-word }
+a > .clipped { text-decoration: inherit }
+.card:has(> .table) { overflow-x: auto }
 .table .control input::before { content: ""; position: absolute; width: 2.5rem; height: 2.5rem; translate: -.75rem -.75rem }
 .chosen { position: sticky; bottom: 0; display: flex; flex-wrap: wrap; align-items: center; gap: .5rem; padding: .6rem var(--inset) calc(.6rem + env(safe-area-inset-bottom)); border-top: 1px solid var(--border); background: var(--background) }
 .chosen output { margin-inline-end: .5rem; font-weight: 600 }
@@ -169,7 +179,11 @@ progress.output { margin-bottom: .75rem }
 }
 @media (52rem < width <= 64rem) { .top, .top nav { column-gap: 1rem } }
 @media (max-width: 48rem) {
-  .table tbody tr td.main { min-width: 0 }
+  .table tbody tr td.main { min-width: min-content }
+  .table td:not(.number, .control) > a { max-width: min(16rem, 62vw) }
+  .table tbody tr .status { margin-inline-start: auto }
+  .exact { display: inline; font-size: inherit }
+  .exact::before { content: "· " }
   .table .status .detail { display: block; margin: 0 }
   .handler-table .table tbody tr :is(td, .fit):not(:first-child, :last-child) { padding-inline: 0 }
   .handler-table .table td { line-height: 1.9 }

@@ -36,6 +36,10 @@ export function withHealth(handler: HandlerFacts, situation: Situation): Handler
 const lacksWorker = ({ application, hasWorker, running }: HandlerFacts): boolean =>
   application !== null && !hasWorker && running === 0;
 
+/** Whether a warning is about a backlog that remains although the handler succeeds. */
+const isCatchingUp = ({ kind, error }: Situation): boolean =>
+  kind === 'answers_again' || (kind === 'behind' && error === null);
+
 /** Returns the one or two words that describe a handler's state in the table, such as `Gave up`. */
 function healthLabel(handler: HandlerFacts, problems: readonly Situation[]): string {
   const { pauses, failed, retrying, running, due, lastHour } = handler;
@@ -44,8 +48,9 @@ function healthLabel(handler: HandlerFacts, problems: readonly Situation[]): str
   if (pauses.some(({ reason }) => !isHold(reason))) return 'Paused';
   if (stopped?.error === 'crashed') return 'Crashes';
   if (stopped ?? lacksWorker(handler)) return 'No worker';
+  if (retrying > 0 && warning && warning.harm !== 'lost' && !isCatchingUp(warning)) return 'Failing';
   if (failed > 0) return 'Gave up';
-  if (retrying > 0) return warning ? 'Failing' : 'Retrying';
+  if (retrying > 0 && warning?.kind !== 'behind') return 'Retrying';
   if (warning?.error === tickSkipped) return 'Skipped';
   if (warning?.harm === 'late') return 'Late';
   if (warning) return warning.kind === 'behind' ? 'Behind' : 'Warning';
@@ -73,9 +78,18 @@ const severityRank = (handler: HandlerView): number =>
 const isIdle = ({ severity, running, due, lastHour }: HandlerView): boolean =>
   severity === 'ok' && running + due === 0 && lastHour.every(({ succeeded, failed }) => succeeded + failed === 0);
 
+/** Whether the handler's work is held up now, as opposed to having been lost earlier. */
+export const isInTrouble = ({ severity, label }: HandlerView): boolean =>
+  severity === 'critical' || (severity === 'warning' && ['Failing', 'Late', 'No worker'].includes(label));
+
+/** Sorts handlers that are in trouble now before others. */
+const troubleRank = (handler: HandlerView): number => (isInTrouble(handler) ? 0 : 1);
+
 /** Sorts active handlers before idle ones. */
 const idleRank = (handler: HandlerView): number => (isIdle(handler) ? 1 : 0);
 
-/** Reorders a sorted list of handlers for pages: the idle ones move behind the active ones, which keep their order. */
+/** Reorders a sorted list of handlers for pages: within a severity, those in trouble lead and idle ones come last. */
 export const activeFirst = (handlers: readonly HandlerView[]): HandlerView[] =>
-  handlers.toSorted((a, b) => severityRank(a) - severityRank(b) || idleRank(a) - idleRank(b));
+  handlers.toSorted(
+    (a, b) => severityRank(a) - severityRank(b) || troubleRank(a) - troubleRank(b) || idleRank(a) - idleRank(b),
+  );

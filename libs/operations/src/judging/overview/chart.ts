@@ -1,13 +1,15 @@
 import { Injectable } from '@nestjs/common';
-import { isDown } from '../../../../monitoring/src';
+import { delayBounds, isDown } from '../../../../monitoring/src';
 import { type Duration, milliseconds } from '../../../../options/src';
-import { InvalidRequestError, NamedSql, OwnDatabase } from '../../../../queue/src';
+import { InvalidRequestError, NamedSql, OwnDatabase, type SqlRunner } from '../../../../queue/src';
 import { dayMs, minuteMs } from '../../../../utils/src';
 import { Cached } from '../../core/cached';
 import { ReceiverFinder } from '../../reading/describe/receiver-finder';
 import { optionalText, refuseUnknownKeys } from '../../core/conditions';
 import { ReceiverNames } from '../../reading/describe/receiver-names';
 import type { Receiver } from '../../core/receiver';
+import { waitWithinMs } from '../situation/rules/all-clear';
+import { type ChartScope, readBacklogHistory } from './backlog-history';
 
 /** Options of `chart`. */
 export interface ChartOptions {
@@ -18,7 +20,7 @@ export interface ChartOptions {
   readonly lane?: string;
 }
 
-/** Exact counts of attempts over time. */
+/** Exact counts of attempts over time, with the backlog and the waiting time. */
 export interface Chart {
   readonly from: Date;
   readonly until: Date;
@@ -43,6 +45,18 @@ export interface ChartBucket {
    * were attempts.
    */
   readonly averageMs?: number;
+  /**
+   * The deliveries that were running, due or retrying at the last count in this step. It is missing if no process
+   * counted them, and in the chart of a receiver that is not a handler.
+   */
+  readonly waiting?: number;
+  /**
+   * The time within which half of the successful attempts had ended after they were due, in ms. It is rounded up to the
+   * next of 14 bounds from 10 ms to an hour, and null above them. It is missing without successes, and with `lane`.
+   */
+  readonly medianWaitMs?: number | null;
+  /** The 95th percentile of the time that `medianWaitMs` measures. */
+  readonly p95WaitMs?: number | null;
 }
 
 /** A time in which a receiver accepted nothing. */
@@ -64,9 +78,11 @@ const cacheFreshMs = 5_000;
 /** How long a cached chart is still returned while it is refreshed. */
 const cacheMaxAgeMs = 15_000;
 
+/** SQL aggregates for the entries of the histogram `delays`, which has one more than bounds. */
+const delaySums = Array.from({ length: delayBounds.length + 1 }, (_, index) => `sum(c.delays[${index + 1}])`);
+
 /**
- * Sums up the attempts in each bucket of a chart. Without durations, which the index of charts lacks, it doesn't read
- * the table.
+ * Sums up the attempts in each bucket of a chart.
  *
  * `$channel` is null for all channels, and `$lane` for whole channels.
  */
@@ -76,7 +92,8 @@ const bucketsSql = (withDurations: boolean): NamedSql<'channel' | 'lane' | 'star
     (schema) => `
 SELECT floor((date_part('epoch', c.at) * 1000 - $startMs::float8) / $bucketMs::float8)::integer AS bucket,
        sum(c.succeeded)::integer AS succeeded, sum(c.retried)::integer AS retried, sum(c.failed)::integer AS failed,
-       ${withDurations ? 'sum(c.took_ms)' : 'NULL'}::float8 AS took
+       ${withDurations ? 'sum(c.took_ms)' : 'NULL'}::float8 AS took,
+       to_jsonb(array_remove(ARRAY[${delaySums.join(', ')}], NULL)) AS delays
   FROM ${schema}.delivery_counts c
  WHERE c.lane = coalesce($lane::text, '') AND ($channel::text IS NULL OR c.channel = $channel)
    AND c.at >= timestamptz 'epoch' + $startMs::float8 * interval '1 ms'
@@ -115,15 +132,20 @@ interface BucketRow {
   readonly retried: number;
   readonly failed: number;
   readonly took: number | null;
+  readonly delays: readonly number[];
 }
 
 /** A row of `outagesSql`. Its lane is empty for what a channel sends without a lane. */
 type OutageRow = Omit<Outage, 'name' | 'lane'> & { readonly lane: string };
 
+/** The waiting deliveries in one step of a chart. */
+export type BacklogPoint = Pick<ChartBucket, 'from' | 'waiting'>;
+
 /** Reads the counts that workers write, for charts. */
 @Injectable()
 export class Charts {
   private readonly cache = new Cached<Chart>(cacheFreshMs, cacheMaxAgeMs);
+  private readonly backlogCache = new Cached<BacklogPoint[]>(cacheFreshMs, cacheMaxAgeMs);
 
   constructor(
     private readonly database: OwnDatabase,
@@ -145,48 +167,65 @@ export class Charts {
     return this.cache.get(JSON.stringify([windowMs, channel, lane]), () => this.load(windowMs, channel, lane));
   }
 
-  /** Reads a chart from the database, with the smallest buckets that keep their number within the maximum. */
+  /** Returns a handler's backlog over time. Its steps can be shorter than those of the handler's attempts. */
+  readBacklog(window: Duration, channel: string, handler: string): Promise<BacklogPoint[]> {
+    return this.backlogCache.get(JSON.stringify([window, channel, handler]), () =>
+      this.database.read(async (run) => {
+        const scope = { ...chooseBuckets(await readNow(run), milliseconds(window)!, minuteMs), channel, lane: handler };
+        const counts = await readBacklogHistory(run, scope);
+        return counts.map((waiting, index) => ({
+          from: bucketStart(scope, index),
+          ...(waiting !== undefined && { waiting }),
+        }));
+      }),
+    );
+  }
+
+  /** Reads a chart from the database. */
   private async load(windowMs: number, channel: string | null, lane: string | null): Promise<Chart> {
-    const minBucketMs = lane === null ? minuteMs : 10 * minuteMs;
-    const bucketMs = bucketSizesMs.find((step) => step >= minBucketMs && windowMs / step <= maxBuckets)!;
-    const { now, buckets, outages } = await this.database.read(async (run) => {
-      const [clock] = await run<{ now: Date }>('SELECT clock_timestamp() AS now');
-      const databaseNow = clock!.now;
-      const start = firstBucketStart(databaseNow, windowMs, bucketMs);
-      const bucketRows: BucketRow[] = await run(bucketsSql(channel !== null), {
-        channel,
-        lane,
-        startMs: start,
-        bucketMs,
+    const { outages, ...chart } = await this.database.read(async (run) => {
+      const now = await readNow(run);
+      const scope = { ...chooseBuckets(now, windowMs, lane === null ? minuteMs : 10 * minuteMs), channel, lane };
+      const { startMs, bucketMs, bucketCount } = scope;
+      const rows: BucketRow[] = await run(bucketsSql(channel !== null), { channel, lane, startMs, bucketMs });
+      const outageRows: OutageRow[] = await run(outagesSql, { channel, lane, startMs });
+      const backlog = await readBacklogHistory(run, scope);
+      const buckets = Array.from({ length: bucketCount }, (_, index): ChartBucket => {
+        const waiting = backlog[index];
+        return {
+          from: bucketStart(scope, index),
+          until: bucketStart(scope, index + 1),
+          ...attemptFields(rows.find(({ bucket }) => bucket === index)),
+          ...(waiting !== undefined && { waiting }),
+        };
       });
-      const outageRows: OutageRow[] = await run(outagesSql, { channel, lane, startMs: start });
-      return { now: databaseNow, buckets: bucketRows, outages: outageRows };
+      return { from: new Date(startMs), until: now, bucketMs, buckets, outages: outageRows };
     });
-    const start = firstBucketStart(now, windowMs, bucketMs);
     const unnamedOutages = outages.map((outage) => ({ ...outage, lane: outage.lane || null }));
     const names = await this.names.of(unnamedOutages);
-    const bucketCount = Math.ceil((now.getTime() - start) / bucketMs);
-    return {
-      from: new Date(start),
-      until: now,
-      bucketMs,
-      buckets: Array.from({ length: bucketCount }, (_, index) => {
-        const row = buckets.find(({ bucket }) => bucket === index);
-        return toChartBucket(row, start + index * bucketMs, bucketMs);
-      }),
-      outages: unnamedOutages.map((outage) => names.named(outage)),
-    };
+    return { ...chart, outages: unnamedOutages.map((outage) => names.named(outage)) };
   }
 }
 
-/** Builds one bucket of a chart from its row. A bucket without attempts has no row. */
-function toChartBucket(row: BucketRow | undefined, fromMs: number, bucketMs: number): ChartBucket {
-  const { succeeded = 0, retried = 0, failed = 0, took = null } = row ?? {};
+/** Returns the fields of a bucket that describe its attempts. A bucket without attempts may have no row. */
+function attemptFields(row: BucketRow | undefined): Omit<ChartBucket, 'from' | 'until'> {
+  const { succeeded = 0, retried = 0, failed = 0, took = null, delays = [] } = row ?? {};
   const attempts = succeeded + retried + failed;
   const average = took !== null && attempts > 0 && { averageMs: Math.round(took / attempts) };
-  return { from: new Date(fromMs), until: new Date(fromMs + bucketMs), succeeded, retried, failed, ...average };
+  const waits = delays.some(Boolean) && { medianWaitMs: waitWithinMs(delays, 50), p95WaitMs: waitWithinMs(delays, 95) };
+  return { succeeded, retried, failed, ...average, ...waits };
 }
 
-/** Returns the first boundary of a bucket within the window that ends now, in ms since 1970. */
-const firstBucketStart = (now: Date, windowMs: number, bucketMs: number): number =>
-  Math.floor((now.getTime() - windowMs) / bucketMs + 1) * bucketMs;
+async function readNow(run: SqlRunner): Promise<Date> {
+  const [clock] = await run<{ now: Date }>('SELECT clock_timestamp() AS now');
+  return clock!.now;
+}
+
+/** Divides the window that ends now into the smallest buckets that keep their number within the maximum. */
+function chooseBuckets(now: Date, windowMs: number, minBucketMs: number): Omit<ChartScope, 'channel' | 'lane'> {
+  const bucketMs = bucketSizesMs.find((step) => step >= minBucketMs && windowMs / step <= maxBuckets)!;
+  const startMs = Math.floor((now.getTime() - windowMs) / bucketMs + 1) * bucketMs;
+  return { startMs, bucketMs, bucketCount: Math.ceil((now.getTime() - startMs) / bucketMs) };
+}
+
+const bucketStart = ({ startMs, bucketMs }: ChartScope, index: number): Date => new Date(startMs + index * bucketMs);

@@ -20,6 +20,8 @@ import { type PauseTarget, readPauses } from '../../reading/channels/pause-list'
 import type { ReceiverFilter, ReceiverHealth } from './receivers';
 import { ReceiverFinder } from '../../reading/describe/receiver-finder';
 import { QueueState } from '../situation/queue-state';
+import { isSameReceiver } from '../situation/rules/finding';
+import type { Situation } from '../situation/situation';
 import { ReceiverNames } from '../../reading/describe/receiver-names';
 import type { Cached } from '../../core/cached';
 
@@ -40,20 +42,24 @@ const healthColumns = `r.failing_since AS "failingSince", r.last_error AS "lastE
        r.failing_since IS NOT NULL AND coalesce(r.last_retry_at < r.failing_since, true) AS refuses,
        r.last_success_at AS "lastSuccessAt", r.last_failure_at AS "lastFailureAt"`;
 
+/** The order of the receivers `r`: failing ones by the start of their outage, then others by their latest attempt. */
+const receiverOrder = `CASE WHEN $newestFirst::boolean THEN r.failing_since END DESC NULLS LAST, r.failing_since,
+         greatest(r.last_success_at, r.last_failure_at) DESC`;
+
 /**
- * Selects receivers with what waits for them and what failed: first those that have failed longest, then those with the
- * latest attempt. A receiver requested by name is returned even if nothing has been sent to it.
+ * Selects receivers with what waits for them and what failed. The longest outage comes first, or with `$newestFirst`
+ * the newest. A receiver requested by name is returned even if nothing has been sent to it.
  *
  * `$channel` and `$lane` are null for all. An empty `$lane` selects the deliveries that have none.
  */
 const receiversSql = new NamedSql(
-  ['channel', 'lane', 'onlyFailing', 'limit'],
+  ['channel', 'lane', 'onlyFailing', 'newestFirst', 'limit'],
   (schema) => `
 WITH known AS MATERIALIZED (
   SELECT * FROM ${schema}.delivery_receivers r
    WHERE ($channel::text IS NULL OR r.channel = $channel) AND ($lane::text IS NULL OR r.lane = $lane)
      AND (NOT $onlyFailing::boolean OR r.failing_since IS NOT NULL)
-   ORDER BY r.failing_since, greatest(r.last_success_at, r.last_failure_at) DESC
+   ORDER BY ${receiverOrder}
    LIMIT $limit
 ), listed AS (
   SELECT * FROM known
@@ -71,7 +77,7 @@ SELECT r.channel, nullif(r.lane, '') AS lane, ${healthColumns}, r.waiting + inco
    SELECT count(*)::integer AS failed FROM ${schema}.deliveries d
     WHERE d.status = 'failed' AND d.channel = r.channel AND d.lane = r.lane) f
  CROSS JOIN LATERAL (${incomingSql(schema)}) incoming
- ORDER BY r.failing_since, greatest(r.last_success_at, r.last_failure_at) DESC`,
+ ORDER BY ${receiverOrder}`,
 );
 
 /** Selects all email handlers together as one `ReceiverRow`, including their incoming deliveries. */
@@ -97,6 +103,9 @@ type ReceiverRow = Omit<ReceiverHealth, 'name' | 'cause' | 'pauses'>;
 /** The parameters of `receiversSql`. */
 type ReceiverQuery = ValuesOf<typeof receiversSql>;
 
+/** The most receivers that move to the top of a page. Each that the page lacks takes another query. */
+const maxUrgentReceivers = 10;
+
 /** Reads the health of receivers, for any number of viewers at most every two seconds. */
 @Injectable()
 export class ReceiverList {
@@ -114,15 +123,37 @@ export class ReceiverList {
   }
 
   /** Returns the health of the receivers that match the filter, the failing ones first. */
-  list(filter: ReceiverFilter): Promise<ReceiverHealth[]> {
+  list(filter: ReceiverFilter, { newestFirst = false } = {}): Promise<ReceiverHealth[]> {
     refuseUnknownKeys(filter, ['channel', 'failing', 'limit']);
     const failing = optionalFlag(filter.failing, 'failing');
     return this.read({
       channel: optionalText(filter.channel, 'channel'),
       lane: null,
       onlyFailing: failing,
+      newestFirst,
       limit: checkLimit(filter.limit, 100, 1_000),
     });
+  }
+
+  /**
+   * Returns the receivers for a page: first those that the first line warns about, then the newest outages. Endpoints
+   * that have been dead for weeks would otherwise fill the page.
+   */
+  async listUrgentFirst(filter: ReceiverFilter, situation: Situation): Promise<ReceiverHealth[]> {
+    const listed = await this.list(filter, { newestFirst: true });
+    const named = [situation, ...situation.further]
+      .filter(({ severity, isOver, handler }) => severity !== 'note' && !isOver && !handler)
+      .flatMap(({ receiver }) => receiver ?? [])
+      .filter(({ channel, lane }) => (filter.channel ?? channel) === channel && lane !== null)
+      .filter((receiver, index, all) => all.findIndex((other) => isSameReceiver(other, receiver)) === index)
+      .slice(0, maxUrgentReceivers);
+    const urgent = await Promise.all(
+      named.map(async ({ channel, lane }) => {
+        return listed.find((other) => isSameReceiver(other, { channel, lane })) ?? this.one({ channel, lane: lane! });
+      }),
+    );
+    const first = urgent.filter(({ failingSince }) => !filter.failing || failingSince !== null);
+    return [...new Set([...first, ...listed])].slice(0, listed.length);
   }
 
   /** Returns the health of one receiver, even if nothing has been sent to it. All email handlers together are one. */
@@ -131,7 +162,7 @@ export class ReceiverList {
     const channel = optionalText(target.channel, 'channel');
     if (!channel) throw new InvalidRequestError('channel', 'must name a channel');
     const { lane } = await this.finder.withResolvedLane({ channel, lane: optionalText(target.lane, 'lane') ?? '' });
-    const [found] = await this.read({ channel, lane, onlyFailing: false, limit: 1 });
+    const [found] = await this.read({ channel, lane, onlyFailing: false, newestFirst: false, limit: 1 });
     return found!;
   }
 

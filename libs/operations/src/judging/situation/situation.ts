@@ -154,6 +154,11 @@ export interface Situation {
    */
   readonly messages: DeliveryConditions | null;
   readonly actions: readonly SituationAction[];
+  /**
+   * Set for a warning about something that has ended, such as a delivery that was given up yesterday. It ranks behind
+   * the warnings about what is still going on.
+   */
+  readonly isOver?: boolean;
   /** Whether there is no other problem, and no other receiver has begun to fail. */
   readonly isOnly: boolean;
   /** The other problems, worst first. Empty for each of them. */

@@ -13,3 +13,6 @@ export const largeBacklog = 100;
 
 /** Returns how long the work of a handler with this plan may wait before it is late. */
 export const lateAfterMs = (plan: HandlerPlan | undefined): number => plan?.lateAfter ?? defaultLateAfterMs;
+
+/** Deliveries that were given up within this time show whether work is still being lost. */
+export const recentFailuresMs = 600_000;

@@ -1,4 +1,17 @@
-import { crm, type Facts, failing, line, lost, minutesAgo, pause, type Row, situation, stuck, waiting } from './facts';
+import {
+  crm,
+  type Facts,
+  failing,
+  line,
+  lost,
+  minutesAgo,
+  pause,
+  recovered,
+  type Row,
+  situation,
+  stuck,
+  waiting,
+} from './facts';
 
 const outage = { failing: [failing()] };
 const late = { waiting: [waiting({ since: minutesAgo(40) })] };
@@ -11,7 +24,11 @@ it.each<Row<Facts, string>>([
   ['a critical problem before lost work', { ...allPaused, lost: [lost()] }, 'Nothing is sent'],
   ['crashes before other critical problems', { ...crashes, obstacles }, 'crm crashes its process'],
   ['a missing setting before a pause of everything', { ...allPaused, obstacles }, 'No relay is set. Set SMTP_URL.'],
-  ['lost work before work at risk', { ...loop, lost: [lost()] }, 'crm has given up'],
+  ['work that is being lost before work at risk', { ...loop, lost: [lost({ failedJustNow: 3 })] }, 'crm has given up'],
+  ['work at risk before work that was lost', { ...loop, lost: [lost({ failedJustNow: 2 })] }, 'sync keeps triggering'],
+  ['a customer’s outage before work that was lost', { ...outage, lost: [lost()] }, 'acme has answered'],
+  ['stuck deliveries before an outage that has ended', { stuck: [stuck()], recovered: [recovered(crm)] }, 'acme keeps'],
+  ['work that was lost before an omitted check', { lost: [lost()], omitted: ['loops'] }, 'crm has given up'],
   ['work at risk before late work', { ...late, ...loop }, 'sync keeps triggering itself'],
   ['late work before a customer’s outage', { ...outage, ...late }, 'crm is late'],
   ['a handler before a customer', { ...outage, stuck: [stuck(crm)] }, 'crm keeps failing'],

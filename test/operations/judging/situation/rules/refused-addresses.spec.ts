@@ -21,5 +21,7 @@ it.each([
     [outage, 'warning: 4 deliveries of email.handlers failed with 550 and need a decision'],
   ],
 ])('ranks only a few refused addresses below a customer’s outage: %s', (_, works, expected) => {
-  expect(headlines({ lost: works, failing: [failing()] })).toEqual(expected);
+  expect(headlines({ lost: works.map((work) => ({ ...work, failedJustNow: 3 })), failing: [failing()] })).toEqual(
+    expected,
+  );
 });

@@ -6,7 +6,7 @@ import { failing, forReceivers, headlines, leftover, minutesAgo, recovered, type
 const broken = { error: 'format_failed' };
 const wait = "Webhooks wait, because the application's format for them fails";
 const wereNotSent = "Webhooks were not sent, because the application's format for them failed";
-const lost = (error: string) => [{ error, failed: 6, failedLately: 6, since: minutesAgo(5) }];
+const lost = (error: string) => [{ error, failed: 6, failedLately: 6, failedJustNow: 6, since: minutesAgo(5) }];
 
 it.each<Row>([
   ['stops endpoints', { failing: forReceivers(5, failing(broken)) }, [`critical: ${wait}`]],

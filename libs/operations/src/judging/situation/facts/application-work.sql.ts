@@ -9,7 +9,7 @@ import {
   shutdownKind,
   pendingIndexes,
 } from '../../../../../queue/src';
-import { defaultLateAfterMs } from '../thresholds';
+import { defaultLateAfterMs, recentFailuresMs } from '../thresholds';
 import { averageMsSql } from './lagging.sql';
 
 /**
@@ -64,6 +64,7 @@ SELECT c.channel, w.*, e.*
  CROSS JOIN LATERAL (
    SELECT key,
           count(*)::integer AS failed,
+          (count(*) FILTER (WHERE settled_at > now() - interval '${recentFailuresMs} ms'))::integer AS "failedJustNow",
           min(settled_at) AS since
      FROM (${failed}) d
     GROUP BY key) w

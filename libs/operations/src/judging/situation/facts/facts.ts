@@ -187,6 +187,8 @@ export interface Work {
 /** Work that has failed and was given up. The error is the most frequent one among the newest deliveries. */
 export interface LostWork extends Work {
   readonly failed: number;
+  /** The `failed` ones that failed within `recentFailuresMs`. */
+  readonly failedJustNow: number;
   readonly sameError: boolean;
   /** Whether the newest ones are all emails whose address was refused. */
   readonly areAddressesRefused: boolean;
@@ -198,6 +200,8 @@ export interface LostWebhooks {
   readonly failed: number;
   /** The `failed` ones that failed in the last day. */
   readonly failedLately: number;
+  /** The `failed` ones that failed within `recentFailuresMs`. */
+  readonly failedJustNow: number;
   readonly since: Date;
 }
 

@@ -1,4 +1,5 @@
 import { webhookErrors, webhooksChannel } from '../../../../../queue/src';
+import { recentFailuresMs } from '../thresholds';
 
 /** The errors of webhooks for which the application is at fault, and not the customer's endpoint. */
 export const ownWebhookErrors = {
@@ -15,6 +16,9 @@ SELECT own.error, d.*
    SELECT count(*)::integer AS failed,
           (count(*) FILTER (
             WHERE coalesce(d.settled_at, d.created_at) >= now() - interval '1 day'))::integer AS "failedLately",
+          (count(*) FILTER (
+            WHERE coalesce(d.settled_at, d.created_at) > now() - interval '${recentFailuresMs} ms'))::integer
+            AS "failedJustNow",
           min(coalesce(d.settled_at, d.created_at)) AS since
      FROM ${schema}.deliveries d
     WHERE d.status = 'failed'

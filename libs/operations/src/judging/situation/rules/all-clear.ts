@@ -30,10 +30,20 @@ const noMailerAdvice = (count: number): string =>
 /** Returns the upper bound of the histogram bucket that holds the median delay of the `delivered` messages, if any. */
 function medianDelayMs(minutes: readonly MinuteFacts[], delivered: number): number | null {
   if (delivered === 0) return null;
+  const histogram = delayBounds.map((_, bucket) => sumBy(minutes, ({ delays }) => delays?.[bucket] ?? 0));
+  return waitWithinMs(histogram, 50, delivered);
+}
+
+/** Returns the first of `delayBounds` within which this share of a histogram's deliveries lies, if there is one. */
+export function waitWithinMs(
+  histogram: readonly number[],
+  percent: number,
+  total = sumBy(histogram, (count) => count),
+): number | null {
   let cumulativeCount = 0;
   for (const [bucket, boundMs] of delayBounds.entries()) {
-    cumulativeCount += sumBy(minutes, ({ delays }) => delays?.[bucket] ?? 0);
-    if (cumulativeCount * 2 >= delivered) return boundMs;
+    cumulativeCount += histogram[bucket]!;
+    if (cumulativeCount * 100 >= total * percent) return boundMs;
   }
   return null;
 }

@@ -11,6 +11,7 @@ import { judgeWebhookFaults } from './webhook-faults';
 import { flagLostAndLateWork } from './lost-and-late';
 import { allPausedFinding, pauseFindings, selfPauseFindings } from './pauses';
 import { findPacedWaits } from './paced-receivers';
+import { markPastProblems } from './past-problems';
 import { findPlannedWaits } from './planned-waits';
 import { mismatchFindings, unattendedFindings } from './missing-workers';
 import { worstFirst } from './ranking';
@@ -22,7 +23,7 @@ import { unansweredFindings } from './unanswered-emails';
 export function judge(facts: Facts): Situation {
   const causes = findCauses(facts);
   const withHarm = flagLostAndLateWork(causes, facts);
-  const sorted = withOverdueTicks(withHarm, facts).toSorted(worstFirst);
+  const sorted = markPastProblems(withOverdueTicks(withHarm, facts), facts).toSorted(worstFirst);
   const findings = withRefusedAddressesLast(sorted, facts);
   const [worst = allClearFinding(facts), ...others] = findings;
   const { receiver } = worst;

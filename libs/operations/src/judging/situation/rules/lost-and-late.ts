@@ -8,7 +8,7 @@ import {
   isHold,
   preparedOf,
 } from '../../../../../queue/src';
-import { emailChannels, whereTheReasonIs } from '../../../reading/describe/email-errors';
+import { emailChannels, explainEmailError } from '../../../reading/describe/email-errors';
 import type { Facts, LostWork, WaitingWork, Work } from '../facts/facts';
 import { earliest, sumBy } from '../lists';
 import type { Finding } from './finding';
@@ -183,22 +183,26 @@ const queueErrorExplanations = new Map<string | null | undefined, string>([
 function defaultAdvice(finding: Finding, facts: Facts): string | null {
   if (!finding.harm && !finding.handler) return null;
   const { channel, error } = finding;
-  const ofConnection = error && emailChannels.has(channel ?? '') ? explainConnectionError(error) : undefined;
-  return (
-    [queueErrorExplanations.get(error) ?? ofConnection, nextStep(finding, facts)].filter(Boolean).join(' ') || null
-  );
+  const explanation = queueErrorExplanations.get(error) ?? explainIfEmail(channel ?? '', error ?? null);
+  return [explanation, nextStep(finding, facts)].filter(Boolean).join(' ') || null;
+}
+
+/** Explains the error of an email as the page of its delivery does. */
+function explainIfEmail(channel: string, error: string | null): string | undefined {
+  if (error === null || channel === handlersChannel) return undefined;
+  const ofConnection = emailChannels.has(channel) ? explainConnectionError(error) : undefined;
+  return ofConnection ?? explainEmailError(channel, error);
 }
 
 /** Returns the sentence that tells an operator what to do about lost or late work. */
 function nextStep({ kind, harm, error, blocked, channel, handler }: Finding, { waiting }: Facts): string | undefined {
   if (harm === 'lost' && !blocked && handler === queuedEmailHandler && error === 'invalid_email') {
-    return 'The log names the invalid part. For several addresses in one string, set allowAddressLists and retry. Otherwise send a new email from the application, and cancel this one.';
+    return 'For several addresses in one string, set allowAddressLists and retry. Otherwise send a new email from the application, and cancel this one.';
   }
-  // Only the text of a reply tells a refused recipient from a refused sender or content.
   if (harm === 'lost' && !blocked && isRefusedAddress(channel ?? '', error) && /^\d/.test(error!)) {
     const ifQueued =
       handler === queuedEmailHandler ? ' To change a queued email, send a new one from the application.' : '';
-    return `${whereTheReasonIs} Fix the cause and retry, or cancel what is no longer needed.${ifQueued}`;
+    return `Fix the cause and retry, or cancel what is no longer needed.${ifQueued}`;
   }
   if (harm === 'lost') return blocked ? undefined : 'Fix the cause and retry, or cancel what is no longer needed.';
   if (harm !== 'late') return undefined;

@@ -7,6 +7,7 @@ export function worstFirst(a: Finding, b: Finding): number {
   return (
     severitiesWorstFirst.indexOf(a.severity) - severitiesWorstFirst.indexOf(b.severity) ||
     omittedChecksRank(a) - omittedChecksRank(b) ||
+    pastRank(a) - pastRank(b) ||
     harmRank(a) - harmRank(b) ||
     handlerRank(a) - handlerRank(b) ||
     situationKinds.indexOf(a.kind) - situationKinds.indexOf(b.kind) ||
@@ -16,6 +17,9 @@ export function worstFirst(a: Finding, b: Finding): number {
 
 /** Sorts the warning about omitted checks after the problems that were found. */
 const omittedChecksRank = ({ error }: Finding): number => (error === checksOmitted ? 1 : 0);
+
+/** Sorts what is still going on before what has ended. */
+const pastRank = ({ isOver }: Finding): number => (isOver ? 1 : 0);
 
 /** Sorts warnings by their harm. Among other findings, crashes come first, because they cause the rest. */
 function harmRank({ severity, harm = null, error }: Finding): number {
