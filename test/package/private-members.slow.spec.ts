@@ -423,6 +423,18 @@ describe('NestJS', () => {
     expect(Reflect.getMetadata(key, Guard)).toMatchObject([entry]);
   });
 
+  it("a provider's settlementSignal.completed is false until it is created (missing-init-warning.ts)", async () => {
+    const isCompleted = (modules: ModulesContainer): unknown =>
+      [...modules.values()].flatMap(({ providers }) => providers.get('early') ?? [])[0]!.settlementSignal!['completed'];
+    @Module({ providers: [{ provide: 'early', inject: [ModulesContainer], useFactory: isCompleted }] })
+    class Root {}
+
+    const app = await NestFactory.createApplicationContext(Root, { logger: false });
+
+    expect([app.get('early'), isCompleted(app.get(ModulesContainer))]).toEqual([false, true]);
+    await app.close();
+  });
+
   it("the metadata __module_path__ has a module's prefix (pages/src/routes.ts)", async () => {
     @Module({})
     class Admin {}

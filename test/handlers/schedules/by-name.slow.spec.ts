@@ -98,10 +98,10 @@ it.each([
   [{ timeZone: twoHoursBehind }, `"${daily()}" (${twoHoursBehind})`],
 ])("a worker that lacks %j warns once that it replaces that with the decorator's", async (schedule, configured) => {
   const warningsOfStart = async (overrides: unknown) => {
-    const { tester, close } = await start([report()], withSchedule(overrides));
-    await tester.drain();
-    await tester.drain();
-    await close();
+    const worker = await start([report()], withSchedule(overrides));
+    await worker.tester.drain();
+    await worker.tester.drain();
+    await worker.close();
     return fixture.warnings.splice(0);
   };
 

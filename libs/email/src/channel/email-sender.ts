@@ -152,11 +152,10 @@ export class EmailSender {
   }
 
   /**
-   * Passes the error of an email that can't be built to the option `onSendError`.
-   *
-   * @internal
+   * Passes the error of an email that can't be built to the option `onSendError`. It also serves {@link loadAndSend},
+   * and is private so that users' mocks of this class don't need it.
    */
-  reportUnsent(delivery: Delivery, error: unknown): void {
+  private reportUnsent(delivery: Delivery, error: unknown): void {
     this.dispatcher?.reportUnsent(delivery, error);
   }
 
@@ -235,7 +234,7 @@ export async function loadAndSend(
     }
   } catch (error) {
     // A test's mock of the sender has only the public methods.
-    if (error instanceof InvalidEmailError) sender.reportUnsent?.(delivery, error);
+    if (error instanceof InvalidEmailError) sender['reportUnsent']?.(delivery, error);
     return failInvalidEmail(delivery, attempt, error);
   }
   if (message instanceof LazyEmail) return message.run(attempt, (mail) => sender.send(delivery, mail, attempt));
