@@ -35,6 +35,7 @@ export const applicationCalls: Calls = {
       for (const drafts of [[draft(id)], [draft(id)], round.listOf(draft)]) {
         await round.recorder.enqueue(tx, Parcels, drafts);
       }
+      await round.recorder.batch(tx, () => round.recorder.enqueue(tx, Parcels, draft(id)));
     });
   },
 

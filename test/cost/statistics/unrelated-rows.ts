@@ -69,6 +69,8 @@ INSERT INTO delivery_subjects SELECT event_id, '00000000-0000-0000-0000-00000000
 INSERT INTO delivery_causes SELECT event_id, ${uuidAt('at', `'cause' || n`)}, id FROM planned;
 INSERT INTO delivery_orderings SELECT channel, ordering_key, 1, 1, at FROM planned WHERE ordering_key IS NOT NULL;
 INSERT INTO delivery_removals (event_id, removed_at) SELECT event_id, at FROM planned WHERE n % 2 = 0;
+INSERT INTO delivery_repeats
+SELECT event_id, id, 'handlers', 'plain', id, hashed_recipient(jsonb_build_object('person', n)) FROM planned WHERE n % 3 = 0;
 INSERT INTO delivery_purges (channel, recipient, purged_at)
 SELECT 'handlers', jsonb_build_object('person', n), at FROM planned WHERE n % 10 = 0;
 INSERT INTO queued_emails SELECT event_id, 'x' FROM planned WHERE kind = 'email-queue' AND status <> 'succeeded';

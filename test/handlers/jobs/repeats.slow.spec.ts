@@ -1,9 +1,9 @@
 import { type DeliveryEvent, deliveryEvent, type RecordedEvent } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
-import { dumpOf } from '../../email/queue/support';
 import { Letters } from '../../queue/support/letters';
 import type { DeliveriesApp } from '../../support/deliveries-app';
 import { record, useApp } from '../../support/fixture';
+import { tablesContaining } from '../../support/tables-containing';
 import { until } from '../../support/until';
 import { handlerOf } from '../support';
 
@@ -22,6 +22,7 @@ const importAsked = deliveryEvent<Job & { rows: string[] }>('import_asked');
 const rowRead = deliveryEvent<Job>('row_read');
 const dedupeKey = ({ key }: Job) => key;
 const recipient = ({ person }: Job) => person && { person, shop: 1 };
+const filledTables = ['deliveries', 'events', 'delivery_removals', 'delivery_purges'];
 const marker = 'CANARY-NOTE';
 
 let app: DeliveriesApp;
@@ -48,14 +49,16 @@ beforeAll(async () => {
       ? [{ destination: 'post', payload: { text: '' }, dedupeKey: 'a', recipient: { person: 7 } }]
       : [];
 });
-beforeEach(() => tester.reset());
+beforeEach(() => database.query(filledTables.map((table) => `DELETE FROM deliveries.${table}`).join(';')));
 
 const counts = (some: object) => ({ pending: 0, succeeded: 0, skipped: 0, failed: 0, cancelled: 0, ...some });
 const statusOf = ({ eventId }: RecordedEvent, handler = 'export') =>
   app.operations.waitFor(eventId, handler, { timeout: 0 });
 const purge = (person: string | number, channel: string | typeof Letters = 'handlers') =>
   app.dataSource.transaction((tx) => app.operations.purge(tx, channel, { recipient: { person } }));
-const isStored = (text: string) => dumpOf(database.url).includes(text);
+const isStored = async (text: string) => (await tablesContaining(database, text)).length > 0;
+const storedOf = async (texts: string[]) =>
+  (await Promise.all(texts.map(async (text) => ((await isStored(text)) ? [text] : [])))).flat();
 const cleanUpAfter = async (time: '8d' | '31d') => (await tester.clock.advance(time), app.cleaner.runOnce());
 
 describe.each<[string, (event: DeliveryEvent) => Promise<RecordedEvent>]>([
@@ -133,20 +136,20 @@ describe.each<[string, (event: DeliveryEvent) => Promise<RecordedEvent>]>([
     for (const n of [1, 2, 3]) await emit(exportAsked({ key: marker, person: 'ada-42', note: `${marker} ${n}` }));
 
     expect(await purge('ada-42')).toBe(1);
-    expect([marker, 'ada-42'].filter(isStored)).toEqual([]);
+    expect(await storedOf([marker, 'ada-42'])).toEqual([]);
     expect(await database.query('SELECT FROM deliveries.delivery_repeats')).toEqual([]);
   });
 
   it('is purged by its own recipient, whoever has the first delivery', async () => {
     for (const person of ['ada', 'bob', 'eve']) await emit(exportAsked({ key: 'a', person, note: `of ${person}` }));
-    const storedNotes = () => ['of ada', 'of bob', 'of eve'].filter(isStored);
+    const storedNotes = () => storedOf(['of ada', 'of bob', 'of eve']);
 
     expect(await purge('bob', 'email.handlers')).toBe(0);
-    expect(storedNotes()).toHaveLength(3);
+    expect(await storedNotes()).toHaveLength(3);
     expect(await purge('bob')).toBe(0);
-    expect(storedNotes()).toEqual(['of ada', 'of eve']);
+    expect(await storedNotes()).toEqual(['of ada', 'of eve']);
     expect(await purge('ada')).toBe(1);
-    expect(storedNotes()).toEqual(['of eve']);
+    expect(await storedNotes()).toEqual(['of eve']);
   });
 
   it('is purged after clean-up has deleted the first delivery', async () => {
@@ -156,7 +159,7 @@ describe.each<[string, (event: DeliveryEvent) => Promise<RecordedEvent>]>([
     await cleanUpAfter('8d');
 
     await purge('ada');
-    expect(isStored(marker)).toBe(false);
+    expect(await isStored(marker)).toBe(false);
   });
 
   it('is emptied after the delivery of another handler, which has no recipient', async () => {
@@ -165,9 +168,9 @@ describe.each<[string, (event: DeliveryEvent) => Promise<RecordedEvent>]>([
 
     await purge('ada');
     await tester.drain();
-    expect(isStored(marker)).toBe(true);
+    expect(await isStored(marker)).toBe(true);
     await cleanUpAfter('8d');
-    expect(isStored(marker)).toBe(false);
+    expect(await isStored(marker)).toBe(false);
   });
 
   it('stays if an ordered delivery makes the purge throw', async () => {
@@ -177,7 +180,7 @@ describe.each<[string, (event: DeliveryEvent) => Promise<RecordedEvent>]>([
     await app.dataSource.transaction((tx) =>
       expect(app.operations.purge(tx, 'handlers', { recipient: { person: 'ada' } })).rejects.toThrow('ordering key'),
     );
-    expect(isStored(marker)).toBe(true);
+    expect(await isStored(marker)).toBe(true);
   });
 
   it("is read and purged likewise if it repeats the key of a channel's draft", async () => {
@@ -191,7 +194,7 @@ describe.each<[string, (event: DeliveryEvent) => Promise<RecordedEvent>]>([
       { deleted: 0, repeats: [{ name: channel, firstDeliveryId: id }] },
     ]);
     expect(await purge(7, Letters)).toBe(1);
-    expect(isStored(marker)).toBe(false);
+    expect(await isStored(marker)).toBe(false);
   });
 
   it('leaves nothing behind after the retention of its event', async () => {
@@ -236,8 +239,22 @@ it('purges a repeat of the same transaction, and keeps it if that purge is rolle
     await tx.query('ROLLBACK TO erasing');
   });
 
-  expect([marker, 'still stored'].filter(isStored)).toEqual(['still stored']);
+  expect(await storedOf([marker, 'still stored'])).toEqual(['still stored']);
   expect(await statusOf(kept)).toMatchObject({ id: first.deliveries[0]!.id });
+});
+
+it("doesn't wait for a transaction that has locked the event of a repeat, which the next clean-up empties", async () => {
+  const [, repeat] = await app.recorder.emit(
+    [{}, { note: marker }].map((more) => exportAsked({ key: 'a', person: 'ada', ...more })),
+  );
+  await app.dataSource.transaction(async (tx) => {
+    await tx.query('SELECT FROM deliveries.events WHERE id = $1 FOR UPDATE', [repeat!.eventId]);
+    expect(await purge('ada')).toBe(1);
+  });
+
+  expect(await isStored(marker)).toBe(true);
+  await app.cleaner.runOnce();
+  expect(await isStored(marker)).toBe(false);
 });
 
 it('lets concurrent SERIALIZABLE transactions record repeats', async () => {
@@ -283,7 +300,7 @@ describe('a repeat that a replay has found', () => {
       { id: repeat!.eventId, deleted: 0, repeats: [{ firstDeliveryId: id }] },
     ]);
     await purge('ada');
-    expect(isStored(marker)).toBe(false);
+    expect(await isStored(marker)).toBe(false);
   });
 
   it('is erased if its recipient was purged, and leaves the key to the next event', async () => {
@@ -292,7 +309,7 @@ describe('a repeat that a replay has found', () => {
     await purge('ada');
     await replay();
 
-    expect(isStored(marker)).toBe(false);
+    expect(await isStored(marker)).toBe(false);
     expect(await statusOf(recorded[2]!)).toMatchObject({ status: 'succeeded', payload: { person: 'bob' } });
   });
 });

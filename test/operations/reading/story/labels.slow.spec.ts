@@ -16,6 +16,23 @@ it.each([501, 5_000_000])('refuses %i characters that are no subject, as the sea
   await expect(shop.operations.story('x'.repeat(length))).rejects.toThrow('must be 1 to 500 characters');
 });
 
+it('says whose repeat an event is, with a link to the first delivery', async () => {
+  const recorder = shop.nest.get(DeliveryRecorder);
+  const draft = { destination: 'ada', payload: {}, dedupeKey: 'receipt/8' };
+  const channel: Partial<Emails> = shop.nest.get(Emails);
+  channel.deliveries = ({ type }: { type: string }) => (type === 'receipt_asked' ? [draft] : []);
+  const event = { type: 'receipt_asked', subject: 'ord_8' };
+  const [first] = await recorder.emit([event, event]).finally(() => delete channel.deliveries);
+  const { id } = first!.deliveries[0]!;
+
+  const page = await ServedPage.open(`${shop.url}search?q=ord_8`, 'operator=grace');
+  const { stdout } = await runCommand(['story', 'ord_8'], database.url);
+  expect(page.text).toContain(`email repeat of delivery ${id}`);
+  expect(page.html).toMatch(new RegExp(`href="[^"]*${id}"[^>]*>${id}<`));
+  expect(stdout).toMatch(new RegExp(`email +repeat of delivery +${id}`));
+  expect(page.text + stdout).not.toContain('No deliveries');
+});
+
 it('labels an email with words instead of the UUIDs of its destination', async () => {
   const account = randomUUID();
   const draft = { destination: `account ${account}, address ${randomUUID()}`, payload: {}, subject: 'ord_7' };
