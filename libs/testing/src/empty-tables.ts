@@ -18,15 +18,15 @@ const startupTables = [
  * The tables that a reset leaves alone if the role may not truncate them. An application without `EmailQueue` needs no
  * rights on its table, and no reader finds a repeat whose event is gone.
  */
-const optionalTables = ['queued_emails', 'delivery_repeats'];
+const optionalTablesSql = `'queued_emails', 'delivery_repeats'`;
 
 /** Empties the existing tables of all libraries. If the application has started, it keeps those filled at startup. */
 export function emptyTables({ database, schema }: QueueSeam, isStarted: boolean): Promise<void> {
   return database.transaction(async (run) => {
     const existing = await run<{ name: string }>(
       `SELECT name FROM unnest($1::text[]) name, to_regclass($2 || '.' || name) found
-        WHERE found IS NOT NULL AND (name <> ALL ($3::text[]) OR has_table_privilege(found, 'TRUNCATE'))`,
-      [ownTables(), schema, optionalTables],
+        WHERE found IS NOT NULL AND (name NOT IN (${optionalTablesSql}) OR has_table_privilege(found, 'TRUNCATE'))`,
+      [ownTables(), schema],
     );
     const tables = existing.map(({ name }) => name).filter((name) => !isStarted || !startupTables.includes(name));
     if (tables.length === 0) return;

@@ -57,8 +57,11 @@ const statusOf = ({ eventId }: RecordedEvent, handler = 'export') =>
 const purge = (person: string | number, channel: string | typeof Letters = 'handlers') =>
   app.dataSource.transaction((tx) => app.operations.purge(tx, channel, { recipient: { person } }));
 const isStored = async (text: string) => (await tablesContaining(database, text)).length > 0;
-const storedOf = async (texts: string[]) =>
-  (await Promise.all(texts.map(async (text) => ((await isStored(text)) ? [text] : [])))).flat();
+async function storedOf(texts: string[]): Promise<string[]> {
+  const stored: string[] = [];
+  for (const text of texts) if (await isStored(text)) stored.push(text);
+  return stored;
+}
 const cleanUpAfter = async (time: '8d' | '31d') => (await tester.clock.advance(time), app.cleaner.runOnce());
 
 describe.each<[string, (event: DeliveryEvent) => Promise<RecordedEvent>]>([
