@@ -26,6 +26,10 @@ const named = deliveryEvent<Planned[]>('named', { subject: ([first]) => first!.t
 
 class Undone extends Error {}
 
+async function expectRollback(transaction: Promise<unknown>): Promise<void> {
+  await expect(transaction).rejects.toThrow(Undone);
+}
+
 const fixture = useApp({ database: 'shared' });
 const { database } = fixture;
 const app = fixture.share(async () => {
@@ -76,7 +80,7 @@ async function runTransaction(client: OpenClient, random: Random, name: string):
       const planned = plan();
       if (client.nested && random.chance(0.2)) {
         const undone = client.nested(tx, (inner) => record(inner, planned).then(() => Promise.reject(new Undone())));
-        await expect(undone).rejects.toThrow(Undone);
+        await expectRollback(undone);
       } else {
         await record(tx, planned);
         kept.push(...planned);
@@ -87,7 +91,7 @@ async function runTransaction(client: OpenClient, random: Random, name: string):
     floating = record(tx, plan()).catch(() => undefined);
     throw new Undone();
   });
-  await (isUndone ? expect(ended).rejects.toThrow(Undone) : ended);
+  await (isUndone ? expectRollback(ended) : ended);
   await floating;
   return isUndone ? [] : kept;
 }
