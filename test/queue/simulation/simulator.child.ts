@@ -44,6 +44,10 @@ function loadPlay(run: AnyRun, settings: PlaySettings): (network: Network) => Pr
     const { play } = require('./throttling/play') as typeof import('./throttling/play');
     return (network) => play(run.throttling, network, settings.database);
   }
+  if ('outage' in run) {
+    const { play } = require('./outages/play') as typeof import('./outages/play');
+    return (network) => play(run.outage, network, settings.database);
+  }
   const { play } = require('../workers/turns/support/play') as typeof import('../workers/turns/support/play');
   return ({ server: { address } }) =>
     play(run.backlog, `postgres://${address.user}@${address.host}:${address.port}/${settings.database}`);

@@ -5,6 +5,7 @@ import { endOf, spawnTs, type TsChildEnd } from '../../support/ts-child';
 import type { Plan as BacklogPlan } from '../workers/turns/support/plan';
 import type { Result as BacklogResult } from '../workers/turns/support/play';
 import type { RuleName } from './judge/rules';
+import type { OutagePlan, OutageReport } from './outages/plan';
 import type { Plan } from './plan';
 import type { Report } from './report';
 import type { ThrottlingPlan, ThrottlingReport } from './throttling/plan';
@@ -29,7 +30,13 @@ export interface ThrottlingRun {
   readonly throttling: ThrottlingPlan;
 }
 
-export type AnyRun = Run | BacklogRun | ThrottlingRun;
+/** A plan of `outages`, whose receiver is down for a while. */
+export interface OutageRun {
+  readonly seed: number;
+  readonly outage: OutagePlan;
+}
+
+export type AnyRun = Run | BacklogRun | ThrottlingRun | OutageRun;
 
 /** What the driver adds to the result of every run. */
 export type Traced<Result> = Result & Pick<Report, 'traceHash' | 'trace' | 'isReplayable'>;
@@ -54,6 +61,10 @@ export class Simulator {
 
   playThrottling(throttling: ThrottlingPlan, seed = 1): Promise<Traced<ThrottlingReport>> {
     return this.send({ seed, throttling });
+  }
+
+  playOutage(outage: OutagePlan, seed = 1): Promise<Traced<OutageReport>> {
+    return this.send({ seed, outage });
   }
 
   private async send<Result>(run: AnyRun): Promise<Result> {

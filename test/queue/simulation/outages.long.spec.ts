@@ -1,0 +1,87 @@
+import type { OutagePlan, OutageReport } from './outages/plan';
+import {
+  accepted,
+  callsAfterSuccess,
+  catchUpMs,
+  flapping,
+  hour,
+  longestWaitMs,
+  minute,
+  newMessagesBeside,
+  outageOf,
+} from './outages/plans';
+import { useSimulator } from './simulator';
+
+const today = useSimulator();
+/** The last release in which retries kept their times after an outage. */
+const released = useSimulator('1.7.0');
+jest.setTimeout(1_200_000);
+
+/** Plays a plan on both versions, and prints the figures. */
+async function compare<Figures>(plan: OutagePlan, figuresOf: (report: OutageReport) => Figures, seed = 1) {
+  const reports = await Promise.all([today, released].map((simulator) => simulator.playOutage(plan, seed)));
+  const figures = { now: figuresOf(reports[0]!), before: figuresOf(reports[1]!) };
+  process.stderr.write(`${expect.getState().currentTestName}: ${JSON.stringify(figures)}\n`);
+  expect(reports[0]!.logs).toEqual([]);
+  return figures;
+}
+
+const lengths = [
+  { minutes: 2, pollIntervalMs: 1_000 },
+  { minutes: 20, pollIntervalMs: 5_000 },
+  { minutes: 360, pollIntervalMs: 20_000 },
+];
+const losses = (report: OutageReport) => ({ lost: report.lost, calls: report.calls.length });
+
+describe.each(lengths)('after $minutes minutes', ({ minutes, pollIntervalMs }) => {
+  const outage = { ...outageOf(minutes * minute), pollIntervalMs };
+
+  it.each(['jobs', 'emails'] as const)('the last of 100 %s arrives within 30 seconds', async (kind) => {
+    const figuresOf = (report: OutageReport) => ({ accepted: accepted(report).length, ms: catchUpMs(report) });
+    const { now, before } = await compare({ ...outage, kind }, figuresOf);
+
+    expect(now.accepted).toBe(101);
+    expect(now.ms).toBeLessThan(30_000);
+    expect(before.ms).toBeGreaterThan(30_000);
+  });
+
+  it('a receiver that accepts one request gets at most ten more than on the release', async () => {
+    const { now, before } = await compare({ ...outage, maxAccepted: 1, maxMs: (minutes + 1) * minute }, callsAfterSuccess);
+
+    expect(now).toBeLessThanOrEqual(before + 10);
+  });
+});
+
+it('slow jobs take at most 30 seconds longer than their work', async () => {
+  const plan = { ...outageOf(20 * minute, 400), takesMs: 5_000, pollIntervalMs: 5_000 };
+  const { now } = await compare(plan, catchUpMs);
+
+  // Two processes have 40 slots.
+  expect(now).toBeLessThan(30_000 + (400 * 5_000) / 40);
+});
+
+it('during a catch-up of 50,000, a new job waits at most a second longer than on the release', async () => {
+  const plan = newMessagesBeside(50_000, 230, 50);
+  const { now, before } = await compare(plan, (report) => ({
+    waitMs: longestWaitMs(report, plan),
+    retried: accepted(report).filter(({ id }) => id < 50_000).length,
+    lastRetryMs: Math.round(accepted(report).findLast(({ id }) => id < 50_000)!.atMs - accepted(report)[0]!.atMs),
+  }));
+
+  expect(now.waitMs).toBeLessThanOrEqual(before.waitMs + 1_000);
+  expect(now.retried).toBe(50_000);
+  expect(now.lastRetryMs).toBeLessThan(30_000 + (50_000 * 50) / 20);
+});
+
+it.each([{}, { maxAge: '10m' }, { maxAttempts: 6 }])('a flapping receiver loses no more with %j', async (options) => {
+  const { now, before } = await compare(flapping(options), losses);
+
+  expect(before.lost).toEqual(expect.arrayContaining(now.lost));
+});
+
+it.each([{}, { maxAge: '1h' }, { maxAttempts: 9 }])('an overloaded receiver loses no more with %j', async (options) => {
+  const plan = { ...outageOf(20 * minute, 300), capacity: 2, takesMs: 500, options, pollIntervalMs: 5_000 };
+  const { now, before } = await compare({ ...plan, maxMs: 3 * hour }, losses);
+
+  expect(before.lost).toEqual(expect.arrayContaining(now.lost));
+});
