@@ -12,14 +12,17 @@ import { useSimulator } from './simulator';
 
 const simulator = useSimulator();
 
-it.each(['jobs', 'emails'] as const)('100 %s follow within 30 seconds of the first success, once each', async (kind) => {
-  const report = await simulator.playOutage({ ...outageOf(2 * minute), kind });
+it.each(['jobs', 'emails'] as const)(
+  '100 %s follow within 30 seconds of the first success, once each',
+  async (kind) => {
+    const report = await simulator.playOutage({ ...outageOf(2 * minute), kind });
 
-  expect(new Set(accepted(report).map(({ id }) => id)).size).toBe(101);
-  expect(accepted(report)).toHaveLength(101);
-  expect(catchUpMs(report)).toBeLessThan(30_000);
-  expect(report.logs).toEqual([]);
-});
+    expect(new Set(accepted(report).map(({ id }) => id)).size).toBe(101);
+    expect(accepted(report)).toHaveLength(101);
+    expect(catchUpMs(report)).toBeLessThan(30_000);
+    expect(report.logs).toEqual([]);
+  },
+);
 
 it('a new job waits less than a second behind a catch-up of slow jobs, which go oldest first', async () => {
   const plan = newMessagesBeside(500, 40, 1_000);
@@ -42,17 +45,20 @@ it('perSecond holds during a catch-up', async () => {
   expect(catchUpMs(report)).toBeLessThan(minute);
 });
 
-it.each([5, 8_000])('a receiver that goes down again gets at most ten retries (it refuses in %d ms)', async (refusalMs) => {
-  const options = { retry: { first: '10m', max: '10m' } };
-  const bursts = [
-    { atMs: 0, count: 20 },
-    { atMs: 2 * minute, count: 1 },
-  ];
-  const plan = { ...outageOf(2 * minute), bursts, options, refusalMs, maxMs: 3 * minute };
-  const report = await simulator.playOutage({ ...plan, maxAccepted: 1 });
-  // With `maxAttempts`, only the retries come that are due anyway.
-  const without = await simulator.playOutage({ ...plan, maxAccepted: 1, options: { ...options, maxAttempts: 99 } });
+it.each([5, 8_000])(
+  'a receiver that goes down again gets at most ten retries (it refuses in %d ms)',
+  async (refusalMs) => {
+    const options = { retry: { first: '10m', max: '10m' } };
+    const bursts = [
+      { atMs: 0, count: 20 },
+      { atMs: 2 * minute, count: 1 },
+    ];
+    const plan = { ...outageOf(2 * minute), bursts, options, refusalMs, maxMs: 3 * minute };
+    const report = await simulator.playOutage({ ...plan, maxAccepted: 1 });
+    // With `maxAttempts`, only the retries come that are due anyway.
+    const without = await simulator.playOutage({ ...plan, maxAccepted: 1, options: { ...options, maxAttempts: 99 } });
 
-  expect(callsAfterSuccess(report)).toBeGreaterThan(callsAfterSuccess(without));
-  expect(callsAfterSuccess(report)).toBeLessThanOrEqual(callsAfterSuccess(without) + 10);
-});
+    expect(callsAfterSuccess(report)).toBeGreaterThan(callsAfterSuccess(without));
+    expect(callsAfterSuccess(report)).toBeLessThanOrEqual(callsAfterSuccess(without) + 10);
+  },
+);

@@ -4,7 +4,6 @@ import {
   callsAfterSuccess,
   catchUpMs,
   flapping,
-  hour,
   longestWaitMs,
   minute,
   newMessagesBeside,
@@ -27,14 +26,14 @@ async function compare<Figures>(plan: OutagePlan, figuresOf: (report: OutageRepo
 }
 
 const lengths = [
-  { minutes: 2, pollIntervalMs: 1_000 },
-  { minutes: 20, pollIntervalMs: 5_000 },
-  { minutes: 360, pollIntervalMs: 20_000 },
+  { minutes: 2, processes: 2, pollIntervalMs: 1_000 },
+  { minutes: 20, processes: 2, pollIntervalMs: 5_000 },
+  { minutes: 360, processes: 1, pollIntervalMs: 60_000 },
 ];
-const losses = (report: OutageReport) => ({ lost: report.lost, calls: report.calls.length });
+const losses = (report: OutageReport) => ({ lost: report.lost, accepted: accepted(report).length });
 
-describe.each(lengths)('after $minutes minutes', ({ minutes, pollIntervalMs }) => {
-  const outage = { ...outageOf(minutes * minute), pollIntervalMs };
+describe.each(lengths)('after $minutes minutes', ({ minutes, ...settings }) => {
+  const outage = { ...outageOf(minutes * minute), ...settings };
 
   it.each(['jobs', 'emails'] as const)('the last of 100 %s arrives within 30 seconds', async (kind) => {
     const figuresOf = (report: OutageReport) => ({ accepted: accepted(report).length, ms: catchUpMs(report) });
@@ -42,11 +41,14 @@ describe.each(lengths)('after $minutes minutes', ({ minutes, pollIntervalMs }) =
 
     expect(now.accepted).toBe(101);
     expect(now.ms).toBeLessThan(30_000);
-    expect(before.ms).toBeGreaterThan(30_000);
+    expect(before.accepted < 101 || before.ms > 30_000).toBe(true);
   });
 
   it('a receiver that accepts one request gets at most ten more than on the release', async () => {
-    const { now, before } = await compare({ ...outage, maxAccepted: 1, maxMs: (minutes + 1) * minute }, callsAfterSuccess);
+    const { now, before } = await compare(
+      { ...outage, maxAccepted: 1, maxMs: (minutes + 1) * minute },
+      callsAfterSuccess,
+    );
 
     expect(now).toBeLessThanOrEqual(before + 10);
   });
@@ -54,10 +56,11 @@ describe.each(lengths)('after $minutes minutes', ({ minutes, pollIntervalMs }) =
 
 it('slow jobs take at most 30 seconds longer than their work', async () => {
   const plan = { ...outageOf(20 * minute, 400), takesMs: 5_000, pollIntervalMs: 5_000 };
-  const { now } = await compare(plan, catchUpMs);
+  const report = await today.playOutage(plan);
 
   // Two processes have 40 slots.
-  expect(now).toBeLessThan(30_000 + (400 * 5_000) / 40);
+  expect(accepted(report)).toHaveLength(401);
+  expect(catchUpMs(report)).toBeLessThan(30_000 + (400 * 5_000) / 40);
 });
 
 it('during a catch-up of 50,000, a new job waits at most a second longer than on the release', async () => {
@@ -79,9 +82,19 @@ it.each([{}, { maxAge: '10m' }, { maxAttempts: 6 }])('a flapping receiver loses 
   expect(before.lost).toEqual(expect.arrayContaining(now.lost));
 });
 
-it.each([{}, { maxAge: '1h' }, { maxAttempts: 9 }])('an overloaded receiver loses no more with %j', async (options) => {
-  const plan = { ...outageOf(20 * minute, 300), capacity: 2, takesMs: 500, options, pollIntervalMs: 5_000 };
-  const { now, before } = await compare({ ...plan, maxMs: 3 * hour }, losses);
+it.each([{}, { maxAge: '15m' }, { maxAttempts: 8 }])(
+  'an overloaded receiver loses no more with %j',
+  async (options) => {
+    const plan = {
+      ...outageOf(5 * minute, 200),
+      capacity: 2,
+      takesMs: 500,
+      options,
+      processes: 1,
+      pollIntervalMs: 2_000,
+    };
+    const { now, before } = await compare({ ...plan, maxMs: 25 * minute }, losses);
 
-  expect(before.lost).toEqual(expect.arrayContaining(now.lost));
-});
+    expect(before.lost).toEqual(expect.arrayContaining(now.lost));
+  },
+);

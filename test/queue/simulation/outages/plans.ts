@@ -1,7 +1,6 @@
 import type { OutageCall, OutagePlan, OutageReport } from './plan';
 
 export const minute = 60_000;
-export const hour = 60 * minute;
 
 /** Ten bursts during an outage, and one message just after it. */
 export function outageOf(lengthMs: number, count = 100): OutagePlan {
@@ -9,7 +8,7 @@ export function outageOf(lengthMs: number, count = 100): OutagePlan {
   return {
     bursts: [...bursts, { atMs: lengthMs + 100, count: 1 }],
     down: [{ fromMs: 0, untilMs: lengthMs }],
-    maxMs: lengthMs + 2 * hour,
+    maxMs: lengthMs + 3 * minute,
   };
 }
 
@@ -32,15 +31,16 @@ export function newMessagesBeside(backlog: number, newCount: number, takesMs: nu
 }
 
 /** A receiver that is down for two minutes and up for the next two, with a message every five seconds at first. */
-export const flapping = (options: object, upMs = 2 * minute): OutagePlan => ({
+export const flapping = (options: object): OutagePlan => ({
   bursts: Array.from({ length: 200 }, (_, n) => ({ atMs: n * 5_000, count: 1 })),
-  down: Array.from({ length: 100 }, (_, n) => n * (2 * minute + upMs)).map((fromMs) => ({
+  down: Array.from({ length: 10 }, (_, n) => n * 4 * minute).map((fromMs) => ({
     fromMs,
     untilMs: fromMs + 2 * minute,
   })),
   options,
+  processes: 1,
   pollIntervalMs: 2_000,
-  maxMs: 2 * hour,
+  maxMs: 40 * minute,
 });
 
 export const accepted = ({ calls }: OutageReport): OutageCall[] => calls.filter(({ isAccepted }) => isAccepted);

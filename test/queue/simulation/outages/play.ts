@@ -1,3 +1,4 @@
+import { createHash } from 'node:crypto';
 import { type INestApplicationContext, Module, type Type } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { TypeOrmModule } from '@nestjs/typeorm';
@@ -9,6 +10,7 @@ import type { OutageCall, OutagePlan, OutageReport } from './plan';
 
 const expectedLogs = /enableShutdownHooks|data source with the default name|keeps failing|is unavailable/;
 const events = ['a', 'b', 'c'].map((name) => deliveryEvent<number>(name));
+const seededRandom = Math.random;
 const anyPendingSql = `SELECT FROM deliveries.deliveries WHERE status = 'pending' LIMIT 1`;
 const lostSql = `SELECT payload::text::integer AS id FROM deliveries.deliveries WHERE status = 'failed' ORDER BY 1`;
 
@@ -18,6 +20,7 @@ class Receiver {
   beganAt = 0;
   private acceptedCount = 0;
   private inFlight = 0;
+  private readonly failuresById = new Map<number, number>();
 
   constructor(private readonly plan: OutagePlan) {}
 
@@ -28,12 +31,30 @@ class Receiver {
     const isDown = down.some(({ fromMs, untilMs }) => atMs >= fromMs && atMs < untilMs);
     const isAccepted = !isDown && this.acceptedCount < maxAccepted && this.inFlight < capacity;
     this.calls.push({ atMs, id, isAccepted });
-    if (!isAccepted) return world.sleep(refusalMs).then(() => false);
+    if (!isAccepted) {
+      await world.sleep(refusalMs);
+      this.fixNextBackoff(id);
+      return false;
+    }
     this.acceptedCount += 1;
     this.inFlight += 1;
     await world.sleep(takesMs);
     this.inFlight -= 1;
     return true;
+  }
+
+  /**
+   * Gives the n-th failure of a message the same random number on every version, so that runs can be compared message
+   * by message. The worker's next random number is that of the backoff.
+   */
+  private fixNextBackoff(id: number): void {
+    const failures = (this.failuresById.get(id) ?? 0) + 1;
+    this.failuresById.set(id, failures);
+    const digest = createHash('sha256').update(`${world.seed} ${id} ${failures}`).digest();
+    Math.random = () => {
+      Math.random = seededRandom;
+      return digest.readUInt32BE() / 2 ** 32;
+    };
   }
 }
 
@@ -90,7 +111,9 @@ export async function play(plan: OutagePlan, network: Network, database: string)
   const processes: { readonly owner: Owner; readonly app: INestApplicationContext }[] = [];
   for (let index = 0; index < (plan.processes ?? 2); index += 1) {
     const owner = { name: `worker-${index}`, startedAt: world.now };
-    const app = await world.runIn(owner, () => startApplication(plan, receiver, { host, port, username, database }, log));
+    const app = await world.runIn(owner, () =>
+      startApplication(plan, receiver, { host, port, username, database }, log),
+    );
     processes.push({ owner, app });
     // Otherwise all processes would poll at the same moment.
     await world.sleep(world.random.below(300));

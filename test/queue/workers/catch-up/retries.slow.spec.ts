@@ -113,7 +113,7 @@ it.each([{}, { orderingKey: 'key' }])('only the lane of a channel that is back c
   expect(await waiting()).toBe(3);
 });
 
-it('a Retry-After, a postponement, a delay and a retry from before the outage keep their times', async () => {
+it('a Retry-After, a postponement, a delay and a retry from before the outage keep their times [SEND-13]', async () => {
   const notBefore = (number: number) => (number === 3 ? new Date(Date.now() + 900_000) : null);
   const app = await start({ notBefore });
   await fail(app, [0]);
