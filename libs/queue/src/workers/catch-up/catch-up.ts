@@ -30,7 +30,7 @@ export class CatchUp {
   /** When the second pass may begin. Undefined once it has. */
   private secondPassAt: number | undefined;
   private retries: OutageRetries;
-  private portions = new Portions();
+  private readonly portions = new Portions();
   /** The released retries that have not ended, each with the number of attempts that it had at its release. */
   private readonly unfinished = new Map<string, number>();
   private intervalMs = stepIntervalMs;
@@ -56,7 +56,7 @@ export class CatchUp {
   /** Goes on with a small portion if failures have stopped this catch-up, and returns whether they had. */
   resume(): boolean {
     if (!this.portions.isReceiverDown) return false;
-    this.portions = new Portions();
+    this.portions.restart();
     this.nextStepAt = performance.now();
     return true;
   }

@@ -1,11 +1,11 @@
 import type { RetryProgress } from './catch-up.sql';
 
-/** How many released retries may be unfinished before any has succeeded, and however many have failed. */
-const minWindow = 10;
+/** How many released retries may be unfinished before any has succeeded. */
+const firstWindow = 10;
 /** The most released retries that may be unfinished. Each step reads them all. */
 const maxWindow = 5_000;
-/** How many successes make up for one failure. A receiver that fails more often gets fewer retries at once. */
-const successesPerFailure = 10;
+/** By how much a success widens the window once a retry has failed. An overloaded receiver refuses about this share. */
+const cautiousGrowth = 0.1;
 /** How many failures in a row show that the receiver is down again. A single one may be a bad payload. */
 const maxFailuresInRow = 3;
 /** Over how many steps the workers' pace is averaged. */
@@ -19,12 +19,15 @@ export type ProgressCounts = Readonly<Record<RetryProgress, number>>;
 /**
  * Decides how many retries each step of a catch-up releases. Two limits apply:
  *
- * - **For the receiver,** a window bounds the unfinished retries. As in TCP's slow start, it grows with each success.
+ * - **For the receiver,** a window bounds the unfinished retries. As in TCP's slow start, it grows with each success. A
+ *   failure narrows it to what the receiver has coped with, and it then grows slowly.
  * - **For new deliveries,** only as many retries may wait as the workers have lately started in two steps. So slow
  *   handlers, rate limits, holds and pauses need no rule of their own.
  */
 export class Portions {
-  private window = minWindow;
+  private window = firstWindow;
+  /** By how much each success widens the window. */
+  private growth = 1;
   private failuresInRow = 0;
   /** How many retries the workers have started in each of the last steps. */
   private recentStarts: readonly number[] = [];
@@ -39,15 +42,28 @@ export class Portions {
   /** Takes note of what has happened since the last step, and returns the size of the next portion. */
   next({ waiting, running, succeeded, failed }: ProgressCounts): number {
     this.failuresInRow = succeeded > 0 ? 0 : this.failuresInRow + failed;
-    this.window = Math.max(minWindow, Math.min(maxWindow, this.window + succeeded - successesPerFailure * failed));
+    if (failed > 0) {
+      this.window = Math.max(1, Math.min(this.window - failed, waiting + running + succeeded));
+      this.growth = cautiousGrowth;
+    } else {
+      this.window = Math.min(maxWindow, this.window + this.growth * succeeded);
+    }
     this.recentStarts = [...this.recentStarts, Math.max(0, this.waiting - waiting)].slice(-averagedSteps);
     this.waiting = waiting;
     if (failed > succeeded) return 0;
 
     const startsPerStep = this.recentStarts.reduce((sum, count) => sum + count) / averagedSteps;
     const roomInQueue = 1 + Math.floor(queuedSteps * startsPerStep) - waiting;
-    const roomInWindow = this.window - this.failuresInRow - waiting - running;
+    const roomInWindow = Math.floor(this.window) - waiting - running;
     return Math.max(0, Math.min(roomInQueue, roomInWindow));
+  }
+
+  /** Begins again with single retries, after the receiver has been down. */
+  restart(): void {
+    this.window = 1;
+    this.failuresInRow = 0;
+    this.recentStarts = [];
+    this.waiting = 0;
   }
 
   /** Takes note of how many retries a step has released. */
