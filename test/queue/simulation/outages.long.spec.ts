@@ -82,19 +82,27 @@ it.each([{}, { maxAge: '10m' }, { maxAttempts: 6 }])('a flapping receiver loses 
   expect(before.lost).toEqual(expect.arrayContaining(now.lost));
 });
 
-it.each([{}, { maxAge: '15m' }, { maxAttempts: 8 }])(
-  'an overloaded receiver loses no more with %j',
-  async (options) => {
-    const plan = {
-      ...outageOf(5 * minute, 200),
-      capacity: 2,
-      takesMs: 500,
-      options,
-      processes: 1,
-      pollIntervalMs: 2_000,
-    };
-    const { now, before } = await compare({ ...plan, maxMs: 25 * minute }, losses);
+/** A backlog for a receiver that takes two calls at once. */
+const overloaded = (options: object): OutagePlan => ({
+  ...outageOf(5 * minute, 200),
+  capacity: 2,
+  takesMs: 500,
+  options,
+  processes: 1,
+  pollIntervalMs: 2_000,
+  maxMs: 25 * minute,
+});
 
-    expect(before.lost).toEqual(expect.arrayContaining(now.lost));
-  },
-);
+it.each([{}, { maxAttempts: 8 }])('an overloaded receiver loses no more with %j', async (options) => {
+  const { now, before } = await compare(overloaded(options), losses);
+
+  expect(before.lost).toEqual(expect.arrayContaining(now.lost));
+});
+
+// They need not be the same ones. A retry that is due during the catch-up can find the receiver busy with it, and its
+// next backoff can then pass `maxAge`.
+it('an overloaded receiver loses fewer deliveries at a short maxAge', async () => {
+  const { now, before } = await compare(overloaded({ maxAge: '15m' }), losses);
+
+  expect(now.lost.length).toBeLessThan(before.lost.length);
+});

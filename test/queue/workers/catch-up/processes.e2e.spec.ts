@@ -80,15 +80,19 @@ it('after an outage and one success, two processes send all waiting emails, jobs
 
 it('leaves the retries that 1.7.0 has stored, also if it has rewritten a newer one', async () => {
   const { state, args } = await startReceivers();
-  const first = await start(['today', ...args]);
-  await first.answer({ name: 'plain', numbers: range(5) });
-  await awaitRetries(5).finally(first.stop);
+  const first = await startToday('outage.hosted.ts', args);
+  fixture.onCleanup(first.stop);
+  await first.ask({ name: 'plain', numbers: range(5) });
+  await awaitRetries(5);
+  await first.stop();
 
   // The release retries those five, and gets five more.
   await database.query('UPDATE deliveries.deliveries SET due_at = now()');
   const released = await startReleased('outage.hosted.ts', args);
+  fixture.onCleanup(released.stop);
   await released.ask({ name: 'plain', numbers: range(5, 5) });
-  await Promise.all([awaitRetries(5), awaitRetries(5, 2)]).finally(released.stop);
+  await Promise.all([awaitRetries(5), awaitRetries(5, 2)]);
+  await released.stop();
 
   const here = await startHere(args);
   await here.answer({ name: 'plain', numbers: range(5, 10) });

@@ -8,7 +8,11 @@ export const range = (count: number, first = 0): number[] => Array.from({ length
 /** Moves all stored times into the past. */
 export async function passMinutes(database: TestDatabase, minutes: number): Promise<void> {
   const own = new OwnDatabase({ connectionString: database.url }, { max: 1, name: 'test' });
-  await new TestClock(own, 'deliveries').advance(minutes * 60_000).finally(() => own.onApplicationShutdown());
+  try {
+    await new TestClock(own, 'deliveries').advance(minutes * 60_000);
+  } finally {
+    await own.onApplicationShutdown();
+  }
 }
 
 /** Waits until this many receivers have reported three failures, and lets their outage have begun a minute earlier. */
