@@ -55,8 +55,8 @@ describeInBrowser(`support, among ${messages} messages`, () => {
       const operator = await search('ord_hooli_123', manner);
       expect(await rowsOf(operator, 'Deliveries')).toEqual(
         ['order.paid', 'order.placed'].flatMap((type) => [
-          expect.stringMatching(`^${type} ord_hooli_123 hooli hooli: ERP Retrying 500, next at `),
-          expect.stringMatching(`^${type} ord_hooli_123 hooli hooli: Shop Succeeded `),
+          expect.stringMatching(`^hooli: ERP ${type} ord_hooli_123 hooli Retrying 500, next at `),
+          expect.stringMatching(`^hooli: Shop ${type} ord_hooli_123 hooli Succeeded `),
         ]),
       );
       await operator.click('link', 'order.paid');
@@ -74,7 +74,7 @@ describeInBrowser(`support, among ${messages} messages`, () => {
     const operator = await search('ord_5');
     const rows = await rowsOf(operator, 'Deliveries');
     expect(rows).toHaveLength(8);
-    for (const row of rows) expect(row).toMatch(/^order\.\w+ ord_5 cust-1 cust-1: (ERP|Shop) Succeeded/);
+    for (const row of rows) expect(row).toMatch(/^cust-1: (ERP|Shop) order\.\w+ ord_5 cust-1 Succeeded/);
     expect(await seriousFindings(operator.page)).toEqual([]);
     await operator.click('link', 'order.refunded');
     await operator.sees('Delivered to 2 of 2 receivers', 1);

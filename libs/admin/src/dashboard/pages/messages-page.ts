@@ -145,7 +145,7 @@ function filterChips(view: View, { conditions, receiverName }: MessagesFacts): H
 
 /** Renders the table of deliveries, and the form that sends or cancels the selected rows. */
 const selectableTable = (view: View, { conditions }: MessagesFacts, rows: readonly MessageRow[]): Html =>
-  html`${messageTable(view, rows, { canSelect: view.canAct })}
+  html`<div class="scrolls">${messageTable(view, rows, { canSelect: view.canAct })}</div>
   ${
     view.canAct &&
     html`<form class="chosen" id="chosen" method="post" action="${view.root}${askingAction('selected')}" data-chosen>

@@ -77,7 +77,7 @@ progress.output { margin-bottom: .75rem }
 /* A column is at least as wide as its longest word, so a name breaks only if it is wider than this limit. */
 .table td:not(.number, .control) > a { display: inline-block; max-width: 16rem; overflow-wrap: break-word }
 a > .clipped { text-decoration: inherit }
-.card:has(> .table) { overflow-x: auto }
+.card:has(> .table), .scrolls { position: relative; overflow-x: auto }
 .table .control input::before { content: ""; position: absolute; width: 2.5rem; height: 2.5rem; translate: -.75rem -.75rem }
 .chosen { position: sticky; bottom: 0; display: flex; flex-wrap: wrap; align-items: center; gap: .5rem; padding: .6rem var(--inset) calc(.6rem + env(safe-area-inset-bottom)); border-top: 1px solid var(--border); background: var(--background) }
 .chosen output { margin-inline-end: .5rem; font-weight: 600 }
