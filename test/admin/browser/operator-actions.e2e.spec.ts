@@ -117,11 +117,13 @@ describeInBrowser('what an operator does', () => {
     await failing(['one', 'two', 'three']);
     await page.goto(`${app.url}messages?status=failed`);
     await page.getByRole('checkbox', { name: 'Select letters_written to two' }).check();
-    const rows = await page.locator('[data-row]').allTextContents();
+    // The last cell has an age, which changes.
+    const cells = page.locator('[data-row] > td:not(:last-child)');
+    const rows = await cells.allTextContents();
     await failing(['four', 'five']);
     await lookAgain();
     await link('2 new').waitFor();
-    expect(await page.locator('[data-row]').allTextContents()).toEqual(rows);
+    expect(await cells.allTextContents()).toEqual(rows);
     expect(await page.getByRole('checkbox', { checked: true }).count()).toBe(1);
     await shows('1 selected');
     await link('2 new').click();
@@ -155,6 +157,7 @@ describeInBrowser('what an operator does', () => {
     const bad = hrefs.findIndex((href) => href.includes('status=failed'));
     const timeOf = (bar: number, end: 'from' | 'until'): string | null =>
       new URL(`${hrefs[bar]}`, app.url).searchParams.get(end);
+    await page.locator('[data-chart]').scrollIntoViewIfNeeded();
     const { x, y, width } = (await page.locator('[data-chart]').boundingBox())!;
     const middle = (bar: number): number => x + (width * (bar + 0.5)) / hrefs.length;
     await page.mouse.move(middle(bad - 3), y + 20);

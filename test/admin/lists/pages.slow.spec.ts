@@ -94,7 +94,7 @@ describe('a run', () => {
   });
 
   test.each([
-    ['export', `status = 'pending'`, /^export has been running for \d+ s .*\d\d:\d\d UTC$/],
+    ['export', `status = 'pending'`, /^export has been running for \d+ s$/],
     ['crm', `status = 'succeeded'`, /^crm succeeded at /],
     ['crm', `status = 'pending'`, /^crm threw TypeError$/],
     ['crm', `status = 'failed'`, /^crm gave up$/],

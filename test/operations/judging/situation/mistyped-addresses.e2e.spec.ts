@@ -83,7 +83,7 @@ it('takes a mistyped domain that the relay keeps deferring for no outage of its 
   await site.expectLines(outage, /^warning: .*email.handlers.* 2 deliveries are stuck/);
 });
 
-it('keeps a bug among mistyped addresses above the outage', async () => {
+it('keeps a bug among mistyped addresses above the outage while it strikes', async () => {
   await deployBesideOutage({ maxAttempts: 1 });
   const mistyped = /^warning: reset has given up on 5 deliveries, mostly with 550/;
   const addresses = [unknownMailbox, unknownMailbox, unknownMailbox, 'ada@@example.com', 'no address'];
@@ -91,8 +91,8 @@ it('keeps a bug among mistyped addresses above the outage', async () => {
   await site.pass(12);
   await site.expectLines(outage, mistyped);
 
-  await record(site.app, forgot('bug'));
+  await record(site.app, forgot('bug'), forgot('bug'), forgot('bug'));
   await site.catchUp();
-  await site.expectLines(/^warning: reset has given up on 6 deliveries/, outage);
+  await site.expectLines(/^warning: reset has given up on 8 deliveries/, outage);
   site.expectAlert('alertname="DeliveriesWorkLost",channel="email.handlers",handler="reset"');
 });
