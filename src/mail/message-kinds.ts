@@ -32,5 +32,24 @@ export const announcement = emailKind('announcement', {
 /** The daily email to the owner of the shop, with the numbers of orders and refunds. */
 export const dailyReport = emailKind('daily-report', { until: field.text, orders: field.text, refunded: field.text });
 
+/** The security notice to the owner of a store whose endpoint has a new URL. */
+export const endpointRedirected = emailKind('endpoint-redirected', {
+  actor: field.text,
+  via: field.text,
+  host: field.text,
+  previousHost: field.text,
+});
+
+/** The email to the owner of a store about failed webhooks, with their number and the type of the latest. */
+export const messagesLost = emailKind('messages-lost', { count: field.text, type: field.text });
+
 /** All message kinds of this application. */
-export const messageKinds = [verificationLink, recoveryLink, notification, announcement, dailyReport];
+export const messageKinds = [
+  verificationLink,
+  recoveryLink,
+  notification,
+  announcement,
+  dailyReport,
+  endpointRedirected,
+  messagesLost,
+];

@@ -28,6 +28,7 @@ import { ShopSettings } from './settings';
 import type { ShopReceivers } from './shop-receivers';
 import { ShopController } from './shop.controller';
 import { Shop } from './shop.service';
+import { StoreNotices } from './store-notices';
 import { StoreServers } from './store-servers';
 
 /**
@@ -56,6 +57,7 @@ export class ShopModule {
         Invoices,
         InvoiceApologies,
         DailyReport,
+        StoreNotices,
         OrderExport,
         ExportFiles,
         Recommendations,

@@ -14,6 +14,6 @@ export class PortalController {
   @Post('link')
   @ApiCreatedResponse({ description: 'The address of the account’s webhooks page, valid for an hour.' })
   link(@SignedIn() { accountId }: Session): { url: string } {
-    return { url: this.portal.link({ tenant: accountId }) };
+    return { url: this.portal.link({ tenant: accountId, actor: accountId }) };
   }
 }

@@ -1,5 +1,6 @@
 import { ForbiddenException } from '@nestjs/common';
 import type { DeliveryConditions } from '../../operations/src';
+import { requestUserName } from '../../pages/src';
 import type { ResolvedAdminOptions } from './admin-options';
 
 /**
@@ -24,7 +25,7 @@ export class Operators {
   async requireActor(request: unknown): Promise<string> {
     if (!(await this.canAct(request))) throw new ForbiddenException('Nothing was done: you may only look.');
     const { actor } = this.options;
-    const found: unknown = actor ? await actor(request) : defaultUserName((request as { user?: unknown }).user);
+    const found: unknown = actor ? await actor(request) : requestUserName(request);
     if (typeof found === 'string' && found !== '') return found;
     throw new ForbiddenException(
       'Nothing was done: the user of the request is unknown. Set request.user in a guard, or set the DeliveriesModule ' +
@@ -43,12 +44,4 @@ export class Operators {
     const answer: unknown = await this.options.canSeePayload(request);
     return answer === true;
   }
-}
-
-/** Returns a user's name from the properties that common authentication strategies set, the most descriptive first. */
-function defaultUserName(user: unknown): string | undefined {
-  if (typeof user === 'string') return user;
-  const { email, username, name, id, sub } = Object(user) as Record<string, unknown>;
-  const found = [email, username, name, id, sub].find((each) => typeof each === 'string' || typeof each === 'number');
-  return found === undefined ? undefined : String(found);
 }

@@ -31,7 +31,7 @@ import { HandlerRunner } from './handler-runner';
 import { HandlersChannel, type StoredMessages } from './handlers.channel';
 import { findUncreatedProvider } from './missing-handlers';
 import { callOption } from './placement';
-import { checkReactions } from './reaction-event';
+import { checkBuiltInEvents, checkReactions } from './reaction-event';
 
 /** The callback that `ChannelRegistry.declare` calls to get a channel. */
 type DeclareChannel = Parameters<ChannelRegistry['declare']>[0];
@@ -65,6 +65,7 @@ const toLocalHandler = (channel: string, handler: Handler, { options }: Queue): 
     destination: source.destination,
     type: handler.schedule ? null : (source.type ?? null),
     reactsTo: source.reactsTo,
+    isBuiltInEvent: source.isBuiltInEvent,
     draftOf: (payload, occurredAt) => draftForEvent(handler, source, { type: source.type!, payload }, occurredAt),
     notBeforeOf: (payload) => callOption.notBefore(handler, () => payload),
   })),
@@ -148,6 +149,7 @@ export class DeliveryHandlers implements OnModuleInit {
   onModuleInit(): void {
     this.requireModules();
     checkReactions(this.known.local);
+    checkBuiltInEvents(this.known.local);
     this.refuseSubscribedDedupeKeys();
     const { name, handlers: { byName = {} } = {} } = this.queue.options;
     checkOverrides(byName, this.known.local, () => handlerNamesOnTokens(this.discovery, name));

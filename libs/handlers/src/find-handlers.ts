@@ -6,6 +6,7 @@ import {
   eventDestination,
   inboxDestination,
   type Isolation,
+  builtInEventKey,
   laneSettingNames,
   type LoneHandler,
   moduleNameToken,
@@ -39,6 +40,8 @@ export interface Source {
   readonly destination: string;
   /** The destination whose deliveries the handler reacts to, if the source is a `gaveUp` or an `emailSent`. */
   readonly reactsTo?: string;
+  /** Set if the source is an event of the package, and not the application's own event of that type. */
+  readonly isBuiltInEvent?: true;
 }
 
 /** A decorated method with its validated options. All of its sources have either a `type` or `messages`. */
@@ -291,7 +294,8 @@ function parseSources(argument: unknown, name: string, subject: string): Source[
     }
     const { type, sender } = Object(event) as { type?: unknown; sender?: unknown };
     if (typeof event === 'function' && typeof type === 'string') {
-      return { type, messages: undefined, destination: eventDestination(name, type) };
+      const source = { type, messages: undefined, destination: eventDestination(name, type) };
+      return builtInEventKey in event ? { ...source, isBuiltInEvent: true } : source;
     }
     if (typeof sender === 'string') {
       return { type: undefined, messages: event as InboxSelection, destination: inboxDestination(name, sender) };

@@ -98,6 +98,24 @@ export function checkReactions(handlers: readonly LocalHandler[]): void {
 }
 
 /**
+ * Checks that no handler listens to the application's own event while another one listens to the package's event of the
+ * same type. Subscriptions and replays know only the type, so each would get the other's payloads.
+ *
+ * @throws HandlerDefinitionError
+ */
+export function checkBuiltInEvents(handlers: readonly LocalHandler[]): void {
+  const listeners = handlers.flatMap(({ name, sources }) => sources.map((source) => ({ name, ...source })));
+  for (const { name, type } of listeners.filter(({ isBuiltInEvent }) => isBuiltInEvent)) {
+    const other = listeners.find((listener) => listener.type === type && !listener.isBuiltInEvent);
+    if (!other) continue;
+    throw new HandlerDefinitionError(
+      `Handler ${formatForError(name)} listens to the package's event ${formatForError(type)}, and ${formatForError(other.name)} to your own ` +
+        'event of that type. Give your event another type, or let both handlers use the same event.',
+    );
+  }
+}
+
+/**
  * Describes the mistake if a reaction names a handler that doesn't exist or sends no email, or an event that the
  * handler doesn't listen to.
  */

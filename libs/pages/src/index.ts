@@ -8,7 +8,15 @@ export { type ConfiguredGuards, HostGuards, hostGuardsToken } from './host-guard
 export { acceptForms, readForm } from './form';
 export { Html, html, type HtmlValue, raw } from './html';
 export { GetPage, pageDepth, PostForm } from './page-route';
-export { requestCookie, requestHeader, type IncomingRequest, requestPath, requestQuery, relativeRoot } from './request';
+export {
+  requestCookie,
+  requestHeader,
+  type IncomingRequest,
+  requestPath,
+  requestQuery,
+  requestUserName,
+  relativeRoot,
+} from './request';
 export { servedPath, SiteRoutes } from './routes';
 export { formToken, crossSiteProblem } from './same-site';
 export { bodyView, readableText } from './look/body';

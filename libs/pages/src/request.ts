@@ -43,3 +43,12 @@ export function requestCookie(request: IncomingRequest, name: string): string | 
   const cookies = (requestHeader(request, 'cookie') ?? '').split(/; */);
   return cookies.find((cookie) => cookie.startsWith(`${name}=`))?.slice(name.length + 1);
 }
+
+/** Returns the `email`, `username`, `name`, `id` or `sub` of `request.user`, where guards usually put the user. */
+export function requestUserName(request: unknown): string | undefined {
+  const { user } = request as { user?: unknown };
+  if (typeof user === 'string') return user;
+  const { email, username, name, id, sub } = Object(user) as Record<string, unknown>;
+  const found = [email, username, name, id, sub].find((each) => typeof each === 'string' || typeof each === 'number');
+  return found === undefined ? undefined : String(found);
+}

@@ -309,6 +309,8 @@ export { type RecordedDelivery } from './recording/record/delivery-inserter';
 export { DeliveryRecorder, type DraftOf, type RecordedEvent } from './recording/record/delivery-recorder';
 export { refuseSecondEvent } from './recording/record/second-event';
 export { storableText, strictJson } from './recording/record/strict-json';
+export type { BuiltInEvents } from './recording/reactions/built-in-events';
+export { type BuiltInEvent, builtInEventKey, type BuiltInEventSource } from './core/delivery/built-in-event';
 export { asCause, type Cause, currentCause } from './recording/story/cause';
 export { digestOf } from './core/delivery/digest';
 export { nameDeliveries, type NameKind, nameKinds, type Names, storedName } from './recording/story/names';

@@ -15,6 +15,7 @@ import { Outputs } from './workers/output/outputs';
 import { ChannelPauses } from './channels/pause/channel-pauses';
 import { LaneHolds } from './channels/pause/lane-holds';
 import { Queue } from './database/queue';
+import { BuiltInEvents } from './recording/reactions/built-in-events';
 import { Reactions } from './recording/reactions/reactions';
 import { CommitWatch } from './database/wake-up/commit-watch';
 import { DeliveryInserter } from './recording/record/delivery-inserter';
@@ -52,6 +53,7 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
     Preparer,
     Ticker,
     Reactions,
+    BuiltInEvents,
     UnwantedEvents,
     CallerTransactions,
     SurroundingTransaction,

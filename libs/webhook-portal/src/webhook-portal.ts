@@ -9,6 +9,8 @@ import type { ResolvedPortalOptions } from './webhook-portal.options';
 export interface PortalLink<Id = string> {
   /** Whose webhooks to show. Check first that the user may act for this tenant. */
   readonly tenant: Id;
+  /** Who gets the link, such as the id of a user. The events about the changes in this visit have it. */
+  readonly actor?: Id | undefined;
   /** `'look'` hides everything that changes something. Default: `'manage'`. */
   readonly rights?: PortalRights;
   /** Opens this endpoint instead of the list. */
@@ -17,6 +19,25 @@ export interface PortalLink<Id = string> {
   readonly locale?: string;
   /** The time zone, such as `'Europe/Berlin'`. Default: the time zone of the browser. */
   readonly timeZone?: string;
+}
+
+/** The most bytes that the tenant and the actor of a link have together, so that its segments stay short enough. */
+const maxNamesBytes = 120;
+
+/**
+ * Validates the actor of a link.
+ *
+ * @throws WebhookInputError
+ */
+function readActor(given: unknown, tenant: string): string | undefined {
+  if (given === undefined || given === null) return undefined;
+  const actor = integerAsText(given);
+  const isText = typeof actor === 'string' && /^[^\p{Cc}\p{Surrogate}]+$/u.test(actor);
+  if (isText && Buffer.byteLength(tenant + actor) <= maxNamesBytes) return actor;
+  throw WebhookInputError.ofApplication(
+    'actor',
+    `an id or a name without control characters, with at most ${maxNamesBytes} bytes together with the tenant`,
+  );
 }
 
 /** Creates links to the portal. */
@@ -33,7 +54,14 @@ export class WebhookPortal {
    *
    * @throws WebhookInputError
    */
-  link({ tenant: given, rights = 'manage', endpoint, locale, timeZone }: PortalLink<string | number | bigint>): string {
+  link({
+    tenant: given,
+    actor,
+    rights = 'manage',
+    endpoint,
+    locale,
+    timeZone,
+  }: PortalLink<string | number | bigint>): string {
     const tenant = integerAsText(given);
     if (typeof tenant !== 'string' || !/^[\x21-\x7e]{1,128}$/.test(tenant)) {
       throw WebhookInputError.ofApplication('tenant', '1 to 128 visible ASCII characters, or an integer');
@@ -41,7 +69,7 @@ export class WebhookPortal {
     if (timeZone !== undefined && !knownZone(timeZone)) {
       throw WebhookInputError.ofApplication('timeZone', 'a name such as Europe/Berlin');
     }
-    const token = this.links.issue({ tenant, rights, locale, timeZone });
+    const token = this.links.issue({ tenant, actor: readActor(actor, tenant), rights, locale, timeZone });
     const page = endpoint === undefined ? 'endpoints' : 'endpoints/:id';
     const route = this.routes.pathOf(`link/${linkRoute}/${page}`);
     const path = route.replace(linkRoute, () => token).replace(/:id$/, () => encodeURIComponent(endpoint ?? ''));

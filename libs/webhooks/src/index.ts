@@ -53,6 +53,14 @@ export type {
   WebhookEndpoint,
   Repeatable,
 } from './endpoints/endpoint/endpoint-views';
+export {
+  webhookEndpointChanged,
+  webhookEndpointCreated,
+  webhookEndpointDisabled,
+  webhookEndpointFailing,
+  webhookEndpointRemoved,
+  webhookMessageFailed,
+} from './endpoints/endpoint/endpoint-events';
 export type { EndpointCondition, EndpointLabel, RejectedType } from './endpoints/endpoint/condition';
 export type { AttemptFigures, EndpointStatistics, StatisticsPeriod } from './endpoints/log/attempt-statistics';
 export type { Recovery, RecoveryOptions } from './endpoints/tenant/recoveries';

@@ -52,7 +52,7 @@ export class WebhooksFactory {
     const { seam, tables, lanes, details, operations, options } = this;
     const { eventTypes = {}, endpoints } = options;
     const catalog = await readCatalog(eventTypes);
-    this.cleaner.add(orderCleanUpStep(seam.schema, () => seam.retentionOf(channelClass).failed));
+    this.cleaner.add(orderCleanUpStep(seam, () => seam.retentionOf(channelClass).failed));
     for (const step of messageCleanUpSteps(seam.schema, endpoints.keep)) this.cleaner.add(step);
 
     const keyring = requireKeyring(options.keyring, 'endpoints');
@@ -60,7 +60,7 @@ export class WebhooksFactory {
     const typeNames = new Set(Object.keys(eventTypes));
     const messageRules = { eventTypes: typeNames, maxSize: endpoints.maxMessageSize };
     const publisher = new Publisher(seam, this.recorder, channelClass, keyring, messageRules);
-    const store = new EndpointStore(tables, keyring, lanes);
+    const store = new EndpointStore(tables, keyring, lanes, seam.builtInEvents);
     const turns = new KeyedMutex();
     return new Webhooks<Catalog>(tables, {
       store,
@@ -70,10 +70,11 @@ export class WebhooksFactory {
       recoveries: new Recoveries(tables, operations),
       repeats: new IdempotentCalls(tables, turns),
       tables,
+      events: seam.builtInEvents,
       publisher,
       resender: new Resender(tables, operations, publisher, lanes, turns),
       failed: new FailedMessages(operations, store),
-      order: new MessageOrder(tables, operations),
+      order: new MessageOrder(tables, operations, seam.builtInEvents),
       paces: new TenantPaces(tables, turns),
       turns,
       // Test receivers may listen on any port.

@@ -3,6 +3,8 @@ import { join } from 'node:path';
 import {
   announcement,
   dailyReport,
+  endpointRedirected,
+  messagesLost,
   messageKinds,
   notification,
   recoveryLink,
@@ -52,6 +54,13 @@ export const samples: readonly Samples[] = [
     emails: {
       'verification-link': email(verificationLink, ada, { handle: 'ada', link: longLink }),
       'daily-report': email(dailyReport, ada, { until: '3 May 2026 at 06:00', orders: '412', refunded: '7' }),
+      'endpoint-redirected': email(endpointRedirected, ada, {
+        actor: 'ada',
+        via: 'portal',
+        host: 'hooks.globex.example',
+        previousHost: 'globex.example',
+      }),
+      'messages-lost': email(messagesLost, ada, { count: '1,204', type: 'order.refunded' }),
       'recovery-link': email(recoveryLink, ada, { handle: 'ada', link: longLink }),
       notification: email(notification, ada, {
         handle: 'ada',

@@ -1,4 +1,4 @@
-import type { INestApplication } from '@nestjs/common';
+import type { INestApplication, Provider } from '@nestjs/common';
 import { DeliveryOperations } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import {
@@ -25,6 +25,7 @@ export interface SenderAppOptions {
   readonly platform?: Platform;
   readonly webhooks?: WebhooksOptions;
   readonly deliveries?: TestOptions;
+  readonly providers?: Provider[];
 }
 
 /** A tenant with one endpoint and its receiver. */
@@ -55,9 +56,9 @@ export class SenderApp {
 
   static async start(
     url: string,
-    { workers, platform, webhooks, deliveries }: SenderAppOptions = {},
+    { workers, platform, webhooks, deliveries, providers = [] }: SenderAppOptions = {},
   ): Promise<SenderApp> {
-    const module = await compileDeliveriesApp(url, [], {
+    const module = await compileDeliveriesApp(url, providers, {
       logAttempts: 'none',
       ...deliveries,
       imports: [

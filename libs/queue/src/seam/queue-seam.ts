@@ -16,6 +16,7 @@ import { callOf } from '../workers/send/running-attempt';
 import { correctFailureSql } from '../upkeep/change/late-answers.sql';
 import type { Attempt, Delivery } from '../core/delivery/delivery';
 import type { EmailProgress, EmailReceipt, QueuedEmailAccess } from '../core/delivery/queued-emails';
+import { BuiltInEvents } from '../recording/reactions/built-in-events';
 import { Reactions } from '../recording/reactions/reactions';
 import { callSite } from '../database/transaction/misuse-warnings';
 import { SurroundingTransaction } from '../database/transaction/surrounding-transaction';
@@ -67,6 +68,8 @@ export class QueueSeam {
     private readonly observer: AttemptObserver,
     private readonly surrounding: SurroundingTransaction,
     private readonly reactions: Reactions,
+    /** Records the events with which a library tells handlers what has happened. */
+    readonly builtInEvents: BuiltInEvents,
   ) {
     this.schema = queue.schema;
     this.isCommandProcess = queue.options.passive;

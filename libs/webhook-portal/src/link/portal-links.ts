@@ -7,6 +7,8 @@ export type PortalRights = 'look' | 'manage';
 /** The visitor for whom a link opens the portal: tenant, rights, language and time zone. */
 export interface PortalVisit {
   readonly tenant: string;
+  /** Who the link was made for, as the application names that user. */
+  readonly actor?: string | undefined;
   readonly rights: PortalRights;
   /** The language as a BCP 47 tag, such as `de` or `en-GB`. */
   readonly locale?: string | undefined;
@@ -44,9 +46,17 @@ export class PortalLinks {
   constructor(private readonly keyring: WebhookKeyring) {}
 
   /** Creates the token of a link, as path segments. A renewed link passes the `openedAt` of the first one. */
-  issue({ tenant, rights, locale, timeZone }: PortalVisit, openedAt: number = Date.now()): string {
+  issue({ tenant, actor, rights, locale, timeZone }: PortalVisit, openedAt: number = Date.now()): string {
     const endsAt = Math.min(Date.now() + linkLifetimeMs, openedAt + maxVisitMs);
-    const content = JSON.stringify([tenant, rights, openedAt, endsAt, locale ?? '', timeZone ?? '']);
+    const content = JSON.stringify([
+      tenant,
+      rights,
+      openedAt,
+      endsAt,
+      locale ?? '',
+      timeZone ?? '',
+      ...(actor ? [actor] : []),
+    ]);
     const { key, nonce, data } = this.keyring.seal(encryptionContext, Buffer.from(content));
     const token = [key, nonce, data].join('~');
     const size = Math.ceil(token.length / linkSegmentCount);
@@ -57,11 +67,11 @@ export class PortalLinks {
   read(path: string): LinkedVisit | undefined {
     const [key, nonce, data] = path.replaceAll('/', '').split('~');
     try {
-      const [tenant, rights, openedAt, endsAt, locale, timeZone] = JSON.parse(
+      const [tenant, rights, openedAt, endsAt, locale, timeZone, actor] = JSON.parse(
         this.keyring.open(encryptionContext, { v: 1, key, nonce, data }).toString(),
-      ) as [string, PortalRights, number, number, string, string];
+      ) as [string, PortalRights, number, number, string, string, string?];
       if (endsAt <= Date.now()) return undefined;
-      return { tenant, rights, openedAt, endsAt, locale: locale || undefined, timeZone: timeZone || undefined };
+      return { tenant, actor, rights, openedAt, endsAt, locale: locale || undefined, timeZone: timeZone || undefined };
     } catch (error) {
       if (error instanceof SealBrokenError) return undefined;
       throw error;

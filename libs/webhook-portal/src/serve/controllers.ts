@@ -20,6 +20,7 @@ import {
   type IncomingRequest,
   requestPath,
   requestQuery,
+  requestUserName,
   relativeRoot,
   SiteRoutes,
   crossSiteProblem,
@@ -169,6 +170,7 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
       const visitor: Visitor = {
         // `Webhooks.of` checks it.
         tenant: integerAsText(tenant) as string,
+        actor: requestUserName(request),
         canManage: (await canManage?.(request)) ?? true,
         timeZone: reportedZone ?? knownZone(requestCookie(request, zoneCookie)),
         formToken: token,

@@ -27,6 +27,7 @@ export const portalOptionsToken = Symbol('nest-deliveries webhook portal options
 /** The visitor who sent a request, as a link or the application's session identifies them. */
 export interface Visitor {
   readonly tenant: string;
+  readonly actor?: string | undefined;
   readonly canManage: boolean;
   readonly locale?: string | undefined;
   readonly timeZone?: string | undefined;
@@ -137,7 +138,7 @@ export class PortalServer {
     try {
       return await action({
         view,
-        webhooks: this.webhooks.of(visitor.tenant, { limited: true }),
+        webhooks: this.webhooks.of(visitor.tenant, { limited: true, via: 'portal', actor: visitor.actor }),
         catalog: this.webhooks.catalog,
         findExampleHeaders: (type) => this.webhooks.parts.examples.exampleRequest(type),
         maxEndpoints: this.webhooks.maxPerTenant,

@@ -19,6 +19,7 @@ import {
   retryLocked,
   retryRefusal,
   skippedError,
+  type SqlRunner,
   type SqlValues,
   WakeUps,
 } from '../../../../queue/src';
@@ -85,8 +86,11 @@ export const retrySql = new NamedSql(
 /** The key of the internal option of `cancel` that marks a delivery as skipped by its receiver. */
 const skippedOptionKey = Symbol('skips');
 
+/** Further work for the transaction that has cancelled a delivery. `was` is its earlier status. */
+type AfterCancel = (run: SqlRunner, was: DeliveryStatus) => Promise<void>;
+
 /** An option of `cancel` for the package's libraries. It records that the receiver skipped the delivery. */
-export const asSkipped = { [skippedOptionKey]: true };
+export const asSkipped = (afterwards: AfterCancel): object => ({ [skippedOptionKey]: afterwards });
 
 /** Result of a retry. */
 export interface RetriedDelivery {
@@ -142,12 +146,13 @@ export class OneDelivery {
     const actor = readActor(options);
     const restartAgeBehind = optionalFlag(options.restartAgeBehind, 'restartAgeBehind');
     const leases = settingByChannelJson(this.channels.all(), 'lease');
+    const afterSkip = (options as { [skippedOptionKey]?: AfterCancel })[skippedOptionKey];
     const values = {
       id,
       actor,
       auditEventId: uuidv7(),
       leases,
-      lastError: skippedOptionKey in options ? skippedError : null,
+      lastError: afterSkip ? skippedError : null,
     };
     const row = await this.change(
       'cancel',
@@ -155,6 +160,7 @@ export class OneDelivery {
       cancelSql({ restartAgeBehind }),
       values,
       restartAgeBehind ? 0 : changeTimeoutMs,
+      afterSkip,
     );
     if (row.ordering_key !== null) this.wakeUps.changed(row.channel);
     return {
@@ -175,12 +181,15 @@ export class OneDelivery {
     sql: NamedSql<Name>,
     values: SqlValues<Name>,
     timeoutMs: number,
+    afterwards?: AfterCancel,
   ): Promise<ChangedRow> {
     if (!isUuid(id)) throw new DeliveryNotFoundError(String(id), false);
-    const row = await this.database.transaction(
-      async (run) => (await run<ChangedRow, Name>(sql, values))[0] ?? throwNotFound(run, this.queue.schema, id),
-      timeoutMs,
-    );
+    const row = await this.database.transaction(async (run) => {
+      const changed =
+        (await run<ChangedRow, Name>(sql, values))[0] ?? (await throwNotFound(run, this.queue.schema, id));
+      if (changed.refusal === null) await afterwards?.(run, changed.status);
+      return changed;
+    }, timeoutMs);
     if (row.refusal === null) return row;
     throw new DeliveryStateError(id, kind, row.status, row.in_flight, refusalMessages[row.refusal]);
   }

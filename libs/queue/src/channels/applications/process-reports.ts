@@ -315,7 +315,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
       const channelSettings = this.channels.get(channel)!;
       const { retention, maxAge, sendTimeout, maxAttempts, retry } =
         channelSettings.lanes?.get(name) ?? channelSettings;
-      return sources.map(({ destination, type }) => ({
+      return sources.map(({ destination, type, isBuiltInEvent }) => ({
         channel,
         destination,
         name,
@@ -336,6 +336,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
           ...(channel === emailHandlersChannel && { storesLane: true }),
           shown: { ...handler.shown, concurrency: channelSettings.caps?.get(name), maxAttempts, retry },
           reactions: this.handlers.localReactionsTo(destination, 'gaveUp'),
+          isBuiltInEvent,
         },
       }));
     });

@@ -21,6 +21,8 @@ export interface LocalSource {
   readonly type: string | null;
   /** The destination whose deliveries this source reacts to, if the event is a `gaveUp` or an `emailSent`. */
   readonly reactsTo?: string | undefined;
+  /** Set if the source is an event of the package, and not the application's own event of that type. */
+  readonly isBuiltInEvent?: true | undefined;
   /**
    * Builds the delivery's draft for an event. It calls the handler's functions, such as `orderingKey`, and passes on
    * their errors.
@@ -83,6 +85,8 @@ export interface StoredHandler {
   readonly name: string;
   readonly type: string | null;
   readonly subscribed: boolean;
+  /** Whether the trigger `fan_out` runs for the handler even without a subscription. */
+  readonly may_have_backlog?: boolean;
   readonly application: string;
   readonly settings: Pick<Channel, 'retention' | 'maxAge'> &
     Partial<Pick<Channel, 'sendTimeout'>> &
@@ -96,6 +100,8 @@ export interface StoredHandler {
       readonly shown?: ShownSettings;
       /** The handlers of `gaveUp`. Those of `emailSent` aren't listed, because only a process with the code sends. */
       readonly reactions?: readonly Reaction[];
+      /** Set if the destination is for an event of the package. */
+      readonly isBuiltInEvent?: true;
     };
   /** Whether a live process runs the handler. */
   readonly isRun: boolean;
@@ -208,6 +214,21 @@ export class KnownHandlers {
   /** The deliveries that subscriptions add when an event of this type commits. */
   incomingFor(type: string): readonly DueWork[] {
     return this.incomingByType.get(type) ?? [];
+  }
+
+  /** Whether this process knows of a handler for which the trigger `fan_out` runs at events of this type. */
+  knowsFanOutOf(type: string): boolean {
+    return this.storedHandlers.some((stored) => stored.type === type && (stored.subscribed || stored.may_have_backlog));
+  }
+
+  /** Returns the handlers of this process that listen to an event of the package. */
+  localHandlersOfBuiltIn(type: string): Reaction[] {
+    return this.local.filter(({ sources }) => sources.some((source) => source.isBuiltInEvent && source.type === type));
+  }
+
+  /** Returns the handlers of all applications that have subscribed to an event of the package. */
+  subscribersOfBuiltIn(type: string): Reaction[] {
+    return this.subscribedHandlers.filter((stored) => stored.settings.isBuiltInEvent && stored.type === type);
   }
 
   /** Returns the handlers of this process that react to a destination's deliveries, or undefined if there are none. */

@@ -1,3 +1,4 @@
+import type { BuiltInEventSource } from '../../core/delivery/built-in-event';
 import type { Delivery } from '../../core/delivery/delivery';
 
 /**
@@ -28,6 +29,8 @@ export interface Tuning {
   readonly filteredKind?: string;
   /** The errors with which the channel fails or retries a delivery before it has called the receiver. */
   readonly kindsWithoutCall?: ReadonlySet<string>;
+  /** The event that is recorded together with the final failure of a delivery, if a handler wants it. */
+  readonly failureEvents?: BuiltInEventSource;
   /** The limits of the channel's handlers, if its lanes are handlers; see `handler-rows.ts`. */
   readonly handlers?: {
     /** The `perSecond` of each handler that has one, by name. */

@@ -1,5 +1,8 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
+import { ChannelRegistry } from '../../channels/registry/channel-registry';
+import { tuning } from '../../channels/registry/tuning';
+import type { BuiltInEventSource } from '../../core/delivery/built-in-event';
 import { KnownHandlers, type LocalSource, type Reaction } from '../../channels/registry/known-handlers';
 import { WorkerDatabase } from '../../database/connections/worker-database';
 import type { Delivery, DeliveryStatus } from '../../core/delivery/delivery';
@@ -16,6 +19,7 @@ import { Queue } from '../../database/queue';
 import { jsonText, maxRecipientBytes } from '../record/check-draft';
 import { WakeUps } from '../../database/wake-up/wake-ups';
 import type { Sql, SqlRunner, SqlValues } from '../../database/connections/named-sql';
+import { BuiltInEvents } from './built-in-events';
 import { configureTransactionSql, type CauseRow, linkCausesSql, recordReactionsSql } from './reactions.sql';
 
 /** The timeout of each statement in a transaction that stores outcomes with their reactions, in ms. */
@@ -29,6 +33,8 @@ export interface ReactionCause {
   readonly reactions: readonly Reaction[];
   /** Set for a sent email. */
   readonly receipt?: EmailReceipt;
+  /** Set if the delivery's channel describes the event. */
+  readonly source?: BuiltInEventSource;
 }
 
 /** Records the events of `gaveUp` and `emailSent`, in the transaction that stores the outcome. See README.md. */
@@ -39,6 +45,8 @@ export class Reactions {
     private readonly handlers: KnownHandlers,
     private readonly wakeUps: WakeUps,
     private readonly queue: Queue,
+    private readonly channels: ChannelRegistry,
+    private readonly builtIn: BuiltInEvents,
   ) {}
 
   /** Looks up the handlers that react to the status in which an attempt leaves its delivery. */
@@ -61,6 +69,11 @@ export class Reactions {
     channel,
     destination,
   }: Pick<Delivery, 'id' | 'channel' | 'destination'>): ReactionCause | undefined {
+    const source = this.channels.get(channel)?.instance[tuning]?.failureEvents;
+    if (source) {
+      const handlers = this.builtIn.handlersOf(source.type);
+      return handlers.length > 0 ? { id, type: source.type, reactions: handlers, source } : undefined;
+    }
     const reactions = handlerChannels.includes(channel)
       ? this.handlers.reactionsTo(channel, destination, 'gaveUp')
       : [];
@@ -111,9 +124,14 @@ export class Reactions {
    * call {@link announce} after the commit.
    */
   async record(run: SqlRunner, causes: readonly ReactionCause[]): Promise<void> {
-    if (causes.length === 0) return;
+    for (const source of new Set(causes.flatMap((cause) => cause.source ?? []))) {
+      const ids = causes.filter((cause) => cause.source === source).map(({ id }) => id);
+      await this.builtIn.recordForDeliveries(run, source, ids);
+    }
+    const ofHandlers = causes.filter(({ source }) => !source);
+    if (ofHandlers.length === 0) return;
     const { schema } = this.queue;
-    const values = [JSON.stringify(causes.map(toCauseRow))];
+    const values = [JSON.stringify(ofHandlers.map(toCauseRow))];
     const [row] = await run<{ reads_subjects: boolean }>(recordReactionsSql(schema), values);
     await run(linkCausesSql(schema, row!.reads_subjects), values);
   }

@@ -69,7 +69,8 @@ export class Preparer {
    * backlog, which the check at the start of the process finds.
    */
   async mayHaveBacklog(handler: LocalHandler): Promise<boolean> {
-    if (this.handlers.isSubscribed(handler) || handler.sources.some(({ reactsTo }) => reactsTo)) return true;
+    const isReaction = handler.sources.some(({ reactsTo, isBuiltInEvent }) => reactsTo ?? isBuiltInEvent);
+    if (isReaction || this.handlers.isSubscribed(handler)) return true;
     if (!this.hadBacklog.has(handler)) await Promise.all(this.runningChecks);
     return this.hadBacklog.get(handler) ?? true;
   }

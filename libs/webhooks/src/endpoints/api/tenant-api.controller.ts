@@ -17,7 +17,7 @@ import {
   UseInterceptors,
 } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
-import { acceptEmptyDelete } from '../../../../pages/src';
+import { acceptEmptyDelete, requestUserName } from '../../../../pages/src';
 import type { Catalog } from '../catalog/event-type';
 import type { CatalogEntry } from '../catalog/read-catalog';
 import type { CreatedEndpoint, EndpointSummary, WebhookEndpoint } from '../endpoint/endpoint-views';
@@ -339,7 +339,7 @@ export class TenantApiController implements OnModuleInit {
    */
   private async tenantWebhooks(request: unknown): Promise<TenantWebhooks> {
     const tenant = await this.options.tenantOf(request);
-    if (tenant) return this.webhooks.of(tenant, { limited: true });
+    if (tenant) return this.webhooks.of(tenant, { limited: true, via: 'api', actor: requestUserName(request) });
     const message = 'This user has no webhooks.';
     throw new ForbiddenException({ statusCode: 403, code: 'NO_TENANT', error: 'Forbidden', message });
   }

@@ -4,6 +4,7 @@ import { QueueSeam, type Tuning, tuning, webhookErrors, webhooksChannel } from '
 import type { OutboundHttp } from 'nest-deliveries/outbound-http';
 import { DeprecatedEndpointChannel } from '../deprecated/deprecated-channel';
 import { TenantMessages } from '../deprecated/tenant-messages';
+import { failureEvents } from '../endpoint/failure-events';
 import { FilteredBacklog } from '../endpoint/filtered-backlog';
 import { Formats } from '../format/formats';
 import { AttemptLog, successBatchDelayMs } from '../log/attempt-log';
@@ -40,6 +41,7 @@ export class EndpointChannel extends DeprecatedEndpointChannel {
     successBatchWaitMs: successBatchDelayMs,
     filteredKind: webhookErrors.filtered,
     kindsWithoutCall,
+    failureEvents,
   };
   private readonly sender: EndpointSender;
   /** Describes and finds customers' webhooks for operators. */

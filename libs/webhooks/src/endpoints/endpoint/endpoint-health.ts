@@ -21,14 +21,19 @@ import {
 } from '../../../../queue/src';
 import { KeyedMutex, withTimeout } from '../../../../utils/src';
 import { endpointByIdSql } from '../message/endpoint-by-id.sql';
+import { webhookEndpointDisabled, webhookEndpointFailing, webhookMessageFailed } from './endpoint-events';
 import { type EndpointIdentity } from './endpoint-store';
 import { type Health, isRepair, nextHealth, type RequestResult, defaultDisableAfterMs } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
 import { optionsToken, recorderToken } from '../../core/tokens';
 
-/** Reads the stored health of endpoints, with the database's time. $1 ids */
+/**
+ * Reads the stored health of endpoints, with the database's time. It runs after each failed request, so it also tells
+ * this process of a new subscription to failures before one is stored. $1 ids
+ */
 export const readHealthSql = (schema: string): string => `
-SELECT e.id, ${healthSql} AS health, date_part('epoch', clock_timestamp()) * 1000 AS now
+SELECT e.id, ${healthSql} AS health, date_part('epoch', clock_timestamp()) * 1000 AS now,
+       (SELECT ${schema}.has_subscribers('${webhookMessageFailed.type}')) AS has_subscribers
   FROM unnest($1::uuid[]) AS wanted (id) CROSS JOIN LATERAL (${endpointByIdSql(schema, 'wanted.id')}) e`;
 
 /** An endpoint's health as it is stored now. */
@@ -37,6 +42,7 @@ interface StoredHealth {
   readonly health: Health;
   /** The database's clock, in ms since 1970. */
   readonly now: number;
+  readonly has_subscribers: boolean;
 }
 
 /**
@@ -226,6 +232,7 @@ export class EndpointHealth {
   private async readHealthBatch(ids: readonly string[]): Promise<(StoredHealth | undefined)[]> {
     const text = readHealthSql(this.seam.schema);
     const rows = await this.seam.queryForSend<StoredHealth>('webhooks_health', text, [[...new Set(ids)]]);
+    if (rows[0]?.has_subscribers) await this.seam.builtInEvents.learnSubscribers(webhookMessageFailed.type);
     const byId = new Map(rows.map((row) => [row.id, row]));
     return ids.map((id) => byId.get(id));
   }
@@ -244,10 +251,10 @@ function healthChangeEvent(
   disableAfterMs: number,
 ): DeliveryEvent | undefined {
   const { disabledFor: reason, failingSince, warnings } = after;
-  if (reason !== null) return { type: 'webhook_endpoint_disabled', payload: { endpointId, tenant, reason } };
+  if (reason !== null) return webhookEndpointDisabled({ endpointId, tenant, reason });
   if (warnings <= before.warnings) return undefined;
   const firstFailureAt = failingSince!;
   const since = new Date(firstFailureAt).toISOString();
   const disabledFrom = new Date(firstFailureAt + disableAfterMs).toISOString();
-  return { type: 'webhook_endpoint_failing', payload: { endpointId, tenant, failingSince: since, disabledFrom } };
+  return webhookEndpointFailing({ endpointId, tenant, failingSince: since, disabledFrom });
 }

@@ -1,9 +1,18 @@
 import { isDeepStrictEqual } from 'node:util';
 import { parseUuid } from '../../../../options/src';
-import { type LaneControl, NamedSql, type SqlRunner, webhooksChannel } from '../../../../queue/src';
+import { type BuiltInEvents, type LaneControl, NamedSql, type SqlRunner, webhooksChannel } from '../../../../queue/src';
 import { WebhookNotFoundError } from '../../core/errors';
 import type { TenantTables } from '../message/tenant-tables';
 import { SealBrokenError, type WebhookKeyring } from '../../core/seal/keyring';
+import {
+  type ChangeEvent,
+  changedEvent,
+  createdEvent,
+  type EndpointState,
+  recordChange,
+  removedEvent,
+} from './change-events';
+import type { ChangeOrigin } from './endpoint-events';
 import type { DisabledReason, WebhookEndpoint } from './endpoint-views';
 import { type CustomerAction, type Health, isRepair, nextHealth } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
@@ -116,6 +125,13 @@ export const toEndpointView = (
   createdAt: row.created_at,
 });
 
+/** Builds the state of an endpoint from which its events are made. They don't say when it will be disabled. */
+const toState = (row: CurrentRow, content: EndpointContent | undefined): EndpointState => ({
+  ...toEndpointView(row, content, 0),
+  tenant: row.tenant,
+  headers: content?.headers,
+});
+
 /**
  * The select list for a {@link CurrentRow} of the endpoint `e`. Arrays are read as JSON, because only that is parsed
  * without the application's type parsers. The rate is read through text, because widening a `real` directly would turn
@@ -214,6 +230,9 @@ export interface StoredEndpoint {
   readonly content: EndpointContent | undefined;
 }
 
+/** Records an event in the transaction that changes an endpoint. It ignores undefined. */
+type RecordEvent = (event: ChangeEvent | undefined) => Promise<void>;
+
 /** The statement timeout of transactions that change endpoints. */
 const statementTimeoutMs = 10_000;
 
@@ -223,6 +242,7 @@ export class EndpointStore {
     private readonly tables: TenantTables,
     private readonly keyring: WebhookKeyring,
     private readonly lanes: LaneControl,
+    private readonly events: BuiltInEvents,
   ) {}
 
   /**
@@ -236,6 +256,7 @@ export class EndpointStore {
     schemes: readonly EndpointScheme[],
     { event_types, description, metadata, per_second, ordered, content }: EndpointValues,
     maxPerTenant: number,
+    origin: ChangeOrigin,
   ): Promise<CurrentRow | 'full' | 'taken'> {
     const sealed = sealContent(this.keyring, { id, tenant }, content);
     const values = {
@@ -250,14 +271,16 @@ export class EndpointStore {
       ordered,
     };
     const { schema } = this.tables;
-    return this.transaction(async (run) => {
+    return this.transaction(async (run, record) => {
       await run(lockTenantSql, [tenant]);
       const rows = await run<{ count: number; used: boolean | null }>(countEndpointsSql(schema), [tenant, id]);
       const { count, used } = rows[0]!;
       if (count >= maxPerTenant) return 'full';
       if (used) return 'taken';
       const [row]: CurrentRow[] = await run(insertEndpointSql, values);
-      return row ?? 'taken';
+      if (!row) return 'taken';
+      await record(createdEvent(toState(row, content), origin));
+      return row;
     });
   }
 
@@ -292,8 +315,9 @@ export class EndpointStore {
     tenant: string,
     id: string,
     change: (row: CurrentRow, content: EndpointContent) => EndpointValues,
+    origin: ChangeOrigin,
   ): Promise<CurrentRow> {
-    const { before, after } = await this.withLockedEndpoint(tenant, id, async (row, run) => {
+    const { before, after } = await this.withLockedEndpoint(tenant, id, async (row, run, record) => {
       const old = openContent(this.keyring, row);
       const { event_types, description, metadata, per_second, ordered, content } = change(row, old);
       if (content.url !== old.url || !isDeepStrictEqual(content.headers, old.headers)) {
@@ -311,6 +335,8 @@ export class EndpointStore {
         ordered,
       };
       const [changed]: CurrentRow[] = await run(updateEndpointSql, values);
+      // With the same time in both states, an overlap that ends just now is no change.
+      await record(changedEvent(toState(row, old), toState({ ...changed!, now: row.now }, content), origin));
       return { before: row, after: changed! };
     });
     // This also runs if order was off before, so that a repeated call finishes an interrupted one.
@@ -324,11 +350,13 @@ export class EndpointStore {
    *
    * @throws WebhookNotFoundError
    */
-  async setStatus(tenant: string, id: string, type: 'enabled' | 'disabled'): Promise<void> {
-    const { before, after } = await this.withLockedEndpoint(tenant, id, async (row, run) => ({
-      before: row,
-      after: await this.changeHealth(run, row, { type }),
-    }));
+  async setStatus(tenant: string, id: string, type: 'enabled' | 'disabled', origin: ChangeOrigin): Promise<void> {
+    const { before, after } = await this.withLockedEndpoint(tenant, id, async (row, run, record) => {
+      const health = await this.changeHealth(run, row, { type });
+      const state = toState(row, this.tryOpenContent(row));
+      await record(changedEvent(state, { ...state, status: type }, origin));
+      return { before: row, after: health };
+    });
     await this.restartIfRepaired(before, after);
   }
 
@@ -353,9 +381,10 @@ export class EndpointStore {
    *
    * @throws WebhookNotFoundError
    */
-  async remove(tenant: string, id: string): Promise<void> {
-    const removed = await this.withLockedEndpoint(tenant, id, async (row, run) => {
+  async remove(tenant: string, id: string, origin: ChangeOrigin): Promise<void> {
+    const removed = await this.withLockedEndpoint(tenant, id, async (row, run, record) => {
       await run(deleteEndpointSql(this.tables.schema), [row.id]);
+      await record(removedEvent(toState(row, this.tryOpenContent(row)), origin));
       return row;
     });
     await this.endOrder(removed);
@@ -377,17 +406,28 @@ export class EndpointStore {
   private async withLockedEndpoint<T>(
     tenant: string,
     rawId: string,
-    work: (row: CurrentRow, run: SqlRunner) => Promise<T>,
+    work: (row: CurrentRow, run: SqlRunner, record: RecordEvent) => Promise<T>,
   ): Promise<T> {
     const id = parseUuid(rawId) ?? throwEndpointNotFound(rawId);
-    return this.transaction(async (run) => {
+    return this.transaction(async (run, record) => {
       const [row] = await run<CurrentRow>(`${selectEndpointSql(this.tables.schema)} FOR UPDATE`, [tenant, id]);
-      return row ? work(row, run) : throwEndpointNotFound(id);
+      return row ? work(row, run, record) : throwEndpointNotFound(id);
     });
   }
 
-  private transaction<T>(work: (run: SqlRunner) => Promise<T>): Promise<T> {
-    return this.tables.database.transaction(work, statementTimeoutMs);
+  /** Runs `work` in a transaction, and then wakes the handlers of the event that it has recorded. */
+  private async transaction<T>(work: (run: SqlRunner, record: RecordEvent) => Promise<T>): Promise<T> {
+    let recordedType: string | undefined;
+    const result = await this.tables.database.transaction(
+      (run) =>
+        work(run, async (event) => {
+          recordedType = event?.type;
+          if (event) await recordChange(this.events, run, event);
+        }),
+      statementTimeoutMs,
+    );
+    if (recordedType !== undefined) this.events.announce(recordedType);
+    return result;
   }
 
   /** Decrypts an endpoint's content. Returns undefined if the keyring can't open it. */

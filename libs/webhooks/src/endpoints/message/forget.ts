@@ -1,5 +1,12 @@
 import { NIL } from 'uuid';
-import { NamedSql, paceKeys, type SqlRunner, tenantActions, webhooksChannel } from '../../../../queue/src';
+import {
+  type BuiltInEvents,
+  NamedSql,
+  paceKeys,
+  type SqlRunner,
+  tenantActions,
+  webhooksChannel,
+} from '../../../../queue/src';
 import { type AttemptKey, forceIndexScansSql, lowestAttemptKey, lastOfAttemptsSql } from './batches';
 import type { TenantTables } from './tenant-tables';
 
@@ -96,7 +103,7 @@ DELETE FROM ${schema}.delivery_receivers WHERE channel = '${webhooksChannel}' AN
 const deleteRateLimitsSql = (schema: string): string =>
   `DELETE FROM ${schema}.webhook_paces WHERE id = ANY ($1::text[])`;
 
-/** Removes the tenant from the events about its endpoints. $1 tenant */
+/** Removes the tenant from the events about its failing and disabled endpoints. $1 tenant */
 const anonymizeEventsSql = (schema: string): string => `
 UPDATE ${schema}.events e SET payload = e.payload - 'tenant'
  WHERE starts_with(e.type, 'webhook_endpoint_') AND e.payload->>'tenant' = $1`;
@@ -106,7 +113,11 @@ UPDATE ${schema}.events e SET payload = e.payload - 'tenant'
  * continues where the last one ended, since deleted rows stay in an index until VACUUM. Attempts that end during the
  * call are left to clean-up.
  */
-export async function forgetTenant({ database, schema }: TenantTables, tenant: string): Promise<void> {
+export async function forgetTenant(
+  { database, schema }: TenantTables,
+  events: BuiltInEvents,
+  tenant: string,
+): Promise<void> {
   const transaction = <T>(work: (run: SqlRunner) => Promise<T>): Promise<T> =>
     database.transaction(async (run) => {
       await run(forceIndexScansSql);
@@ -152,5 +163,6 @@ export async function forgetTenant({ database, schema }: TenantTables, tenant: s
   await rows(deleteLaneHistorySql(schema), [endpoints]);
   const tenantKeys = tenantActions.map((action) => paceKeys.tenantAction(action, tenant));
   await rows(deleteRateLimitsSql(schema), [[...endpoints.map(paceKeys.endpoint), ...tenantKeys]]);
+  await events.erase(tenant, transaction);
   await rows(anonymizeEventsSql(schema), [tenant]);
 }

@@ -74,4 +74,4 @@ WITH failure AS MATERIALIZED (
 ), deleted AS (
   DELETE FROM ${schema}.deliveries d WHERE d.id = ANY (ARRAY (SELECT id FROM failure))
 )
-SELECT count(*)::integer AS count FROM failure`;
+SELECT count(*)::integer AS count, to_jsonb(ARRAY (SELECT id FROM cancelled)) AS abandoned FROM failure`;

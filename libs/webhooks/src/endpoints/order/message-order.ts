@@ -1,8 +1,9 @@
 import { DeliveryNotFoundError, type DeliveryOperations, DeliveryStateError } from 'nest-deliveries';
 import { asSkipped } from '../../../../operations/src';
 import { parseUuid } from '../../../../options/src';
-import type { CleanUpBatch } from '../../../../queue/src';
+import type { BuiltInEvents, CleanUpBatch, QueueSeam } from '../../../../queue/src';
 import type { EndpointIdentity } from '../endpoint/endpoint-store';
+import { failureEvents } from '../endpoint/failure-events';
 import { WebhookNotFoundError, WebhookStateError } from '../../core/errors';
 import { forceIndexScansSql } from '../message/batches';
 import type { MessageAtEndpoint, MessageSummary } from '../message/message-views';
@@ -27,6 +28,7 @@ export class MessageOrder {
   constructor(
     private readonly tables: TenantTables,
     private readonly operations: DeliveryOperations,
+    private readonly events: BuiltInEvents,
   ) {}
 
   /**
@@ -81,9 +83,14 @@ export class MessageOrder {
       const found = await database.rows(messageExistsSql(schema), [endpoint.tenant, parseUuid(messageId) ?? null]);
       throw found.length > 0 ? cannotSkipError() : new WebhookNotFoundError(`message ${messageId}`);
     }
+    const skipped = asSkipped(async (run, was) => {
+      // A message that had failed was reported then.
+      if (was === 'pending') await this.events.recordForDeliveries(run, failureEvents, [position.delivery]);
+    });
     try {
       // The actor isn't the tenant's name, which would stay in the audit trail after the tenant is erased.
-      await this.operations.cancel(position.delivery, { actor: 'tenant', ...asSkipped });
+      await this.operations.cancel(position.delivery, { actor: 'tenant', ...skipped });
+      this.events.announce(failureEvents.type);
     } catch (error) {
       if (!(error instanceof DeliveryStateError || error instanceof DeliveryNotFoundError)) throw error;
       const isCancelled = error instanceof DeliveryStateError && error.status === 'cancelled';
@@ -126,11 +133,16 @@ const batchSize = 200;
  * @param retention returns how long the channel keeps failures, in ms
  */
 export const orderCleanUpStep =
-  (schema: string, retention: () => number | 'manual'): CleanUpBatch =>
+  ({ schema, builtInEvents }: QueueSeam, retention: () => number | 'manual'): CleanUpBatch =>
   async (run) => {
     const retentionMs = retention();
     if (retentionMs === 'manual') return false;
     await run(forceIndexScansSql);
-    const [row] = await run<{ count: number }>(endOldFailuresSql(schema), [retentionMs, batchSize]);
-    return row?.count === batchSize;
+    const [row] = await run<{ count: number; abandoned: string[] }>(endOldFailuresSql(schema), [
+      retentionMs,
+      batchSize,
+    ]);
+    const { count, abandoned } = row!;
+    if (abandoned.length > 0) await builtInEvents.recordForDeliveries(run, failureEvents, abandoned);
+    return count === batchSize;
   };

@@ -65,7 +65,9 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
   const claimed = given.id === undefined && call !== undefined ? await parts.repeats.claim(tenant, call) : undefined;
   const id = given.id === undefined ? (claimed?.id ?? uuidv7()) : checkNewId(given.id);
   const insert = (endpointId: string): ReturnType<EndpointStore['insert']> =>
-    scope.runExclusive(() => parts.store.insert({ id: endpointId, tenant }, schemes, values, parts.maxPerTenant));
+    scope.runExclusive(() =>
+      parts.store.insert({ id: endpointId, tenant }, schemes, values, parts.maxPerTenant, scope.origin),
+    );
   let row = await insert(id);
   if (typeof row === 'string' && (given.id !== undefined || claimed)) {
     // A concurrent call may have created it.

@@ -1,6 +1,8 @@
+import type { BuiltInEvents } from '../../../../queue/src';
 import type { KeyedMutex } from '../../../../utils/src';
 import type { CatalogEntry } from '../catalog/read-catalog';
 import type { EndpointRules } from '../endpoint/check-endpoint';
+import type { ChangeOrigin } from '../endpoint/endpoint-events';
 import type { EndpointStore, StoredEndpoint } from '../endpoint/endpoint-store';
 import type { EndpointSummaries } from '../endpoint/endpoint-summaries';
 import { WebhookStateError } from '../../core/errors';
@@ -23,6 +25,7 @@ import type { IdempotentCalls } from './repeats';
 export interface TenantParts {
   readonly store: EndpointStore;
   readonly tables: TenantTables;
+  readonly events: BuiltInEvents;
   readonly summaries: EndpointSummaries;
   readonly log: MessageLog;
   readonly attempts: AttemptList;
@@ -51,6 +54,7 @@ export class TenantScope {
     readonly parts: TenantParts,
     readonly tenant: string,
     readonly limited: boolean,
+    readonly origin: ChangeOrigin,
   ) {}
 
   /**
@@ -64,7 +68,7 @@ export class TenantScope {
 
   /** Updates one of the tenant's endpoints under the tenant's mutex. */
   updateEndpoint(id: string, change: Parameters<EndpointStore['update']>[2]): ReturnType<EndpointStore['update']> {
-    return this.runExclusive(() => this.parts.store.update(this.tenant, id, change));
+    return this.runExclusive(() => this.parts.store.update(this.tenant, id, change, this.origin));
   }
 
   /**

@@ -3,6 +3,7 @@ import { NIL } from 'uuid';
 import { matchChoice, parseUuid } from '../../../../options/src';
 import { testType } from '../catalog/read-catalog';
 import { checkNewId } from '../endpoint/check-endpoint';
+import type { ChangeOrigin } from '../endpoint/endpoint-events';
 import type { StoredEndpoint } from '../endpoint/endpoint-store';
 import type {
   CreatedEndpoint,
@@ -51,8 +52,9 @@ export class TenantWebhooks {
     private readonly parts: TenantParts,
     readonly tenant: string,
     limited: boolean,
+    origin: ChangeOrigin = { via: 'code', actor: null },
   ) {
-    this.scope = new TenantScope(parts, tenant, limited);
+    this.scope = new TenantScope(parts, tenant, limited, origin);
   }
 
   /**
@@ -120,7 +122,7 @@ export class TenantWebhooks {
    */
   async enable(id: string): Promise<void> {
     await this.scope.takePermit('changes');
-    await this.scope.runExclusive(() => this.parts.store.setStatus(this.tenant, id, 'enabled'));
+    await this.scope.runExclusive(() => this.parts.store.setStatus(this.tenant, id, 'enabled', this.scope.origin));
   }
 
   /**
@@ -130,7 +132,7 @@ export class TenantWebhooks {
    */
   async disable(id: string): Promise<void> {
     await this.scope.takePermit('changes');
-    await this.scope.runExclusive(() => this.parts.store.setStatus(this.tenant, id, 'disabled'));
+    await this.scope.runExclusive(() => this.parts.store.setStatus(this.tenant, id, 'disabled', this.scope.origin));
   }
 
   /**
@@ -140,7 +142,7 @@ export class TenantWebhooks {
    */
   async remove(id: string): Promise<void> {
     await this.scope.takePermit('changes');
-    await this.scope.runExclusive(() => this.parts.store.remove(this.tenant, id));
+    await this.scope.runExclusive(() => this.parts.store.remove(this.tenant, id, this.scope.origin));
   }
 
   /**

@@ -2,12 +2,23 @@ import type { Transaction } from 'nest-deliveries';
 import type { Catalog, Message } from '../catalog/event-type';
 import { type OpenApiWebhooks, buildOpenApiWebhooks } from '../catalog/open-api';
 import type { CatalogEntry } from '../catalog/read-catalog';
+import type { ChangeOrigin } from '../endpoint/endpoint-events';
 import { forgetTenant } from '../message/forget';
 import type { Published } from '../publish/message-store';
 import type { TenantTables } from '../message/tenant-tables';
+import { readOrigin } from './change-origin';
 import type { TenantParts } from './tenant-scope';
 import { TenantWebhooks } from './tenant-webhooks';
 import { checkTenant } from '../../core/sign/values';
+
+/** The options of `Webhooks.of`. */
+interface TenantOptions {
+  readonly limited?: boolean;
+  /** Who makes the changes, such as the id of a user. The events about endpoints have it. */
+  readonly actor?: string | number | bigint | null | undefined;
+  /** @internal */
+  readonly via?: ChangeOrigin['via'];
+}
 
 /**
  * Sends webhooks to the endpoints of your customers. Inject it with the type of your catalogue: `Webhooks<typeof
@@ -59,13 +70,13 @@ export class Webhooks<C extends Catalog> {
    *
    * @throws WebhookInputError
    */
-  of(tenant: string | number | bigint, { limited = false }: { readonly limited?: boolean } = {}): TenantWebhooks {
-    return new TenantWebhooks(this.parts, checkTenant(tenant), limited);
+  of(tenant: string | number | bigint, { limited = false, actor, via = 'code' }: TenantOptions = {}): TenantWebhooks {
+    return new TenantWebhooks(this.parts, checkTenant(tenant), limited, readOrigin(via, actor));
   }
 
-  /** Deletes everything that is stored for a tenant: endpoints, messages and attempts. Stop publishing for it first. */
+  /** Deletes a tenant's endpoints, messages and attempts, and the events about them. Stop publishing for it first. */
   forget(tenant: string | number | bigint): Promise<void> {
-    return forgetTenant(this.tables, checkTenant(tenant));
+    return forgetTenant(this.tables, this.parts.events, checkTenant(tenant));
   }
 
   /** The catalogue as the `webhooks` of an OpenAPI 3.1 document. */
