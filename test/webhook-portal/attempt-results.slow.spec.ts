@@ -108,7 +108,12 @@ describe('a failed attempt', () => {
     const [row] = (await open(sender, customer, `messages/${message}`)).rows('Attempts');
     const details = row!.replace(/^.*?[AP]M /, '');
     const endpoint = await open(sender, customer, `endpoints/${customer.id}`);
-    expect(endpoint.rows('Attempts')[0]).toContain(details);
+    // The endpoint's notice gives the advice, so its table has only the result and what was sent and received.
+    const [resultAndAdvice, evidence] = details.split(
+      / (?=(?:Start of the response|Redirects to|Request headers) )(.*)/s,
+    );
+    expect(endpoint.text).toContain(resultAndAdvice);
+    expect(endpoint.rows('Attempts')[0]).toContain(`Details ${evidence}`);
     expect(endpoint.html).not.toMatch(/very-secret|<img|\u202e|href="https:/);
     return details;
   }
@@ -162,6 +167,24 @@ describe('the page of an endpoint', () => {
     expect(page.text).toMatch(/Send test Edit ?Rotate secret Disable .*Success rate 66\.6% of 3 attempts .*Attempts/);
     expect(page.html).toMatch(/aria-label="Success rate: 66\.6%".*aria-label="Response time: median \d+/s);
     expect((await open(sender, customer, `endpoints/${customer.id}`)).html).toMatch(/aria-current="true"\s*>24 hours/);
+  });
+
+  it('gives each piece of advice once, and still has the details of every attempt', async () => {
+    const customer = await sender.customer();
+    const messages: string[] = [];
+    for (const [at, status] of [404, 404, 500, 500, 500].entries()) {
+      customer.receiver.answer(() => status);
+      if (at === 0) messages.push(await customer.publish());
+      else await customer.own.resend(messages[0]!, customer.id);
+      await attempted(customer, at + 1);
+    }
+    for (const path of [`endpoints/${customer.id}`, `messages/${messages[0]}`]) {
+      const page = await open(sender, customer, path);
+      expect(page.text.match(/Look at its logs|Check the path/g)).toEqual(['Look at its logs', 'Check the path']);
+      expect(page.rows('Attempts')).toEqual(
+        Array.from({ length: 5 }, () => expect.stringContaining('Request headers')),
+      );
+    }
   });
 
   it('reloads itself until a test has its result', async () => {

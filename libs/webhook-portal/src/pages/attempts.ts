@@ -11,14 +11,24 @@ import { adviceText, responseDetails, requestHeadersDetail, resultBadge } from '
 import { messageLink } from './names';
 import { isolatedText, time, type View } from './view';
 
-/** Renders the table of an endpoint's attempts, each with a link to its message. */
-export function endpointAttempts(view: View, endpoint: WebhookEndpoint, attempts: readonly EndpointAttempt[]): Html {
+/**
+ * Renders the table of an endpoint's attempts, each with a link to its message.
+ *
+ * @param notices the notices above the table, whose advice it doesn't repeat
+ */
+export function endpointAttempts(
+  view: View,
+  endpoint: WebhookEndpoint,
+  attempts: readonly EndpointAttempt[],
+  notices: Html,
+): Html {
   const { t } = view;
-  const rows = attempts.map((attempt) => {
+  const advice = adviceOnce(view, attempts, notices);
+  const rows = attempts.map((attempt, at) => {
     const { messageId, type, subject } = attempt;
     const message = html`${messageLink(view, messageId, type, endpoint.format === undefined ? undefined : endpoint.id)}
     ${subject !== undefined && html`<span class="dim">${isolatedText(subject)}</span>`}`;
-    return { cells: [message, ...outcomeCells(view, attempt, false), timeCell(view, attempt)] };
+    return { cells: [message, ...outcomeCells(view, attempt, advice[at], false), timeCell(view, attempt)] };
   });
   const columns: Column[] = [
     { label: t.plain('type'), kind: 'main' },
@@ -31,11 +41,23 @@ export function endpointAttempts(view: View, endpoint: WebhookEndpoint, attempts
 /** Renders the table of a message's attempts at one endpoint. The details of the newest are open. */
 export function messageAttempts(view: View, attempts: readonly WebhookAttempt[]): Html {
   const { t } = view;
+  const advice = adviceOnce(view, attempts);
   const rows = attempts.map((attempt, at) => ({
-    cells: [timeCell(view, attempt), ...outcomeCells(view, attempt, at === 0)],
+    cells: [timeCell(view, attempt), ...outcomeCells(view, attempt, advice[at], at === 0)],
   }));
   const columns: Column[] = [{ label: t.plain('time'), kind: 'main' }, ...outcomeColumns(view)];
   return html`<div class="attempts">${table(t.plain('attempts'), columns, rows)}</div>`;
+}
+
+/** Returns the advice for each attempt. It is undefined after a success, and if an earlier row or `above` gives it. */
+function adviceOnce(view: View, attempts: readonly WebhookAttempt[], above?: Html): (Html | undefined)[] {
+  let given = above?.toString() ?? '';
+  return attempts.map((attempt) => {
+    const advice = attempt.accepted ? undefined : adviceText(view, attempt);
+    if (advice === undefined || given.includes(advice.toString())) return undefined;
+    given += advice.toString();
+    return advice;
+  });
 }
 
 /** The columns that both tables of attempts share: result, details and duration. */
@@ -46,9 +68,9 @@ const outcomeColumns = ({ t }: View): Column[] => [
 ];
 
 /** The cells with the result, the details and the duration of an attempt. */
-const outcomeCells = (view: View, attempt: WebhookAttempt, isOpen: boolean): HtmlValue[] => [
+const outcomeCells = (view: View, attempt: WebhookAttempt, advice: Html | undefined, isOpen: boolean): HtmlValue[] => [
   resultBadge(view, attempt),
-  !attempt.accepted && failureDetails(view, attempt, isOpen),
+  !attempt.accepted && failureDetails(view, attempt, advice, isOpen),
   attempt.duration !== undefined && view.times.duration(attempt.duration),
 ];
 
@@ -56,12 +78,12 @@ const outcomeCells = (view: View, attempt: WebhookAttempt, isOpen: boolean): Htm
 const timeCell = (view: View, { at, manual }: WebhookAttempt): Html =>
   html`${time(view, at, 'exact')}${manual && html`<small>${view.t('byHand')}</small>`}`;
 
-/** Renders the advice for a failed attempt, which expands to the response and the request headers. */
-function failureDetails(view: View, attempt: WebhookAttempt, isOpen: boolean): Html {
+/** Renders the advice for a failed attempt, or else a label. It expands to the response and the request headers. */
+function failureDetails(view: View, attempt: WebhookAttempt, advice: Html | undefined, isOpen: boolean): HtmlValue {
   const evidence = [...responseDetails(view, attempt), requestHeadersDetail(view, attempt)].filter(Boolean);
-  if (evidence.length === 0) return html`<span class="why">${adviceText(view, attempt)}</span>`;
+  if (evidence.length === 0) return advice && html`<span class="why">${advice}</span>`;
   return html`<details class="why" ${isOpen && raw('open')}>
-    <summary>${adviceText(view, attempt)}</summary>
+    <summary>${advice ?? view.t('details')}</summary>
     ${evidence}
   </details>`;
 }

@@ -64,7 +64,7 @@ export function endpointPage(view: View, data: EndpointView): Page {
   );
   const isUnused = endpoint.condition.label === 'nothing_sent';
   const body = html`${top}${notices}${live('blocking', blocking && blockingCard(view, endpoint, blocking))}
-  ${live('performance', !isUnused && performanceCard(view, endpoint, data))}${live('attempts', attemptsCard(view, data))}`;
+  ${live('performance', !isUnused && performanceCard(view, endpoint, data))}${live('attempts', attemptsCard(view, data, notices))}`;
   return { title: endpointTitle(endpoint), nav: 'endpoints', body, isWaiting: test === 'pending' || isSending };
 }
 
@@ -113,7 +113,11 @@ function testNotice(view: View, test: EndpointView['test']): HtmlValue {
   return notice({ tone: 'good', title: t('testAccepted') }, paragraph(html`${resultBadge(view, test)} ${duration}`));
 }
 
-function attemptsCard(view: View, { attempts: { items, next }, onlyFailed, isOlder, endpoint }: EndpointView): Html {
+function attemptsCard(
+  view: View,
+  { attempts: { items, next }, onlyFailed, isOlder, endpoint }: EndpointView,
+  notices: Html,
+): Html {
   const { t, root } = view;
   const path = `${root}endpoints/${endpoint.id}`;
   const choice = tabs(t.plain('attempts'), [
@@ -128,7 +132,7 @@ function attemptsCard(view: View, { attempts: { items, next }, onlyFailed, isOld
   ];
   return card(
     { title: t('attempts'), beside: choice, isFlush: true },
-    items.length > 0 ? endpointAttempts(view, endpoint, items) : html`<p class="dim">${none}</p>`,
+    items.length > 0 ? endpointAttempts(view, endpoint, items, notices) : html`<p class="dim">${none}</p>`,
     links.some(Boolean) && html`<footer>${links}</footer>`,
   );
 }
