@@ -1,4 +1,5 @@
 import type { ModuleMetadata } from '@nestjs/common';
+import { MailerModule } from '@nestjs-modules/mailer';
 import { EmailModule } from 'nest-deliveries/email';
 import { AccountsModule } from './accounts/accounts.module';
 import { AddressesModule } from './addresses/addresses.module';
@@ -15,7 +16,7 @@ import { OidcModule } from './oidc/oidc.module';
 import { SigningKeys } from './oidc/signing-keys';
 import { PagesModule } from './pages/pages.module';
 import { RecoveryModule } from './recovery/recovery.module';
-import { newSecrets } from './secrets';
+import { emailKeys, newSecrets } from './secrets';
 import { SessionsModule } from './sessions/sessions.module';
 
 const defaultSender = { name: 'Reference application', address: 'accounts@localhost' };
@@ -29,14 +30,19 @@ export function accountServiceModules({
   email,
   shop,
 }: Configuration): NonNullable<ModuleMetadata['imports']> {
+  // The mailer's type for its defaults lacks the fields of a message.
+  const mailDefaults: object = { from: email?.from ?? defaultSender };
   return [
     LinksModule.forRoot(
       new LinkTokens(secrets.tokenDigestKeys),
       new PublicPages(publicUrl, operatorToken !== undefined),
     ),
+    // Only the shop uses `EmailQueue`, which sends through a mailer.
+    ...(shop ? [MailerModule.forRoot({ transport: shop.mailbox.url, defaults: mailDefaults })] : []),
     EmailModule.forRoot({
       from: defaultSender,
       ...email,
+      ...(shop && { encryptionKeys: emailKeys(secrets) }),
       kinds: messageKinds,
       channels: ['email', 'announcement'],
     }),

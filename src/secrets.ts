@@ -1,4 +1,4 @@
-import { generateKeyPairSync, randomBytes, type JsonWebKey } from 'node:crypto';
+import { createHash, generateKeyPairSync, hkdfSync, randomBytes, type JsonWebKey } from 'node:crypto';
 
 const algorithms = ['RS256', 'ES256', 'EdDSA'] as const;
 
@@ -28,6 +28,19 @@ export function newSecrets(): Secrets {
     signingKeys: [{ ...privateKey.export({ format: 'jwk' }), kid, alg: 'RS256' }],
   };
 }
+
+/** Derives the key for one purpose from a token digest key (HKDF, RFC 5869). */
+export const deriveKey = (key: string, purpose: string): Buffer =>
+  Buffer.from(
+    hkdfSync('sha256', Buffer.from(key, 'base64url'), Buffer.alloc(0), `reference application: ${purpose}`, 32),
+  );
+
+/** Returns the option `encryptionKeys` of `EmailModule`, with one key for each token digest key. */
+export const emailKeys = ({ tokenDigestKeys }: Secrets): string =>
+  tokenDigestKeys
+    .map((key) => deriveKey(key, 'queued emails'))
+    .map((bytes) => `${createHash('sha256').update(bytes).digest('hex').slice(0, 16)}:${bytes.toString('base64')}`)
+    .join();
 
 /**
  * Parses the JSON of the variable `SECRETS` or of the local secrets file.

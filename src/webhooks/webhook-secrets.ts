@@ -1,6 +1,6 @@
-import { createHash, hkdfSync } from 'node:crypto';
+import { createHash } from 'node:crypto';
 import { StandardSecret, WebhookKeyring, WebhookStorageKey } from 'nest-deliveries/webhooks';
-import type { Secrets } from '../secrets';
+import { deriveKey, type Secrets } from '../secrets';
 
 /** The storage keys for endpoints and messages, and the secret of the inbox. */
 export interface WebhookSecrets {
@@ -27,8 +27,3 @@ export function webhookSecrets({ tokenDigestKeys }: Pick<Secrets, 'tokenDigestKe
 export const inboxKeys = ({ inboxSecret }: WebhookSecrets): { standard: StandardSecret[] } => ({
   standard: [new StandardSecret(inboxSecret)],
 });
-
-const deriveKey = (key: string, purpose: string): Buffer =>
-  Buffer.from(
-    hkdfSync('sha256', Buffer.from(key, 'base64url'), Buffer.alloc(0), `reference application: ${purpose}`, 32),
-  );

@@ -196,7 +196,9 @@ test('the application is deployed with migrations, retries its failed emails, an
   await until('the relay has printed the emails', () => relay.emailsTo('grace@example.com') === 4);
 
   // On the dashboard
-  expect(await (await get(`search?q=${ada.id}`)).text()).toMatch(/The story of[^]*account_created[^]*>crm</);
+  expect(await (await get(`search?q=${ada.id}`)).text()).toMatch(
+    /The story of[^]*account_created[^]*>crm<[^]*>email-queue</,
+  );
   const handlers = (await (await get('api/handlers')).json()) as { name: string }[];
   expect(handlers.find(({ name }) => name === 'email-queue')).toMatchObject({ settings: { maxAge: 3 * 86_400_000 } });
 

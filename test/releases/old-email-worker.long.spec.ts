@@ -12,6 +12,7 @@ import { useRelease } from './support/release-process';
 const fixture = useApp();
 const { database } = fixture;
 const startInOld = useRelease('1.6.0');
+const startBeforeAbout = useRelease('1.7.0');
 
 it('queues emails with the rights of 1.6.0, and a worker of 1.6.0 sends them', async () => {
   const role = `application_${randomBytes(4).toString('hex')}`;
@@ -37,4 +38,24 @@ it('queues emails with the rights of 1.6.0, and a worker of 1.6.0 sends them', a
 
   await until('both are sent', async () => (await queued(`status = 'succeeded'`)) === 2);
   expect([...relay.mailboxes.values()].map((copies) => copies.length)).toEqual([1, 1]);
+});
+
+it('keeps an email with about in its story when a worker of 1.7.0 sends it and reacts', async () => {
+  await database.query('CREATE TABLE resets (account int PRIMARY KEY, token_hash text, reactions int DEFAULT 0)');
+  const relay = fixture.keep(await startRelay());
+  const old = await startBeforeAbout('links.hosted.ts', [database.url, String(relay.port), keys('a')]);
+  fixture.onCleanup(old.stop);
+  const imports = queueImports(undefined, { from: 'a@shop.example' as never });
+  const { module, operations } = await fixture.start([], { run: [], imports });
+
+  const mail = { to: 'user-1@private.example', text: 'Hello.' };
+  await module.get(EmailQueue).sendMail(mail, { about: 'acc_1', data: { account: 1 } });
+  await fixture.reach(2);
+
+  const { entries } = await operations.story('acc_1');
+  expect(entries.flatMap(({ deliveries }) => deliveries)).toMatchObject([
+    { receiver: { lane: 'email-queue' }, status: 'succeeded' },
+    { receiver: { lane: 'reset-sent' }, status: 'succeeded' },
+  ]);
+  expect([...relay.mailboxes.values()].map((copies) => copies.length)).toEqual([1]);
 });

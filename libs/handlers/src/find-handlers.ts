@@ -74,12 +74,14 @@ export interface Handler {
   /** How long after its event or scheduled time a delivery counts as late, in ms. */
   readonly lateAfter: number | undefined;
   readonly recipient: ((payload: unknown) => unknown) | undefined;
+  /** Returns a delivery's own subject, beside that of its event. Only a built-in handler can have it. */
+  readonly subject?: ((payload: any) => string | undefined) | undefined;
   readonly module: string | undefined;
   readonly call: (payload: unknown, handling: Handling<unknown>) => unknown;
 }
 
 /** A handler that a library brings. It is no provider, so it exists as soon as the library has registered it. */
-export interface BuiltInHandler extends HandlerDeclaration {
+export interface BuiltInHandler extends HandlerDeclaration, Pick<Handler, 'subject'> {
   readonly instance: object;
 }
 
@@ -102,7 +104,7 @@ export function findHandlers(
   const found = new Map<string, Handler>();
   if (builtIn) {
     const handler = buildHandler(builtIn, builtIn.instance.constructor.name, builtIn.instance, kind);
-    found.set(handler.name, handler);
+    found.set(handler.name, { ...handler, subject: builtIn.subject });
   }
   // `useExisting` and factories can provide one instance under several tokens.
   const seen = new Set<unknown>();

@@ -47,7 +47,9 @@ export function draftForEvent(
     priority: callOption.priority(handler, stored),
     notBefore: callOption.notBefore(handler, stored),
   };
-  const draft = handlerDraft(handler, source, payload, placement, occurredAt);
+  const placed = handlerDraft(handler, source, payload, placement, occurredAt);
+  const subject = handler.subject?.(payload);
+  const draft = subject === undefined ? placed : { ...placed, subject };
   return handler.recipient ? { ...draft, recipient: handler.recipient(stored()) ?? null } : draft;
 }
 

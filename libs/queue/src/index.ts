@@ -334,7 +334,7 @@ export {
   queuedEmailType,
   type RecipientLists,
 } from './core/delivery/queued-emails';
-export { jsonText, maxPayloadBytes } from './recording/record/check-draft';
+export { jsonText, maxPayloadBytes, optionalSubject } from './recording/record/check-draft';
 export { QueueSeam } from './seam/queue-seam';
 export { RuntimeChannels } from './seam/runtime-channels';
 export { RuntimeChannel, type RuntimeHandler } from './seam/runtime-channel';

@@ -13,7 +13,7 @@ import {
   UseGuards,
 } from '@nestjs/common';
 import { ApiExcludeController } from '@nestjs/swagger';
-import { emailAddress } from 'nest-deliveries/email';
+import { emailAddress, EmailQueue } from 'nest-deliveries/email';
 import type { IncomingRequest } from 'nest-deliveries/pages';
 import { randomInt, randomUUID } from 'node:crypto';
 import type { ServerResponse } from 'node:http';
@@ -36,6 +36,12 @@ import { type Visitor, Visitors } from './visitor';
 /** The number of emails that the page lists. */
 const maxListedMails = 20;
 
+const welcome = {
+  subject: 'Welcome to the shop',
+  text: 'Your account is ready. Another email has the link that verifies your address.',
+  html: '<h1>Welcome to the shop</h1><p>Your account is ready. Another email has the link that verifies your address.</p>',
+};
+
 const announcement = {
   subject: 'Maintenance on Sunday',
   text: 'The shop is closed on Sunday from 02:00 to 03:00.\n\nOrders that you have placed are not affected.',
@@ -57,6 +63,7 @@ export class AccountController {
     private readonly inbox: InboxService,
     private readonly mailbox: Mailbox,
     private readonly logoutTokens: LogoutTokens,
+    private readonly emails: EmailQueue,
     private readonly dataSource: DataSource,
   ) {}
 
@@ -140,7 +147,7 @@ export class AccountController {
   }
 
   /**
-   * Creates an account with a first passkey, which can later undo a recovery.
+   * Creates an account with a first passkey, which can later undo a recovery, and welcomes its owner.
    *
    * @returns the account's id
    * @throws BadRequestException, ConflictException
@@ -148,8 +155,13 @@ export class AccountController {
   private async createAccount({ handle, email }: SignUpForm): Promise<string> {
     const newAccount = { handle: requiredHandle(handle), email: requiredEmail('email', email) };
     const [account] = await this.accounts.create([newAccount]);
-    await this.dataSource.query(`INSERT INTO passkeys (account_id, name) VALUES ($1, 'Laptop')`, [account!.id]);
-    return account!.id;
+    const { id } = account!;
+    await this.dataSource.transaction(async (tx) => {
+      await tx.query(`INSERT INTO passkeys (account_id, name) VALUES ($1, 'Laptop')`, [id]);
+      // With `about`, the email is in the account's story.
+      await this.emails.sendMail({ to: newAccount.email, ...welcome }, { tx, about: id });
+    });
+    return id;
   }
 
   /** @throws UnauthorizedException if the browser has no account */

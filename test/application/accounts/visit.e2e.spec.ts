@@ -48,7 +48,9 @@ describeInBrowser('a visitor of the account service, after npm start', () => {
   const follow = (name: string) => page.getByRole('link', { name, exact: true }).first().click();
   const press = (name: string) => page.getByRole('button', { name, exact: true }).click();
   const see = (text: string) => page.getByText(text, { exact: true }).first().waitFor();
-  const emails = () => page.locator('#emails a').allTextContents();
+  /** The links to the emails, without the welcome, which may arrive before or after the first verification. */
+  const emailLinks = () => page.locator('#emails a').filter({ hasNotText: 'Welcome' });
+  const emails = () => emailLinks().allTextContents();
 
   /** Waits for the page with this heading, and checks that it fits on a phone. */
   async function arriveAt(heading: string, name: string): Promise<void> {
@@ -89,7 +91,7 @@ describeInBrowser('a visitor of the account service, after npm start', () => {
     expect(await seriousFindings(page)).toEqual([]);
     await signUp(' Robin ', 'Robin@example.com');
 
-    await page.locator('#emails a').waitFor();
+    await emailLinks().waitFor();
     await arriveAt('The account robin', 'account-new');
     await follow('Verify your address');
     await arriveAt('Verify your address', 'email');
@@ -123,7 +125,7 @@ describeInBrowser('a visitor of the account service, after npm start', () => {
 
     await press('Send an announcement');
     await follow('Maintenance on Sunday');
-    await follow('No announcements by email any more');
+    await follow('Unsubscribe');
     await arriveAt('Announcements by email', 'unsubscribe');
     await press('Unsubscribe');
     await arriveAt('You are unsubscribed', 'unsubscribed');
@@ -154,12 +156,13 @@ describeInBrowser('a visitor of the account service, after npm start', () => {
       'Verify your address',
     ]);
 
+    await see('Welcome to the shop');
     await follow('See its story in the dashboard');
-    // Five emails and four logout tokens.
-    await see('9 deliveries: 9 succeeded.');
+    // Six emails and four logout tokens.
+    await see('10 deliveries: 10 succeeded.');
     await arriveAt(`The story of “${claims[0].sub}”`, 'story');
     expect(await page.getByRole('list', { name: 'Story' }).textContent()).toMatch(
-      /address_added[^]*recovery_started[^]*account_recovered[^]*recovery_undone[^]*Maintenance on Sunday[^]*session_revoked/,
+      /address_added[^]*Queued email[^]*recovery_started[^]*account_recovered[^]*recovery_undone[^]*Maintenance on Sunday[^]*session_revoked/,
     );
 
     expect((await page.goto(verificationLink))!.status()).toBe(404);
@@ -182,9 +185,9 @@ describeInBrowser('a visitor of the account service, after npm start', () => {
 
     await press('Create another account');
     await press('Create the account');
-    await page.locator('#emails a').waitFor();
+    await emailLinks().waitFor();
     await press('Send a new link');
-    await page.locator('#emails a').nth(1).click();
+    await emailLinks().nth(1).click();
     await follow('Verify this address');
     await see('This link was used or replaced by a newer one.');
     await follow('Go to your account');

@@ -47,7 +47,7 @@ export class Invoicing {
   async issue(invoiceId: string, mail: object) {
     await this.recorder.transaction(async (tx) => {
       await tx.query(`UPDATE invoices SET status = 'issued' WHERE id = $1`, [invoiceId]);
-      await this.mailer.sendMail(mail, { tx, data: { invoiceId } });
+      await this.mailer.sendMail(mail, { tx, about: invoiceId, data: { invoiceId } });
     });
   }
 

@@ -15,7 +15,8 @@ export class AccountsService {
     return this.recorder.transaction(async (tx) => {
       const account = await tx.save(Account, { handle });
       await this.recorder.record(tx, accountCreated({ accountId: account.id }));
-      await this.emails.sendMail({ to: email, subject: 'Welcome', text: `Hello ${handle}!` }, { tx });
+      const welcome = { to: email, subject: 'Welcome', text: `Hello ${handle}!` };
+      await this.emails.sendMail(welcome, { tx, about: account.id });
       return account;
     });
   }

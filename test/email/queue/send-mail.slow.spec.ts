@@ -147,7 +147,7 @@ it('refuses what cannot be stored with its path and a cure, and leaves the trans
     [attached({ content: Buffer.alloc(500) }, { content: 'x'.repeat(501) }), 'attachments[1].content', '1000 bytes'],
     [attached({ path: `data:text/plain;base64,${'A'.repeat(2_000)}` }), 'attachments[0].path', '1000 bytes'],
     [{ html: 'ä'.repeat(mebibyte) }, 'html', 'larger than 2 MiB without its attachments. Move'],
-    [{}, 'the option cc', 'is unknown. Write { tx, group, data, dedupeKey', { cc: 'SECRET' }],
+    [{}, 'the option cc', 'is unknown. Write { tx, about, group, data, dedupeKey', { cc: 'SECRET' }],
     [{}, 'the option delay', 'an @EmailHandler with delay or notBefore', { delay: 'SECRET' }],
     [{}, 'the option notBefore', 'an @EmailHandler with delay or notBefore', { notBefore: new Date() }],
     [{}, 'the option sendAt', 'an @EmailHandler with delay or notBefore', { sendAt: 'SECRET' }],

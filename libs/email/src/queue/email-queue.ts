@@ -12,7 +12,9 @@ import {
   InvalidDraftError,
   jsonText,
   maxPayloadBytes,
+  optionalSubject,
   type QueueSeam,
+  storedName,
 } from '../../../queue/src';
 import { BoundedSet } from '../../../utils/src';
 import { EmailOptionsError, InvalidEmailError } from '../errors';
@@ -28,6 +30,11 @@ import { compress, type EmailLimits, serialize } from './serialize';
 interface SendMailOptions {
   /** The transaction of your database client. Default: the surrounding one, as with `recorder.emit`. */
   readonly tx?: Transaction | undefined;
+  /**
+   * Puts the email into the story of this subject, such as the id of an account or an order, like an event's `subject`.
+   * It is not encrypted, so use an id instead of personal data.
+   */
+  readonly about?: string | number | bigint | null | undefined;
   /** Groups take turns, so that a password reset doesn't wait behind the group `newsletter`. Up to 150 characters. */
   readonly group?: string | null | undefined;
   /** Plain JSON for the handlers of `emailSent` and `gaveUp`. It is not encrypted. */
@@ -102,7 +109,7 @@ export class EmailQueue {
     return this.seam.recordEmail(() => {
       const settings = this.requireSettings();
       checkMail(mail);
-      const { tx, group, data, dedupeKey } = readOptions(options);
+      const { tx, about, group, data, dedupeKey } = readOptions(options);
       const serialized = serialize(mail, settings.limitsFor(mail));
       if (!settings.allowsAddressLists && hasAddressList([mail.to, mail.cc, mail.bcc])) this.warnOfAddressList();
       const address = firstAddress(mail.to, mail.cc, mail.bcc, mail['envelope']?.to);
@@ -111,7 +118,8 @@ export class EmailQueue {
         settings.keys.seal(eventId, await compress(serialized)).toString('base64');
       const insert = async (joined: CallerTransaction, eventId: string): Promise<boolean> =>
         settings.store.insert(joined, eventId, await seal(eventId));
-      const event = queuedEmailEvent({ data, group, toHash, ...(group === null && templateOf(mail)) });
+      const labels = { ...(group === null && templateOf(mail)), ...(about !== undefined && { about }) };
+      const event = queuedEmailEvent({ data, group, toHash, ...labels });
       if (dedupeKey === null) return { tx, event, insert, seal };
       return {
         tx,
@@ -206,7 +214,7 @@ const laterAdvice = 'To send an email later, record an event for an @EmailHandle
 function readOptions(
   options: SendMailOptions,
 ): Pick<SendMailOptions, 'tx'> & Omit<QueuedEmailPayload, 'toHash'> & { readonly dedupeKey: string | null } {
-  const advice = 'Write { tx, group, data, dedupeKey }';
+  const advice = 'Write { tx, about, group, data, dedupeKey }';
   // A transaction is an instance of a class, or a function. Its fields would be reported as unknown options.
   const prototype: unknown = isObject(options) ? Object.getPrototypeOf(options) : undefined;
   if (prototype === undefined || (prototype !== null && Object.getPrototypeOf(prototype) !== null)) {
@@ -215,13 +223,18 @@ function readOptions(
       `must be a plain object. ${advice}, and await the result`,
     );
   }
-  const { tx, group = null, data = null, dedupeKey = null, ...others } = options;
+  const { tx, about, group = null, data = null, dedupeKey = null, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
     const instead = laterOptionPattern.test(unknown) ? laterAdvice : advice;
     throw new InvalidEmailError(`the option ${unknown}`, `is unknown. ${instead}`);
   }
-  return { tx, group: readGroup(group), data: copyData(data), dedupeKey: readDedupeKey(dedupeKey) };
+  const subject = readAbout(about);
+  const copied = copyData(
+    data,
+    maxDataBytes - (subject === undefined ? 0 : Buffer.byteLength(JSON.stringify(subject))),
+  );
+  return { tx, about: subject, group: readGroup(group), data: copied, dedupeKey: readDedupeKey(dedupeKey) };
 }
 
 /** Checks the option `dedupeKey`. Empty text is refused, because it usually stands for a missing id. */
@@ -243,10 +256,20 @@ function readGroup(group: unknown): string | null {
   );
 }
 
+/** Checks the option `about` by the rules for an event's subject, and shortens a long one as a search does. */
+function readAbout(about: unknown): string | undefined {
+  const subject = withEmailErrors(() => optionalSubject(about, 'about', 'EmailQueue'));
+  return subject && storedName(subject);
+}
+
 /** Checks the option `data` by the rules for payloads, and returns a copy. */
-function copyData(data: unknown): unknown {
+const copyData = (data: unknown, maxBytes: number): unknown =>
+  JSON.parse(withEmailErrors(() => jsonText(data, 'data', maxBytes, 'EmailQueue')));
+
+/** Runs one of the queue's checks, and reports its refusal as an invalid email. */
+function withEmailErrors<T>(check: () => T): T {
   try {
-    return JSON.parse(jsonText(data, 'data', maxDataBytes, 'EmailQueue'));
+    return check();
   } catch (error) {
     if (error instanceof InvalidDraftError) throw new InvalidEmailError(error.path, error.rule);
     throw error;

@@ -9,6 +9,8 @@ export interface QueuedEmailPayload {
   readonly toHash: string | null;
   /** The name of the template, by which operators tell emails apart. It is stored only for an email without a group. */
   readonly template?: string;
+  /** The option `about`. It becomes the subject of the delivery, because that of the event is the address. */
+  readonly about?: string;
 }
 
 /** Creates the event of a queued email. */

@@ -32,6 +32,7 @@ import { explainDelivery, type Hindrances, orderingKeyText, deliveryBadgeState }
 import { outputCard } from './output-view';
 import { operationProgressSentence } from './operation-view';
 import {
+  addressSubjectOf,
   isAboutQueuedEmail,
   isQueuedEmail,
   queuedEmailHeadline,
@@ -285,9 +286,6 @@ function detailFacts(view: View, facts: MessageFacts): Fact[] {
   const all = (text: string, conditions: DeliveryConditions): Html => link(view, messagesHref(conditions), text);
   const searchLink = (q: string | null | undefined, label = q): HtmlValue =>
     q && link(view, withQuery('search', { q }), label);
-  const subjectFact: Fact = isAddressSubject(delivery.subject ?? '')
-    ? ['Recipient', searchLink(delivery.subject, 'All emails to this address')]
-    : ['Subject', !isTick(delivery) && searchLink(delivery.subject)];
   const customers =
     view.canSeePayload && !isAboutQueuedEmail(delivery)
       ? searchableRecipientValues(recipient).filter(([, value]) => value !== delivery.customer)
@@ -297,7 +295,8 @@ function detailFacts(view: View, facts: MessageFacts): Fact[] {
     ['Priority', delivery.priority?.toString()],
     [isQueuedEmail(delivery) ? 'Group' : 'Customer', searchLink(delivery.customer)],
     ['Event type', !isTick(delivery) && searchLink(delivery.title, emailEventTitle(delivery.title))],
-    subjectFact,
+    ['Subject', !isTick(delivery) && !isAddressSubject(delivery.subject ?? '') && searchLink(delivery.subject)],
+    ['Recipient', searchLink(addressSubjectOf(delivery), 'All emails to this address')],
     ['Key', searchLink(message?.key)],
     ...(hasHandlers(channel) ? [] : receiverFacts(view, facts)),
     ...customers.map(([key, value]): Fact => [key, all(value, { customer: value })]),

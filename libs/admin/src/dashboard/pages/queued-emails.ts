@@ -2,6 +2,7 @@ import { excerpt, printable } from '../../../../options/src';
 import { card, facts, html, type Html, type HtmlValue } from '../../../../pages/src';
 import { type DeliveryDetail, emailEventTitle, type EmailRecipients } from '../../../../operations/src';
 import {
+  addressSubject,
   emailHandlersChannel,
   eventDestination,
   isAddressSubject,
@@ -43,6 +44,17 @@ export function withEmailNamed<T extends NamedFields>(delivery: T): T {
   const title = emailEventTitle(delivery.title, label) ?? delivery.title;
   const named = { ...delivery, title, subject: isAddressSubject(subject ?? '') ? null : subject };
   return isQueuedEmail(delivery) ? { ...named, customer: null } : named;
+}
+
+/**
+ * Returns the subject that all emails to a delivery's address share. An email with `about` has it only in its payload,
+ * which some users may not see.
+ */
+export function addressSubjectOf(delivery: DeliveryDetail): string | null {
+  const subject = delivery.subject ?? '';
+  if (isAddressSubject(subject)) return subject;
+  const { toHash } = Object(delivery.payload) as { toHash?: unknown };
+  return isQueuedEmail(delivery) && typeof toHash === 'string' ? addressSubject(toHash) : null;
 }
 
 /** Returns a headline that speaks of the email instead of its handler, or undefined if the usual one is as good. */

@@ -72,7 +72,10 @@ export function singleResultHref(hits: readonly SearchHit[], story: Story | unde
  * story, so that the page doesn't depend on how far an order has come.
  */
 const isOneDelivery = (story: Story): boolean =>
-  story.entries.length === 1 && story.entries[0]?.subject !== story.text && storyDeliveries(story).length === 1;
+  !isAddressSubject(story.text) &&
+  story.entries.length === 1 &&
+  story.entries[0]?.subject !== story.text &&
+  storyDeliveries(story).length === 1;
 
 /** Whether a story (timeline) has a pending delivery, listed or only counted. */
 const hasPending = (story: Story): boolean =>

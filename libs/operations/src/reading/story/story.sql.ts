@@ -100,8 +100,9 @@ export interface EventRow {
 export const eventsSql = (schema: string): string => `
 SELECT e.id, nullif(e.type, 'delivery_enqueued') AS type, e.occurred_at AS at,
        to_jsonb(e.delivery_ids[:$2]) AS ids, cardinality(e.delivery_ids) AS count,
-       (SELECT s.name FROM ${schema}.delivery_subjects s
-         WHERE s.event_id = e.id AND s.delivery_id = '${wholeEvent}') AS subject,
+       coalesce(CASE WHEN e.type = '${queuedEmailType}' THEN e.payload->>'about' END,
+                (SELECT s.name FROM ${schema}.delivery_subjects s
+                  WHERE s.event_id = e.id AND s.delivery_id = '${wholeEvent}')) AS subject,
        CASE WHEN e.type = '${queuedEmailType}' THEN ${queuedEmailLabelSql('e.payload')} END AS label,
        (SELECT c.cause_delivery_id FROM ${schema}.delivery_causes c WHERE c.event_id = e.id) AS "causedBy",
        (SELECT json_agg(r) FROM (

@@ -196,7 +196,7 @@ function requiredText(value: unknown, path: string, limit: number, subject: stri
  * Validates the `subject` of an event or draft, and converts a number to text. Only operators use the subject, so
  * neither its length nor an empty text fails the caller's transaction.
  */
-function optionalSubject(value: unknown, path: string, subject: string): string | undefined {
+export function optionalSubject(value: unknown, path: string, subject: string): string | undefined {
   if (value === undefined || value === null || value === '') return undefined;
   if (typeof value === 'string') return requiredText(value, path, Infinity, subject);
   if (typeof value === 'bigint' || Number.isFinite(value)) return (value as number | bigint).toString();
