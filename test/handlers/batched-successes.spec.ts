@@ -53,7 +53,7 @@ it('stores successes with a role that may call no function', async () => {
   const role = (url.username = url.password = `worker_${randomUUID().slice(0, 8)}`);
   await fixture.database
     .query(`CREATE ROLE ${role} LOGIN PASSWORD '${role}'; ${grantsOf('rights', 'application', role).join(';')};
-    REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA deliveries FROM PUBLIC`);
+    REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA deliveries FROM PUBLIC, ${role}`);
   const worker = await startDeliveriesApp(url.href, handlers, { migrate: false });
   try {
     await fixture.ended();

@@ -118,7 +118,8 @@ it('a connection on which a read has met a read-only session is replaced', async
 
 it('a claim needs no right to execute functions', async () => {
   await database.query('REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA deliveries FROM PUBLIC');
-  expect(await (await behindPooler()).claim()).toEqual(['pipeline']);
+  const grants = grantsOf('rights', 'application', role).filter((grant) => !grant.includes('EXECUTE'));
+  expect(await (await behindPooler({ grants })).claim()).toEqual(['pipeline']);
 });
 
 it('a changed statement does not run the prepared statement of its earlier text', async () => {

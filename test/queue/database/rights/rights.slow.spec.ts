@@ -66,6 +66,8 @@ beforeAll(async () => {
   ca = await createTestCa();
   receiver = await startTestReceiver(await ca.issue({ hosts: ['127.0.0.1'] }));
   for (const name of [role, webRole]) await database.query(`CREATE ROLE ${name} LOGIN PASSWORD 'of the test'`);
+  // The documented grants must not rely on PostgreSQL's default, which some owners revoke.
+  await database.query('REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA deliveries FROM PUBLIC');
   await giveAll(grantsOf('rights', 'application', role));
   listen();
 });

@@ -255,8 +255,9 @@ describe.each(platforms)('on %s', (platform) => {
 });
 
 it('warns that the parsers of an unknown HTTP adapter get the bodies first', async () => {
+  const warn = jest.spyOn(Logger.prototype, 'warn');
   await start('express', { main: (app) => jest.spyOn(app.getHttpAdapter(), 'getType').mockReturnValue('h3') });
-  expect(Logger.prototype.warn).toHaveBeenCalledWith(expect.stringMatching(/HTTP adapter "h3".*rawBody: true/));
+  expect(warn).toHaveBeenCalledWith(expect.stringMatching(/HTTP adapter "h3".*rawBody: true/));
 });
 
 it.each(['onRequest', 'preParsing'])(

@@ -51,6 +51,8 @@ import type { Situation } from '../situation/situation';
 import { checkCancelledEmails } from './cancelled-emails';
 import { connectionProblem, errorMessage } from './connection-problem';
 import { type Finding, noteVerdict, okVerdict, verdictsOrOk, problem, type Topic, type Verdict } from './finding';
+import { checkFunctionRights } from './function-rights';
+import { checkOpenTables } from './open-tables';
 import { type MissingGrant, missingGrants } from './rights';
 
 /** The results of one of the doctor's checks. */
@@ -97,6 +99,7 @@ export class Doctor {
     if (await check('pooler', () => this.checkPooler())) await check('listen', () => this.checkListen());
     const hasTables = await check('schema', () => this.checkTables());
     const hasRights = await check('rights', () => this.checkRights(hasTables));
+    if (hasTables) await check('rights', () => checkOpenTables(this.database, this.schema.name));
     if (hasTables && hasRights && this.hasWorkers) {
       await check('pauses', () => this.checkPauses());
       await check('deliveries', () => this.checkDeliveries());
@@ -174,6 +177,7 @@ export class Doctor {
         : []),
       ...lacks('webhooks', 'WebhooksModule', this.hasWorkers && this.channels.names().includes(webhooksChannel)),
       ...lacks('inbox', 'the inbox for webhooks', false),
+      ...(await checkFunctionRights(this.database, this.schema.name)),
     ];
     return hasTables ? verdictsOrOk(found, 'The role has all rights.') : found;
   }

@@ -40,6 +40,60 @@ export const neededRights: Readonly<Record<string, string>> = {
   webhook_senders: 'SELECT, INSERT, UPDATE',
 };
 
+/** The tables that only `SECURITY DEFINER` functions use, so that no role needs rights on them. */
+export const ownerOnlyTables: readonly string[] = [
+  'delivery_purges',
+  'delivery_repeats',
+  'delivery_retentions',
+  'delivery_schedules',
+  'delivery_seats',
+  'delivery_streaks',
+  'webhook_unnumbered',
+];
+
+/** The functions that a process may call, or cause a trigger's condition to call. A test compares them with the schema. */
+export const neededFunctions: Readonly<Record<'recording' | 'features', readonly string[]>> = {
+  recording: ['has_subscribers', 'record_many', 'record_one'],
+  features: [
+    'closed_handlers',
+    'drop_ended_streaks',
+    'failure_streaks',
+    'hashed_recipient',
+    'is_paced',
+    'longest_event_retention',
+    'mark_schedules',
+    'next_incoming_ordinal',
+    'next_replay_at',
+    'note_backlogs',
+    'note_purge',
+    'noted_purges',
+    'purge_repeats',
+    'record_leased',
+    'record_repeats',
+    'record_story',
+    'record_subject',
+    'repeats_of',
+    'report_email_sender',
+    'report_event_retention',
+    'report_off_schedules',
+    'report_process',
+    'report_shutdown_hooks',
+    'save_schedules',
+    'stored_handlers',
+    'stored_schedules',
+    'take_seat',
+    'taken_seats',
+    'try_preparing',
+    'unsubscribe_handler',
+    'webhook_enqueue',
+    'webhook_order_at_commit',
+    'webhook_order_key',
+    'webhook_publish',
+    'webhook_publish_caused',
+    'webhook_publish_one',
+  ],
+};
+
 /** A privilege that the connected role lacks. */
 export interface MissingGrant {
   /** The `GRANT` statement that adds the privilege. */

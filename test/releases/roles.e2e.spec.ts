@@ -1,0 +1,61 @@
+import { grantsOf } from '../support/documented-grants';
+import { useApp } from '../support/fixture';
+import { longOnly } from '../support/long-run';
+import { until } from '../support/until';
+import { checkout, lastRelease, type Release, releases } from './support/checkout';
+import { type StartOld, useRelease } from './support/release-process';
+
+const fixture = useApp();
+const { database } = fixture;
+const allReleases = Object.keys(releases) as Release[];
+const sinceFirstStable = allReleases.slice(allReleases.indexOf('1.0.0'));
+
+/** Records with the roles that a release documents, by login and behind `SET ROLE`, and sends everything. */
+async function recordAndSend(start: StartOld, documentedBy: Release) {
+  const [application, web] = [`application_${database.name}`, `web_${database.name}`];
+  const root = checkout(documentedBy);
+  await database.query(
+    [
+      ...[application, web].map((role) => `CREATE ROLE ${role} LOGIN PASSWORD 'test'`),
+      ...grantsOf('rights', 'application', application, root),
+      ...grantsOf('rights-of-recording', 'web', web, root),
+    ].join(';'),
+  );
+  fixture.onCleanup(() => database.query(`DROP OWNED BY ${application}, ${web}; DROP ROLE ${application}, ${web}`));
+  const urlOf = (username: string) => Object.assign(new URL(database.url), { username, password: 'test' }).href;
+
+  const owner = await start('roles.hosted.ts', [database.url, 'records']);
+  await owner.ask({ orderId: '1', role: web });
+  await owner.ask({ orderId: '2', role: application });
+  const recorder = await start('roles.hosted.ts', [urlOf(web), 'records']);
+  await recorder.ask({ orderId: '3' });
+  const sender = await start('roles.hosted.ts', [urlOf(application), 'sends']);
+  await sender.ask({ orderId: '4' });
+  await until('all are sent', async () => (await fixture.rows(`status = 'succeeded'`)).length === 8);
+  await sender.stop();
+
+  const [stored] = await database.query(`
+    SELECT (SELECT count(*)::integer FROM deliveries.delivery_subjects WHERE kind = 'subject') AS subjects,
+           (SELECT count(*)::integer FROM deliveries.delivery_causes) AS causes,
+           ARRAY (SELECT may_send FROM deliveries.delivery_processes ORDER BY started_at) AS "maySend"`);
+  return stored;
+}
+
+const everything = { subjects: 8, causes: 4, maySend: [true, false, true] };
+
+describe('today’s processes', () => {
+  const start = useRelease('today');
+
+  it.each(sinceFirstStable)('record, send and report with the rights of %s', async (release) => {
+    expect(await recordAndSend(start, release)).toEqual(everything);
+  });
+});
+
+describe.each([lastRelease, ...longOnly(...sinceFirstStable.slice(0, -1))])('processes of %s', (release) => {
+  const start = useRelease(release);
+
+  it('record, send and report with their documented rights, through today’s functions', async () => {
+    // Processes report themselves since 1.1.0.
+    expect(await recordAndSend(start, release)).toEqual({ ...everything, ...(release === '1.0.0' && { maySend: [] }) });
+  });
+});
