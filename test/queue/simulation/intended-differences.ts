@@ -11,4 +11,12 @@ interface IntendedDifference extends Pick<Regression, 'kind' | 'lane'> {
 }
 
 /** Where today's code does worse than the last release on purpose. A test fails if an entry no longer applies. */
-export const intendedDifferences: readonly IntendedDifference[] = [];
+export const intendedDifferences: readonly IntendedDifference[] = [
+  {
+    run: 24,
+    kind: 'longer waits',
+    lane: 'long',
+    reason:
+      'The lane runs one call at a time, in one worker. On 1.7.0, a job happens to kill that worker, which frees the lane for its next job.',
+  },
+];
