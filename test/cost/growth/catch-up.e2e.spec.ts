@@ -83,6 +83,15 @@ it(`reads one page of ${many} retries to release the first`, async () => {
   expect(rows).toBeLessThan(2 * pageSize + 500 * 20);
 });
 
+it('retries that may not run yet do not hold back those of the next page', async () => {
+  await addBallast(database, { ...crm, ...randomRetry, backoff_min_ms: '1200000' }, 0, 3);
+  await addBallast(database, { ...crmKeys, ...randomRetry }, 3, 8);
+
+  await rowsReadUntil(async () => (await countOf(`status = 'succeeded'`)) === 7);
+
+  expect(await countOf(`status = 'pending' AND attempts = 1`)).toBe(3);
+});
+
 it('finds the retries behind a full page of others that keep their times', async () => {
   const inOrder = { ...crmKeys, ordering_key: `'crm/' || lpad(n::text, 6, '0')` };
   for (const place of [{ ...crm, tenant: `'crm ' || n / 6000` }, inOrder, {}]) {

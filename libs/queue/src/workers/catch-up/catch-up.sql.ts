@@ -42,12 +42,16 @@ const pageColumns = (schema: string): string =>
 
 /**
  * The end of each {@link FindRetriesSql}. It returns the ids of the retries in `page` that may move, oldest first, and
- * the position from which the next page is read. Retries that may not run yet come last. An empty page gives no row.
+ * the position from which the next page is read. Retries that may not run yet are in `earlyIds`. An empty page gives no
+ * row.
  */
 const summarizePageSql = `
-SELECT (SELECT coalesce(json_agg(id ORDER BY greatest(earliest_at, now()), created_at, id), '[]')
+SELECT (SELECT coalesce(json_agg(id ORDER BY created_at, id), '[]')
           FROM page
-         WHERE earliest_at < due_at) AS ids,
+         WHERE earliest_at < due_at AND earliest_at <= now()) AS ids,
+       (SELECT coalesce(json_agg(id ORDER BY earliest_at, id), '[]')
+          FROM page
+         WHERE earliest_at < due_at AND earliest_at > now()) AS "earlyIds",
        (SELECT count(*) FROM page)::integer AS size,
        name AS "afterName",
        (extract(epoch FROM due_at) * 1000000)::float8 AS "afterDueUs"

@@ -39,6 +39,7 @@ interface PagePosition {
 /** The row of a {@link FindRetriesSql}. `size` also counts the deliveries that may not move. */
 interface PageRow extends PagePosition {
   readonly ids: string[];
+  readonly earlyIds: string[];
   readonly size: number;
 }
 
@@ -57,6 +58,8 @@ export class OutageRetries {
   private position = firstPage;
   /** The retries of the current page that have not been released, oldest first. */
   private ids: string[] = [];
+  /** The retries that could not run yet when they were read. They come last, because the next portion waits for them. */
+  private readonly earlyIds: string[] = [];
 
   /** @param maxDelayMs the longest backoff of the receiver's deliveries */
   constructor(
@@ -91,12 +94,14 @@ export class OutageRetries {
     const values = { ...this.outage, ...this.position, maxDelayMs: this.maxDelayMs, pageSize };
     const [page]: PageRow[] = await this.run(this.statements[0]!, values);
     this.ids = page?.ids ?? [];
+    this.earlyIds.push(...(page?.earlyIds ?? []));
     if (page?.size === pageSize) {
       this.position = { afterName: page.afterName, afterDueUs: page.afterDueUs };
       return true;
     }
     this.statements.shift();
     this.position = firstPage;
+    if (this.statements.length === 0) this.ids = this.ids.concat(this.earlyIds);
     return false;
   }
 
