@@ -203,4 +203,11 @@ it('shows the backlog on the overview, on a handler’s page and in the API, wit
   expect(await values('handler?name=checkout')).toMatch(/^1 (– )+0 (– )+30 – /);
   const chart = (await (await fetch(`${root}api/chart`)).json()) as { buckets: ChartBucket[] };
   expect(counts(chart.buckets)).toEqual([40, 0]);
+
+  const warning = 'Fewer failures don’t prove a recovery';
+  expect((await ServedPage.open(`${root}now`)).text).not.toContain(warning);
+  await database.query(`
+    INSERT INTO deliveries.delivery_counts (channel, lane, at, retried)
+    VALUES ('handlers', '', date_trunc('minute', now()) - interval '20 minutes', 3)`);
+  await until('the overview warns', async () => (await ServedPage.open(`${root}now`)).text.includes(warning));
 });

@@ -64,7 +64,7 @@ export function waitingTimeChart(view: View, { buckets }: Chart): Html {
   const hasSuccesses = points.some(({ values: [median] }) => median !== null);
   return timeChart({
     title: 'Waiting time',
-    summary: hasSuccesses ? 'From due to done, of successes only' : 'Nothing succeeded',
+    summary: hasSuccesses ? 'Of successes. It leaves out what still waits' : 'Nothing succeeded',
     kind: 'line',
     series: [
       { label: 'Median', tone: 'info' },

@@ -1,4 +1,4 @@
-import { html, type Html, type Point, tabs, timeChart } from '../../../../pages/src';
+import { card, html, type Html, type Point, tabs, timeChart } from '../../../../pages/src';
 import type { Chart, ChartBucket, DeliveryConditions, Outage } from '../../../../operations/src';
 import { hasHandlers } from '../../../../queue/src';
 import { messagesHref, withQuery } from '../view/links';
@@ -68,6 +68,20 @@ export function attemptsChart(view: View, chart: Chart, conditions: DeliveryCond
     }),
     format: numberText,
   });
+}
+
+/** Renders the card "Activity". During an outage, its bars can look like a recovery, so a note warns of that. */
+export function activityCard(
+  view: View,
+  chart: Chart,
+  { hasBacklog, conditions }: { readonly hasBacklog: boolean; readonly conditions?: DeliveryConditions },
+): Html {
+  const mayMislead = hasBacklog && chart.buckets.some(({ retried }) => retried > 0);
+  const note = html`<p class="dim">
+    Fewer failures don’t prove a recovery, because retries wait longer each time, and the last bar is still filling.
+    See whether the backlog falls.
+  </p>`;
+  return card({ title: 'Activity' }, html`${attemptsChart(view, chart, conditions)} ${mayMislead && note}`);
 }
 
 /** Renders the chart of the percentage of attempts that succeeded. */

@@ -19,7 +19,7 @@ import { handlersPath, messagesHref } from '../view/links';
 import { emptyState, link, livePart, type PageContent, type View } from '../view/view';
 import { bidiIsolated, numberText } from '../view/text';
 import { backlogChart } from './backlog-charts';
-import { attemptsChart, latencyChart, type ChartWindow, windowTabs } from './chart-view';
+import { activityCard, latencyChart, type ChartWindow, windowTabs } from './chart-view';
 import { failureGroupList } from './failure-view';
 import { handlerButtons } from './handler-buttons';
 import { settingsCard } from './handler-settings';
@@ -149,7 +149,7 @@ const backlogCard = (view: View, { handler, backlog, window }: HandlerFacts): Ht
 /** Renders the cards with a handler's attempts and durations over time. */
 const chartCards = (view: View, { handler, chart }: HandlerFacts): HtmlValue =>
   chart && [
-    card({ title: 'Activity' }, attemptsChart(view, chart, handlerConditions(handler))),
+    activityCard(view, chart, { hasBacklog: handler.retrying > 0, conditions: handlerConditions(handler) }),
     chart.buckets.some(({ averageMs }) => averageMs !== undefined) && card({}, latencyChart(view, chart, 'Duration')),
   ];
 

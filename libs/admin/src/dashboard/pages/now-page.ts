@@ -16,7 +16,7 @@ import { messagesHref, receiverHref, waitingConditions } from '../view/links';
 import { link, livePart, type PageContent, type View } from '../view/view';
 import { numberText } from '../view/text';
 import { backlogChart, waitingTimeChart } from './backlog-charts';
-import { attemptsChart, windowText, outagesView, chartTotals, type ChartWindow, windowTabs } from './chart-view';
+import { activityCard, windowText, outagesView, chartTotals, type ChartWindow, windowTabs } from './chart-view';
 import { stateStats } from './handler-table';
 import { firstHandlerCard, handlersCard } from './handlers-page';
 import { operationsView, refreshIntervalMs } from './operation-view';
@@ -59,8 +59,9 @@ export function nowPage(view: View, facts: NowFacts): PageContent {
     main: html`${situationView(view, situation)} ${operationsView(view, operations)}
     ${livePart('numbers', situation.kind === 'nothing_yet' ? firstSteps : overviewStats(view, facts))}
     ${livePart('backlog', situation.kind !== 'nothing_yet' && backlogCard(view, facts))}
+    ${livePart('outages', outagesView(view, outages))}
     ${livePart('handler-table', handlers && handlersCard(view, handlers))}
-    ${livePart('chart', situation.kind !== 'nothing_yet' && chartCard(view, facts))} ${livePart('outages', outagesView(view, outages))}
+    ${livePart('chart', situation.kind !== 'nothing_yet' && chartCard(view, facts))}
     ${livePart('channels', channels.length > 0 && card({ title: 'Channels', isFlush: true }, channelTable(view, situation, channels)))}`,
   };
 }
@@ -115,8 +116,8 @@ function backlogCard(view: View, { history, window, channels }: NowFacts): HtmlV
 }
 
 /** Renders the card "Activity": the chart of attempts. */
-const chartCard = (view: View, { chart }: NowFacts): HtmlValue =>
-  chart && card({ title: 'Activity' }, attemptsChart(view, chart));
+const chartCard = (view: View, { chart, channels }: NowFacts): HtmlValue =>
+  chart && activityCard(view, chart, { hasBacklog: channels.some(({ waiting }) => waiting > 0) });
 
 function channelTable(view: View, situation: Situation, channels: readonly ChannelState[]): Html {
   const count = (channel: string, status: 'pending' | 'failed', value: number, text: string): Html =>
