@@ -6,7 +6,7 @@ export interface DashboardProcess {
   /** The link that the command has printed. */
   readonly link: string;
   /** Sends the signal of Ctrl-C, and waits for the end. */
-  close(): Promise<TsChildEnd>;
+  readonly close: () => Promise<TsChildEnd>;
 }
 
 /** Waits until the command in this child has printed its link. */
