@@ -69,7 +69,9 @@ const findingsOf = (situation: Situation): string[] =>
   [situation, ...situation.further]
     .map(({ further: _further, isOver: _isOver, advice, ...finding }) => {
       const isAboutEmail = finding.channel === 'email.handlers' && finding.error !== null;
-      return JSON.stringify(Object.entries({ ...finding, advice: isAboutEmail || advice }).toSorted());
+      return JSON.stringify(
+        Object.entries({ ...finding, advice: isAboutEmail || advice }).toSorted(([a], [b]) => a.localeCompare(b)),
+      );
     })
     .toSorted();
 
