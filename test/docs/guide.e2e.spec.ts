@@ -78,7 +78,6 @@ function printedCommands(page: string, heading: string) {
   });
 }
 
-const uuid = /[0-9a-f]{8}-[0-9a-f-]{27}/;
 const emailsAre = (count: number, status: string) =>
   until(
     `${count} emails have the status ${status}`,
@@ -166,7 +165,8 @@ test('the application is deployed with migrations, retries its failed emails, an
   await failEmails(2);
   expect(await situation!()).toContain('550');
   expect(await command(database.url, ['situation', '--strict'])).toMatchObject({ code: 1 });
-  const [id] = uuid.exec(await list!())!;
+  // A row also has the id of its account, which is a UUID of version 4.
+  const [id] = /[0-9a-f]{8}-[0-9a-f]{4}-7[0-9a-f]{3}-[0-9a-f]{4}-[0-9a-f]{12}/.exec(await list!())!;
   expect(await show!(id)).toContain('550');
   await retryOne!(id);
   await emailsAre(2, 'succeeded');
