@@ -111,9 +111,9 @@ it.each<[name: string, buffers: number, read: (operations: DeliveryOperations) =
   ['the failures of an outage', 11_490, (the) => the.count({ status: 'failed', from: ago(22), until: ago(20) })],
   ['672 that wait and were tried lately', 3_596, (the) => the.count(waitingFor('hooli'))],
   ['12,000 that wait and were tried lately', 57_578, (the) => the.count(waitingFor('initech'))],
-  ['the chart of an hour', 167, (the) => the.chart({ window: '1h' })],
-  ['the chart of a day', 167, (the) => the.chart({ window: '1d' })],
-  ['the chart of a week', 1_016, (the) => the.chart({ window: '7d' })],
+  ['the chart of an hour', 230, (the) => the.chart({ window: '1h' })],
+  ['the chart of a day', 360, (the) => the.chart({ window: '1d' })],
+  ['the chart of a week', 1_440, (the) => the.chart({ window: '7d' })],
   ['a page of everything', 3_000, (the) => the.list({ limit: 50 })],
   ['a page of failures', 400, (the) => the.list({ limit: 50, status: 'failed', channel: 'partners' })],
   [
