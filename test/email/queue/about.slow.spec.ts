@@ -186,8 +186,9 @@ it('needs no more than the rights of 1.7.0', async () => {
   const url = Object.assign(new URL(database.url), { username: role, password: 'test' }).href;
   const { module, operations } = await fixture.startAt(url, [], { migrate: false, imports: queueImports() });
 
-  for (const dedupeKey of [null, 'welcome'])
+  for (const dedupeKey of [null, 'welcome']) {
     await module.get(EmailQueue).sendMail(reset, { about: 'acc_1', dedupeKey });
+  }
   await fixture.reach(2);
 
   expect(await storyOf(operations, 'acc_1')).toEqual(['email-queue succeeded', 'email-queue succeeded']);

@@ -159,7 +159,7 @@ const statistics = objectOf<EndpointStatistics>({
   buckets: listOf(objectOf<EndpointStatistics['buckets'][number]>({ ...figureFields, at: time })),
 });
 
-const progressState = choiceOf<Recovery['state'] | ResendProgress['state']>({
+const progressState = choiceOf<Recovery['state']>({
   sending: true,
   done: true,
   stopped: true,
