@@ -48,7 +48,13 @@ export function requestCookie(request: IncomingRequest, name: string): string | 
 export function requestUserName(request: unknown): string | undefined {
   const { user } = request as { user?: unknown };
   if (typeof user === 'string') return user;
-  const { email, username, name, id, sub } = Object(user) as Record<string, unknown>;
-  const found = [email, username, name, id, sub].find((each) => typeof each === 'string' || typeof each === 'number');
-  return found === undefined ? undefined : String(found);
+  for (const property of ['email', 'username', 'name', 'id', 'sub']) {
+    try {
+      const value: unknown = Reflect.get(Object(user), property);
+      if (typeof value === 'string' || typeof value === 'number') return String(value);
+    } catch {
+      // An entity's getter may throw if a relation isn't loaded. The next property can still name the user.
+    }
+  }
+  return undefined;
 }

@@ -8,7 +8,12 @@ class Login implements CanActivate {
   canActivate(context: ExecutionContext): boolean {
     const incoming = context.switchToHttp().getRequest<{ headers: Record<string, string>; user?: object }>();
     const email = incoming.headers['x-user'];
-    incoming.user = { email: email && decodeURIComponent(email) };
+    incoming.user = {
+      email: email && decodeURIComponent(email),
+      get name(): string {
+        throw new Error('The profile is not loaded.');
+      },
+    };
     return true;
   }
 }
