@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
-import { withTimeout } from '../../../../utils/src';
+import { dayMs, withTimeout } from '../../../../utils/src';
 import { ChannelRegistry } from '../../channels/registry/channel-registry';
 import { Loop } from '../../core/process/loop';
 import { codeOf, isOutage } from '../../database/connections/connection-errors';
@@ -70,7 +70,9 @@ export class CatchUps implements SendSubscriber {
       if (this.loop.isStopped) return;
       const isDue = !catchUp.isOver && catchUp.nextStepAt <= performance.now();
       const canGoOn = !isDue || (await this.tryStep(catchUp));
-      if (canGoOn && !catchUp.isOver) this.loop.wake(Math.max(0, catchUp.nextStepAt - performance.now()));
+      // A stopped catch-up can wait for `retry.max`, and a timer of over 24 days would fire at once.
+      const waitMs = Math.min(dayMs, Math.max(0, catchUp.nextStepAt - performance.now()));
+      if (canGoOn && !catchUp.isOver) this.loop.wake(waitMs);
       else if (this.byReceiver.get(key) === catchUp) this.byReceiver.delete(key);
     }
   }
