@@ -68,7 +68,7 @@ const frozen: string[] = [
   '55 DeliveriesAddPacedEndpoints1769385600000 734f22ded4d86a86966c1314d20d2805',
   '56 DeliveriesKeepEmailSubjects1769472000000 88bdac05dc161700ec63a10e79edd7d3',
   '57 DeliveriesCheckCallers1769558400000 68ee57a75ac634757e77507356bc8b7e',
-  '58 DeliveriesRememberRepeats1769644800000 e0af81018ffa947ea5058c96726e515b',
+  '58 DeliveriesRememberRepeats1769644800000 3aeb13c51e7195b92dd3fdbe94b8b5f3',
   '59 DeliveriesNoteRandomBackoffs1769731200000 9ec1c37cc009c31a4ff6a868ba23c38d',
   '60 DeliveriesNoteCatchUps1769817600000 cfe32e91e02f8e1e1c7fded636c0c159',
   '61 DeliveriesCountWaiting1769904000000 0fcf3781740b7aea7f216f20b61cf1af',

@@ -144,5 +144,6 @@ it('works with the documented rights, and logs an error if the role may not read
   await database.query(`REVOKE SELECT ON deliveries.delivery_causes FROM ${role}`);
   await api.webhooks.forget(await fail());
   expect(heard).toHaveLength(2);
-  expect(fixture.logged('Grant SELECT on both')).toHaveLength(1);
+  expect(fixture.logged('was not recorded')).toHaveLength(1);
+  expect(fixture.logged('were not erased')).toHaveLength(1);
 });

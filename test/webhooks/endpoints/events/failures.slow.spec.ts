@@ -62,7 +62,7 @@ async function customerWhoAnswers(status: number, ordered = false): Promise<Cust
   return customer;
 }
 
-async function advance(by: '5d' | '31d'): Promise<void> {
+async function advance(by: '5d' | '8d' | '31d'): Promise<void> {
   const own = new OwnDatabase({ connectionString: database.url }, { max: 1, name: 'clock' });
   fixture.onCleanup(() => own.onApplicationShutdown());
   await new TestClock(own, 'deliveries').advance(by);
@@ -227,4 +227,18 @@ it("erases a forgotten tenant's events with their deliveries and reactions, and 
     const left = `SELECT * FROM deliveries.${table} t WHERE t::text ~ $1`;
     expect(await database.query(left, [`${tenant}\\M|${id}|forgotten-subject`])).toEqual([]);
   }
+});
+
+it('erases the events of a forgotten tenant after a repeat, and after clean-up has deleted their deliveries', async () => {
+  const { tenant } = await customerWhoAnswers(400);
+  await publishRefund(sender(), tenant, 'ord_1');
+  await publishRefund(sender(), tenant, 'ord_2');
+  await hear();
+  await advance('8d');
+  await sender().app.get(DeliveryCleaner).runOnce();
+  expect(await database.query(storedEventsSql)).toHaveLength(3);
+
+  await sender().webhooks.forget(tenant);
+
+  expect(await database.query(storedEventsSql)).toEqual([]);
 });

@@ -22,6 +22,9 @@ import {
   recordStoriesSql,
 } from './built-in-events.sql';
 
+const missingRightsText =
+  'because the database role may not read delivery_subjects and delivery_causes. Grant SELECT on both tables.';
+
 /** Records the package's own events, in transactions on its own connections, and only for handlers. See README.md. */
 @Injectable()
 export class BuiltInEvents {
@@ -113,7 +116,12 @@ export class BuiltInEvents {
   private async eraseBatch(run: WorkerStatement, owner: string, after: string): Promise<string | undefined> {
     const { schema } = this.queue;
     const [role] = await run<{ may_read: boolean }>(`SELECT ${mayReadStoriesSql(schema)} AS may_read`);
-    if (!role!.may_read) return undefined;
+    if (!role!.may_read) {
+      // An error would break applications that have the rights of 1.0.0, and none of these events.
+      if (this.handlers.hasHandlersOfBuiltIns)
+        this.logger.error(`The package's own events were not erased, ${missingRightsText}`);
+      return undefined;
+    }
     const owned = await run<{ id: string }>(ownedEventsSql(schema), [ownerName(owner), after]);
     if (owned.length === 0) return undefined;
     const ids = owned.map(({ id }) => id);
@@ -129,10 +137,7 @@ export class BuiltInEvents {
   private logMissingRights(type: string): void {
     if (this.hasLoggedMissingRights) return;
     this.hasLoggedMissingRights = true;
-    this.logger.error(
-      `The event ${type} has a handler, but was not recorded, because the database role may not read ` +
-        'delivery_subjects and delivery_causes. Grant SELECT on both tables.',
-    );
+    this.logger.error(`The event ${type} has a handler, but was not recorded, ${missingRightsText}`);
   }
 }
 
