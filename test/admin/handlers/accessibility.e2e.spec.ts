@@ -10,6 +10,21 @@ import { longOnly } from '../../support/long-run';
 // With WRITE_DOCS=1, it retakes the manual's pictures of the dashboard. Install the font Inter first.
 const images = process.env.WRITE_DOCS ? join(__dirname, '../../../docs/images') : undefined;
 
+/** Stages an hour of counts for the charts: a backlog that grows for 20 minutes, and is worked off in ten. */
+const historySql = `
+  WITH minute AS (
+    SELECT date_trunc('minute', now()) - ago * interval '1 minute' AS at, ago,
+           greatest(0, least((42 - ago) * 6, (ago - 12) * 12)) + 4 + ago % 3 AS waiting,
+           CASE WHEN ago BETWEEN 12 AND 21 THEN 12 ELSE 2 + ago % 2 END AS wait_step
+      FROM generate_series(1, 60) AS ago)
+  INSERT INTO deliveries.delivery_counts (channel, lane, at, waiting, delays)
+  SELECT '*', '', at, jsonb_build_object('handlers', jsonb_build_object('', waiting)), NULL FROM minute
+  UNION ALL
+  SELECT 'handlers', '', at, NULL,
+         ARRAY (SELECT CASE step - wait_step WHEN 0 THEN 9 WHEN 1 THEN 1 ELSE 0 END FROM generate_series(0, 14) AS step)
+    FROM minute
+  ON CONFLICT DO NOTHING`;
+
 /** Presses Tab until the control with this name has the focus, and checks that the focus is visible. */
 async function tabTo(page: Page, name: string): Promise<void> {
   const focused = `((each) => each.ariaLabel ?? (each.labels?.[0] ?? each).textContent.trim())(document.activeElement)`;
@@ -40,6 +55,7 @@ describeInBrowser('the pages of handlers', () => {
 
   beforeAll(async () => {
     ({ app, url } = await serve(database, [Shop]));
+    await database.query(historySql);
     await fillStates(app, database);
     browser = await TestBrowser.launch();
   });
