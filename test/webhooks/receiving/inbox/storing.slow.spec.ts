@@ -263,9 +263,16 @@ it('stores the next message of a key although a process was cut off while it sto
   const handlers = [handlerOf(received('orders'), { name: 'history' })];
   const [cutOff, healthy] = [await start(handlers, byHand, url.href), await start(handlers, byHand)];
   fixture.keep(proxy);
-  const frozen = proxy.freezeAfter((chunk, direction) => direction === 'server' && chunk.includes('ordinal'));
+  let hasAskedForKey = false;
+  const frozen = proxy.freezeAfter((chunk, direction) => {
+    hasAskedForKey ||= chunk.includes('last_ordinal');
+    return hasAskedForKey && direction === 'server' && chunk.includes('answer');
+  });
   void cutOff.inbox.store(order('1', { orderingKey: 'a' })).catch(() => undefined);
   await frozen;
+  const keyLocks = `SELECT FROM pg_locks WHERE relation = 'deliveries.delivery_orderings'::regclass AND mode = 'RowExclusiveLock'
+    AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`;
+  expect(await fixture.database.query(keyLocks)).toHaveLength(1);
   await until('it is stored', () => healthy.inbox.store(order('2', { orderingKey: 'a' })).catch(() => false));
   expect(await count('webhook_inbox')).toBe(1);
 });
