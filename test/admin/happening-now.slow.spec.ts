@@ -38,12 +38,17 @@ const failedAgo = (interval: string, error = 'TypeError'): Columns => ({
   created_at: ago(interval),
   settled_at: ago(interval),
 });
-/** @param lanes SQL for the rows of their names */
+/**
+ * The last success is well before the first attempts of the ballast. Otherwise the receiver would accept others.
+ *
+ * @param lanes SQL for the rows of their names
+ */
 const markDown = (channel: string, lanes: string, interval: string): Promise<unknown> =>
   database.query(`
     INSERT INTO deliveries.delivery_receivers
            (channel, lane, tenant, failing_since, failures, last_error, last_failure_at, last_retry_at, last_success_at)
-    SELECT '${channel}', lane, lane, ${ago(interval)}, 100, '503', now(), now(), ${ago(interval)} FROM (${lanes}) l (lane)`);
+    SELECT '${channel}', lane, lane, ${ago(interval)}, 100, '503', now(), now(), ${ago(interval)} - interval '1 minute'
+      FROM (${lanes}) l (lane)`);
 const badges = ({ html }: ServedPage): string[] =>
   [...html.matchAll(/class="badge (\w+)"[^>]*>([^<]*)/g)].map(([, tone, label]) => `${tone} ${label}`);
 
