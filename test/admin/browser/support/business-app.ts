@@ -19,7 +19,8 @@ export async function startBusinessApp(databaseUrl: string): Promise<BusinessApp
   const keyring = newKeyring();
   const app = await startDashboardApp(databaseUrl, {
     deliveries: {
-      channels: { webhooks: { retry: { first: '1h', max: '1h' } } },
+      // Like the default schedule, a list of delays keeps its times after an outage.
+      channels: { webhooks: { retry: Array<'1h'>(72).fill('1h') } },
       imports: [WebhooksModule.forRoot({ keyring, eventTypes: orderEvents, http: { testMode: true } })],
     },
   });
