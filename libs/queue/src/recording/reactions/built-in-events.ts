@@ -118,8 +118,9 @@ export class BuiltInEvents {
     const [role] = await run<{ may_read: boolean }>(`SELECT ${mayReadStoriesSql(schema)} AS may_read`);
     if (!role!.may_read) {
       // An error would break applications that have the rights of 1.0.0, and none of these events.
-      if (this.handlers.hasHandlersOfBuiltIns)
+      if (this.handlers.hasHandlersOfBuiltIns) {
         this.logger.error(`The package's own events were not erased, ${missingRightsText}`);
+      }
       return undefined;
     }
     const owned = await run<{ id: string }>(ownedEventsSql(schema), [ownerName(owner), after]);
