@@ -148,7 +148,7 @@ export async function meter(): Promise<Meter> {
       return measure(`deliveries_settle(${fence},
         ${list(() => `'succeeded'`, 'text')}, ${list(() => 'NULL', 'float8')}, ${list(() => 'NULL', 'text')},
         ${list(() => 'NULL', 'text')}, ${list(() => 'NULL', 'timestamptz')}, ${list(() => String(lease), 'float8')},
-        ${list(() => 'false', 'boolean')}, '${anyToken}')`);
+        ${list(() => 'false', 'boolean')}, '${anyToken}', ${list(() => 'NULL', 'float8')})`);
     },
     settleSuccesses: async () => measure(`deliveries_settle_successes(${(await claimed()).fence})`),
     giveBack: async () => {
