@@ -123,11 +123,13 @@ export const programs = {
     async run() {
       const { dataSource, queue } = await openWithTypeOrm();
       const emails: Promise<unknown>[] = [];
-      await dataSource.transaction(async (tx) => {
+      const request = dataSource.transaction(async (tx) => {
         emails.push(outcomeOf(queue.sendMail(letter, { tx })));
         await outcomeOf(tx.query(`INSERT INTO orders VALUES ('1'), ('1')`));
         emails.push(outcomeOf(queue.sendMail(letter, { tx })));
       });
+      // PostgreSQL rolls it back. Its commit rejects if the second email was dropped; up to 1.7.0, it always resolved.
+      await outcomeOf(request);
       await Promise.all(emails);
       return { stored: await countStored() };
     },
