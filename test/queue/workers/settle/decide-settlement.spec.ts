@@ -3,6 +3,7 @@ import { failed, postponed, retry, skipped, succeeded } from '../../../../libs/q
 import {
   backoff,
   decideSettlement,
+  minRetryDelayMs,
   type SettlementAges,
   type SettlementLimits,
 } from '../../../../libs/queue/src/workers/settle/decide-settlement';
@@ -160,4 +161,9 @@ it('an extra attempt neither ends a delivery nor moves its next attempt, and hol
   expect(extra(retry(503, { retryAfter: '3600' }), 60_000)).toMatchObject({ dueIn: 60_000, holdLaneFor: 60_000 });
   expect(extra(retry(429), 60_000)).toMatchObject({ dueIn: 60_000, holdLaneFor: 10_000 });
   expect(extra(retry(429), -5)).toEqual({ status: 'pending', attempt: { outcome: 'retried', error: '429' }, dueIn: 0 });
+});
+
+test('a catch-up may cut a backoff to a tenth of the first, but not while the attempt may still run', () => {
+  expect(minRetryDelayMs(retry(503), ages, limits)).toBe(1_000);
+  expect(minRetryDelayMs(retry(503), { ...ages, busyFor: 45_000 }, limits)).toBe(45_000);
 });
