@@ -109,15 +109,12 @@ describe('a relay', () => {
   });
 });
 
-it.each(firstInCi(['provider', 'endpoint'] as const))(
-  'random refusals of 30 %% slow no %s down for long',
-  async (kind) => {
-    const receiver = { kind, backlog: 400, limit: { type: 'random', share: 0.3 } } as const;
-    const run = await play(receiver, { processes: 1, endsAtShare: 0.6, maxMs: 10_000 });
+it.each(['provider', 'endpoint'] as const)('random refusals of 30 %% slow no %s down for long', async (kind) => {
+  const receiver = { kind, backlog: 400, limit: { type: 'random', share: 0.3 } } as const;
+  const run = await play(receiver, { processes: 1, endsAtShare: 0.6, maxMs: 10_000 });
 
-    expect(timeOfAccepted(run.first, 240)).toBeLessThan(10_000);
-  },
-);
+  expect(timeOfAccepted(run.first, 240)).toBeLessThan(10_000);
+});
 
 it('an endpoint and a relay that never throttle cost no statement for a rate', async () => {
   const relay = { name: 'relay', kind: 'relay', backlog: 50 } as const;

@@ -126,6 +126,11 @@ export class EndpointRates {
     return givesWay && typeof permit === 'object' ? this.giveWay(request, 0) : permit;
   }
 
+  /** Returns the start of a request for {@link learn}. Requests within one tick of the clock keep their order. */
+  startTime(): number {
+    return this.learner.startTime();
+  }
+
   /** Sends a request, which counts as in flight until it ends. */
   send<Result>({ endpoint }: EndpointAttempt, request: () => Promise<Result>): Promise<Result> {
     return this.learner.send(paceKeys.lane(endpoint.id), request);
@@ -135,7 +140,7 @@ export class EndpointRates {
    * Learns from the outcome of a request. Returns that outcome, or a postponement in place of a 429 that shall not
    * count as an attempt.
    *
-   * @param startedAt when the request began, by `performance.now()`
+   * @param startedAt when the request began, by {@link startTime}
    */
   async learn(request: EndpointAttempt, outcome: Outcome, startedAt: number): Promise<Outcome> {
     if (!learnsRate(request)) return outcome;

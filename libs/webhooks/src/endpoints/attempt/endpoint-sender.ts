@@ -185,14 +185,16 @@ export class EndpointSender {
     waitForPermit?: WaitForPermit,
   ): Promise<Outcome> {
     const { endpoint: shipment, trustedUntil } = current;
-    let startedAt = performance.now();
+    const startedAt = performance.now();
+    const orderedStart = this.rates.startTime();
     // The wait for the rate limit doesn't count toward the endpoint's response time.
+    let waitedMs = 0;
     const beforeSend =
       waitForPermit &&
       (async (): Promise<void> => {
         const waitStartedAt = performance.now();
         await waitForPermit();
-        startedAt += performance.now() - waitStartedAt;
+        waitedMs += performance.now() - waitStartedAt;
       });
     const options = {
       ...endpointRequestOptions,
@@ -203,8 +205,9 @@ export class EndpointSender {
     const result = await this.rates.send(current, () =>
       postWebhook(this.http, request.url, request.headers, request.body, current.attempt, options),
     );
-    const durationMs = Math.round(performance.now() - startedAt);
-    const outcome = await this.rates.learn(current, endpointOutcome(result, shipment.now + durationMs), startedAt);
+    const durationMs = Math.round(performance.now() - (startedAt + waitedMs));
+    const answered = endpointOutcome(result, shipment.now + durationMs);
+    const outcome = await this.rates.learn(current, answered, orderedStart + waitedMs);
     // Without the claim, nothing was sent. Another worker may log its own attempt.
     const isWithdrawn = result.type === 'unreachable' && result.kind === 'withdrawn';
     if (!isWithdrawn) {
