@@ -13,6 +13,13 @@ interface IntendedDifference extends Pick<Regression, 'kind' | 'lane'> {
 /** Where today's code does worse than the last release on purpose. A test fails if an entry no longer applies. */
 export const intendedDifferences: readonly IntendedDifference[] = [
   {
+    run: 17,
+    kind: 'longer waits',
+    lane: 'handler-1',
+    reason:
+      'A job waits for the lease of an earlier one with its key, whose worker has crashed. On 1.7.0, another worker happens to win that earlier job, and ends it.',
+  },
+  {
     run: 24,
     kind: 'longer waits',
     lane: 'long',
