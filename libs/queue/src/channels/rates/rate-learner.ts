@@ -21,6 +21,8 @@ export class RateLearner {
   private readonly inFlightByKey = new Map<string, number>();
   /** The last result of {@link startTime}. */
   private lastStartedAt = -Infinity;
+  /** What `performance.now()` was then. */
+  private lastClockTime = -Infinity;
 
   constructor(private readonly table: PaceTable) {}
 
@@ -29,7 +31,10 @@ export class RateLearner {
    * counts.
    */
   startTime(): number {
-    this.lastStartedAt = Math.max(performance.now(), this.lastStartedAt + startTimeStepMs);
+    const now = performance.now();
+    // The clock goes back when a user's test ends its fake timers.
+    this.lastStartedAt = now < this.lastClockTime ? now : Math.max(now, this.lastStartedAt + startTimeStepMs);
+    this.lastClockTime = now;
     return this.lastStartedAt;
   }
 
