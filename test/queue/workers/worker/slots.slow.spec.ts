@@ -1,5 +1,6 @@
 import { succeeded } from 'nest-deliveries';
 import { Client } from 'pg';
+import { Claimer } from '../../../../libs/queue/src/workers/claim/claimer';
 import { captureLog } from '../../../support/captured-log';
 import { enqueue, enqueueOne } from '../../../support/channels/enqueue';
 import { useApp } from '../../../support/fixture';
@@ -147,6 +148,7 @@ it('queries only at the poll interval while idle, and not at all while its slots
   });
   // Not counted on the line, where a statement's name appears twice when a connection prepares it.
   const query = jest.spyOn(Client.prototype, 'query');
+  const poll = jest.spyOn(Claimer.prototype, 'waiting');
   const sent = (name: string) => query.mock.calls.filter(([each]: any[]) => each.name?.startsWith(name)).length;
   app = await startDeliveriesApp(database.url, [channel.type], { connection: line.connection, pollInterval: 100 });
   const before = await until(
@@ -170,6 +172,9 @@ it('queries only at the poll interval while idle, and not at all while its slots
     Array.from({ length: 20 }, () => ({ script: 'gated' })),
   );
   await until('all slots are full', () => channel.inFlight().length === 6);
+  // A poll that began before may still wait for a connection, or behind the other worker's.
+  await Promise.all(poll.mock.results.map(({ value }) => value));
+  poll.mockRestore();
   // The line would also count a statement that was sent before, and is still on its way.
   query.mockClear();
   const since = performance.now();
