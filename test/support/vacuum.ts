@@ -6,10 +6,14 @@ import type { TestDatabase } from './test-database';
  * table. VACUUM skips a page while any snapshot in the database (such as autovacuum's ANALYZE) is older than its rows,
  * and while the commit of its rows hasn't been flushed to disk.
  */
-export async function vacuum(database: TestDatabase, table = 'deliveries.deliveries'): Promise<void> {
+export async function vacuum(
+  database: Pick<TestDatabase, 'query'>,
+  table = 'deliveries.deliveries',
+  { analyzes = true } = {},
+): Promise<void> {
   await until(`all of ${table} is visible to all`, async () => {
     // By default, VACUUM leaves a small number of dead rows in place, and their pages don't become all-visible.
-    await database.query(`VACUUM (ANALYZE, INDEX_CLEANUP ON) ${table}`);
+    await database.query(`VACUUM (ANALYZE ${analyzes}, INDEX_CLEANUP ON) ${table}`);
     const [row] = await database.query<{ done: boolean }>(
       // The last pages of a table may be empty.
       `SELECT relallvisible >= (SELECT count(DISTINCT (ctid::text::point)[0]) FROM ${table}) AS done

@@ -6,6 +6,7 @@ import { handlerOf, orderPaid, orders, useHandlers } from '../../support/handler
 import type { DeliveriesApp } from '../../support/deliveries-app';
 import { record } from '../../support/fixture';
 import { until } from '../../support/until';
+import { vacuum } from '../../support/vacuum';
 import { edit, edited, latestOnly, noWorkers, notBefore, inHours, sendAll, tenant } from '../../support/handlers/jobs';
 
 /** The number of edits and of tenants. There are ten times as many delayed deliveries. */
@@ -115,7 +116,8 @@ describe.each([
     // The vacuum's session ends before the measurement, so that its buffers aren't counted.
     const session = new Client(fixture.database.url);
     await session.connect();
-    await session.query('VACUUM deliveries.deliveries');
+    const query = async (sql: string, values?: unknown[]) => (await session.query(sql, values)).rows;
+    await vacuum({ query }, 'deliveries.deliveries', { analyzes: false });
     await session.end();
     await fixture.database.truncate('deliveries.delivery_counts');
 
@@ -125,7 +127,7 @@ describe.each([
     expect(
       await fixture.database.query('SELECT FROM deliveries.delivery_counts WHERE waiting IS NOT NULL'),
     ).not.toEqual([]);
-    // Measured: up to 2,600 without keys, and 5,800 with them. Reading the table takes 29,000 or more.
+    // Measured: 2,200 without keys, and 3,800 with them. Reading the table takes 29,000 or more.
     expect(buffers).toBeLessThan(10_000);
   });
 
