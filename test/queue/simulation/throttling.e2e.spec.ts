@@ -116,6 +116,16 @@ it.each(['provider', 'endpoint'] as const)('random refusals of 30 %% slow no %s 
   expect(timeOfAccepted(run.first, 240)).toBeLessThan(10_000);
 });
 
+it('a limited domain keeps its rate if its emails are mixed with others that are accepted', async () => {
+  const limit = { type: 'part', nth: 3, limit: bucket(8) } as const;
+  const others = { processes: 1, maxMs: 20_000, givesUp: { maxAttempts: 2 } };
+  const run = await play({ kind: 'relay', backlog: 300, variety: 3, takesMs: 100, limit }, others);
+
+  // If the other domains' acceptances made the rate look futile, the refusals would triple.
+  expect(run.first.length - acceptedOf(run.first).length).toBeLessThan(50);
+  expect(acceptedOf(run.first).length).toBeGreaterThan(295);
+});
+
 it('an endpoint and a relay that never throttle cost no statement for a rate', async () => {
   const relay = { name: 'relay', kind: 'relay', backlog: 50 } as const;
   const run = await play({ kind: 'endpoint', backlog: 50 }, { receivers: [relay] });

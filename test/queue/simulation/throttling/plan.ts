@@ -70,6 +70,8 @@ export type Limit =
   | { readonly type: 'concurrency'; readonly calls: number }
   | { readonly type: 'every'; readonly nth: number }
   | { readonly type: 'random'; readonly share: number }
+  /** Limits only the messages whose number is a multiple of `nth`. With that `variety`, they share a domain or type. */
+  | { readonly type: 'part'; readonly nth: number; readonly limit: Limit }
   /** Refuses everything. */
   | { readonly type: 'closed' }
   /** Refuses only the message with this number. */

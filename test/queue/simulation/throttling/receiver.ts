@@ -88,6 +88,8 @@ class Limiter {
         this.randomById.set(id, random);
         return refuseIf(random.chance(limit.share));
       }
+      case 'part':
+        return id % limit.nth === 0 ? this.refuse(limit.limit, id, atMs) : undefined;
       case 'closed':
         return 0;
       case 'message':
