@@ -69,9 +69,10 @@ describe('list and story', () => {
         '2026-03-01 08:30:00  failed  update-the-customer-…  order_paid  unknown_customer\n' +
         '  00000000-0000-0000-0000-000000000000, about ord_1, 1 attempt\n',
     );
-    expect(await shown(120, 'list --status failed')).toMatch(
-      /failed +email-queue +Queued email \(reset\) +550\n[^]*failed +update-the-customer-relationship-system /,
-    );
+    // The list is ordered by when deliveries ended, and these two end in any order.
+    const wide = await shown(120, 'list --status failed');
+    expect(wide).toMatch(/failed +email-queue +Queued email \(reset\) +550\n/);
+    expect(wide).toMatch(/failed +update-the-customer-relationship-system /);
     expect(stable(await shown(80, 'list --state retrying'))).toBe(
       'CREATED (UTC)        STATUS    RECEIVER   TYPE        ERROR\n' +
         '2026-03-01 08:30:00  retrying  warehouse  order_paid  503\n' +
