@@ -46,6 +46,8 @@ describe('list and story', () => {
   beforeEach(async () => {
     const { recorder, emails } = app((mail) => (mail.template ? Promise.reject(refusal(550)) : {}));
     await recorder.emit(orderPaid({ id: 'ord_1' }));
+    // The list is ordered by when deliveries ended, so the handler must fail before the email does.
+    await until('the handler has failed', async () => (await fixture.rows(`status = 'failed'`)).length === 1);
     await emails.sendMail(reset);
     await emails.sendMail({ ...reset, template: 'reset' }, { about: 'ord_1' });
     await until('each has had an attempt', async () => {
@@ -69,10 +71,9 @@ describe('list and story', () => {
         '2026-03-01 08:30:00  failed  update-the-customer-…  order_paid  unknown_customer\n' +
         '  00000000-0000-0000-0000-000000000000, about ord_1, 1 attempt\n',
     );
-    // The list is ordered by when deliveries ended, and these two end in any order.
-    const wide = await shown(120, 'list --status failed');
-    expect(wide).toMatch(/failed +email-queue +Queued email \(reset\) +550\n/);
-    expect(wide).toMatch(/failed +update-the-customer-relationship-system /);
+    expect(await shown(120, 'list --status failed')).toMatch(
+      /failed +email-queue +Queued email \(reset\) +550\n[^]*failed +update-the-customer-relationship-system /,
+    );
     expect(stable(await shown(80, 'list --state retrying'))).toBe(
       'CREATED (UTC)        STATUS    RECEIVER   TYPE        ERROR\n' +
         '2026-03-01 08:30:00  retrying  warehouse  order_paid  503\n' +
