@@ -5,6 +5,8 @@ import type { TestDatabase } from './test-database';
  * Vacuums and analyzes a table until all its pages are marked all-visible, so that index-only scans don't read the
  * table. VACUUM skips a page while any snapshot in the database (such as autovacuum's ANALYZE) is older than its rows,
  * and while the commit of its rows hasn't been flushed to disk.
+ *
+ * @param options.analyzes false leaves the planner without statistics of the columns
  */
 export async function vacuum(
   database: Pick<TestDatabase, 'query'>,
