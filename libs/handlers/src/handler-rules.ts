@@ -1,4 +1,4 @@
-import type { HandlerRules, LoneHandler } from '../../queue/src';
+import type { HandlerRules } from '../../queue/src';
 import { BatchTenants } from './batch-tenants';
 import type { Handler } from './find-handlers';
 
@@ -14,10 +14,4 @@ export function rulesByHandler(handlers: readonly Handler[]): Map<string, Handle
     mayShareCall: (payload, storedTenant) => batchTenants.mayShareCall(handler, payload, storedTenant),
   });
   return new Map(handlers.map((handler) => [handler.name, rulesOf(handler)]));
-}
-
-/** Describes the only one of these handlers that this process runs. Returns undefined unless it runs exactly one. */
-export function loneHandlerOf(handlers: readonly Handler[]): LoneHandler | undefined {
-  const [first, second] = handlers.filter(({ lane }) => !lane.isOff);
-  return first && !second ? { name: first.name, hasTenants: first.tenant !== undefined } : undefined;
 }

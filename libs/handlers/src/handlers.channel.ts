@@ -21,7 +21,7 @@ import { callHandler, type OpenedMessage } from './call-handler';
 import type { InboxSelection } from './delivery-event';
 import { type Handler, sendersOf, type Source } from './find-handlers';
 import { draftsOf, handlerNames } from './handler-draft';
-import { loneHandlerOf, rulesByHandler } from './handler-rules';
+import { rulesByHandler } from './handler-rules';
 import type { HandlerRunner } from './handler-runner';
 import { detectPoolTimeout } from './pool-timeout';
 import { TransactionLimit } from './transaction-limit';
@@ -93,7 +93,6 @@ export class HandlersChannel implements ChannelHandler {
       handlers: {
         rules: rulesByHandler(all),
         limit: this.transactionLimit,
-        lone: loneHandlerOf(all),
         holdsLanes: true,
       },
     };

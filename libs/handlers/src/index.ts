@@ -25,7 +25,7 @@ export {
   type HandlerKind,
   type Handling,
 } from './handler.decorator';
-export { loneHandlerOf, rulesByHandler } from './handler-rules';
+export { rulesByHandler } from './handler-rules';
 export type { HandlerRunner } from './handler-runner';
 export { callOption, maxTenantLength, type Placement } from './placement';
 export { gaveUp, ReactionEvent } from './reaction-event';

@@ -258,7 +258,7 @@ export {
   type StoredHandler,
 } from './channels/registry/known-handlers';
 export { slowFromMs, waitsForLongerWork } from './channels/registry/reserved-capacity';
-export { type HandlerRules, type LoneHandler, type StartLimit, type Tuning, tuning } from './channels/registry/tuning';
+export { type HandlerRules, type StartLimit, type Tuning, tuning } from './channels/registry/tuning';
 export { declareEventType } from './channels/registry/unwanted-events';
 
 // Ordering keys, pauses and rate limits

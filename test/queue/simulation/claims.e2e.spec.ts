@@ -12,13 +12,8 @@ const countClaims = (report: Report) => ({
   scans: countStatements(report, /^deliveries_(claim_lanes|heads)/),
 });
 
-/** @param others Default: an idle handler, for which slots stay free. A worker without any couldn't waste claims */
-async function claimsOf(
-  settings: Omit<Plan, 'lanes'>,
-  lane: Omit<LanePlan, 'name'>,
-  others = [{ name: 'idle', takesMs: 0 }],
-) {
-  return countClaims(await play({ warmUpMs: 6_000, ...settings, lanes: [{ name: 'crm', ...lane }, ...others] }));
+async function claimsOf(settings: Omit<Plan, 'lanes'>, lane: Omit<LanePlan, 'name'>) {
+  return countClaims(await play({ warmUpMs: 6_000, ...settings, lanes: [{ name: 'crm', ...lane }] }));
 }
 
 describe('a backlog', () => {
@@ -28,12 +23,6 @@ describe('a backlog', () => {
   it('takes at most 9 claims for 100 deliveries', async () => {
     const counts = await claimsOf(settings, { takesMs: 0, bursts });
     expect(counts.claims).toBeLessThanOrEqual(90);
-    expect(counts).toMatchSnapshot();
-  });
-
-  it('of a lone handler takes at most 6 claims for 100 deliveries', async () => {
-    const counts = await claimsOf(settings, { takesMs: 0, bursts }, []);
-    expect(counts.claims).toBeLessThanOrEqual(60);
     expect(counts).toMatchSnapshot();
   });
 

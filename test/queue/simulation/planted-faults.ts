@@ -11,8 +11,6 @@ function backlog(count: number, lane: Partial<LanePlan> = {}, plan: Partial<Plan
   return { workers: 1, durationMs: 1_000, lanes, ...plan };
 }
 
-const withIdleHandler = (plan: Plan): Plan => ({ ...plan, lanes: [...plan.lanes, { name: 'idle', takesMs: 0 }] });
-
 const changeRows = (atMs: number, change: string) => [{ atMs, text: `UPDATE deliveries.deliveries SET ${change}` }];
 const twoBursts = (first: number, second: number) => ({
   bursts: [
@@ -60,10 +58,7 @@ export const plantedFaults: Record<RuleName, PlantedFault> = {
     plan: backlog(30, { priorities: [1, 10], concurrency: 1, takesMs: 350 }),
     handlerOptions: { priority: undefined },
   },
-  slowShare: {
-    plan: withIdleHandler(backlog(30, { takesMs: 3_000 })),
-    moduleOptions: { handlers: { byName: { idle: { concurrency: 0 } } } },
-  },
+  slowShare: { plan: backlog(30, { takesMs: 1_500 }), moduleOptions: { handlers: { concurrency: 80 } } },
   noIdleRoom: { plan: backlog(3, { takesMs: 2_000 }), handlerOptions: { concurrency: 1 } },
   noStarvation: { plan: backlog(2, { concurrency: 1 }, { durationMs: 22_000, leavesBacklog: true }), sql: postponeAll },
   promptWakeUps: { plan: backlog(1), handlerOptions: { delay: 800 } },

@@ -14,7 +14,6 @@ import {
   type Handler,
   handlerNames,
   type HandlerRunner,
-  loneHandlerOf,
   type OpenedMessage,
   resultOfHandler,
   rulesByHandler,
@@ -63,7 +62,7 @@ export class EmailHandlersChannel implements ChannelHandler {
       // A test then reads its emails in the order in which it caused them.
       claimsOldestByHand: true,
       // One refused or postponed email must not hold back the others of its handler.
-      handlers: { rules: rulesByHandler(handlers), lone: loneHandlerOf(handlers), holdsLanes: false },
+      handlers: { rules: rulesByHandler(handlers), holdsLanes: false },
       get reads(): Tuning['reads'] {
         return store?.claimReads;
       },

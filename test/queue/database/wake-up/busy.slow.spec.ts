@@ -30,7 +30,7 @@ function held(name: string, event = orderPaid, options = {}) {
   return { provider, started, running, open, reaches, endOne: () => running.shift()!() };
 }
 
-/** Lets a worker learn that the handler is quick, which gives it 18 of the 20 slots beside another handler. */
+/** Lets a worker learn that the handler is quick, which gives it 18 of the 20 slots. */
 async function warmUp(worker: DeliveriesApp, handler: ReturnType<typeof held>, event = order('first')) {
   await worker.recorder.emit(event);
   await handler.reaches(1);

@@ -1,6 +1,6 @@
 // Rules about who goes first. See "Fair shares" and "Turns" in docs/reference/guarantees.md.
 import type { Rule } from './judge';
-import { type Job, type Lane, type Ledger, type Process, queueOf } from './ledger';
+import { type Job, type Lane, type Ledger, queueOf } from './ledger';
 
 /** Two commits within this time may have their due times in either order. */
 const sameTimeMs = 50;
@@ -117,24 +117,16 @@ function isSlow({ plan: { takesMs, varies, bursts = [] } }: Lane): boolean {
   return Math.min(...durationsMs) >= slowFromMs;
 }
 
-/** Whether the lane is a handler without tenants, and the only one that the process runs. */
-function hasAllSlots(ledger: Ledger, lane: Lane, process: Process): boolean {
-  const isRival = (other: Lane): boolean =>
-    other !== lane && other.channel === lane.channel && ledger.concurrencyOf(other, process) > 0;
-  return lane.channel === 'handlers' && !lane.plan.tenants && !ledger.lanes.some(isRival);
-}
-
 /**
  * In each process, slow lanes share three quarters of a channel's slots. Each lane, or each tenant of a handler, may
- * have one more: to show its speed, or because it would wait for far longer jobs. A lone handler without tenants may
- * have all slots.
+ * have one more: to show its speed, or because it would wait for far longer jobs.
  */
 export const slowShare = (ledger: Ledger): Rule => ({
   beforeStart(job, process) {
     const { slots, channel } = job.lane;
     // The workers of a drain have their own slots.
     const hasDrains = ledger.plan.steps?.some(({ action }) => action === 'drain');
-    if (slots < minSlotsForReserve || hasDrains || !isSlow(job.lane) || hasAllSlots(ledger, job.lane, process)) {
+    if (slots < minSlotsForReserve || hasDrains || !isSlow(job.lane)) {
       return undefined;
     }
     const slowJobs = [...new Set([job, ...ledger.active])].filter(

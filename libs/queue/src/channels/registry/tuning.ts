@@ -52,8 +52,6 @@ export interface HandlersTuning {
   readonly rules: ReadonlyMap<string, HandlerRules>;
   /** The limit that several handlers share on starting attempts. */
   readonly limit?: StartLimit;
-  /** Set if the process runs only one of the channel's handlers, so that no other needs a slot. */
-  readonly lone?: LoneHandler | undefined;
   /** Whether the outcome of an attempt can put all deliveries of its handler on hold. */
   readonly holdsLanes: boolean;
 }
@@ -83,13 +81,6 @@ export const rulesOf = (
 /** Returns the names of the handlers that have this rule. */
 export const handlersWith = (handlers: HandlersTuning | undefined, rule: keyof HandlerRules): string[] =>
   [...(handlers?.rules ?? [])].filter(([, rules]) => rules[rule]).map(([name]) => name);
-
-/** The only handler that a process runs in a channel. */
-export interface LoneHandler {
-  readonly name: string;
-  /** Whether the handler has the option `tenant`, so that its tenants compete for its slots. */
-  readonly hasTenants: boolean;
-}
 
 /** A semaphore on the attempts of several handlers together. Workers claim only as much as it lets start soon. */
 export interface StartLimit {

@@ -1,6 +1,5 @@
 import { minuteMs } from '../../../../utils/src';
 import { slowFromMs, waitsForLongerWork } from '../../channels/registry/reserved-capacity';
-import type { LoneHandler } from '../../channels/registry/tuning';
 import {
   type DraftLimits,
   groupLimit,
@@ -70,15 +69,13 @@ export class FairShareAllocator {
   /**
    * @param share the fraction for a group among groups, and for a member within its group: above 0, at most 1
    * @param caps how many sends some groups may have in flight, even if slots are free. The caps may change
-   * @param lone set if the only group is a handler
    */
   constructor(
     private readonly slots: number,
     share: number,
     private readonly caps: ReadonlyMap<string, number> = new Map(),
-    lone?: LoneHandler,
   ) {
-    this.rules = new ShareRules(slots, share, lone);
+    this.rules = new ShareRules(slots, share);
   }
 
   /**

@@ -1,4 +1,3 @@
-import type { LoneHandler } from '../../channels/registry/tuning';
 import { type DraftLimits, type MemberLimit, unlimited } from '../claim/limits';
 import type { ChannelLoad, GroupLoad, MemberLoad } from './load';
 
@@ -21,29 +20,22 @@ const keepFreePerSlowMember = 2;
  * - No group gets the last tenth of the slots, since any receiver can stop answering.
  * - Members that are slow or unknown get three quarters together, and leave a tenth to the rest of their group. Beyond
  *   that, a member that isn't known to be slow gets one slot to prove itself.
- * - A lone handler gets the last tenth too, because no other group can need it. The limit on slow members applies only if
- *   it has tenants.
  */
 export class ShareRules {
-  /** The last tenth of the slots, which is kept for other groups, and for the fast members of a group. */
+  /** The last tenth of the slots, which no single group (usually a tenant) gets. */
   readonly reservedSlots: number;
   /** How many slots a group (usually a tenant) may use while it has no rival. */
   private readonly usableSlots: number;
   /** How many slots a group (usually a tenant) may use while it has a rival. */
   readonly groupShare: number;
 
-  /**
-   * @param share the fraction for a group among groups, and for a member within its group: above 0, at most 1
-   * @param lone set if the only group is a handler
-   */
+  /** @param share the fraction for a group among groups, and for a member within its group: above 0, at most 1 */
   constructor(
     private readonly slots: number,
     private readonly share: number,
-    private readonly lone?: LoneHandler,
   ) {
-    const hasSeveralMembers = !lone || lone.hasTenants;
-    this.reservedSlots = hasSeveralMembers && slots >= minSlotsForReserve ? Math.floor(slots / 10) : 0;
-    this.usableSlots = lone ? slots : slots - this.reservedSlots;
+    this.reservedSlots = slots < minSlotsForReserve ? 0 : Math.floor(slots / 10);
+    this.usableSlots = slots - this.reservedSlots;
     this.groupShare = this.shareOfSlots(this.usableSlots);
   }
 
@@ -94,19 +86,14 @@ export class ShareRules {
   private defaultLimits(load: ChannelLoad, maxPerScan: number): DraftLimits {
     const hasReserve = this.reservedSlots > 0;
     const slowInFlight = [...load.groups.values()].reduce((sum, group) => sum + group.slowInFlight, 0);
-    const groupCapacity = Math.min(maxPerScan, Math.max(1, this.groupShare - this.reservedSlots));
-    // Deliveries without a lane have no share.
-    const groups = new Map([['', { capacity: unlimited, keepFree: -unlimited }]]);
-    // Beside a lone handler, all other groups are handlers of other processes. A scan reads as many of their rows as it
-    // may take, so only the lone handler gets the usual capacity.
-    if (this.lone) groups.set(this.lone.name, { capacity: groupCapacity, keepFree: 0 });
     return {
       free: this.slots - load.inFlight,
       spare: hasReserve ? Math.floor(slowFraction * this.slots) - slowInFlight : unlimited,
-      defaultGroupCapacity: this.lone ? 1 : groupCapacity,
+      defaultGroupCapacity: Math.min(maxPerScan, Math.max(1, this.groupShare - this.reservedSlots)),
       defaultMemberCapacity: hasReserve ? 1 : this.shareOfSlots(this.groupShare),
       sameNameMemberCapacity: hasReserve ? 1 : this.groupShare,
-      groups,
+      // Deliveries without a lane have no share.
+      groups: new Map([['', { capacity: unlimited, keepFree: -unlimited }]]),
       members: new Map([['', { capacity: unlimited, guaranteed: unlimited }]]),
     };
   }

@@ -140,7 +140,7 @@ export class LaneScheduler {
     this.isHandlerChannel = handlers !== undefined;
     this.waiters = new PermitWaiters(handlers, seats);
     // Each handler is a group; see `ScanLayout`.
-    const settings = [channel.workers * channel.concurrency, channel.lane.share, channel.caps, handlers?.lone] as const;
+    const settings = [channel.workers * channel.concurrency, channel.lane.share, channel.caps] as const;
     this.shares =
       prioritized.size > 0 ? new PriorityShareAllocator(prioritized, ...settings) : new FairShareAllocator(...settings);
   }
