@@ -52,6 +52,7 @@ import { randomBackoffsStep } from './0059-random-backoffs';
 import { catchUpsStep } from './0060-catch-ups';
 import { waitingCountsStep } from './0061-waiting-counts';
 import { existingRolesStep } from './0062-existing-roles';
+import { publicRepeatsStep } from './0063-public-repeats';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -128,6 +129,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   catchUpsStep,
   waitingCountsStep,
   existingRolesStep,
+  publicRepeatsStep,
 ];
 
 /** The schema version that this release requires. */

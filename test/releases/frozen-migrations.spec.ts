@@ -73,6 +73,7 @@ const frozen: string[] = [
   '60 DeliveriesNoteCatchUps1769817600000 cfe32e91e02f8e1e1c7fded636c0c159',
   '61 DeliveriesCountWaiting1769904000000 0fcf3781740b7aea7f216f20b61cf1af',
   '62 DeliveriesKeepExistingRoles1769990400000 16f6e725fb3897c006002c4644b13408',
+  '63 DeliveriesOpenRepeatsToReaders1770076800000 2684ddef084098292a82ff064a4b72ca',
 ];
 
 it('no migration has changed, and each is frozen', () => {
