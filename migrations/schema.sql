@@ -80,6 +80,8 @@ CREATE TABLE deliveries (
   backoff_due_at timestamp with time zone,
   -- How soon after its last attempt that retry may come
   backoff_min_ms double precision,
+  -- How often a catch-up has brought its retry forward; null for never
+  early_attempts smallint,
   CONSTRAINT deliveries_pkey PRIMARY KEY (id)
 ) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=500, autovacuum_analyze_scale_factor=0.002);
 -- For operators: when the messages of a failing receiver expire

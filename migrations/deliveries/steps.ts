@@ -53,6 +53,7 @@ import { catchUpsStep } from './0060-catch-ups';
 import { waitingCountsStep } from './0061-waiting-counts';
 import { existingRolesStep } from './0062-existing-roles';
 import { publicRepeatsStep } from './0063-public-repeats';
+import { earlyAttemptsStep } from './0064-early-attempts';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -130,6 +131,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   waitingCountsStep,
   existingRolesStep,
   publicRepeatsStep,
+  earlyAttemptsStep,
 ];
 
 /** The schema version that this release requires. */

@@ -74,6 +74,7 @@ const frozen: string[] = [
   '61 DeliveriesCountWaiting1769904000000 0fcf3781740b7aea7f216f20b61cf1af',
   '62 DeliveriesKeepExistingRoles1769990400000 16f6e725fb3897c006002c4644b13408',
   '63 DeliveriesOpenRepeatsToReaders1770076800000 2684ddef084098292a82ff064a4b72ca',
+  '64 DeliveriesCountEarlyAttempts1770163200000 2ce657b6aab03d3fb929f2bf0647be1c',
 ];
 
 it('no migration has changed, and each is frozen', () => {
