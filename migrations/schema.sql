@@ -184,6 +184,8 @@ CREATE TABLE delivery_counts (
   due integer,
   -- Only for the channel *: the waiting deliveries in this minute, by channel and handler. The empty name has the total of a channel
   waiting jsonb,
+  -- Of a channel: a histogram of the time from the creation or scheduled time of a delivery to its success. Empty buckets at its end are left out
+  delivery_times integer[],
   CONSTRAINT delivery_counts_pkey PRIMARY KEY (channel, lane, at)
 ) WITH (fillfactor=70);
 -- For clean-up

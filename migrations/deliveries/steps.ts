@@ -54,6 +54,7 @@ import { waitingCountsStep } from './0061-waiting-counts';
 import { existingRolesStep } from './0062-existing-roles';
 import { publicRepeatsStep } from './0063-public-repeats';
 import { earlyAttemptsStep } from './0064-early-attempts';
+import { deliveryTimesStep } from './0065-delivery-times';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -132,6 +133,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   existingRolesStep,
   publicRepeatsStep,
   earlyAttemptsStep,
+  deliveryTimesStep,
 ];
 
 /** The schema version that this release requires. */

@@ -75,6 +75,7 @@ const frozen: string[] = [
   '62 DeliveriesKeepExistingRoles1769990400000 16f6e725fb3897c006002c4644b13408',
   '63 DeliveriesOpenRepeatsToReaders1770076800000 2684ddef084098292a82ff064a4b72ca',
   '64 DeliveriesCountEarlyAttempts1770163200000 2ce657b6aab03d3fb929f2bf0647be1c',
+  '65 DeliveriesCountDeliveryTimes1770249600000 825578ee74abe5dcf0772c2c2950b7f4',
 ];
 
 it('no migration has changed, and each is frozen', () => {
