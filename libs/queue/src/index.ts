@@ -343,6 +343,7 @@ export {
   abortOfOpenAttempt,
   deliveriesOfCall,
   endOfAttempt,
+  isPastExpiry,
   isProbe,
   noteReceipt,
   noteThrown,
@@ -380,6 +381,7 @@ export { DeliveriesLifecycleModule } from './workers/worker/lifecycle.module';
 // Emails
 export {
   addressSubject,
+  emailExpiredReason,
   type EmailProgress,
   type EmailReceipt,
   isAddressSubject,

@@ -1,5 +1,5 @@
 import { InvalidRequestError, milliseconds, type Duration } from '../../deliveries/src';
-import { codeOf, type QueueSeam } from '../../queue/src';
+import { codeOf, eventDestination, queuedEmailHandler, queuedEmailType, type QueueSeam } from '../../queue/src';
 
 /** The queue's database connection, on which the clock runs its transactions. */
 type Database = QueueSeam['database'];
@@ -76,6 +76,17 @@ export class TestClock {
         );
       }
     }
+    await this.shiftEmailExpiries(run, ms);
+  }
+
+  /** Subtracts `ms` from the `expiresAt` of queued emails, which is in the payloads of their deliveries and events. */
+  private async shiftEmailExpiries(run: RunStatement, ms: number): Promise<void> {
+    const shift = (table: string, column: string): string => `
+      UPDATE ${this.quotedSchema}.${table}
+         SET payload = jsonb_set(payload, '{expiresAtMs}', to_jsonb((payload->'expiresAtMs')::numeric - $1::numeric))
+       WHERE ${column} = $2 AND payload ? 'expiresAtMs'`;
+    await run(shift('deliveries', 'destination'), [ms, eventDestination(queuedEmailHandler, queuedEmailType)]);
+    await run(shift('events', 'type'), [ms, queuedEmailType]);
   }
 
   /**

@@ -47,6 +47,15 @@ export class Invoicing {
   }
 }
 
+@Injectable()
+export class ResetLinks {
+  constructor(private readonly emails: EmailQueue) {}
+
+  async send(tx: EntityManager, mail: object, link: { expiresAt: Date }) {
+    await this.emails.sendMail(mail, { tx, expiresAt: link.expiresAt });
+  }
+}
+
 export const queuedEmailSent = emailSent(queuedEmail, 'email-queue');
 export const queuedEmailFailed = gaveUp(queuedEmail, 'email-queue');
 

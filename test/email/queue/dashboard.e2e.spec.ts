@@ -18,6 +18,7 @@ const search = `search?q=${encodeURIComponent(ada)}`;
 /** What the tables hold, and pages must put into words. */
 const rawNames = /email_queue|email_sent|gave_up|email-to:|toHash|queuedEmailTo|\b[0-9a-f]{24}\b/;
 let root: string;
+let queued: EmailQueue;
 const ids: Record<string, string> = {};
 
 class OperatorGuard implements CanActivate {
@@ -42,10 +43,11 @@ beforeAll(async () => {
   fixture.keep(app);
   await app.listen(0, '127.0.0.1');
   root = `${await app.getUrl()}/admin/deliveries/`;
+  queued = app.get(EmailQueue);
   const emails = { sent: {}, failed: { code: 550 }, waiting: { code: 452, template: 'reset' } };
   for (const [name, mail] of Object.entries(emails)) {
     const options = name === 'waiting' ? {} : { group: 'invoices', data: { invoiceId: 7 } };
-    ids[name] = (await app.get(EmailQueue).sendMail({ ...reset, ...mail }, options)).deliveries[0]!.id;
+    ids[name] = (await queued.sendMail({ ...reset, ...mail }, options)).deliveries[0]!.id;
   }
   await fixture.reach(3);
   await until('one waits', async () => (await fixture.rows(`last_error = '452' AND claim_token IS NULL`)).length);
@@ -100,6 +102,30 @@ it('shows no hash, raw event type or token on any page, and an address only on t
     if (status !== 200 || leak) leaks.push(`${path} ${status}: ${leak?.[0]}`);
   }
   expect(leaks).toEqual([]);
+});
+
+it('says when an email expires, and that a retry has skipped an expired one', async () => {
+  const queue = async (code: number, expiresAt: Date) =>
+    (await queued.sendMail({ to: 'bob@example.com', text: 'Hello', code }, { expiresAt })).deliveries[0]!.id;
+  const waiting = await queue(452, new Date(Date.now() + 600_000));
+  const failed = await queue(550, new Date('2200-01-01'));
+  await until('both were tried', async () => {
+    return (await fixture.rows(`id IN ('${waiting}', '${failed}') AND last_error IS NOT NULL`)).length === 2;
+  });
+  expect((await open(`messages/${waiting}`)).headline).toMatch(
+    /^This email has not been sent yet, and expires at .*\d/,
+  );
+  expect((await open(`messages/${failed}`)).headline).toBe('This email was not sent');
+
+  await fixture.database.query(
+    `UPDATE deliveries.deliveries SET payload = payload || '{"expiresAtMs": 0}' WHERE id = $1`,
+    [failed],
+  );
+  const page = await open(`messages/${failed}`);
+  expect(page.headline).toMatch(/^This email expired at .*, and will not be sent$/);
+  await page.click('Retry now');
+  await until('it has ended', async () => (await fixture.rows(`last_error = 'email_expired'`)).length);
+  expect((await open(`messages/${failed}`)).heading).toMatch(/This email was skipped.*expired before it could be sent/);
 });
 
 describeInBrowser('queued emails in the dashboard', () => {

@@ -8,7 +8,7 @@ import { until } from '../../support/until';
 import { handlerOf } from '../../support/handlers/handlers';
 import { address, keyMarker, marker, optionsByRow, person, tenantMarker, useShop } from './shop';
 
-// Every way to record must work with every way to read, wait for, count and erase. A row has the name of its handler.
+// Every way to record must work with every way to read, wait for, count and erase. Most rows have their handler's name.
 
 const { fixture, state, ways, app, drain, cleanUp } = useShop();
 
@@ -18,7 +18,8 @@ type Column = 'waitFor' | 'eventProgress' | 'story' | 'purge' | 'forget' | 'repl
 type Cell = ((row: Row) => Promise<void>) | { readonly meaningless: string };
 
 const tablesWith = (text: string) => tablesContaining(fixture.database, text);
-const statusOf = (eventId: string, row: Row) => app().operations.waitFor(eventId, row, { timeout: 0 });
+const handlerNameOf = (row: Row) => (row === 'expiresAt' ? 'email-queue' : row);
+const statusOf = (eventId: string, row: Row) => app().operations.waitFor(eventId, handlerNameOf(row), { timeout: 0 });
 const purge = () => app().recorder.transaction((tx) => app().operations.purge(tx, 'handlers', { recipient: person }));
 const forget = () => app().recorder.transaction((tx) => app().module.get(EmailQueue).forget(tx, address));
 const counts = (some: object) => ({ pending: 0, succeeded: 0, skipped: 0, failed: 0, cancelled: 0, ...some });
@@ -43,7 +44,7 @@ async function inEachState(row: Row, erase: () => Promise<void>): Promise<void> 
 }
 
 async function replay(row: Row, again: boolean) {
-  const { id } = await app().operations.replay({ handler: row, again }, { actor: 'ops' });
+  const { id } = await app().operations.replay({ handler: handlerNameOf(row), again }, { actor: 'ops' });
   await until(
     'the replay is done',
     async () => (await drain(), await app().operations.replayProgress(id)).status === 'done',
@@ -198,9 +199,21 @@ async function deletesAfterRetention(row: Row): Promise<void> {
   await cleanUp();
   await expectErased(marker, keyMarker, person.customerId);
   await expect(app().operations.show(id)).rejects.toThrow('There is no delivery');
-  await expect(app().operations.eventProgress(eventId, row)).rejects.toThrow('There is no event');
+  await expect(app().operations.eventProgress(eventId, handlerNameOf(row))).rejects.toThrow('There is no event');
   expect(await fixture.database.query('SELECT FROM deliveries.webhook_inbox')).toEqual([]);
 }
+
+/** An expired email ends without a call of the mailer or a reaction, and `read` then returns these fields. */
+const skipsWith =
+  (read: (eventId: string, row: Row) => Promise<object>, fields: object): Cell =>
+  async (row) => {
+    state.isFailing = true;
+    const eventId = await ways[row]();
+    await drain();
+    expect(await read(eventId, row)).toMatchObject(fields);
+    expect([state.runs, state.reactions]).toEqual([[], []]);
+  };
+const skipsAsExpired = skipsWith(statusOf, { status: 'succeeded', error: 'email_expired' });
 
 const usual: Record<Column, Cell> = {
   waitFor: waitsForEnd,
@@ -243,6 +256,19 @@ const table: Record<Row, Record<Column, Cell>> = {
     purge: { meaningless: "An email's recipient is a keyed hash, which only forget can compute" },
     forget: forgetsEmail,
     replay: neverSendsTwice,
+  },
+  expiresAt: {
+    waitFor: skipsAsExpired,
+    eventProgress: skipsWith((eventId) => app().operations.eventProgress(eventId, 'email-queue'), {
+      hasEnded: true,
+      counts: { 'email-queue': counts({ skipped: 1 }) },
+    }),
+    story: tells({ deliveries: [{ status: 'succeeded', lastError: 'email_expired' }] }),
+    purge: { meaningless: 'As for any queued email' },
+    forget: forgetsEmail,
+    replay: skipsWith((_, row) => replay(row, true), { queued: 1 }),
+    gaveUp: skipsAsExpired,
+    'clean-up': deletesAfterRetention,
   },
 };
 

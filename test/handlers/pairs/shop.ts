@@ -140,6 +140,11 @@ export function useShop() {
       const mail = { to: address, text: marker };
       return (await app.module.get(EmailQueue).sendMail(mail, { data: job, group: tenantMarker })).eventId;
     },
+    // An email that has expired before its first attempt
+    async expiresAt() {
+      const options = { data: job, group: tenantMarker, expiresAt: new Date(0) };
+      return (await app.module.get(EmailQueue).sendMail({ to: address, text: marker }, options)).eventId;
+    },
   };
 
   return {

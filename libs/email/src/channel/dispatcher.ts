@@ -4,6 +4,7 @@ import { type Attempt, type Delivery, type Outcome, postponed, retry } from '../
 import { keepPlaceOf, placeInQueue } from '../../../queue/src';
 import type { PreparedEmail, TransportResult } from '../transport';
 import { TransportBreakers } from '../breaker/transport-breakers';
+import { skipIfExpired } from '../queue/expiry';
 import { RecipientTracker } from '../recipients/recipient-tracker';
 import { type DispatchLimits, EmailRates } from './email-rates';
 import { LateAnswers } from './late-answers';
@@ -134,6 +135,8 @@ export class Dispatcher {
         const rateLimited = await this.rates.wait(delivery.channel, email, attempt, reservedForSendMs);
         if (rateLimited) return { outcome: rateLimited };
         if (attempt.signal.aborted) return { outcome: retry('timeout') };
+        const skip = skipIfExpired(attempt);
+        if (skip) return { outcome: skip };
 
         const startedAt = performance.now();
         const sending = send();

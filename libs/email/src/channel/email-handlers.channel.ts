@@ -31,6 +31,7 @@ import {
 import { emailChannel } from './email-channel';
 import { type EmailResult, type EmailSender, loadAndSend } from './email-sender';
 import { receiptOf } from '../answers/receipts';
+import { expiryOfEmail, skipIfExpired } from '../queue/expiry';
 import type { RecipientTracker } from '../recipients/recipient-tracker';
 
 /** The options of the channel that runs `@EmailHandler` methods. */
@@ -63,6 +64,7 @@ export class EmailHandlersChannel implements ChannelHandler {
       claimsOldestByHand: true,
       // One refused or postponed email must not hold back the others of its handler.
       handlers: { rules: rulesByHandler(handlers), holdsLanes: false },
+      expiryOf: expiryOfEmail,
       get reads(): Tuning['reads'] {
         return store?.claimReads;
       },
@@ -76,6 +78,9 @@ export class EmailHandlersChannel implements ChannelHandler {
   }
 
   async send(claimed: Delivery, attempt: Attempt): Promise<Outcome> {
+    // No code of the application runs for an expired email, because a retry from there would be due at once.
+    const skip = skipIfExpired(attempt);
+    if (skip) return await this.recipients.skipOpen(claimed.id, attempt, skip);
     const { destination, payload } = claimed;
     const match = this.subscriptions.find(([, candidate]) => candidate.destination === destination);
     if (!match) return this.postponeForMissingHandler(claimed);

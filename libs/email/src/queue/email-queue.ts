@@ -1,3 +1,4 @@
+import { types } from 'node:util';
 import type { DeliveryOperations, DeliveryRecorder, RecordedEvent, Transaction } from '../../../deliveries/src';
 import { maxTenantLength } from '../../../handlers/src';
 import { DeliveriesLogger, integerAsText, isObject } from '../../../options/src';
@@ -44,6 +45,11 @@ interface SendMailOptions {
    * state `duplicate`. Only a keyed hash is stored, so the key may contain an address.
    */
   readonly dedupeKey?: string | number | null | undefined;
+  /**
+   * When the email becomes useless, for example because its link expires. If it hasn't been sent by then, it is skipped
+   * with the reason `email_expired`, which is no failure.
+   */
+  readonly expiresAt?: Date | null | undefined;
 }
 
 /** What `EmailQueue` needs from the options of `EmailModule`. */
@@ -109,7 +115,7 @@ export class EmailQueue {
     return this.seam.emails.record(() => {
       const settings = this.requireSettings();
       checkMail(mail);
-      const { tx, about, group, data, dedupeKey } = readOptions(options);
+      const { tx, about, group, data, dedupeKey, expiresAtMs } = readOptions(options);
       const serialized = serialize(mail, settings.limitsFor(mail));
       if (!settings.allowsAddressLists && hasAddressList([mail.to, mail.cc, mail.bcc])) this.warnOfAddressList();
       const address = firstAddress(mail.to, mail.cc, mail.bcc, mail['envelope']?.to);
@@ -119,7 +125,13 @@ export class EmailQueue {
       const insert = async (joined: CallerTransaction, eventId: string): Promise<boolean> =>
         settings.store.insert(joined, eventId, await seal(eventId));
       const labels = { ...(group === null && templateOf(mail)), ...(about !== undefined && { about }) };
-      const event = queuedEmailEvent({ data, group, toHash, ...labels });
+      const event = queuedEmailEvent({
+        data,
+        group,
+        toHash,
+        ...labels,
+        ...(expiresAtMs !== undefined && { expiresAtMs }),
+      });
       if (dedupeKey === null) return { tx, event, insert, seal };
       return {
         tx,
@@ -214,7 +226,7 @@ const laterAdvice = 'To send an email later, record an event for an @EmailHandle
 function readOptions(
   options: SendMailOptions,
 ): Pick<SendMailOptions, 'tx'> & Omit<QueuedEmailPayload, 'toHash'> & { readonly dedupeKey: string | null } {
-  const advice = 'Write { tx, about, group, data, dedupeKey }';
+  const advice = 'Write { tx, about, group, data, dedupeKey, expiresAt }';
   // A transaction is an instance of a class, or a function. Its fields would be reported as unknown options.
   const prototype: unknown = isObject(options) ? Object.getPrototypeOf(options) : undefined;
   if (prototype === undefined || (prototype !== null && Object.getPrototypeOf(prototype) !== null)) {
@@ -223,7 +235,7 @@ function readOptions(
       `must be a plain object. ${advice}, and await the result`,
     );
   }
-  const { tx, about, group = null, data = null, dedupeKey = null, ...others } = options;
+  const { tx, about, group = null, data = null, dedupeKey = null, expiresAt = null, ...others } = options;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
     const instead = laterOptionPattern.test(unknown) ? laterAdvice : advice;
@@ -234,7 +246,24 @@ function readOptions(
     data,
     maxDataBytes - (subject === undefined ? 0 : Buffer.byteLength(JSON.stringify(subject))),
   );
-  return { tx, about: subject, group: readGroup(group), data: copied, dedupeKey: readDedupeKey(dedupeKey) };
+  return {
+    tx,
+    about: subject,
+    group: readGroup(group),
+    data: copied,
+    dedupeKey: readDedupeKey(dedupeKey),
+    expiresAtMs: readExpiry(expiresAt),
+  };
+}
+
+/** Checks the option `expiresAt`. A time in the past is allowed, so that a slow request doesn't fail. */
+function readExpiry(expiresAt: unknown): number | undefined {
+  if (expiresAt === null) return undefined;
+  if (types.isDate(expiresAt) && !Number.isNaN(expiresAt.getTime())) return expiresAt.getTime();
+  throw new InvalidEmailError(
+    'expiresAt',
+    'must be a valid Date such as new Date(Date.now() + 3_600_000), or null for none',
+  );
 }
 
 /** Checks the option `dedupeKey`. Empty text is refused, because it usually stands for a missing id. */

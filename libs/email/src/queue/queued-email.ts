@@ -11,6 +11,11 @@ export interface QueuedEmailPayload {
   readonly template?: string;
   /** The option `about`. It becomes the subject of the delivery, because that of the event is the address. */
   readonly about?: string;
+  /**
+   * The option `expiresAt`, in ms since 1970. It is not the delivery's `deadline`, with which the workers of every
+   * release would fail the email and raise an alert.
+   */
+  readonly expiresAtMs?: number;
 }
 
 /** Creates the event of a queued email. */

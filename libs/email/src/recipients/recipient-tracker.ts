@@ -79,6 +79,14 @@ export class RecipientTracker {
     }
   }
 
+  /** Returns `skip`, or a success if the first recipient has the email already, so that only copies are skipped. */
+  async skipOpen(id: string, attempt: Attempt, skip: Outcome): Promise<Outcome> {
+    const progress = attempt.number === 1 ? undefined : await this.seam.emails.readProgress(attempt);
+    if (progress?.copiesSince === undefined) return skip;
+    logger.warn(`Delivery ${id}: its deferred copies are given up, because the email has expired.`);
+    return succeeded();
+  }
+
   /** Stores an email's progress, and returns whether it could. It keeps trying until the attempt times out. */
   private async store(attempt: Attempt, progress: EmailProgress, receipt: EmailReceipt): Promise<boolean> {
     for (;;) {

@@ -9,6 +9,9 @@ export const queuedEmailType = 'email_queue:mail';
 /** The name of the built-in handler that sends queued emails. */
 export const queuedEmailHandler = 'email-queue';
 
+/** The reason with which a queued email is skipped after its `expiresAt`. */
+export const emailExpiredReason = 'email_expired';
+
 /** Returns the subject of a queued email's event, given the HMAC of its first address in hexadecimal. */
 export const addressSubject = (digest: string): string => `email-to:${digest}`;
 

@@ -66,7 +66,7 @@ export function messagePage(view: View, facts: MessageFacts): PageContent {
   // The page of a handler's delivery is about that run, regardless of what else its event caused.
   const isAlone = all.length <= 1 || hasHandlers(delivery.channel);
   const title = isAlone
-    ? ((paused ? undefined : queuedEmailHeadline(delivery)) ?? explanation.headline)
+    ? ((paused ? undefined : queuedEmailHeadline(delivery, view.clock.now)) ?? explanation.headline)
     : [reachHeadline(all)];
   const named = withEmailNamed(withTickNamed(delivery));
   const about = [named.title, named.subject, named.customer].filter((each) => typeof each === 'string');

@@ -10,6 +10,7 @@ import {
   queuedEmailHandler,
   queuedEmailType,
 } from '../../../../queue/src';
+import { dayMs } from '../../../../utils/src';
 import type { Sentence } from '../view/clock';
 import { jsonExcerpt } from '../view/json-excerpt';
 
@@ -20,6 +21,9 @@ import { jsonExcerpt } from '../view/json-excerpt';
 
 /** How many addresses of one option, such as `bcc`, a page shows. */
 const maxShownAddresses = 20;
+
+/** A headline leaves out an expiry that is further away, because its dates have no year. */
+const maxShownExpiryMs = 180 * dayMs;
 
 /** The fields of a delivery or table row that get words here. */
 interface NamedFields {
@@ -58,18 +62,22 @@ export function addressSubjectOf(delivery: DeliveryDetail): string | null {
 }
 
 /** Returns a headline that speaks of the email instead of its handler, or undefined if the usual one is as good. */
-export function queuedEmailHeadline(delivery: DeliveryDetail): Sentence | undefined {
+export function queuedEmailHeadline(delivery: DeliveryDetail, now: Date): Sentence | undefined {
   const { status, lastError, settledAt, inFlight } = delivery;
   if (!isQueuedEmail(delivery)) return undefined;
   if (status === 'succeeded' && lastError === null) {
     return ['The relay accepted this email', ...(settledAt ? [' at ', settledAt] : [])];
   }
   if (status === 'succeeded') return ['This email was skipped'];
-  if (status === 'failed') {
-    return [lastError === 'no_answer' ? 'This email may not have been sent' : 'This email was not sent'];
-  }
-  if (status !== 'pending') return undefined;
-  return [inFlight ? 'This email is being sent' : 'This email has not been sent yet'];
+  if (status === 'failed' && lastError === 'no_answer') return ['This email may not have been sent'];
+  if (status === 'cancelled') return undefined;
+  if (status === 'pending' && inFlight) return ['This email is being sent'];
+  // Users who may not see the payload don't see the expiry either.
+  const { expiresAtMs = Infinity } = Object(delivery.payload) as { expiresAtMs?: number };
+  const untilExpiryMs = expiresAtMs - now.getTime();
+  if (untilExpiryMs <= 0) return ['This email expired at ', new Date(expiresAtMs), ', and will not be sent'];
+  const expiry = untilExpiryMs > maxShownExpiryMs ? [] : [', and expires at ', new Date(expiresAtMs)];
+  return [status === 'failed' ? 'This email was not sent' : 'This email has not been sent yet', ...expiry];
 }
 
 /** Renders the recipients of a queued email, or the reason why they can't be read. */

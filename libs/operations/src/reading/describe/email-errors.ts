@@ -1,5 +1,5 @@
 import { explainConnectionError, isRelayError } from '../../../../monitoring/src';
-import { emailHandlersChannel, webhooksChannel } from '../../../../queue/src';
+import { emailExpiredReason, emailHandlersChannel, webhooksChannel } from '../../../../queue/src';
 
 /*
  * What the stored error of an email means, for support. The text of a reply is never stored, and relays and providers
@@ -66,6 +66,7 @@ const sharedSentences = new Map([
   ['no_answer', 'The relay hasn’t confirmed the email, but may still send it. Its log shows whether it has.'],
   ['unknown_key', 'The email can’t be decrypted, because encryptionKeys lacks its key.'],
   ['wrong_key', 'The email can’t be decrypted, because encryptionKeys has another key under the id of its key.'],
+  [emailExpiredReason, 'The email expired before it could be sent, so it was deleted.'],
   ['email_deleted', 'The email was deleted after it was sent, so it can’t be sent again.'],
   [
     'email_missing',

@@ -1,5 +1,6 @@
 import type { BuiltInEventSource } from '../../core/delivery/built-in-event';
 import type { Delivery } from '../../core/delivery/delivery';
+import { type Claim, databaseNow } from '../../core/delivery/row';
 
 /**
  * The key under which the package's own channels expose their {@link Tuning}.
@@ -42,6 +43,11 @@ export interface Tuning {
    * among all handlers. Otherwise, it gets the handlers in the order of their names.
    */
   readonly claimsOldestByHand?: boolean;
+  /**
+   * Returns the time from which the channel skips a delivery, in ms since 1970. The delivery then reaches the channel
+   * regardless of its age, and doesn't wait for the rest of its backoff.
+   */
+  readonly expiryOf?: (delivery: Delivery) => number | undefined;
   /** The limits of the channel's handlers, if its lanes are handlers; see `handler-rows.ts`. */
   readonly handlers?: HandlersTuning;
 }
@@ -77,6 +83,15 @@ export const rulesOf = (
   { instance }: { readonly instance: { readonly [tuning]?: Tuning } },
   lane: string | null,
 ): HandlerRules | undefined => (lane === null ? undefined : instance[tuning]?.handlers?.rules.get(lane));
+
+/** Returns the ms until a claimed delivery's `Tuning.expiryOf`, by the database's clock, or `Infinity` without one. */
+export function untilExpiryMs(
+  { instance }: { readonly instance: { readonly [tuning]?: Tuning } },
+  claim: Claim,
+): number {
+  const expiry = instance[tuning]?.expiryOf?.(claim.delivery);
+  return expiry === undefined ? Infinity : expiry - databaseNow(claim);
+}
 
 /** Returns the names of the handlers that have this rule. */
 export const handlersWith = (handlers: HandlersTuning | undefined, rule: keyof HandlerRules): string[] =>

@@ -1,7 +1,7 @@
 import { DeliveriesLogger } from '../../../../options/src';
 import type { Channel } from '../../channels/registry/channel-registry';
 import type { KnownHandlers } from '../../channels/registry/known-handlers';
-import { type StartLimit, tuning } from '../../channels/registry/tuning';
+import { type StartLimit, tuning, untilExpiryMs } from '../../channels/registry/tuning';
 import { hasLatestOnlyKey, replacedError } from '../../core/delivery/handler-rows';
 import { failed, kindOfThrown, type Outcome, retry, skipped } from '../../core/delivery/outcome';
 import { type Claim, databaseNow } from '../../core/delivery/row';
@@ -101,6 +101,8 @@ export class Admission {
   /** Fails a delivery that has expired, or has crashed too many workers. */
   private checkAgeAndCrashes(call: Call): ReturnType<AdmissionStep> {
     const { channel, first } = call;
+    // The channel skips this delivery, which must not count as a failure.
+    if (untilExpiryMs(channel, first) <= 0) return undefined;
     const { handlers } = this.parts;
     const now = databaseNow(first);
     const check = (maxAge: number): CallResult | undefined => {

@@ -1,4 +1,4 @@
-import { tuning } from '../../channels/registry/tuning';
+import { tuning, untilExpiryMs } from '../../channels/registry/tuning';
 import type { Claimer } from '../claim/claimer';
 import { handlerChannels, hasLatestOnlyKey } from '../../core/delivery/handler-rows';
 import { type Claim, databaseNow, isOrdered, type SendOutcome } from '../../core/delivery/row';
@@ -317,6 +317,7 @@ function decide(
     busyFor,
     sinceAccepted: now - claim.waitingSince,
     untilDeadline: deadline ? deadline.getTime() - now : undefined,
+    untilExpiry: untilExpiryMs(call.channel, claim),
     untilPlanned: claim.plannedAt === null ? undefined : claim.plannedAt - now,
     untilBackoffEnd: (claim.backoffDueAt ?? 0) - now,
     isCatchingUp,

@@ -1,3 +1,4 @@
+import { untilExpiryMs } from '../../channels/registry/tuning';
 import type { Attempt, Delivery } from '../../core/delivery/delivery';
 import type { Receipt } from '../../core/delivery/outcome';
 import { AttemptInFlight } from './attempt-in-flight';
@@ -22,6 +23,12 @@ export function deliveriesOfCall(delivery: Delivery, attempt: Attempt): Delivery
 export function readWithClaim(delivery: Delivery, attempt: Attempt): unknown {
   const claim = callOf(attempt)?.first;
   return claim?.delivery === delivery ? claim.extra : undefined;
+}
+
+/** Whether the attempt's delivery has reached its `Tuning.expiryOf`. */
+export function isPastExpiry(attempt: Attempt): boolean {
+  const call = callOf(attempt);
+  return call !== undefined && untilExpiryMs(call.channel, call.first) <= 0;
 }
 
 /** Whether the attempt is made despite the hold of its lane. */

@@ -13,6 +13,8 @@ export interface SettlementAges {
   readonly busyFor?: number | undefined;
   /** Time until the delivery's deadline, in ms; undefined if it has none. */
   readonly untilDeadline: number | undefined;
+  /** The time until the channel skips the delivery, in ms; see `Tuning.expiryOf`. */
+  readonly untilExpiry?: number;
   /** The time until the next regular attempt, in ms. It is set only for an extra attempt. */
   readonly untilPlanned?: number | undefined;
   /** The time until the end of the last random backoff, in ms. It is positive if a catch-up has cut that short. */
@@ -67,6 +69,9 @@ const maxGrownHoldMs = 5 * minuteMs;
  * otherwise fail the delivery as expired.
  */
 const copiesShareOfMaxAge = 0.8;
+
+/** How long after its expiry a delivery is due. The worker only estimates the database's clock, and may be ahead. */
+const expiryMarginMs = 1_000;
 
 /** Contents of an attempt's row. A plain success has none. */
 interface SettledAttempt {
@@ -138,6 +143,12 @@ function decideRetry(
   const maxAge = isOnlyForCopies ? limits.maxAge * copiesShareOfMaxAge : limits.maxAge;
   const isTooLate = ages.sinceAccepted + dueIn > maxAge || dueIn > (ages.untilDeadline ?? Infinity);
   if (isOnlyForCopies && (isOutOfAttempts || isTooLate)) return { status: 'succeeded' };
+  const { untilExpiry = Infinity } = ages;
+  const expiresFirst = untilExpiry <= (isOutOfAttempts ? 0 : dueIn);
+  if (expiresFirst) {
+    const skippedIn = Math.max(untilExpiry, ages.busyFor ?? 0) + expiryMarginMs;
+    return { status: 'pending', attempt: { outcome: 'retried', error: kind }, dueIn: skippedIn, ...hold };
+  }
   return isOutOfAttempts || isTooLate
     ? { status: 'failed', attempt: { outcome: 'failed', error: kind }, ...hold }
     : { status: 'pending', attempt: { outcome: 'retried', error: kind }, dueIn, ...hold };
