@@ -39,6 +39,7 @@ const firstApplications: Record<Release, FirstApplication> = {
   '1.5.0': { first: 'quick-start', ...handlers },
   '1.6.0': { first: 'quick-start', ...withoutDashboard },
   '1.7.0': { first: 'quick-start', ...withoutDashboard },
+  '1.8.0': { first: 'quick-start', ...withoutDashboard },
 };
 
 const allReleases = Object.keys(firstApplications) as Release[];

@@ -19,6 +19,7 @@ const digests = {
   '1.5.0': 'd9fd4f11cf2424e751e94d0625e36ee74a35c1c4ad1335356d222143423f23b2',
   '1.6.0': 'bf3ad35b1773799f76363468fffec1aba2da1167ba05aeddb83422f6378b8991',
   '1.7.0': '7c751c59aee738638139b2eed5794fe41e3ecdcf100eff9010c2d04f4f07f241',
+  '1.8.0': '9fa97ace6f8cfaa3e8fa3a1672b4aa0b845359dd9b85d65b9b654796f0aa8cf5',
 };
 
 /** What 0.1.0 offered and 1.0.0-rc.1 replaced, with the reason. Nothing of a later release belongs here. */

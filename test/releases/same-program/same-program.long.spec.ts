@@ -11,10 +11,7 @@ import type { Readings } from './shop';
 type Differences = Record<string, [released: unknown, today: unknown]>;
 
 /** The cases whose readings differ on purpose. Empty this list when you add a release. */
-const intended: Partial<Record<CaseName, Differences>> = {
-  // In a failed transaction of TypeORM, the commit rejects instead of `sendMail`, whose caller may not await it.
-  'an awaited email whose transaction has ended': { 'after a swallowed error': ['error', 'resolved'] },
-};
+const intended: Partial<Record<CaseName, Differences>> = {};
 
 jest.setTimeout(600_000);
 const starts = [useRelease(lastRelease), useRelease('today')];

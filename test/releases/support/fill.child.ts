@@ -14,6 +14,7 @@ import {
   withBackOffice,
   withBookings,
   withCampaign,
+  withCatchUps,
   withFormats,
   withHousekeeping,
   withInvoices,
@@ -233,6 +234,10 @@ async function main(): Promise<void> {
     const { fillPartlySentEmail, fillFailedBatch } = require('./fill-retries') as typeof import('./fill-retries');
     await fillPartlySentEmail(url, query, expected, { smtpUrl, keyring: keyringOf('older'), ...api.options() });
     await fillFailedBatch(url, query, expected);
+  }
+
+  if (withCatchUps.includes(release)) {
+    await (require('./fill-outage') as typeof import('./fill-outage')).fillOutage(url, query, expected);
   }
 
   if (withStories.includes(release)) {

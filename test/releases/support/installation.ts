@@ -4,15 +4,16 @@ import { startMailSink } from '../../support/mail-sink';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
 import { backOffice, effectsSql, effectsTable, senders, store } from './back-office';
-import { bookings, subscribe } from './bookings';
+import { bookings, messageOf, subscribe } from './bookings';
 import { emailQueueOf, type View, viewCounter } from './campaign';
-import { type Release, withHousekeeping, withStudio } from '../../support/releases/checkout';
+import { type Release, withCatchUps, withHousekeeping, withStudio } from '../../support/releases/checkout';
 import { copyOfRestored, type Message, moveTimes, readFixture, readRows, restore, type Rows } from './fixture';
 import { housekeeping } from './housekeeping';
 import { Letters, withFormat } from './moved';
 import { startReceiver } from './receiver';
 import { saleEvents } from './release-api';
 import { describeSchema } from './schema';
+import { shipping } from './shipping';
 import { channelOf, keyringOf, patient, type Shop, startShop } from './shop';
 import { studio } from './studio';
 import { verifiedLogout, verifiedWebhook } from './verify';
@@ -60,6 +61,8 @@ export async function installationOf(release: Release, template?: TestDatabase) 
   if (fixture.bookings) providers.push(bookings(handled));
   if (withHousekeeping.includes(release)) providers.push(housekeeping(handled));
   if (withStudio.includes(release)) providers.push(studio(handled));
+  if (withCatchUps.includes(release))
+    providers.push(shipping((parcel) => void handled.push(messageOf('shipping', parcel))));
   if (fixture.moved) providers.push(Letters);
   if (fixture.campaign) providers.push(viewCounter(handled, batchCalls));
   if (fixture.backOffice) await database.query(effectsTable);

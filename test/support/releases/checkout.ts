@@ -17,6 +17,7 @@ export const releases = {
   '1.5.0': 'e174c8d408d3559a145a15b617dd92f1426df5a2',
   '1.6.0': '0a9a352c7a550881ebcee71e432a5eda21b814e6',
   '1.7.0': '4603e0a03c43b70e8c706db2c6f7abf39c5d20c6',
+  '1.8.0': 'b84d6abb8e4f7de843af9aecf4b209dbb604a9e9',
 } as const;
 
 export type Release = keyof typeof releases;
@@ -49,6 +50,9 @@ export const withPartialRetries = withCampaign.slice(1);
 
 /** The releases with dedupe keys for handlers and emails, which `invoices.ts` uses. */
 export const withInvoices = withPartialRetries.slice(1);
+
+/** The releases that catch up after an outage, which `shipping.ts` uses. */
+export const withCatchUps = withInvoices.slice(1);
 
 const root = join(__dirname, '..', '..', '..');
 /** Inside the repository, so that a release finds today's `node_modules`. */
