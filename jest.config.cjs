@@ -13,8 +13,9 @@ const esmOnly = [
   'jose',
   'postgres',
   'promise-breaker',
+  '@fastify/middie',
+  'path-to-regexp',
   ...(process.env.TEST_LONG || process.env.TEST_NEWEST ? ['@mikro-orm', 'drizzle-orm-1', 'kysely', 'svix'] : []),
-  ...(process.env.TEST_NEWEST ? ['@fastify/middie', 'path-to-regexp'] : []),
 ];
 
 const common = {

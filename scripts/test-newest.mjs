@@ -1,6 +1,6 @@
-// `npm run test:newest -- [arguments of Jest]`: runs the specs of database clients, emails, signatures and HTTP with
-// the newest versions that our ranges admit. It works on a copy of the repository, so that child processes load those
-// versions too, and the lock file stays as it is.
+// `npm run test:newest -- [arguments of Jest]`: runs the specs of the start, database clients, emails, signatures and
+// all HTTP adapters with the newest versions that our ranges admit. It works on a copy of the repository, so that child
+// processes load those versions too, and the lock file stays as it is.
 import { execFile, execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
@@ -16,7 +16,8 @@ const packages = [
   ['nodemailer', '@nestjs-modules/mailer', '@nestjs/mail'],
   ['standardwebhooks', 'svix', 'stripe', 'twilio', '@octokit/webhooks-methods', 'jose'],
   ['undici', 'handlebars'],
-  ['common', 'core', 'testing', 'platform-express', 'platform-fastify'].map((name) => `@nestjs/${name}`),
+  ['common', 'core', 'testing', 'microservices'].map((name) => `@nestjs/${name}`),
+  ['express', 'fastify', 'node'].map((adapter) => `@nestjs/platform-${adapter}`),
 ].flat();
 
 const specs = [
@@ -24,7 +25,8 @@ const specs = [
   'test/handlers/(clients|transaction-packages)',
   'test/webhooks/endpoints/publish/publish-clients',
   'test/(email|backchannel-logout|outbound-http)/',
-  'test/webhooks/(core/vectors|receiving/receive|outbox/outbox.slow|receiving/inbox/recipes)',
+  'test/webhooks/(core/vectors|receiving/receive|outbox/outbox.slow|receiving/inbox/(hosts|http|recipes))',
+  'test/(queue/startup|deliveries|pages)/',
   'test/docs/(webhook-portal|customer-guide)',
   'test/package/(private-members|side-effects/)',
 ];

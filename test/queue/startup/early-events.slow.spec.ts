@@ -1,4 +1,5 @@
 import { Global, Inject, Injectable, Logger, Module, type ModuleMetadata, type Provider } from '@nestjs/common';
+import { ModuleRef } from '@nestjs/core';
 import {
   DeliveriesModule,
   type DeliveriesOptions,
@@ -148,9 +149,11 @@ describe.each([
   @Global()
   @Module({})
   class Seeds {
-    constructor(private readonly recorder: DeliveryRecorder) {}
+    constructor(private readonly moduleRef: ModuleRef) {}
     async onModuleInit(): Promise<void> {
-      const recorded = how === 'emit' ? this.recorder.emit(noted('early')) : note(this.recorder, 'early');
+      // From NestJS 12.8 on, a module that injected the recorder would start after ours.
+      const recorder = this.moduleRef.get(DeliveryRecorder, { strict: false });
+      const recorded = how === 'emit' ? recorder.emit(noted('early')) : note(recorder, 'early');
       await recorded.catch((error: unknown) => (refusal = error));
     }
   }

@@ -1,6 +1,6 @@
 // Nest calls no lifecycle hook in an application that only starts its microservices, so no worker starts either.
 import { Controller, Global, Inject, Logger, Module, type ModuleMetadata, Scope } from '@nestjs/common';
-import { NestFactory, REQUEST } from '@nestjs/core';
+import { ModuleRef, NestFactory, REQUEST } from '@nestjs/core';
 import { ClientProxyFactory, MessagePattern, Transport } from '@nestjs/microservices';
 import { DeliveriesModule, DeliveryRecorder } from 'nest-deliveries';
 import type { AddressInfo, Server } from 'node:net';
@@ -112,5 +112,24 @@ it("does not warn of an event from a factory, or from a global module's onModule
   await app.init();
 
   expect(await fixture.ended()).toHaveLength(2);
+  expect(warnings).not.toContainEqual(warning);
+});
+
+// Since NestJS 12.8, such a module starts before all of ours, because it injects nothing from them.
+it('does not warn of an event from a global module that looks the recorder up', async () => {
+  @Global()
+  @Module({})
+  class Seeds {
+    constructor(@Inject(ModuleRef) private readonly moduleRef: ModuleRef) {}
+
+    async onModuleInit() {
+      await this.moduleRef.get(DeliveryRecorder, { strict: false }).emit(paid);
+    }
+  }
+  const app = await create({ imports: [Seeds] });
+
+  await app.init();
+
+  expect(await fixture.ended()).toHaveLength(1);
   expect(warnings).not.toContainEqual(warning);
 });

@@ -1,5 +1,5 @@
 import { Injectable } from '@nestjs/common';
-import { DiscoveryService } from '@nestjs/core';
+import { DiscoveryService, ModulesContainer } from '@nestjs/core';
 import { DeliveriesLogger } from '../../../../options/src';
 import type { ProviderWrapper } from '../../channels/registry/early-events';
 import { Queue } from '../../database/queue';
@@ -11,6 +11,13 @@ import { Queue } from '../../database/queue';
 const isBeingCreated = ({ settlementSignal }: ProviderWrapper): boolean => settlementSignal?.['completed'] === false;
 
 /**
+ * Whether NestJS 12.8 or later has begun to call the hooks. It gives the global modules their priorities at that point,
+ * and starts them before the module that cancels the warning.
+ */
+const hasOrderedHooks = (modules: ModulesContainer): boolean =>
+  [...modules.values()].some((entry) => 'hooksPriority' in entry && Number(entry.hooksPriority) > 0);
+
+/**
  * Warns once if something is recorded after Nest has created all providers, but before it has called any
  * `onModuleInit`. Nest does nothing by itself between these two steps, and `startAllMicroservices` omits the second.
  */
@@ -19,6 +26,7 @@ export class MissingInitWarning {
   constructor(
     private readonly queue: Queue,
     private readonly discovery: DiscoveryService,
+    private readonly modules: ModulesContainer,
   ) {
     queue.start.onEarlyRecording = () => this.warnIfCreated();
   }
@@ -32,6 +40,7 @@ export class MissingInitWarning {
     // An async factory may record while Nest is still creating the application.
     if (this.discovery.getProviders().some(isBeingCreated)) return;
     this.cancel();
+    if (hasOrderedHooks(this.modules)) return;
     new DeliveriesLogger().warn(
       'This process records deliveries, but sends none until Nest has initialized the application, which ' +
         'startAllMicroservices() does not do. Await app.init() or app.listen() first.',
