@@ -15,7 +15,7 @@ const isBeingCreated = ({ settlementSignal }: ProviderWrapper): boolean => settl
  * and starts them before the module that cancels the warning.
  */
 const hasOrderedHooks = (modules: ModulesContainer): boolean =>
-  [...modules.values()].some((entry) => 'hooksPriority' in entry && Number(entry.hooksPriority) > 0);
+  [...modules.values()].some((entry) => Object(entry).hooksPriority > 0);
 
 /**
  * Warns once if something is recorded after Nest has created all providers, but before it has called any
