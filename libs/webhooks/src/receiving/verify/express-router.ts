@@ -50,10 +50,19 @@ export class ExpressRouter implements MiddlewareRouter {
       );
     };
     if (!this.webhookLayers.some(matchesRequest)) return undefined;
-    const first = this.stack.find(matchesRequest);
+    const first = this.stack.find((layer) => matchesRequest(layer) && answersRequests(layer));
     return first && this.webhookLayers.includes(first) ? lastRouteHandler(first) : undefined;
   }
 }
 
 /** Returns the last handler of an Express route, which is the one that responds. */
 const lastRouteHandler = ({ route }: Layer): Handler => route!.stack.at(-1)!.handle;
+
+/**
+ * Whether a route responds, instead of passing requests on. Nest adds the middleware of `forRoutes` as routes too, but
+ * only the handlers of controllers have the metadata `path`. A handler without the parameter `next` always responds.
+ */
+function answersRequests(layer: Layer): boolean {
+  const handler = lastRouteHandler(layer);
+  return routeMarkFromHandler(handler) !== undefined || Reflect.hasMetadata('path', handler) || handler.length < 3;
+}

@@ -1,0 +1,90 @@
+// On Express, Nest registers the middleware of `forRoutes` as routes, which match before the route that answers.
+import {
+  Body,
+  Controller,
+  HttpCode,
+  type MiddlewareConsumer,
+  Module,
+  type NestModule,
+  Post,
+  RequestMethod,
+} from '@nestjs/common';
+import { signStandard, StandardSecret, VerifyWebhook, WebhooksModule } from 'nest-deliveries/webhooks';
+import { randomBytes } from 'node:crypto';
+import { compileDeliveriesApp } from '../../support/deliveries-app';
+import { useApp } from '../../support/fixture';
+import { createHttpApp, type Platform, platforms } from '../../support/http-platforms';
+import { firstInCi } from '../../support/long-run';
+
+const fixture = useApp({ database: 'shared' });
+const secret = new StandardSecret(`whsec_${randomBytes(32).toString('base64')}`);
+/** Above the 100 kB that Express parses by default. */
+const largeLength = 150_000;
+
+@Controller('hooks')
+class Hooks {
+  @Post('own')
+  @HttpCode(200)
+  own(@Body('note') note: string): string {
+    return `own ${note.length}`;
+  }
+
+  @Post(':source')
+  @HttpCode(200)
+  @VerifyWebhook('partner')
+  take(@Body('note') note: string): string {
+    return `verified ${note.length}`;
+  }
+}
+
+type Routes = Parameters<ReturnType<MiddlewareConsumer['apply']>['forRoutes']>[0];
+
+async function start(platform: Platform, routes: Routes, addRoutes?: (instance: any) => void) {
+  let passedCount = 0;
+  @Module({ controllers: [Hooks] })
+  class Shop implements NestModule {
+    configure(consumer: MiddlewareConsumer): void {
+      const count = (_request: unknown, _response: unknown, next: () => void): void => {
+        passedCount += 1;
+        next();
+      };
+      consumer.apply(count).forRoutes(routes);
+    }
+  }
+  const imports = [WebhooksModule.forRoot({ receive: { partner: { standard: [secret] } } }), Shop];
+  const module = await compileDeliveriesApp(fixture.database.url, [], { run: [], imports });
+  const app = fixture.keep(createHttpApp(module, platform, { logger: false, forceCloseConnections: true }));
+  addRoutes?.(app.getHttpAdapter().getInstance());
+  await app.listen(0, '127.0.0.1');
+
+  async function post(path: string, length: number): Promise<string> {
+    const body = Buffer.from(JSON.stringify({ note: 'x'.repeat(length) }));
+    const message = { id: randomBytes(8).toString('hex'), timestamp: Math.floor(Date.now() / 1_000), body };
+    const headers = { 'content-type': 'application/json', ...signStandard([secret], message) };
+    const response = await fetch(`${await app.getUrl()}/hooks/${path}`, { method: 'POST', headers, body });
+    return response.ok ? await response.text() : String(response.status);
+  }
+  return { post, passedCount: () => passedCount };
+}
+
+describe.each(firstInCi(platforms))('on %s', (platform) => {
+  it.each<[string, Routes]>([
+    ['its controller', Hooks],
+    ['all routes, as nestjs-pino adds it', { path: '*', method: RequestMethod.ALL }],
+    ['its path and method', { path: 'hooks/partner', method: RequestMethod.POST }],
+  ])('verifies small and large webhooks behind a middleware for %s', async (_, routes) => {
+    const { post, passedCount } = await start(platform, routes);
+
+    expect([await post('partner', 5), await post('partner', largeLength)]).toEqual(['verified 5', 'verified 150000']);
+    expect(passedCount()).toBe(2);
+  });
+});
+
+it("leaves earlier routes of the application to Express's parser", async () => {
+  const { post } = await start('express', Hooks, (express) => {
+    express.post('/hooks/plain', (request: any, response: any) => response.send(`read early: ${'rawBody' in request}`));
+  });
+
+  expect([await post('own', 5), await post('own', largeLength)]).toEqual(['own 5', '413']);
+  expect(await post('plain', 5)).toBe('read early: false');
+});
