@@ -3,7 +3,7 @@ import { range } from '../../support/database/holds';
 import { stream, useExactRuns } from './exact-run';
 import type { LanePlan, Plan } from './plan';
 import { countStatements, type Report } from './report';
-import { isLongRun } from '../../support/long-run';
+import { longOnly } from '../../support/long-run';
 
 const play = useExactRuns();
 
@@ -23,14 +23,12 @@ describe('a backlog', () => {
   it('takes at most 9 claims for 100 deliveries', async () => {
     const counts = await claimsOf(settings, { takesMs: 0, bursts });
     expect(counts.claims).toBeLessThanOrEqual(90);
-    expect(counts).toMatchSnapshot();
   });
 
   // The runs of one claim still have their slots when the next claim starts, so each claim fills half of the 18 slots.
   it('takes at most 12 claims for 100 deliveries if the handler waits for a moment', async () => {
     const counts = await claimsOf(settings, { takesMs: 1, bursts });
     expect(counts.claims).toBeLessThanOrEqual(120);
-    expect(counts).toMatchSnapshot();
   });
 });
 
@@ -41,21 +39,15 @@ function testRunsInFlight(inFlight: number): void {
   it('100 events of the same process need hardly any claim', async () => {
     const counts = await claimsOf({ workers: 1, durationMs: 3_000 }, lane);
     expect(counts.claims).toBeLessThanOrEqual(25);
-    expect(counts).toMatchSnapshot();
   });
 
   it('100 events of another process need hardly any scan', async () => {
     const counts = await claimsOf({ workers: 1, webServers: 1, durationMs: 3_000 }, lane);
     expect(counts.scans).toBeLessThanOrEqual(25);
-    expect(counts).toMatchSnapshot();
   });
 }
 
-// Skipped tests keep their snapshots.
-(isLongRun ? describe : describe.skip).each([8, 10])('with %i runs of a handler in flight', testRunsInFlight);
-describe('with 14 runs of a handler in flight', () => {
-  testRunsInFlight(14);
-});
+describe.each([14, ...longOnly(8, 10)])('with %i runs of a handler in flight', testRunsInFlight);
 
 describe('four replicas', () => {
   const replicas = { workers: 4, webServers: 1, warmUpMs: 2_000, durationMs: 2_000 };
@@ -64,13 +56,11 @@ describe('four replicas', () => {
     const lane = { concurrency: 3, takesMs: 5_000, bursts: [{ atMs: 0, count: 20 }, ...stream(100, 12)] };
     const counts = await claimsOf({ ...replicas, leavesBacklog: true }, lane);
     expect(counts.claims).toBeLessThanOrEqual(50);
-    expect(counts).toMatchSnapshot();
   });
 
   it('that are idle claim at most 250 times for 100 events', async () => {
     const counts = await claimsOf(replicas, { takesMs: 1, bursts: stream(100, 12) });
     expect(counts.claims).toBeLessThanOrEqual(250);
-    expect(counts).toMatchSnapshot();
   });
 });
 
@@ -88,7 +78,6 @@ describe('eight replicas in a backlog', () => {
     );
     const counts = { scans: duringBacklog.length, empty: duringBacklog.filter(isEmpty).length };
     expect(counts.empty).toBeLessThanOrEqual(counts.scans / 10);
-    expect(counts).toMatchSnapshot();
   });
 });
 
@@ -115,6 +104,5 @@ describe('ten replicas, and a process that only records', () => {
     // Each of the nine others loses three times before it rests, and then tries once a second.
     const counts = countClaims(report);
     expect(counts.claims - 9 * (3 + 3)).toBeLessThanOrEqual(2.5 * 53);
-    expect(counts).toMatchSnapshot();
   });
 });

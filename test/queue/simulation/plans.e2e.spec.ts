@@ -1,5 +1,6 @@
-import { unexpectedDifferences, withRun } from './problems';
-import { lastRelease } from './intended-differences';
+import { lastRelease } from '../../support/releases/checkout';
+import { compare } from './compare';
+import { withRun } from './problems';
 import { drainsBesideRates, type PlanName, plans, plansWithoutCalls } from './plans';
 import { countStatements, type Report } from './report';
 import { useSimulator } from './simulator';
@@ -28,8 +29,7 @@ test.each(planNames)('%s breaks no rule', async (name) => {
 longTest.each(planNames)(`%s goes no worse than on ${lastRelease}`, async (name) => {
   const run = { seed: 1, plan: plans[name] };
   const [report, releasedReport] = await Promise.all([reportOf(name), released.play(run)]);
-  const differences = unexpectedDifferences(name, releasedReport, report);
-  expect(withRun(run, differences)).toEqual([]);
+  expect(withRun(run, compare(releasedReport, report))).toEqual([]);
 });
 
 const { failedInFormat, cancelled, ...mainKinds } = plansWithoutCalls;
@@ -148,6 +148,11 @@ const faults = Object.keys(plantedFaults) as RuleName[];
 test.each(firstInCi(faults, 2))('the rule %s catches its planted fault', async (fault) => {
   const { violations } = await today.play({ seed: 1, plan: plantedFaults[fault].plan, fault });
   expect(violations.map(({ rule }) => rule)).toContain(fault);
+});
+
+longTest.each(faults)('without its fault, the plan for %s is clean', async (rule) => {
+  const run = { seed: 1, plan: plantedFaults[rule].plan };
+  expect(withRun(run, (await today.play(run)).violations)).toEqual([]);
 });
 
 /** The trigger's 100 ms, and the round trips of the operator's transaction. */

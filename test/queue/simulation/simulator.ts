@@ -41,6 +41,9 @@ export type AnyRun = Run | BacklogRun | ThrottlingRun | OutageRun;
 /** What the driver adds to the result of every run. */
 export type Traced<Result> = Result & Pick<Report, 'traceHash' | 'trace' | 'isReplayable'>;
 
+/** The seed of the throttling tests, or the first of several. `TEST_SEED` shows whether a test passes only by luck. */
+export const firstSeed = Number(process.env.TEST_SEED ?? 1);
+
 /** The applications of past runs stay in memory, so the child is replaced after this many. */
 const maxRunsPerChild = 60;
 
@@ -59,7 +62,7 @@ export class Simulator {
     return this.send({ seed: backlog.seed, backlog });
   }
 
-  playThrottling(throttling: ThrottlingPlan, seed = 1): Promise<Traced<ThrottlingReport>> {
+  playThrottling(throttling: ThrottlingPlan, seed = firstSeed): Promise<Traced<ThrottlingReport>> {
     return this.send({ seed, throttling });
   }
 

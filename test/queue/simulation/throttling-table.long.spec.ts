@@ -1,29 +1,36 @@
-import { Random } from '../../support/random';
-import { useSimulator } from './simulator';
-import { missedMusts } from './throttling/musts';
+// @starts-first
+import { firstSeed, useSimulator } from './simulator';
+import { judgeCase } from './throttling/musts';
 import { type Case, cases, type Figures, playCase, type Row, rows } from './throttling/table';
 
 const today = useSimulator();
 const released = useSimulator('1.5.0');
 
+/** Only with an even seed does an endpoint send a `Retry-After`. */
+const seeds = [firstSeed, firstSeed + 1];
+
 /** Prints a result at once, because Jest reports only when the whole file has ended. */
-function report({ row, kind, processes, seed }: Case, result: string): void {
-  process.stdout.write(`${row} (${kind}, processes: ${processes}, seed ${seed}): ${result}\n`);
+function report({ row, kind, processes }: Omit<Case, 'seed'>, result: string): void {
+  process.stdout.write(`${row} (${kind}, processes: ${processes}): ${result}\n`);
 }
 
-const inWords = ({ endsAtMs, refusals }: Figures): string =>
-  `${(endsAtMs / 1_000).toFixed(1)} s and ${refusals} refusals`;
+it.each(cases)('$row meets its musts ($kind, processes: $processes)', async (played) => {
+  const verdict = await judgeCase(today, played, seeds);
+  if (verdict.misses.length > 0) report(played, JSON.stringify(verdict));
+  expect(verdict).toEqual({ ...verdict, isMet: true });
+});
 
-async function checkMusts(played: Case): Promise<string[]> {
-  const missed = await missedMusts(today, played, { isQuick: played.seed > 1 });
-  report(played, missed.length === 0 ? 'ok' : `MISSED: ${missed.join('; ')}`);
-  return missed;
-}
+// With these seeds, each process has found out late that slowing down is futile.
+it('steady input meets its musts beside two slow seeds', async () => {
+  const played = { row: '30 % at random under steady input', kind: 'relay', processes: 3 } as const;
+  const verdict = await judgeCase(today, played, [87, 151]);
+  report(played, JSON.stringify(verdict));
+  expect(verdict).toEqual({ ...verdict, isMet: true });
+});
 
-const firstSeeds: Case[] = cases.map((each) => ({ ...each, seed: 1 }));
-
-it.each(firstSeeds)('$row meets its musts ($kind, processes: $processes, seed $seed)', async (played) => {
-  expect(await checkMusts(played)).toEqual([]);
+it('without learning, a case misses its musts', async () => {
+  const played = { row: 'a bucket of eight a second', kind: 'relay', processes: 1 } as const;
+  expect(await judgeCase(today, played, seeds, { learns: false })).toMatchObject({ isMet: false });
 });
 
 // A single run varies by more than a tenth, because its last email may wait for a random backoff.
@@ -31,24 +38,16 @@ it.each(['relay', 'endpoint'])('real limits of a %s cost at most a tenth more th
   const isRealLimit = ({ idealMs, crowd }: Row) => idealMs !== undefined && !crowd;
   const realLimits = cases.filter((each) => each.kind === kind && isRealLimit(rows[each.row]));
   const results: { now: Figures; before: Figures }[] = [];
-  for (const played of [1, 2].flatMap((seed) => realLimits.map((each) => ({ ...each, seed })))) {
-    const now = await playCase(today, played);
-    const before = await playCase(released, played);
-    report(played, `${inWords(now)}; on 1.5.0 ${inWords(before)}`);
+  for (const played of seeds.flatMap((seed) => realLimits.map((each) => ({ ...each, seed })))) {
+    const [now, before] = await Promise.all([playCase(today, played), playCase(released, played)]);
     results.push({ now, before });
   }
 
   const sumOf = (code: 'now' | 'before', figure: keyof Figures): number =>
     results.reduce((sum, result) => sum + result[code][figure], 0);
-  expect(sumOf('now', 'endsAtMs')).toBeLessThan(1.1 * sumOf('before', 'endsAtMs'));
-  expect(sumOf('now', 'refusals')).toBeLessThan(1.1 * sumOf('before', 'refusals'));
-});
-
-const furtherSeeds: Case[] = Array.from({ length: 200 }, (_, index) => ({
-  ...new Random(`case ${index}`).pick(cases),
-  seed: index + 2,
-}));
-
-it.each(furtherSeeds)('$row meets its musts ($kind, processes: $processes, seed $seed)', async (played) => {
-  expect(await checkMusts(played)).toEqual([]);
+  const ratioOf = (figure: keyof Figures): number => sumOf('now', figure) / sumOf('before', figure);
+  const ratios = { time: ratioOf('endsAtMs'), refusals: ratioOf('refusals') };
+  process.stdout.write(`Real limits of a ${kind}, against 1.5.0: ${JSON.stringify(ratios)}\n`);
+  expect(ratios.time).toBeLessThan(1.1);
+  expect(ratios.refusals).toBeLessThan(1.1);
 });

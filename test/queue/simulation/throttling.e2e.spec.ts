@@ -2,7 +2,7 @@ import { useSimulator } from './simulator';
 import { acceptedOf, linkWaits, refusalsInSecondHalf, timeOfAccepted } from './throttling/figures';
 import type { ReceiverPlan, ThrottlingPlan } from './throttling/plan';
 import { bucket } from './throttling/plans';
-import { missedMusts } from './throttling/musts';
+import { judgeCase } from './throttling/musts';
 import type { Case } from './throttling/table';
 import { firstInCi, isLongRun, longOnly } from '../../support/long-run';
 
@@ -145,6 +145,7 @@ it.each<Case>([
     { row: 'a full mailbox under steady input', kind: 'endpoint', processes: 1, seed: 2 },
     { row: 'a limit for one domain', kind: 'relay', processes: 1, seed: 1 },
   ),
-])('$row meets its musts ($kind, processes: $processes)', async (played) => {
-  expect(await missedMusts(simulator, played, { isQuick: !isLongRun })).toEqual([]);
+])('$row meets its musts ($kind, processes: $processes)', async ({ seed, ...played }) => {
+  const verdict = await judgeCase(simulator, played, [seed], { isQuick: !isLongRun });
+  expect(verdict).toEqual({ ...verdict, isMet: true });
 });

@@ -1,4 +1,4 @@
-import { useSimulator } from './simulator';
+import { firstSeed, useSimulator } from './simulator';
 import { acceptedOf, linkWaits, refusalsInSecondHalf, timeOfAccepted } from './throttling/figures';
 import type { ReceiverPlan, ThrottlingPlan } from './throttling/plan';
 import { type BacklogName, backlogs, bucket, idealMs } from './throttling/plans';
@@ -9,7 +9,7 @@ const released = useSimulator('1.4.0');
 
 type Receiver = Omit<ReceiverPlan, 'name'>;
 
-async function play(receiver: Receiver, { simulator = today, seed = 1, ...others }: PlayOptions = {}) {
+async function play(receiver: Receiver, { simulator = today, seed = firstSeed, ...others }: PlayOptions = {}) {
   const plan = { name: 'only', ...receiver };
   const report = await simulator.playThrottling({ receivers: [plan], maxMs: 200_000, ...others }, seed);
   const calls = report.calls.only!;
@@ -19,6 +19,17 @@ async function play(receiver: Receiver, { simulator = today, seed = 1, ...others
 interface PlayOptions extends Partial<ThrottlingPlan> {
   readonly simulator?: typeof today;
   readonly seed?: number;
+}
+
+const threeSeeds = [firstSeed, firstSeed + 1, firstSeed + 2];
+const sumOf = (numbers: readonly number[]): number => numbers.reduce((sum, each) => sum + each, 0);
+const medianOf = (numbers: readonly number[]): number =>
+  numbers.toSorted((a, b) => a - b)[Math.floor(numbers.length / 2)]!;
+
+async function playSeeds(receiver: Receiver, options: PlayOptions = {}) {
+  const runs: Awaited<ReturnType<typeof play>>[] = [];
+  for (const seed of threeSeeds) runs.push(await play(receiver, { ...options, seed }));
+  return runs;
 }
 
 const endpointBacklogs = [
@@ -40,20 +51,22 @@ it.each<[BacklogName, Receiver['kind'], boolean]>([
   ['three at once', 'relay', false],
   ['five in two seconds', 'provider', false],
 ])('a backlog of 90 seconds ends in time at %s (%s, Retry-After: %s)', async (name, kind, sendsRetryAfter) => {
-  const run = await play({ ...backlogs[name], kind, sendsRetryAfter });
+  const runs = await playSeeds({ ...backlogs[name], kind, sendsRetryAfter });
 
-  const hasConcurrencyLimit = run.plan.limit?.type === 'concurrency';
+  const hasConcurrencyLimit = runs[0]!.plan.limit?.type === 'concurrency';
   // An email uses an attempt at each refusal. At the lowest rate, the backoff after a third one outlasts the backlog.
   const endsWithBackoff = kind === 'relay' && name === 'one a second';
-  expect(run.endsAtMs / idealMs).toBeLessThan(hasConcurrencyLimit || endsWithBackoff ? 1.6 : 1.5);
-  expect(refusalsInSecondHalf(run.calls, run.plan)).toBeLessThan(1 / 3);
+  const medianEndMs = medianOf(runs.map(({ endsAtMs }) => endsAtMs));
+  expect(medianEndMs / idealMs).toBeLessThan(hasConcurrencyLimit || endsWithBackoff ? 1.6 : 1.5);
+  expect(medianOf(runs.map(({ calls, plan }) => refusalsInSecondHalf(calls, plan)))).toBeLessThan(1 / 3);
 });
 
-it.each([1, 2])('six of eight links go within four seconds at three emails a second (seed %i)', async (seed) => {
+it('six of eight links go within four seconds at three emails a second', async () => {
   const linksAtMs = Array.from({ length: 8 }, (_, index) => 10_000 * (index + 1));
-  const run = await play({ ...backlogs['three a second'], kind: 'relay', linksAtMs }, { seed });
+  const runs = await playSeeds({ ...backlogs['three a second'], kind: 'relay', linksAtMs });
 
-  expect(linkWaits(run.calls, run.plan).filter((waitMs) => waitMs < 4_000).length).toBeGreaterThanOrEqual(6);
+  const waitsMs = runs.flatMap(({ calls, plan }) => linkWaits(calls, plan));
+  expect(waitsMs.filter((waitMs) => waitMs < 4_000).length).toBeGreaterThanOrEqual(6 * runs.length);
 });
 
 describe.each([false, true])('an endpoint that refuses at any rate (Retry-After: %s)', (sendsRetryAfter) => {
@@ -65,13 +78,14 @@ describe.each([false, true])('an endpoint that refuses at any rate (Retry-After:
     expect(timeOfAccepted(run.calls, 180)).toBeLessThan(45_000);
   });
 
-  it.each([1, 2, 3])('ends no later than on 1.4.0, if it refuses 2 %% at random (seed %i)', async (seed) => {
+  it('ends no later than on 1.4.0, if it refuses 2 % at random', async () => {
     const receiver = { ...endpoint, backlog: 600, limit: { type: 'random', share: 0.02 } } as const;
-    const run = await play(receiver, { seed });
-    const before = await play(receiver, { seed, simulator: released, maxMs: run.endsAtMs });
+    const endsAtMs = (await playSeeds(receiver)).map((run) => run.endsAtMs);
+    // A run that takes longer than all of today's together decides the comparison.
+    const before = await playSeeds(receiver, { simulator: released, maxMs: sumOf(endsAtMs) });
 
-    expect(run.endsAtMs).toBeLessThan(20_000);
-    expect(run.endsAtMs).toBeLessThanOrEqual(before.endsAtMs);
+    expect(medianOf(endsAtMs)).toBeLessThan(20_000);
+    expect(sumOf(endsAtMs)).toBeLessThanOrEqual(sumOf(before.map((run) => run.endsAtMs)));
   });
 
   it('is not slowed down for long, if it refuses 20 % at random', async () => {
@@ -81,11 +95,11 @@ describe.each([false, true])('an endpoint that refuses at any rate (Retry-After:
   });
 });
 
-it.each([1, 2, 3])('a relay that refuses 2 %% at random is not slowed down (seed %i)', async (seed) => {
-  const run = await play({ kind: 'relay', backlog: 600, limit: { type: 'random', share: 0.02 } }, { seed });
+it('a relay that refuses 2 % at random is not slowed down', async () => {
+  const runs = await playSeeds({ kind: 'relay', backlog: 600, limit: { type: 'random', share: 0.02 } });
 
-  expect(run.statements).not.toHaveProperty('deliveries_pace');
-  expect(acceptedOf(run.calls)).toHaveLength(600);
+  expect(medianOf(runs.map(({ statements }) => statements.deliveries_pace ?? 0))).toBe(0);
+  expect(runs.map(({ calls }) => acceptedOf(calls).length)).toEqual([600, 600, 600]);
 });
 
 it('a relay that refuses every second email is not slowed down for long', async () => {

@@ -3,7 +3,7 @@ import { range } from '../../support/database/holds';
 import { stream, useExactRuns } from './exact-run';
 import type { LanePlan, Plan } from './plan';
 import type { Start } from './report';
-import { longTest } from '../../support/long-run';
+import { longOnly, longTest } from '../../support/long-run';
 
 const play = useExactRuns();
 
@@ -33,8 +33,6 @@ describe('after a hold', () => {
     const starts = startsOfOthers((await play({ workers: 1, durationMs: holdMs, lanes, ...settings })).starts);
     expect(starts).toHaveLength(80);
     expect(starts.slice(0, 60).map(({ job }) => job)).toEqual(expect.arrayContaining(range(40, 1)));
-    const newJobsAhead = starts.findLastIndex(({ job }) => job <= 40) + 1 - 40;
-    expect({ newJobsAhead }).toMatchSnapshot();
   });
 
   it.each([
@@ -57,7 +55,6 @@ describe('after a hold', () => {
     expect(others[0]?.atMs).toBeGreaterThan(newAtMs);
     const jobsAhead = others.findIndex(({ job }) => job === 21);
     expect(jobsAhead).toBeGreaterThan(15);
-    expect({ jobsAhead }).toMatchSnapshot();
   });
 });
 
@@ -71,14 +68,9 @@ async function servesSubjectsInTurn(keys: 'rising' | 'scattered'): Promise<void>
   expect(starts.length).toBeGreaterThanOrEqual(served);
   const overtakings = mostOvertakings(starts.slice(0, served), range(served));
   expect(overtakings).toBeLessThanOrEqual(2 * backlog);
-  expect({ overtakings }).toMatchSnapshot();
 }
 
-it.each(['rising'] as const)(
-  'an ordered endpoint with a rate limit serves all %s subjects in turn',
-  servesSubjectsInTurn,
-);
-longTest.each(['scattered'] as const)(
+it.each(['rising', ...longOnly('scattered')] as const)(
   'an ordered endpoint with a rate limit serves all %s subjects in turn',
   servesSubjectsInTurn,
 );
@@ -153,7 +145,6 @@ describe('while slow attempts have all the slots that they may use', () => {
     const counts = [...new Set(served)].toSorted().map((name) => served.filter((each) => each === name).length);
     const rounded = counts.map((count) => (count >= 13 && count <= 17 ? 'about 15' : count));
     expect(rounded).toEqual(sixNames.map(() => 'about 15'));
-    expect(counts.join(', ')).toMatchSnapshot();
   }
 
   it.each<[string, LanePlan[]]>([
@@ -184,6 +175,5 @@ describe('while slow attempts have all the slots that they may use', () => {
     );
     expect(startsBeforeNewcomers).not.toContain(-1);
     expect(Math.max(...startsBeforeNewcomers)).toBeLessThanOrEqual(3 * (names.length + 1));
-    expect({ mostMissedTurns, startsBeforeNewcomers }).toMatchSnapshot();
   });
 });

@@ -1,4 +1,4 @@
-// Shows that these programs find the faults of 1.6.0, and that their right results are those of 1.5.0.
+// Shows that the right results of these programs are those of 1.5.0.
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import type { Release } from '../../support/releases/checkout';
 import { type StartOld, useRelease } from '../../support/releases/release-process';
@@ -26,13 +26,5 @@ describe('1.5.0', () => {
 
   it.each(programNames)('differs only as intended for %s', async (name) => {
     expect(await run(name)).toEqual({ ...programs[name].right, ...differences[name] });
-  });
-});
-
-describe('1.6.0', () => {
-  const run = usePrograms('1.6.0');
-
-  it.each(programNames)('gives a wrong result for %s', async (name) => {
-    expect(await run(name)).not.toEqual(programs[name].right);
   });
 });

@@ -1,6 +1,5 @@
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { type Release, spawnRelease } from '../../../support/releases/checkout';
 import { endOf, spawnTs, type TsChildEnd } from '../../../support/ts-child';
 import type { Calls } from './host.child';
 
@@ -10,9 +9,6 @@ const file = 'test/handlers/deployments/support/host.child.ts';
 export class Host {
   private current: { child: ChildProcess; ended: Promise<TsChildEnd> } | undefined;
 
-  /** @param release default: today's code */
-  constructor(private readonly release?: Release) {}
-
   get pid(): number | undefined {
     return this.current?.child.pid;
   }
@@ -20,7 +16,7 @@ export class Host {
   /** One at a time. */
   async call<Name extends keyof Calls>(name: Name, ...args: Parameters<Calls[Name]>): Promise<void> {
     if (!this.current) {
-      const child = this.release ? spawnRelease(this.release, file) : spawnTs(file);
+      const child = spawnTs(file);
       this.current = { child, ended: endOf(child) };
     }
     const { child, ended } = this.current;

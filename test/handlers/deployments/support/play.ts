@@ -1,6 +1,5 @@
 import { OwnDatabase } from '../../../../libs/queue/src/database/connections/own-database';
 import { TestClock } from '../../../../libs/testing/src/test-clock';
-import type { Release } from '../../../support/releases/checkout';
 import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
 import { until } from '../../../support/until';
 import { differences, type Tables } from './differences';
@@ -120,16 +119,14 @@ class SetUp {
 /**
  * Returns a function that plays the history of a seed with and without its deployments, and lists what ended
  * differently.
- *
- * @param release default: today's code
  */
-export function useSetUps(release?: Release): (seed: number) => Promise<string[]> {
-  const hosts: Hosts = { api: new Host(release), worker: new Host(release) };
+export function useSetUps(): (seed: number) => Promise<string[]> {
+  const hosts: Hosts = { api: new Host(), worker: new Host() };
   const killAll = () => Promise.all([hosts.api.kill(), hosts.worker.kill()]);
   afterAll(killAll);
 
   async function play(steps: readonly Step[]): Promise<Tables> {
-    const database = await createTestDatabase({ empty: release !== undefined });
+    const database = await createTestDatabase();
     const own = new OwnDatabase({ connectionString: database.url }, { max: 1, name: 'clock' });
     try {
       return await new SetUp(hosts, database, new TestClock(own, 'deliveries')).play(steps);

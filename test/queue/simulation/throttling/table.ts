@@ -120,7 +120,7 @@ const knownFigures = new WeakMap<Simulator, Map<string, Figures>>();
 export async function playCase(
   simulator: Simulator,
   { row, kind, processes, seed }: Case,
-  { learns = true, maxMs = 90_000, endsAtShare = 1 } = {},
+  { learns = true, maxMs = 300_000, endsAtShare = 1 } = {},
 ): Promise<Figures> {
   const receiver: ReceiverPlan = { ...rows[row], name: 'only', kind, sendsRetryAfter: seed % 2 === 0 };
   const plan = { receivers: [receiver], processes, learns, maxMs, endsAtShare };

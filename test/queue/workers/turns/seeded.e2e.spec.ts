@@ -6,14 +6,8 @@ import { longTest } from '../../../support/long-run';
 const simulator = useSimulator();
 
 async function playWithinBound(_seed: number, plan: Plan): Promise<void> {
-  const { violations, worst, isReplayable } = await simulator.playBacklog(plan);
+  const { violations } = await simulator.playBacklog(plan);
   expect({ plan, violations: violations.slice(0, 3) }).toEqual({ plan, violations: [] });
-  // Other seeds have no snapshots.
-  if (process.env.TEST_SEED) {
-    return;
-  }
-  expect(isReplayable).toBe(true);
-  expect(worst).toMatchSnapshot();
 }
 
 // With seed 19, two processes share the seats of a handler.

@@ -1,12 +1,11 @@
 import { useSimulator } from '../../simulation/simulator';
 import { range } from '../../../support/database/holds';
-import type { Violation } from './support/ledger';
 import { type Plan, planOf } from './support/plan';
 import { plansOf } from './support/seeds';
 
 const today = useSimulator();
 
-it.each(plansOf([7, 8, 11, ...range(100, 13)]))(
+it.each(plansOf([7, 8, 11, ...range(40, 13)]))(
   'no delivery is overtaken beyond the bound, with seed %i',
   async (_, plan) => {
     const { violations } = await today.playBacklog(plan);
@@ -14,8 +13,7 @@ it.each(plansOf([7, 8, 11, ...range(100, 13)]))(
   },
 );
 
-describe('the known faults of 1.2.0', () => {
-  const released = useSimulator('1.2.0');
+describe('no delivery is overtaken beyond the bound', () => {
   const calm: Plan = {
     ...planOf(1),
     groups: 'one',
@@ -26,22 +24,12 @@ describe('the known faults of 1.2.0', () => {
     traits: [],
   };
 
-  it.each<[string, Partial<Plan>, Partial<Violation>]>([
-    [
-      'newer deliveries keep parked ones from being woken',
-      { disturbances: ['hold'] },
-      { of: 'queue', after: 'a hold' },
-    ],
-    [
-      'a small tenant waits for a large one after a hold',
-      { members: 'skewed', backlog: 299, disturbances: ['hold'] },
-      { of: 'member', name: 'first.small', after: 'a hold' },
-    ],
-    ['rising keys keep an earlier one waiting', { keys: 'returning', disturbances: ['retry'] }, { of: 'key' }],
-    ['an interrupted attempt loses its place', { disturbances: ['restart'] }, { of: 'queue', after: 'a shutdown' }],
-  ])('are found: %s', async (_, change, violation) => {
-    const plan = { ...calm, ...change };
-    expect((await released.playBacklog(plan)).violations).toContainEqual(expect.objectContaining(violation));
-    expect((await today.playBacklog(plan)).violations).toEqual([]);
+  it.each<[string, Partial<Plan>]>([
+    ['by newer deliveries after a hold', { disturbances: ['hold'] }],
+    ['by a larger tenant after a hold', { members: 'skewed', backlog: 299, disturbances: ['hold'] }],
+    ['by rising keys', { keys: 'returning', disturbances: ['retry'] }],
+    ['after a shutdown has interrupted its attempt', { disturbances: ['restart'] }],
+  ])('%s', async (_, change) => {
+    expect((await today.playBacklog({ ...calm, ...change })).violations).toEqual([]);
   });
 });

@@ -47,8 +47,6 @@ interface Entry {
  */
 export class Ledger {
   readonly violations: Violation[] = [];
-  /** The counts that came closest to their limits. */
-  readonly worst: Partial<Record<Violation['of'], Pick<Violation, 'count' | 'limit'>>> = {};
   /** The lanes that are held or paused. */
   readonly closed = new Set<string>();
   /** The unfinished ones, in the order in which they were recorded. */
@@ -166,10 +164,6 @@ export class Ledger {
   }
 
   private check(of: Violation['of'], { job, after }: Entry, count: number, limit: number): void {
-    const worst = this.worst[of];
-    if (!worst || count / limit > worst.count / worst.limit) {
-      this.worst[of] = { count, limit };
-    }
     const name = of === 'queue' || of === 'priority' ? `job ${job.n}` : job[of]!;
     if (count === limit + 1) this.violations.push({ of, name, count, limit, after });
   }

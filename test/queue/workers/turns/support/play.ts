@@ -7,7 +7,7 @@ import { Stage } from './stage';
 /** How many starts a disturbance lasts. */
 const lasts = 8;
 
-export type Result = Pick<Ledger, 'violations' | 'worst'>;
+export type Result = Pick<Ledger, 'violations'>;
 
 /**
  * Plays a plan on an empty queue. Each start records another job, so the backlog stands. `Simulator.playBacklog` calls
@@ -41,7 +41,7 @@ export async function play(plan: Plan, url: string): Promise<Result> {
       } else succeed(stage, next);
       await recorded;
     }
-    return { violations: ledger.violations, worst: ledger.worst };
+    return { violations: ledger.violations };
   } finally {
     await stage.close();
   }

@@ -1,4 +1,4 @@
-// Answers each Search of the parent with its Result. As a separate process, it can run on a release, and sees unhandled rejections.
+// Answers each Search of the parent with its Result. As a separate process, it sees unhandled rejections.
 import fc from 'fast-check';
 import { Client } from 'pg';
 import { type Application, type Mode, Notes, startApplication } from './application';
@@ -12,15 +12,12 @@ export interface Search {
   readonly mode: Mode;
   readonly seed: number;
   readonly count: number;
-  readonly without?: readonly LeftOut[];
   /** The events go to handlers, which must run exactly for those that commit. */
   readonly toHandlers?: boolean;
   /** The deliveries have ordering keys. */
   readonly isOrdered?: boolean;
   /** Adds emails and slow statements to the programs. */
   readonly standaloneCalls?: 'direct' | 'transaction';
-  /** Ignores violations of the other rules. */
-  readonly only?: Violation['rule'];
 }
 
 export interface Result {
@@ -83,8 +80,8 @@ async function discard(app: Application): Promise<void> {
 }
 
 async function search(asked: Search): Promise<Result> {
-  const { client, mode, seed, count, only, toHandlers, standaloneCalls } = asked;
-  const without = [...(asked.without ?? []), ...(standaloneCalls ? [] : mailKinds)];
+  const { client, mode, seed, count, toHandlers, standaloneCalls } = asked;
+  const without = standaloneCalls ? [] : mailKinds;
   await ready;
   const start = async (): Promise<Application> => {
     const started = await startApplication(url, observer, client, mode, undefined, toHandlers, standaloneCalls);
@@ -101,7 +98,7 @@ async function search(asked: Search): Promise<Result> {
       await discard(app);
       app = await start();
     }
-    if (found.rule !== (only ?? counterexample?.rule ?? found.rule)) return true;
+    if (found.rule !== (counterexample?.rule ?? found.rule)) return true;
     counterexample = found;
     shrinkUntil = Math.min(shrinkUntil, performance.now() + patience.shrinking);
     return false;

@@ -19,8 +19,8 @@ export const combinationsWithEmails = combinations.map((combination, index) => (
   standaloneCalls: (['direct', 'transaction', 'transaction', 'direct'] as const)[index % 4]!,
 }));
 
-/** Keeps a process that searches for counterexamples, in today's code or that of a release. */
-export const useSearcher = (release?: Release): ((search: Search) => Promise<Result>) => useChild('search', release);
+/** Keeps a process that searches for counterexamples. */
+export const useSearcher = (): ((search: Search) => Promise<Result>) => useChild('search');
 
 /** Keeps a process with its own database. The returned function sends it a message, and waits for the answer. */
 export function useChild(name: string, release?: Release): (message: object) => Promise<any> {
