@@ -1,10 +1,18 @@
 // Fails unless `npm test` and `npm run test:slow` together took every branch of the files in `collectCoverageFrom` of
-// jest.config.cjs. Jest's own threshold sees only one run.
+// jest.config.cjs. Jest's own threshold sees only one run. Arguments name other folders with reports, such as those of
+// CI's shards.
 import { readFileSync, statSync } from 'node:fs';
-import { relative } from 'node:path';
+import { basename, relative } from 'node:path';
 import istanbul from 'istanbul-lib-coverage';
 
-const commands = { quick: 'npm test', slow: 'npm run test:slow' };
+const givenFolders = process.argv.slice(2);
+const commandsByFolder =
+  givenFolders.length > 0
+    ? givenFolders.map((folder) => [folder, `.ci/run ${basename(folder).replace('-of-', '/')}`])
+    : [
+        ['.data/coverage/quick', 'npm test'],
+        ['.data/coverage/slow', 'npm run test:slow'],
+      ];
 const changedAt = (file) => statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? Infinity;
 
 function fail(message) {
@@ -13,13 +21,13 @@ function fail(message) {
 }
 
 const coverage = istanbul.createCoverageMap();
-for (const [project, command] of Object.entries(commands)) {
-  const file = `.data/coverage/${project}/coverage-final.json`;
+for (const [folder, command] of commandsByFolder) {
+  const file = `${folder}/coverage-final.json`;
   const report = changedAt(file) === Infinity ? {} : JSON.parse(readFileSync(file, 'utf8'));
   const sources = Object.keys(report);
   if (sources.length === 0 || sources.some((source) => changedAt(source) > changedAt(file))) {
     fail(
-      `The coverage of "${command}" is missing or older than the code. Run it, then "node scripts/check-coverage.mjs".`,
+      `The coverage of "${command}" is missing or older than the code. Run it, and then scripts/check-coverage.mjs again.`,
     );
   }
   coverage.merge(report);

@@ -10,18 +10,20 @@ permissions:
 
 jobs:
   test:
-    name: Node ${{ matrix.node }}, PostgreSQL ${{ matrix.postgresql }}
+    name: Node ${{ matrix.node }}, PostgreSQL ${{ matrix.postgresql }}, shard ${{ matrix.shard }}
     strategy:
       fail-fast: false
       matrix:
+        shard: [1, 2, 3, 4]
         # The oldest and the newest supported versions.
+        node: ['20.19', '26']
         include:
           - { node: '20.19', postgresql: 15 }
           - { node: '26', postgresql: 18 }
     runs-on: ubuntu-latest
     # .ci/run installs Debian packages.
     container: node:${{ matrix.node }}-bookworm
-    timeout-minutes: 90
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with:
@@ -40,7 +42,34 @@ jobs:
           apt-get install -qy --no-install-recommends postgresql-${{ matrix.postgresql }}
       # Tests use the first PostgreSQL on the path.
       - run: echo /usr/lib/postgresql/${{ matrix.postgresql }}/bin >> "$GITHUB_PATH"
-      - run: .ci/run
+      - run: .ci/run ${{ matrix.shard }}/4
+      - uses: actions/upload-artifact@v4
+        with:
+          name: coverage-${{ matrix.node }}-shard-${{ matrix.shard }}
+          path: .data/coverage/shards
+          include-hidden-files: true
+          if-no-files-found: error
+          retention-days: 1
       - name: Time of each test file
         if: always()
         run: cat .data/test-times.tsv || true
+
+  coverage:
+    name: Coverage on Node ${{ matrix.node }}
+    needs: test
+    strategy:
+      matrix:
+        node: ['20.19', '26']
+    runs-on: ubuntu-latest
+    # The reports have absolute paths, which are the same in every container.
+    container: node:${{ matrix.node }}-bookworm
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v5
+      - run: npm ci --ignore-scripts
+      - uses: actions/download-artifact@v5
+        with:
+          pattern: coverage-${{ matrix.node }}-shard-*
+          merge-multiple: true
+          path: .data/coverage/shards
+      - run: node scripts/check-coverage.mjs .data/coverage/shards/*
