@@ -45,7 +45,9 @@ const quick = { displayName: 'quick', testRegex: '(?<!\\.slow|\\.e2e|\\.long)\\.
 const slow = { displayName: 'slow', testRegex: '\\.slow\\.spec\\.ts$' };
 // These take branches by chance, so they don't count for coverage.
 const e2e = { displayName: 'e2e', testRegex: '\\.e2e\\.spec\\.ts$', coveragePathIgnorePatterns: ['.'] };
-const long = () => ({ displayName: 'long', testRegex: findLongSpecs().map((path) => `/${path}$`) });
+// scripts/test-long.mjs passes the specs of a group.
+const longSpecs = () => process.env.TEST_LONG_SPECS?.split(',') ?? findLongSpecs();
+const long = () => ({ displayName: 'long', testRegex: longSpecs().map((path) => `/${path}$`) });
 
 /** @type {import('jest').Config} */
 module.exports = {

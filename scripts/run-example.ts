@@ -17,7 +17,7 @@ async function main(name: string | undefined): Promise<void> {
   cpSync(join('examples', name), folder, { recursive: true });
 
   console.log('Packing the package…');
-  npm(['pack', '--loglevel=error', '--pack-destination', folder], '.');
+  npm(['pack', '--ignore-scripts=false', '--loglevel=error', '--pack-destination', folder], '.');
   console.log(`Installing the example in .data/examples/${name}…`);
   npm(['install', '--prefer-offline', '--no-audit', '--no-fund', `./${packageName}-${version}.tgz`], folder);
 

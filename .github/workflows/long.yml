@@ -12,10 +12,29 @@ permissions:
 
 jobs:
   test:
+    name: ${{ matrix.group }}
+    strategy:
+      fail-fast: false
+      matrix:
+        # test/recipes.md describes the groups.
+        group:
+          - release
+          - recording
+          - workers
+          - simulation
+          - throttling
+          - handlers
+          - email
+          - webhooks
+          - operations
+          - cost
+          - upgrades
+          - application
+          - mutants
     runs-on: ubuntu-latest
     # .ci/install installs Debian packages.
     container: node:22-bookworm
-    timeout-minutes: 330
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
         with:
@@ -26,9 +45,9 @@ jobs:
       - run: .ci/install postfix
       - run: npm ci
       - run: npm run build
-      - run: TEST_PRISMA_DOWNLOAD=1 npm run test:long
+      - run: TEST_PRISMA_DOWNLOAD=1 npm run test:long -- ${{ matrix.group }}
       - name: Handlers with claims instead of recorded leases
-        if: ${{ !cancelled() }}
+        if: ${{ !cancelled() && matrix.group == 'handlers' }}
         run: TEST_LEASES=off npx jest test/handlers
       - name: Time of each test file
         if: always()

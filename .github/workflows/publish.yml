@@ -5,30 +5,57 @@ on:
   push:
     tags: ['v*']
 
+permissions: {}
+
 jobs:
-  publish:
+  check:
     runs-on: ubuntu-latest
-    # .ci/run installs Debian packages. Node 24 has an npm that can log in without a token.
+    # .ci/run installs Debian packages.
     container: node:24-bookworm
-    # .ci/run takes about an hour, and the long tests over three.
-    timeout-minutes: 360
+    timeout-minutes: 120
     permissions:
       contents: read
-      # For provenance, and to log in to npm.
-      id-token: write
     steps:
       - uses: actions/checkout@v5
         with:
           # Tests run earlier releases from the history.
           fetch-depth: 0
+          persist-credentials: false
       - name: Check that the tag is the version of package.json
         run: |
           test "$GITHUB_REF_NAME" = "v$(node -p "require('./package.json').version")"
       # In a container the checkout belongs to another user, and git would refuse to read it.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: .ci/run
-      - run: .ci/install postfix
-      # `npm publish` first runs the long tests: see scripts/before-publish.mjs.
-      - name: Run the long tests and publish, release candidates as "next"
+      - run: npm run release:check
+      - uses: actions/upload-artifact@v4
+        with:
+          name: package
+          path: .data/release
+          include-hidden-files: true
+          if-no-files-found: error
+
+  # The tests install and run packages that no lock file pins, so they must never hold the right to publish. This job
+  # has no checkout, and runs only npm.
+  publish:
+    needs: check
+    runs-on: ubuntu-latest
+    # Node 24 has an npm that can log in without a token.
+    container: node:24-bookworm
+    timeout-minutes: 10
+    permissions:
+      # For provenance, and to log in to npm.
+      id-token: write
+    steps:
+      - uses: actions/download-artifact@v5
+        with:
+          name: package
+      - name: Publish the tested tarball, a release candidate as "next"
+        shell: bash
         run: |
-          npm publish --provenance --tag "$(node -p "require('./package.json').version.includes('-') ? 'next' : 'latest'")"
+          version=${GITHUB_REF_NAME#v}
+          if [[ $(npm view "nest-deliveries@$version" version 2>/dev/null) == "$version" ]]; then
+            echo "Version $version is on npm already, as the first version is when its tag is pushed."
+            exit 0
+          fi
+          if [[ $version == *-* ]]; then tag=next; else tag=latest; fi
+          npm publish "./nest-deliveries-$version.tgz" --ignore-scripts --provenance --tag "$tag"

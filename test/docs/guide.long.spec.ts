@@ -101,6 +101,8 @@ async function openTerminals() {
       .replace(/^npx @nestjs\/cli .*/m, 'npm install --no-save --prefix . @nestjs/cli\n$&\nrm -r node_modules')
       .replace(/^(docker run|\(cd \/path\/to\/nest-deliveries) .*/m, 'true')
       .replace('/path/to/nest-deliveries/nest-deliveries-*.tgz', tarball.path)
+      // After the first release, the guide installs the package by its name.
+      .replace(/(?<=^npm install )nest-deliveries(?= |$)/m, tarball.path)
       .replace('<pid>', lastStartedPid);
 
   /** Waits until the watch mode runs the files that were saved before the log had the length `start`. */

@@ -1,3 +1,5 @@
+// @runs-alone
+// Writers also wait while the migration holds its locks, which takes twice as long on busy cores.
 import { currentVersion, migrationScript } from 'nest-deliveries/migrations';
 import { setTimeout as delay } from 'node:timers/promises';
 import { startPostgres } from '../../scripts/postgres/start-postgres';
@@ -31,7 +33,6 @@ const fill = `SET LOCAL session_replication_role = replica;
 const longestWait = `SELECT coalesce(max(date_part('epoch', clock_timestamp() - waitstart)), 0) * 1000 AS ms
   FROM pg_locks WHERE NOT granted AND locktype = 'relation' AND mode IN ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')`;
 
-// `test:long` runs it alone: writers also wait while the migration holds its locks, which takes twice as long if other tests use the cores.
 it('upgrades 2 million deliveries, events and messages of d05b1c9e under load, and no write fails or waits a second', async () => {
   // On disk, since the shared server keeps its data in memory.
   const server = await startPostgres({ settings: { max_wal_size: '4GB' } });

@@ -1,3 +1,5 @@
+// @runs-alone
+// On a busy machine, the shop's first start on PGlite takes long enough for a warning.
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';

@@ -1,3 +1,5 @@
+// @runs-alone
+// Beside other tests, two cores don't keep the rate, and their load changes while it compares.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Pool } from 'pg';
 import { applyMigrations } from '../../../migrations';
@@ -11,7 +13,6 @@ const seconds = Number(process.env.SOAK_SECONDS ?? 600);
 const rate = 200;
 const spellSeconds = Math.max(2, seconds / 60);
 
-// `test:long` runs it alone: beside other tests, two cores don't keep the rate, and their load changes while it compares.
 describe('a replica under steady load', () => {
   // Uses its own server, because autovacuum visits all databases of a server in turn. On the shared server, with databases that other tests
   // create and drop, dead rows of five minutes accumulated.

@@ -1,3 +1,5 @@
+// @runs-alone
+// It limits the time of a count, which is longer on a busy machine.
 import { scriptedChannel } from '../../support/channels/scripted-channel';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase } from '../../support/test-database';

@@ -1,3 +1,5 @@
+// @runs-alone
+// It compares the memory and the buffers of two replays, which other tests' load would change.
 import { replayWithKill } from './large-replay';
 
 it.each(['on', 'off'])(

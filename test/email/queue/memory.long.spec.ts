@@ -1,3 +1,5 @@
+// @runs-alone
+// On a busy machine, a worker's peak memory is higher.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';

@@ -1,6 +1,7 @@
+// @runs-alone
+// Its five processes must recover within two leases, which they can't if other load tests take the cores.
 import { testChain } from './chain';
 
-// `test:long` runs it alone: its five processes must recover within two leases, which they can't if other load tests take the cores.
 testChain([2, 3, 4], 2, { isAlone: true });
 
 describe('behind PgBouncer', () => {

@@ -41,12 +41,6 @@ it('each long file loads and declares a test, and each name that it or a script 
   });
 });
 
-it('the long run has the long files and the specs with further cases, but no other spec', () => {
-  const specs: string[] = require('../../support/long-specs.cjs').findLongSpecs();
-  expect(specs).toEqual(expect.arrayContaining([...longFiles, 'test/releases/upgrade.slow.spec.ts']));
-  expect(specs).not.toContain('test/releases/frozen-migrations.spec.ts');
-});
-
 it('each script that a test names by its path exists', () => {
   const missing = sources.flatMap((source) => {
     const paths = readFileSync(join(root, source), 'utf8').match(/(?<=')test\/[\w./-]+\.child\.ts(?=')/g) ?? [];

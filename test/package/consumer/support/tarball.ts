@@ -1,6 +1,16 @@
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -15,7 +25,7 @@ export interface Tarball {
   readonly files: readonly string[];
   /** Total size of the files in bytes. */
   readonly unpackedSize: number;
-  /** The copy of this repository from which the package was built, with the compiled code. */
+  /** The folder with the tarball's files, which find the `node_modules` of this repository. */
   readonly source: string;
 }
 
@@ -37,13 +47,19 @@ export function copyRepository(target: string): void {
   for (const path of repositoryFiles()) cpSync(join(root, path), join(target, path));
 }
 
-/** Returns the package that `npm publish` would upload. It is built again only if a file outside `test` has changed. */
-export async function packPackage(): Promise<Tarball> {
+/** The file that `npm run release:check` has packed, and that will be published. */
+const givenTarball = process.env.TEST_TARBALL;
+
+function hashOfInputs(): string {
   const hash = createHash('sha256').update(root);
-  for (const path of repositoryFiles().filter((each) => !each.startsWith('test/'))) {
-    hash.update(path).update(readFileSync(join(root, path)));
-  }
-  const folder = join(cache, hash.digest('hex').slice(0, 16));
+  const paths = givenTarball ? [givenTarball] : repositoryFiles().filter((each) => !each.startsWith('test/'));
+  for (const path of paths) hash.update(path).update(readFileSync(resolve(root, path)));
+  return hash.digest('hex').slice(0, 16);
+}
+
+/** Returns the package that a release would upload. It is built again only if a file outside `test` has changed. */
+export async function packPackage(): Promise<Tarball> {
+  const folder = join(cache, hashOfInputs());
   const resultFile = join(folder, 'tarball.json');
   // All workers of a run take the lock on its first server. Unlike a lock file, it ends with a killed process.
   const [server] = JSON.parse(process.env.TEST_PG_SERVERS!) as [{ url: string }];
@@ -55,7 +71,10 @@ export async function packPackage(): Promise<Tarball> {
       (await lock.query('SELECT pg_try_advisory_lock(hashtext($1)) AS locked', [folder])).rows[0].locked;
     while (!(await tryLock())) await sleep(250);
     if (!existsSync(resultFile)) {
-      writeFileSync(resultFile, JSON.stringify(await buildAndPack(folder)));
+      rmSync(folder, { recursive: true, force: true });
+      mkdirSync(folder, { recursive: true });
+      const path = givenTarball ?? (await buildAndPack(folder));
+      writeFileSync(resultFile, JSON.stringify(await unpack(path, folder)));
       deleteOutdatedPackages();
     }
     return JSON.parse(readFileSync(resultFile, 'utf8')) as Tarball;
@@ -70,21 +89,26 @@ function deleteOutdatedPackages(): void {
   }
 }
 
-async function buildAndPack(folder: string): Promise<Tarball> {
-  rmSync(folder, { recursive: true, force: true });
-  const source = join(folder, 'repository');
-  copyRepository(source);
-  symlinkSync(join(root, 'node_modules'), join(source, 'node_modules'));
-  await run('npm', ['run', '--silent', 'prepack'], { cwd: source });
+/** Builds the package in a copy of this repository, and returns the path of its tarball. */
+async function buildAndPack(folder: string): Promise<string> {
+  const cwd = join(folder, 'repository');
+  copyRepository(cwd);
+  symlinkSync(join(root, 'node_modules'), join(cwd, 'node_modules'));
+  await run('npm', ['run', '--silent', 'build:package'], { cwd });
   // The output of scripts would precede the JSON.
-  const { stdout } = await run('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', folder], {
-    cwd: source,
-  });
-  const [packed] = JSON.parse(stdout) as [{ filename: string; unpackedSize: number; files: { path: string }[] }];
-  return {
-    path: join(folder, packed.filename),
-    files: packed.files.map(({ path }) => path).toSorted(),
-    unpackedSize: packed.unpackedSize,
-    source,
-  };
+  const { stdout } = await run('npm', ['pack', '--ignore-scripts', '--json', '--pack-destination', folder], { cwd });
+  rmSync(cwd, { recursive: true });
+  const [{ filename }] = JSON.parse(stdout) as [{ filename: string }];
+  return join(folder, filename);
+}
+
+async function unpack(path: string, folder: string): Promise<Tarball> {
+  await run('tar', ['-xzf', path, '-C', folder]);
+  const source = join(folder, 'package');
+  const files = readdirSync(source, { recursive: true, encoding: 'utf8' })
+    .filter((file) => statSync(join(source, file)).isFile())
+    .toSorted();
+  const unpackedSize = files.reduce((sum, file) => sum + statSync(join(source, file)).size, 0);
+  symlinkSync(join(root, 'node_modules'), join(source, 'node_modules'));
+  return { path, files, unpackedSize, source };
 }
