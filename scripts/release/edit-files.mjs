@@ -13,8 +13,9 @@ export function editFiles(edits) {
   const contents = new Map();
   for (const { file, pattern, text } of edits) {
     const content = contents.get(file) ?? readFileSync(file, 'utf8');
-    if (content.search(pattern) < 0)
+    if (content.search(pattern) < 0) {
       fail(`Nothing was changed, because ${file} has no passage that matches ${pattern}.`);
+    }
     contents.set(file, content.replace(pattern, text));
   }
   for (const [file, content] of contents) writeFileSync(file, content);

@@ -32,7 +32,7 @@ describe('a backlog', () => {
   });
 });
 
-function testRunsInFlight(inFlight: number): void {
+describe.each([14, ...longOnly(8, 10)])('with %i runs of a handler in flight', (inFlight) => {
   // The first job shows the worker that the handler is quick, which gives it 18 of the 20 slots.
   const lane = { takesMs: inFlight * 20, bursts: [{ atMs: 0, count: 1 }, ...stream(100, 20)] };
 
@@ -45,9 +45,7 @@ function testRunsInFlight(inFlight: number): void {
     const counts = await claimsOf({ workers: 1, webServers: 1, durationMs: 3_000 }, lane);
     expect(counts.scans).toBeLessThanOrEqual(25);
   });
-}
-
-describe.each([14, ...longOnly(8, 10)])('with %i runs of a handler in flight', testRunsInFlight);
+});
 
 describe('four replicas', () => {
   const replicas = { workers: 4, webServers: 1, warmUpMs: 2_000, durationMs: 2_000 };

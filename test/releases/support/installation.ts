@@ -61,8 +61,9 @@ export async function installationOf(release: Release, template?: TestDatabase) 
   if (fixture.bookings) providers.push(bookings(handled));
   if (withHousekeeping.includes(release)) providers.push(housekeeping(handled));
   if (withStudio.includes(release)) providers.push(studio(handled));
-  if (withCatchUps.includes(release))
+  if (withCatchUps.includes(release)) {
     providers.push(shipping((parcel) => void handled.push(messageOf('shipping', parcel))));
+  }
   if (fixture.moved) providers.push(Letters);
   if (fixture.campaign) providers.push(viewCounter(handled, batchCalls));
   if (fixture.backOffice) await database.query(effectsTable);
