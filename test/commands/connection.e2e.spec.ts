@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ let folder: string;
 beforeEach(() => void (folder = mkdtempSync(join(tmpdir(), 'command-'))));
 afterEach(() => rmSync(folder, { recursive: true }));
 
-const inherited = Object.keys(process.env).filter((name) => /^(PG|DATABASE_URL$)/.test(name));
+const inherited = Object.keys(process.env).filter((name) => /^(PG|DATABASE_|DB_|POSTGRES|TYPEORM_)/.test(name));
 function run(args: string[], given: Record<string, string> = {}): Promise<CommandResult> {
   const env = { ...Object.fromEntries(inherited.map((name) => [name, undefined])), ...given };
   return isLongRun ? runTs('libs/commands/src/bin.ts', { args, cwd: folder, env }) : runBin(args, env, folder);
@@ -54,6 +54,47 @@ it('says that it pauses the database of .env, and not that of PGDATABASE', async
     stdout: 'Paused until it is resumed.\n',
     stderr: expect.stringMatching(`^deliveries: Using database "${database.name}" .* in .env. Ignored: PGDATABASE\\.`),
   });
+});
+
+it.each([
+  ['DATABASE', 'USERNAME', 'NAME'],
+  ['DB', 'USER', 'DATABASE'],
+  ['POSTGRES', 'USER', 'DB'],
+])('prints the line for .env that connects with %s_HOST, and connects only with it', async (prefix, user, name) => {
+  const { hostname, port, username, password } = new URL(database.url);
+  const values = {
+    HOST: hostname,
+    PORT: port,
+    [user]: username,
+    PASSWORD: password || 'secret',
+    [name]: database.name,
+  };
+  const lines = Object.entries(values).map(([suffix, value]) => `${prefix}_${suffix}=${value}\n`);
+  writeFileSync(join(folder, '.env'), ['REDIS_HOST=cache\n', ...lines].join(''));
+
+  const { code, stderr } = await run(['list']);
+
+  const line = `DATABASE_URL=postgres://\${_${user}}:\${_PASSWORD}@\${_HOST}:\${_PORT}/\${_${name}}`.replaceAll(
+    '{_',
+    `{${prefix}_`,
+  );
+  expect([code, stderr.split(' ').at(-1)]).toEqual([1, `${line}\n`]);
+  appendFileSync(join(folder, '.env'), line);
+  expect(await run(['list'])).toMatchObject(connected);
+});
+
+it.each([
+  ['POSTGRES_USER=shop\nPOSTGRES_DB=shop', 'DATABASE_URL=postgres://${POSTGRES_USER}@localhost/${POSTGRES_DB}'],
+  [
+    'POSTGRES_DB=shop\nDB_HOST=db\nDB_USER=shop\nDB_PASS="s3#cr/t"\nDB_NAME=shop\nDB_PORT=',
+    'PGPASSWORD=${DB_PASS} and DATABASE_URL=postgres://${DB_USER}@${DB_HOST}/${DB_NAME}',
+  ],
+  ['REDIS_HOST=cache\nMONGODB_HOST=documents\nMONGODB_NAME=shop', 'as for psql.'],
+])('prints no value of %j, and ends with %s', async (file, ending) => {
+  writeFileSync(join(folder, '.env'), file);
+  const { stderr } = await run(['list']);
+  expect(stderr.slice(-ending.length - 1)).toBe(`${ending}\n`);
+  expect(stderr).not.toMatch(/shop|s3#/);
 });
 
 it('names all ways to give a database if none is given', async () => {

@@ -6,6 +6,7 @@ import { read } from '../../operations/src';
 import { parseDatabaseUrl, wakeUpTimeMsOf } from '../../queue/src';
 import { chosenDatabaseNote, selectingVariables, unexpandedVariableNote, withOrigin } from './database-notes';
 import { printNote } from './output';
+import { adviceForSeparateVariables } from './url-advice';
 import { withAuthorityFromEnv } from './url-authorities';
 
 /**
@@ -40,10 +41,10 @@ export async function findDatabase(
   }
   return {
     stream: (): never => {
-      throw new Error(
-        `DATABASE_URL is ${env.DATABASE_URL === '' ? 'empty' : 'not set'}. Set it in the environment or in .env, add --url ` +
-          'postgres://user@host/database, or set PGHOST, PGUSER and PGDATABASE as for psql.',
-      );
+      const advice =
+        adviceForSeparateVariables(env) ??
+        'Set it in the environment or in .env, add --url postgres://user@host/database, or set PGHOST, PGUSER and PGDATABASE as for psql.';
+      throw new Error(`DATABASE_URL is ${env.DATABASE_URL === '' ? 'empty' : 'not set'}. ${advice}`);
     },
   };
 }
