@@ -26,6 +26,21 @@ SELECT m.tenant, (lpad(to_hex((extract(epoch FROM now()) * 1000)::bigint + n), 1
   FROM deliveries.webhook_messages m, generate_series(1, $2::integer) n
  WHERE m.tenant = $1`;
 
+/** Lists the words of a page that stand on more than one line. */
+const brokenWordsScript = `(() => {
+  const broken = [];
+  const texts = document.createTreeWalker(document.querySelector('main'), NodeFilter.SHOW_TEXT);
+  while (texts.nextNode()) {
+    for (const { 0: word, index } of texts.currentNode.data.matchAll(/[a-z]+/g)) {
+      const range = new Range();
+      range.setStart(texts.currentNode, index);
+      range.setEnd(texts.currentNode, index + word.length);
+      if (range.getClientRects().length > 1) broken.push(word);
+    }
+  }
+  return broken;
+})()`;
+
 const section = (portal: Frame, name: string) =>
   portal.locator('section', { has: portal.getByRole('heading', { name }) });
 
@@ -61,6 +76,19 @@ describeInBrowser('a customer in the portal', () => {
       expect(await section(portal, 'Accounting').innerText()).toMatch(/Waiting.*Answered 500.*The ledger is locked/s);
     });
     books.server.close();
+  });
+
+  it.each([1280, 390])('sees long URLs broken only at their punctuation, at %i pixels', async (width) => {
+    await stage.asCustomer({ viewport: { width, height: 844 } }, async ({ app, tenant, portal, receiver }) => {
+      const url = `${receiver.url}/integrations/warehouse/fulfilment/notifications/incoming?environment=production`;
+      const { endpoint } = await app.webhooks.of(tenant).create({ url });
+      const root = portal.url().replace(/endpoints.*/, '');
+      for (const path of ['endpoints', `endpoints/${endpoint.id}`]) {
+        await portal.goto(root + path);
+        expect(await portal.locator('main').innerText()).toContain(url);
+        expect(await portal.evaluate(brokenWordsScript)).toEqual([]);
+      }
+    });
   });
 
   it.each([

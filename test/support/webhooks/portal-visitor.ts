@@ -38,7 +38,7 @@ const decoded = (html: string): string =>
   html.replaceAll(/&(amp|lt|gt|quot|#39);/g, (_, name: string) => entities[name]!);
 
 const textOf = (html: string): string =>
-  decoded(html.replaceAll(/<\/?(a|bdi|code|time|b)\b[^>]*>/g, '').replaceAll(/<[^>]+>/g, ' '))
+  decoded(html.replaceAll(/<\/?(a|bdi|code|time|b|wbr)\b[^>]*>/g, '').replaceAll(/<[^>]+>/g, ' '))
     .replaceAll(/\s+/g, ' ')
     .trim();
 

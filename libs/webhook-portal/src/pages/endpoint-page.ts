@@ -13,12 +13,12 @@ import { endpointAttempts } from './attempts';
 import { diagnosis, resultBadge } from './causes';
 import { conditionBadge, conditionNotice } from './condition';
 import { subscribedTypes, endpointUrl } from './endpoints-page';
-import { endpointTitle } from './names';
+import { endpointName, endpointTitle } from './names';
 import { blockingCard } from './order';
 import { missedNotice, recoveryNotice, resendNotice } from './recovery';
 import { overlapText } from './rotate-page';
 import { performanceCard, type Performance } from './statistics';
-import { button, form, isolatedText, joined, live, liveStatus, notice, type Page, paragraph, type View } from './view';
+import { button, form, joined, live, liveStatus, notice, type Page, paragraph, type View } from './view';
 
 /** The data that the page of one endpoint shows. */
 export interface EndpointView extends Performance {
@@ -46,7 +46,7 @@ export function endpointPage(view: View, data: EndpointView): Page {
   const isSending = recovery?.state === 'sending' || progress?.state === 'sending';
   const top = heading({
     above: html`<a href="${root}endpoints">${t('endpoints')}</a>`,
-    title: isolatedText(endpointTitle(endpoint)),
+    title: endpointName(endpointTitle(endpoint)),
     badge: conditionBadge(view, endpoint),
     details: [endpointUrl(view, endpoint), settingsSummary(view, endpoint)],
     actions: view.canManage && endpointButtons(view, endpoint, data.catalog),

@@ -1,8 +1,8 @@
 import { card, heading, html, type Html, type HtmlValue, type Row, table } from '../../../pages/src';
 import type { EndpointSummary } from '../../../webhooks/src';
 import { causeLines, conditionBadge } from './condition';
-import { endpointLink, endpointNames } from './names';
-import { code, emptyState, joined, type Page, paragraph, time, type View } from './view';
+import { breakableUrl, endpointLink, endpointNames } from './names';
+import { emptyState, joined, type Page, paragraph, time, type View } from './view';
 
 /** Builds the page that lists the tenant's endpoints. */
 export function endpointsPage(
@@ -70,7 +70,7 @@ function recentSuccessRate(
 
 /** Renders the URL of an endpoint, or a note that it can't be read. */
 export const endpointUrl = ({ t }: View, { url }: EndpointSummary): Html =>
-  url === undefined ? t('unreadableUrl') : code(url);
+  url === undefined ? t('unreadableUrl') : html`<code>${breakableUrl(url)}</code>`;
 
 /**
  * Lists the event types to which an endpoint subscribes.

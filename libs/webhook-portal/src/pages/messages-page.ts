@@ -2,7 +2,7 @@ import { badge, card, heading, html, type Html, type HtmlValue, type Row, table 
 import type { MessageSummary, WebhookPage } from '../../../webhooks/src';
 import { stateBadge } from './attempts';
 import { filterForm, type FilterForm } from './message-filter';
-import { messageLink } from './names';
+import { endpointName, messageLink } from './names';
 import { blockingText } from './order';
 import { code, emptyState, isolatedText, notice, type Page, paragraph, time, type View } from './view';
 
@@ -78,7 +78,7 @@ function messageRow(view: View, message: MessageSummary, names: ReadonlyMap<stri
     const order =
       (atEndpoint.blocks ?? atEndpoint.waitsFor) !== undefined &&
       html`<small>${blockingText(view, message, atEndpoint)}</small>`;
-    return html`<li>${stateBadge(view, atEndpoint)} ${name && isolatedText(name)} ${order}</li>`;
+    return html`<li>${stateBadge(view, atEndpoint)} ${name && endpointName(name)} ${order}</li>`;
   });
   return {
     cells: [

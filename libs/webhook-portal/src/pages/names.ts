@@ -1,6 +1,6 @@
 import { html, type Html } from '../../../pages/src';
 import type { WebhookEndpoint } from '../../../webhooks/src';
-import { isolatedText, type View } from './view';
+import { isolatedText, joined, type View } from './view';
 
 /** The fields from which the display name of an endpoint is made. */
 type NameableEndpoint = Pick<WebhookEndpoint, 'description' | 'url' | 'id'>;
@@ -11,6 +11,12 @@ function hostAndPath({ url, id }: NameableEndpoint): string {
   const { host, pathname } = new URL(url);
   return host + pathname.replace(/^\/$/, '');
 }
+
+/** Lets lines break at the punctuation of a URL. Otherwise, a long one breaks in the middle of a word. */
+export const breakableUrl = (text: string): Html => joined(text.split(/(?<=[^/])(?=[/.?&=]\S)/), html`<wbr />`);
+
+/** Renders the name of an endpoint, which may contain its address. */
+export const endpointName = (name: string): Html => html`<bdi>${breakableUrl(name)}</bdi>`;
 
 /** The title of an endpoint: its description, or else the host and path of its URL. */
 export const endpointTitle = (endpoint: NameableEndpoint): string => endpoint.description || hostAndPath(endpoint);
@@ -35,7 +41,7 @@ export const endpointLink = (
   { root }: View,
   endpoint: NameableEndpoint,
   name: string = endpointTitle(endpoint),
-): Html => html`<a href="${root}endpoints/${endpoint.id}">${isolatedText(name)}</a>`;
+): Html => html`<a href="${root}endpoints/${endpoint.id}">${endpointName(name)}</a>`;
 
 /**
  * Renders a link to the page of a message.

@@ -57,7 +57,7 @@ export const code = (text: string): Html => html`<code>${text}</code>`;
 export const codeBlock = (text: string): Html => html`<pre tabindex="0">${text}</pre>`;
 
 /** Puts a separator between the parts that are shown. */
-export const joined = (parts: readonly HtmlValue[], separator = ', '): Html =>
+export const joined = (parts: readonly HtmlValue[], separator: HtmlValue = ', '): Html =>
   html`${parts.filter(Boolean).map((part, at) => [at > 0 && separator, part])}`;
 
 export const hiddenField = (name: string, value: HtmlValue): Html =>
