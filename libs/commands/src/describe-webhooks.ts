@@ -25,6 +25,7 @@ export const describeWebhooks: Provider = {
       forOperators: {
         disabledErrors: describer.disabledErrors,
         removedReceivers: (lanes) => describer.removedReceivers(lanes),
+        receiverState: (lane) => describer.receiverState(lane),
         describe: (deliveries, options) => describer.describe(deliveries, options),
         find: (query) => describer.find(query).catch(emptyIfPermissionDenied),
         findReceivers: (text, limit) => describer.findReceivers(text, limit).catch(emptyIfPermissionDenied),

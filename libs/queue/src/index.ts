@@ -237,6 +237,7 @@ export type {
   FoundMessage,
   MessageDescription,
   MessageQuery,
+  ReceiverState,
 } from './channels/registry/channel-describer';
 export { type Channel, ChannelRegistry } from './channels/registry/channel-registry';
 export {

@@ -7,6 +7,7 @@ import {
   handlerOf,
   operationKinds,
   read,
+  ReceiverNames,
   type SendNowTarget,
   type SentNow,
   triedReceivers,
@@ -16,6 +17,7 @@ import { milliseconds } from '../../../options/src';
 import type { DashboardResponse } from './answer';
 import { readReplayRequest } from './handler-pages';
 import { findPause, pausedName } from './pauses';
+import { whyEndpointRefuses } from './pages/endpoint-state';
 import { failedAttemptPhrase } from './pages/message-words';
 import { pauseDurationChoices, spreadChoices } from './pages/situation-view';
 import { readConditions, readSingleValue } from './read-conditions';
@@ -39,6 +41,7 @@ export class DashboardActions {
   constructor(
     private readonly operations: DeliveryOperations,
     private readonly finder: DeliveryFinder,
+    private readonly names: ReceiverNames,
   ) {}
 
   /**
@@ -157,6 +160,8 @@ export class DashboardActions {
     retry: async (form, actor) => {
       const id = readSingleValue(form, 'id');
       const delivery = await this.operations.show(id);
+      const refusal = whyEndpointRefuses(await this.names.readState(delivery));
+      if (refusal) return { tone: 'bad', text: [`Nothing was changed. ${refusal}`] };
       // The later deliveries of its ordering key waited only for this one, so their age restarts as well.
       await this.operations.retry(id, { actor, restartAgeBehind: delivery.orderingKey !== null });
       const queued: Notice = wasFiltered(delivery)

@@ -117,10 +117,11 @@ export class DashboardPages {
     const found = await this.operations.show(id);
     const delivery = view.canSeePayload ? found : withoutPayload(found);
     const { channel, lane, status } = delivery;
-    const [pauses, operations, hindrances] = await Promise.all([
+    const [pauses, operations, hindrances, receiverState] = await Promise.all([
       status === 'pending' ? this.operations.pauses() : [],
       this.operations.operationList({ deliveryId: delivery.id }),
       this.finder.readHindrances(delivery.message?.deliveries ?? [delivery]),
+      status === 'succeeded' ? undefined : this.names.readState(delivery),
     ]);
     // Recipients never change, so a refresh needn't decrypt the email again.
     const recipients = view.canSeePayload && !view.isRefresh ? await this.emailRecipients.read(delivery) : undefined;
@@ -135,6 +136,7 @@ export class DashboardPages {
         hindrances,
         behind,
         recipients,
+        receiverState,
         name,
         paused: pause && { ...pause, name: pausedName(pause, name) },
         operations,

@@ -7,8 +7,9 @@ import {
   read,
   type ReceiverHealth,
   ReceiverList,
+  ReceiverNames,
 } from '../../../operations/src';
-import { handlerChannels } from '../../../queue/src';
+import { handlerChannels, type ReceiverState } from '../../../queue/src';
 import type { DashboardResponse } from './answer';
 import { HandlerPages } from './handler-pages';
 import { failuresPage } from './pages/failure-view';
@@ -32,6 +33,7 @@ export class ReceiverPages {
     private readonly channels: ChannelList,
     private readonly receivers: ReceiverList,
     private readonly handlerPages: HandlerPages,
+    private readonly names: ReceiverNames,
   ) {}
 
   /** Renders the list of receivers, or that of handlers if there can be no other receivers. */
@@ -78,7 +80,7 @@ export class ReceiverPages {
     }
     const selection = receiverOrChannelConditions(receiver);
     const slow = new SlowParts();
-    const [chart, situation, page, recent, failures, all] = await Promise.all([
+    const [chart, situation, page, recent, failures, all, state] = await Promise.all([
       slow.fallBackOnTimeout('the charts', this.operations.chart({ window, ...selection }), undefined),
       this.operations.situation(),
       slow.fallBackOnTimeout('the latest deliveries', this.operations.list({ ...selection, limit: 10 }), undefined),
@@ -89,6 +91,7 @@ export class ReceiverPages {
         [],
       ),
       isOfHandlers ? slow.fallBackOnTimeout('the handlers', this.operations.handlers(), []) : [],
+      this.names.readState(receiver),
     ]);
     const operations = recent.filter(
       ({ conditions }) => conditions.channel === selection.channel && (conditions.lane || undefined) === selection.lane,
@@ -96,7 +99,19 @@ export class ReceiverPages {
     const latest = page?.deliveries ?? [];
     const hindrances = await this.finder.readHindrances(latest);
     const handlers = all.filter((each) => each.channel === receiver.channel);
-    const facts = { receiver, others, chart, window, situation, latest, hindrances, operations, failures, handlers };
+    const facts = {
+      receiver: withState(receiver, state),
+      state,
+      others,
+      chart,
+      window,
+      situation,
+      latest,
+      hindrances,
+      operations,
+      failures,
+      handlers,
+    };
     return { page: slow.addTimeoutWarning(receiverPage(view, facts), situation) };
   }
 
@@ -114,4 +129,11 @@ export class ReceiverPages {
     const { waiting, failed, oldestWaitingSince } = channelState;
     return { receiver: { ...receiver, waiting, failed, oldestWaitingSince }, others };
   }
+}
+
+/** Corrects a receiver's health, which comes from its last attempt, if it has been enabled or disabled since. */
+function withState(receiver: ReceiverHealth, state: ReceiverState | undefined): ReceiverHealth {
+  if (state === undefined) return receiver;
+  if (state !== 'enabled') return { ...receiver, cause: 'disabled' };
+  return receiver.cause === 'disabled' ? { ...receiver, cause: null, failingSince: null } : receiver;
 }

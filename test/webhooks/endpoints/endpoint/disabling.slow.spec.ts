@@ -1,6 +1,7 @@
 import { explain } from 'nest-deliveries';
 import type { EndpointOptions } from 'nest-deliveries/webhooks';
 import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
+import { ServedPage } from '../../../support/operators/served-page';
 import { until } from '../../../support/until';
 import { publishMessage } from '../formats/support';
 import { SenderApp, type SenderAppOptions } from '../../../support/webhooks/sender-app';
@@ -87,4 +88,34 @@ it.each([
   const page = await (await fetch(`${await sender.app.getUrl()}/admin/deliveries`)).text();
   expect(page).toContain('all at disabled receivers, which need no action');
   expect((await own.endpoint(id)).condition.failed).toBe(ordered ? 2 : count);
+});
+
+it('the dashboard says that an endpoint is disabled or removed, and offers a retry only while it is enabled', async () => {
+  await start({ deliveries: { admin: { guards: [{ canActivate: () => true }], actor: () => 'grace' } } });
+  const { own, id, receiver, publish } = await sender.customer();
+  receiver.answer(() => 410);
+  await publish();
+  await sender.tester.drain();
+  const [delivery] = await database.query<{ id: string }>('SELECT id FROM deliveries.deliveries WHERE lane = $1', [id]);
+  const root = `${await sender.app.getUrl()}/admin/deliveries`;
+  const headings = async (): Promise<string[]> => [
+    (await ServedPage.open(`${root}/messages/${delivery!.id}`)).heading,
+    (await ServedPage.open(`${root}/receiver?channel=webhooks&lane=${id}`)).heading,
+  ];
+
+  for (const heading of await headings()) {
+    expect(heading).toContain('The endpoint is disabled');
+    expect(heading).not.toMatch(/Retry (now|failed)/);
+  }
+
+  await own.enable(id);
+  for (const heading of await headings()) {
+    expect(heading).toMatch(/Retry (now|failed)/);
+    expect(heading).not.toMatch(/is disabled|turned off/);
+  }
+
+  const openedEarlier = await ServedPage.open(`${root}/messages/${delivery!.id}`);
+  await own.remove(id);
+  expect((await openedEarlier.click('Retry now')).notice).toMatch(/^Nothing was changed. The endpoint was removed/);
+  for (const heading of await headings()) expect(heading).not.toMatch(/Retry (now|failed)/);
 });

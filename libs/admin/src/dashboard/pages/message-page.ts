@@ -21,11 +21,18 @@ import {
   expiryWarning,
   type WaitingBehind,
 } from '../../../../operations/src';
-import { hasHandlers, hasLatestOnlyKey, inboxSenderOf, isAddressSubject } from '../../../../queue/src';
+import {
+  hasHandlers,
+  hasLatestOnlyKey,
+  inboxSenderOf,
+  isAddressSubject,
+  type ReceiverState,
+} from '../../../../queue/src';
 import { handlerHref, messageHref, messagesHref, receiverHref, withQuery } from '../view/links';
 import { form, link, livePart, menu, type PageContent, type View } from '../view/view';
 import { durationText, bidiIsolated } from '../view/text';
 import { contentView } from './content-view';
+import { whyEndpointRefuses } from './endpoint-state';
 import { errorCard } from './failure-view';
 import { stateView } from './message-table';
 import { explainDelivery, type Hindrances, orderingKeyText, deliveryBadgeState } from './message-words';
@@ -49,6 +56,7 @@ export interface MessageFacts {
   /** The later deliveries of its ordering key that would expire after a cancel. */
   readonly behind?: WaitingBehind;
   readonly recipients?: EmailRecipients | undefined;
+  readonly receiverState?: ReceiverState | undefined;
   /** The display name of the delivery's receiver or handler. */
   readonly name: string;
   /** The paused channel or receiver that keeps the delivery from being sent. */
@@ -70,7 +78,9 @@ export function messagePage(view: View, facts: MessageFacts): PageContent {
     : [reachHeadline(all)];
   const named = withEmailNamed(withTickNamed(delivery));
   const about = [named.title, named.subject, named.customer].filter((each) => typeof each === 'string');
-  const details = explanation.details.length > 0 && view.clock.sentence(explanation.details);
+  const refusal = whyEndpointRefuses(facts.receiverState);
+  const sentences = refusal ? [...explanation.details, ` ${refusal}`] : explanation.details;
+  const details = sentences.length > 0 && view.clock.sentence(sentences);
   const history = [
     timelineView(view, delivery),
     operations.map(
@@ -210,6 +220,7 @@ function deliveryButtons(view: View, facts: MessageFacts): HtmlValue[] {
     (orderingKey === null
       ? form(view, 'cancel', { id }, html`<button class="danger">Cancel</button>`)
       : orderedCancelMenu(view, facts));
+  if (whyEndpointRefuses(facts.receiverState)) return [cancel];
   if (status === 'failed' || (status === 'cancelled' && orderingKey === null)) {
     return [form(view, 'retry', { id }, html`<button class="key">Retry now</button>`), cancel];
   }

@@ -13,7 +13,7 @@ import {
   type ReceiverHealth,
   type Situation,
 } from '../../../../operations/src';
-import { hasHandlers, isHold } from '../../../../queue/src';
+import { hasHandlers, isHold, type ReceiverState } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
 import {
   askingAction,
@@ -35,6 +35,7 @@ import {
   type ChartWindow,
   windowTabs,
 } from './chart-view';
+import { whyEndpointRefuses } from './endpoint-state';
 import { failureGroupList } from './failure-view';
 import { handlersCard } from './handlers-page';
 import { messageTable, deliveryRow } from './message-table';
@@ -46,6 +47,7 @@ import { bulkExplanation, pauseMenu, pauseSentence, sendAllLabel, spreadChoices 
 /** The data of the page of one receiver or channel. */
 export interface ReceiverFacts {
   readonly receiver: ReceiverHealth;
+  readonly state?: ReceiverState | undefined;
   readonly situation: Situation;
   /** The attempts over time. Missing if the query timed out. */
   readonly chart: Chart | undefined;
@@ -91,7 +93,7 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
       title: bidiIsolated(name),
       badge: (!hasSeveral || label === 'Paused') && badge(tone, label),
       details: statusSentences(facts).map((text) => view.clock.sentence(text)),
-      actions: receiverButtons(view, receiver),
+      actions: receiverButtons(view, facts),
       isLive: true,
     })}
     ${operationsView(view, operations)} ${livePart('numbers', receiverStats(view, facts))}
@@ -160,11 +162,12 @@ function receiverStats(view: View, { receiver, chart, window }: ReceiverFacts): 
 }
 
 /** Renders the action buttons of a receiver's page: send, retry, and pause or resume. */
-function receiverButtons(view: View, receiver: ReceiverHealth): HtmlValue[] {
+function receiverButtons(view: View, { receiver, state }: ReceiverFacts): HtmlValue[] {
   const { channel, lane, name, waiting, failed, pauses, failingSince } = receiver;
   const blockingPause = pauses.find(({ reason }) => !isHold(reason));
   const pause = blockingPause ?? pauses[0];
-  const canSend = waiting > 0 && !blockingPause;
+  const takesAttempts = !blockingPause && !whyEndpointRefuses(state);
+  const canSend = waiting > 0 && takesAttempts;
   const canSendBacklog = failingSince === null && waiting > 1;
   const bulkMenu = (kind: 'send' | 'retry', label: string, count: number): HtmlValue =>
     menu(view, {
@@ -187,7 +190,7 @@ function receiverButtons(view: View, receiver: ReceiverHealth): HtmlValue[] {
     canSend &&
       form(view, 'send-now', { channel, lane }, html`<button class="${!canSendBacklog && 'key'}">Try one now</button>`),
     canSend && waiting > 1 && bulkMenu('send', sendAllLabel(channel), waiting),
-    failed > 0 && !blockingPause && bulkMenu('retry', 'Retry failed', failed),
+    failed > 0 && takesAttempts && bulkMenu('retry', 'Retry failed', failed),
     pause
       ? form(
           view,
@@ -200,8 +203,10 @@ function receiverButtons(view: View, receiver: ReceiverHealth): HtmlValue[] {
 }
 
 /** The sentences below a receiver's name: its health, its problems and its pauses. */
-function statusSentences({ receiver, others, situation }: ReceiverFacts): Sentence[] {
+function statusSentences({ receiver, state, others, situation }: ReceiverFacts): Sentence[] {
   const { pauses, nextAttemptAt, failingSince } = receiver;
+  const refusal = whyEndpointRefuses(state);
+  if (refusal) return [[refusal], ...pauses.map(pauseSentence)];
   // The page itself says what fails and what is paused.
   const problemSentences = receiverProblems(receiver, situation)
     .filter(

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
-import { ChannelRegistry, codeOf, inOwnContext } from '../../../../queue/src';
+import { ChannelRegistry, codeOf, inOwnContext, type ReceiverState } from '../../../../queue/src';
 import { withTimeout } from '../../../../utils/src';
 import type { Receiver, ReceiverKey } from '../../core/receiver';
 
@@ -51,6 +51,18 @@ export class ReceiverNames {
     };
     await withTimeout(lookupTimeoutMs, Promise.allSettled(distinctChannels(receivers).map(askChannel)));
     return (receiver) => removed.has(receiverCacheKey(receiver));
+  }
+
+  /** Asks a receiver's channel whether it is enabled. Returns undefined if the channel can't tell in time. */
+  async readState({ channel, lane }: ReceiverKey): Promise<ReceiverState | undefined> {
+    const reading = lane === null ? undefined : this.channels.getDescriber(channel)?.receiverState?.(lane);
+    return (
+      reading &&
+      withTimeout(
+        lookupTimeoutMs,
+        reading.catch(() => undefined),
+      )
+    );
   }
 
   /** Asks one channel for the names of its receivers among `uncached`, and caches them, even if they are late. */

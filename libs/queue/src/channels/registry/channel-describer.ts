@@ -89,4 +89,18 @@ export interface ChannelDescriber<Payload = unknown, Recipient = unknown> {
    * @internal
    */
   removedReceivers?(lanes: readonly string[]): Promise<readonly string[]>;
+
+  /**
+   * Reads whether a receiver takes deliveries now. Its last error doesn't show that, because it may be older.
+   *
+   * @internal
+   */
+  receiverState?(lane: string): Promise<ReceiverState | undefined>;
 }
+
+/**
+ * Whether the owner of a receiver has left it on, turned it off or deleted it.
+ *
+ * @internal
+ */
+export type ReceiverState = 'enabled' | 'disabled' | 'removed';

@@ -8,6 +8,7 @@ import {
   type MessageDescription,
   type MessageQuery,
   type QueueSeam,
+  type ReceiverState,
   webhookErrors,
 } from '../../../../queue/src';
 import { openStoredMessage } from '../message/old-messages';
@@ -19,6 +20,7 @@ import {
   findMessagesSql,
   messagesByIdSql,
   endpointNamesSql,
+  endpointStatusSql,
   removedEndpointsSql,
 } from './search.sql';
 
@@ -122,6 +124,14 @@ export class EndpointDescriber implements ChannelDescriber {
     const ids = lanes.filter((lane) => validate(lane));
     const rows = await this.tables.database.rows<{ id: string }>(removedEndpointsSql(this.tables.schema), [ids]);
     return rows.map(({ id }) => id);
+  }
+
+  async receiverState(lane: string): Promise<ReceiverState | undefined> {
+    if (!validate(lane)) return undefined;
+    const [row] = await this.tables.database.rows<{ status: ReceiverState }>(endpointStatusSql(this.tables.schema), [
+      lane,
+    ]);
+    return row?.status ?? 'removed';
   }
 
   /** Reads the endpoints of the deliveries, unless the application has no formats. */

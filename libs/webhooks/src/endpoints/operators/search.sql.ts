@@ -78,6 +78,10 @@ SELECT gone.id, r.tenant || ' (removed endpoint)'
   JOIN ${schema}.delivery_receivers r ON r.channel = '${webhooksChannel}' AND r.lane = gone.id::text
  WHERE r.tenant NOT IN ('', r.lane)`;
 
+/** Selects whether an endpoint is enabled or disabled. $1 id */
+export const endpointStatusSql = (schema: string): string => `
+SELECT e.status FROM ${schema}.webhook_endpoints e WHERE e.id = $1::uuid`;
+
 /** Selects those of the ids whose endpoints no longer exist. $1 ids */
 export const removedEndpointsSql = (schema: string): string => `
 SELECT asked.id FROM unnest($1::uuid[]) AS asked (id)
