@@ -166,6 +166,15 @@ describe.each(platforms)('the routes on %s', (platform) => {
     expect(await facts()).toEqual(before);
   });
 
+  it.each(onPlatform(['pause']))('%s names the Host header if a proxy may have cut its port', async (path) => {
+    const behindProxy = await ask('POST', path, { ...mine, origin: 'http://127.0.0.1:8080' });
+    expect(await behindProxy.text()).toMatch(/Host header.*\$http_host/);
+    const foreign = await ask('POST', path, { cookie: 'operator=anna', 'sec-fetch-site': 'cross-site' });
+    expect(await foreign.text()).not.toContain('Host header');
+    // The browser has held its cookie back, and a new one would outdate the forms of its open tabs.
+    expect(foreign.headers.getSetCookie()).toEqual([]);
+  });
+
   it.each(onPlatform(routes.filter(([method]) => method === 'GET')))(
     '%s %s can’t be cached by others or shown in a frame',
     async (method, path) => {

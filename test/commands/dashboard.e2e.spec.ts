@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { type IncomingMessage, request } from 'node:http';
 import { type AddressInfo, connect, createServer } from 'node:net';
@@ -122,7 +123,12 @@ it('shows and changes nothing with another Host, even with the token', async () 
   const { port } = new URL(link);
   const before = await storedRows();
 
-  for (const host of [`shop.example:${port}`, `localhost.example:${port}`, '127.0.0.1:1', 'localhost']) {
+  for (const host of [
+    `shop.example:${port}`,
+    `localhost.example:${port}`,
+    '127.0.0.1.example',
+    'localhost:1@shop.example',
+  ]) {
     const headers = { host, cookie: `${cookie}; ${formCookie}`, 'x-forwarded-host': `127.0.0.1:${port}` };
     const answers = [
       await send(link, headers),
@@ -138,6 +144,50 @@ it('shows and changes nothing with another Host, even with the token', async () 
   }
   expect(await storedRows()).toEqual(before);
   expect((await send(`${root}/now`, { host: `localhost:${port}`, cookie })).status).toBe(200);
+});
+
+it('opens through a tunnel from another local port, and accepts its forms', async () => {
+  const link = new URL(dashboard().link);
+  const tunnel = fixture.keep(await startTcpProxy({ host: link.hostname, port: Number(link.port) }));
+  link.port = String(tunnel.port);
+
+  const { status, headers } = await send(link.href);
+  expect(status).toBe(303);
+  const cookie = headers['set-cookie']![0]!.split(';')[0]!;
+  // Two servers behind two tunnels may both listen on 4747.
+  expect(cookie.split('=')[0]).not.toMatch(new RegExp(`-${new URL(dashboard().link).port}$`));
+  expect((await send(`${link.origin}${headers.location}`, { cookie })).status).toBe(200);
+  const fromPage = { origin: link.origin, cookie: `${cookie}; ${formCookie}` };
+  expect((await send(`${link.origin}/nest-deliveries/resume`, fromPage, pauseForm)).status).toBe(303);
+});
+
+it('names the right that its role lacks for a button, or the read-only connection', async () => {
+  const role = `reader_${randomBytes(4).toString('hex')}`;
+  await database.query(`CREATE ROLE ${role} LOGIN PASSWORD 'test' IN ROLE pg_read_all_data`);
+  fixture.onCleanup(() => database.query(`DROP ROLE ${role}`));
+  const url = Object.assign(new URL(database.url), { username: role, password: 'test' }).href;
+  const { root, cookie, close } = await start(url);
+  const [{ id }] = await fixture.rows();
+  const before = await storedRows();
+  const forms = { pause: pauseForm, retry: { id }, cancel: { id }, begin: { kind: 'retry', status: 'failed' } };
+  const press = (action: string, fields: object) =>
+    send(`${root}/${action}`, { cookie: `${cookie}; ${formCookie}` }, { ...fields, token: formToken });
+
+  for (const [action, fields] of Object.entries(forms)) {
+    const { status, text } = await press(action, fields);
+    expect([action, status]).toEqual([action, 403]);
+    expect(text).toMatch(/The database role lacks a right.*permission denied for \w+ \w+.*--read-only/s);
+  }
+
+  await database.query(`ALTER ROLE ${role} SET default_transaction_read_only = on`);
+  await database.query('SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = $1', [role]);
+  await until('it has reconnected', async () => (await send(`${root}/log`, { cookie })).status === 200);
+  expect(await press('pause', pauseForm)).toMatchObject({
+    status: 503,
+    text: expect.stringContaining('The database is read-only'),
+  });
+  expect(await storedRows()).toEqual(before);
+  await close();
 });
 
 it('refuses the form of another origin, also of another local port, which shares its cookies', async () => {

@@ -76,14 +76,15 @@ const { token, cookie } = formToken(request({ cookie: 'nest-deliveries-form=shor
 const cookies = `my-nest-deliveries-form=1; nest-deliveries-form=${token}`;
 
 it('sets a form token that scripts and other sites cannot use, and keeps it', () => {
-  expect(cookie).toMatch(/^nest-deliveries-form=[\w-]{43}; Path=\/; HttpOnly; SameSite=Strict$/);
+  expect(cookie).toMatch(/^nest-deliveries-form=[\w-]{43}; Path=\/; HttpOnly; SameSite=Lax$/);
   expect(formToken(request({ cookie: cookies }))).toEqual({ token, cookie: undefined });
 });
 
 it.each<[string | undefined, Record<string, string>[], string]>([
   [undefined, [{}, site('same-origin'), { origin: 'https://shop.example' }], token],
   [undefined, [{ origin: 'https://proxy.example', 'x-forwarded-host': 'proxy.example' }], token],
-  ['other-site', [site('same-site'), site('none'), { origin: 'null' }, { origin: 'https://shop.example:8443' }], token],
+  ['other-site', [site('same-site'), site('none'), { origin: 'null' }], token],
+  ['other-host', [{ origin: 'https://shop.example:8443' }], token],
   ['no-token', [{}], 'x'.repeat(43)],
   ['no-token', [{}, { cookie: '' }], ''],
 ])('the problem of a form is %s with %j', (problem, variants, sent) => {

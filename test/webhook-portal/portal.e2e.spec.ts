@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { type PortalLink, redactPortalToken } from 'nest-deliveries/webhook-portal';
 import { PortalLinks } from '../../libs/webhook-portal/src/link/portal-links';
 import { PortalRoutes } from '../../libs/webhook-portal/src/serve/portal-routes';
+import { captureLog } from '../support/captured-log';
 import { describeInBrowser } from '../support/operators/browser';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
 import { journeys } from './support/journeys';
@@ -189,6 +190,12 @@ describeInBrowser('the webhook portal, embedded in another site without third-pa
     form.set('token', token);
     const foreign = { ...headers, 'sec-fetch-site': 'cross-site' };
     expect(await sendForm(`${app.url}webhooks/endpoints`, form.toString(), foreign)).toMatchObject({ status: 403 });
+    const log = captureLog();
+    for (const origin of ['http://shop.example:8080', 'http://shop.example:8081']) {
+      const behindProxy = await sendForm(`${app.url}webhooks/endpoints`, form.toString(), { ...headers, origin });
+      expect(behindProxy.status).toBe(403);
+    }
+    expect(log.filter((line) => /Host header.*\$http_host/.test(line))).toHaveLength(1);
     expect((await sendForm(`${app.url}webhooks/endpoints`, form.toString(), headers)).text).toContain('whsec_');
     expect((await app.webhooks.of('hooli').endpoints()).items).toHaveLength(1);
     expect(await read(`${app.url}webhooks/endpoints`)).toMatchObject({ status: 403 });

@@ -18,7 +18,7 @@ export {
   relativeRoot,
 } from './request';
 export { servedPath, SiteRoutes } from './routes';
-export { formToken, crossSiteProblem } from './same-site';
+export { formToken, crossSiteProblem, type FormProblem, hostHeaderAdvice } from './same-site';
 export { bodyView, readableText } from './look/body';
 export { type Point, type Series, timeChart, type TimeChart } from './look/chart';
 export { badge, card, type Fact, facts, heading, type Stat, stats, type Tab, tabs, type Tone } from './look/parts';

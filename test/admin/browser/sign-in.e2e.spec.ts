@@ -47,6 +47,29 @@ describeInBrowser('an application whose guards accept only bearer tokens', () =>
     return `${(await app.getUrl()).replace('127.0.0.1', 'localhost')}/v1/admin/deliveries/`;
   }
 
+  it('keeps the form of one tab valid when a link on another site opens a second one', async () => {
+    const url = await serve('express');
+    const context = await browser.context();
+    const [first, second] = [await browser.page(context), await browser.page(context)];
+    await first.goto(`${url}now`);
+    const otherSite = url.replace('localhost', '127.0.0.1');
+    await second.route(otherSite, (route) =>
+      route.fulfill({ contentType: 'text/html', body: `<a href="${url}now">Alert</a>` }),
+    );
+    await second.goto(otherSite);
+    await second.getByRole('link', { name: 'Alert' }).click();
+    await second.getByLabel('Access token').waitFor();
+
+    await first.getByLabel('Access token').fill('abc.def-1');
+    await first.getByRole('button', { name: 'Open the dashboard' }).click();
+    await first
+      .getByText(/No deliveries yet|outdated/)
+      .first()
+      .waitFor();
+    expect(first.url()).toBe(`${url}now`);
+    await context.close();
+  });
+
   it.each(platforms)('opens in a browser with a token, on %s', async (platform) => {
     const url = await serve(platform);
     const context = await browser.context();
@@ -95,5 +118,11 @@ describeInBrowser('an application whose guards accept only bearer tokens', () =>
       401,
       expect.not.stringContaining('access'),
     ]);
+    const behindProxy = await fetch(`${url}sign-in`, {
+      method: 'POST',
+      body: new URLSearchParams({ access: 'abc.def-1' }),
+      headers: { origin: 'http://localhost:8080' },
+    });
+    expect(await behindProxy.text()).toContain('Host header');
   });
 });

@@ -153,7 +153,7 @@ export class DashboardResponder {
     try {
       return await work();
     } catch (error) {
-      const found = errorToProblem(error);
+      const found = errorToProblem(error, view.isCommand);
       if (!found) this.logger.error(`A page of the dashboard failed: ${codeOf(error)}.`, (error as Error).stack);
       return errorResponse(
         view,

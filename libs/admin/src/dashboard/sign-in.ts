@@ -26,6 +26,7 @@ import {
 import { adminPathToken } from '../../../queue/src';
 import { pageHeaders } from './headers.guard';
 import { signInPage } from './pages/other-pages';
+import { formProblemTexts } from './problems';
 import { Clock } from './view/clock';
 import { findAsset, renderDocument } from './view/frame';
 import { isReturnAddress } from './view/links';
@@ -100,9 +101,8 @@ async function signIn(
 ): Promise<void> {
   const form = await readForm(request);
   const access = (form.get('access') ?? '').trim().replace(/^bearer\s+/i, '');
-  if (crossSiteProblem(request, form) !== undefined) {
-    return showPage('The form was outdated. Try again.');
-  }
+  const refusal = formRefusal(request, form);
+  if (refusal) return showPage(refusal);
   if (!tokenPattern.test(access)) return showPage('This is not an access token.');
   if (access.length > maxTokenLength) {
     return showPage(`The token is longer than ${maxTokenLength} characters.`);
@@ -116,10 +116,15 @@ async function signOut(
   showPage: ShowPage,
 ): Promise<void> {
   const form = await readForm(request);
-  if (crossSiteProblem(request, form) !== undefined) {
-    return showPage('The form was outdated. Try again.');
-  }
+  const refusal = formRefusal(request, form);
+  if (refusal) return showPage(refusal);
   redirectWithCookie(request, response, { cookie: '; Max-Age=0', page: 'sign-in' });
+}
+
+/** Says why a form of the sign-in page is rejected, or returns undefined if it passes the CSRF checks. */
+function formRefusal(request: IncomingRequest, form: URLSearchParams): string | undefined {
+  const why = crossSiteProblem(request, form);
+  return why === 'other-host' ? formProblemTexts[why] : why && 'The form was outdated. Try again.';
 }
 
 /** Sets or clears the cookie with the access token, and redirects to a page of the dashboard. */

@@ -84,7 +84,7 @@ export class DashboardCommand extends OperationsCommand {
       printLines(
         `The dashboard of ${databaseName} is at`,
         '',
-        `  ${access.open((server.address() as AddressInfo).port)}`,
+        `  ${access.link((server.address() as AddressInfo).port)}`,
         '',
         isReadOnly
           ? 'Anyone with this link can see payloads, but can change nothing.'

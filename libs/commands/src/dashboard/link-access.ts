@@ -1,4 +1,4 @@
-import { randomBytes, timingSafeEqual } from 'node:crypto';
+import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { CanActivate, ExecutionContext } from '@nestjs/common';
 
@@ -20,12 +20,11 @@ type RequestHead = Pick<IncomingMessage, 'headers'>;
  */
 export class LinkAccess implements CanActivate {
   private readonly token = randomBytes(32).toString('base64url');
-  /** The port of the server. No request is admitted before it is known. */
-  private port: number | undefined;
+  /** Two dashboards must not replace each other's cookie. Behind tunnels, both may listen on the same port. */
+  private readonly cookieName = `nest-deliveries-link-${createHash('sha256').update(this.token).digest('hex').slice(0, 8)}`;
 
-  /** Begins to admit requests to this port, and returns the link. */
-  open(port: number): string {
-    this.port = port;
+  /** Returns the link to the server on this port. */
+  link(port: number): string {
     return `http://${loopbackAddress}:${port}/?token=${this.token}`;
   }
 
@@ -33,8 +32,8 @@ export class LinkAccess implements CanActivate {
   readonly middleware = (request: IncomingMessage, response: ServerResponse, next: () => void): void => {
     const overview = `/${dashboardPath}/now`;
     const [path, query] = (request.url ?? '').split('?');
-    if (!this.hasOwnHost(request)) {
-      refuse(response, `This dashboard answers only at ${loopbackAddress}:${this.port} and localhost:${this.port}.`);
+    if (!hasLoopbackHost(request)) {
+      refuse(response, `This dashboard answers only at ${loopbackAddress} and localhost.`);
     } else if (this.isToken(new URLSearchParams(query).get('token'))) {
       // With `Strict`, a link that is clicked in a web terminal would lose the cookie at the redirect.
       const cookie = `${this.cookieName}=${this.token}; Path=/${dashboardPath}; HttpOnly; SameSite=Lax`;
@@ -53,21 +52,10 @@ export class LinkAccess implements CanActivate {
     return this.admits(context.switchToHttp().getRequest<RequestHead>());
   }
 
-  /** The name contains the port, because two dashboards on one host would otherwise replace each other's cookie. */
-  private get cookieName(): string {
-    return `nest-deliveries-link-${this.port}`;
-  }
-
   private admits(request: RequestHead): boolean {
     const start = `${this.cookieName}=`;
     const cookies = (request.headers.cookie ?? '').split(/; */).filter((cookie) => cookie.startsWith(start));
-    return this.hasOwnHost(request) && cookies.some((cookie) => this.isToken(cookie.slice(start.length)));
-  }
-
-  /** Whether a request names this server. Another site's name may resolve to loopback too (DNS rebinding). */
-  private hasOwnHost({ headers }: RequestHead): boolean {
-    if (this.port === undefined) return false;
-    return [loopbackAddress, 'localhost'].some((name) => headers.host === new URL(`http://${name}:${this.port}`).host);
+    return hasLoopbackHost(request) && cookies.some((cookie) => this.isToken(cookie.slice(start.length)));
   }
 
   private isToken(text: string | null): boolean {
@@ -75,6 +63,13 @@ export class LinkAccess implements CanActivate {
     return given.length === this.token.length && timingSafeEqual(given, Buffer.from(this.token));
   }
 }
+
+/**
+ * Whether a request names this machine. Another site's name may resolve to loopback too (DNS rebinding). Any port is
+ * allowed, because a tunnel may have another one than the server.
+ */
+const hasLoopbackHost = ({ headers }: RequestHead): boolean =>
+  /^(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?$/.test(headers.host ?? '');
 
 /** The headers that keep a response out of caches, and its address out of other sites' logs. */
 const privateHeaders = { 'Cache-Control': 'no-store', 'Referrer-Policy': 'no-referrer' };

@@ -176,11 +176,11 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
         formToken: token,
       };
       const address = { depth, assets: 'assets/', ancestors: this.options.frameAncestors ?? ["'self'"] };
-      return this.server.serve(request, response, visitor, address, (visit) =>
-        request.method === 'POST' && crossSiteProblem(request, visit.form)
-          ? problemPage(visit.view, 'failed', visit.view.t('foreignForm'), 403)
-          : action(visit),
-      );
+      return this.server.serve(request, response, visitor, address, (visit) => {
+        const problem = request.method === 'POST' && crossSiteProblem(request, visit.form);
+        if (problem === 'other-host') this.server.warnOfOtherHost();
+        return problem ? problemPage(visit.view, 'failed', visit.view.t('foreignForm'), 403) : action(visit);
+      });
     }
   }
   return PortalSessionController;

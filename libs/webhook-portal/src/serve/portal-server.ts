@@ -2,6 +2,7 @@ import { HttpException, Inject, Injectable, StreamableFile } from '@nestjs/commo
 import { HttpAdapterHost } from '@nestjs/core';
 import { DeliveriesLogger } from '../../../options/src';
 import {
+  hostHeaderAdvice,
   addCookie,
   requestHeader,
   type IncomingRequest,
@@ -52,6 +53,7 @@ export interface PageAddress {
 export class PortalServer {
   private readonly logger = new DeliveriesLogger('Webhooks');
   private readonly assets: PortalAssets;
+  private hasWarnedOfOtherHost = false;
 
   constructor(
     private readonly host: HttpAdapterHost,
@@ -59,6 +61,15 @@ export class PortalServer {
     @Inject(portalOptionsToken) private readonly options: ResolvedPortalOptions,
   ) {
     this.assets = new PortalAssets(options.name, options.theme, options.logo, optionsRoot);
+  }
+
+  /** Logs once why a form may have been refused. The page doesn't say so, because customers can't repair a proxy. */
+  warnOfOtherHost(): void {
+    if (this.hasWarnedOfOtherHost) return;
+    this.hasWarnedOfOtherHost = true;
+    this.logger.warn(
+      `The portal has refused a form, because its Origin differs from its Host header. ${hostHeaderAdvice}`,
+    );
   }
 
   /**
