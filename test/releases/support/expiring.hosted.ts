@@ -1,0 +1,26 @@
+// An application that queues emails. Only today's code knows expiresAt.
+import { Test } from '@nestjs/testing';
+import { DeliveriesModule } from 'nest-deliveries';
+import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
+import type { Hosted } from '../../support/releases/host.child';
+
+export async function start([, connection, encryptionKeys, workers]: string[]) {
+  const subjects: string[] = [];
+  const transport = nodemailerTransport({ sendMail: async ({ subject }) => (subjects.push(subject), {}) });
+  const imports = [
+    DeliveriesModule.forRoot({ connection, pollInterval: 50, migrate: false, workers: Number(workers) }),
+    EmailModule.forRoot({ encryptionKeys, transport, from: { name: 'Shop', address: 'hello@shop.example' } }),
+  ];
+  const app = await (await Test.createTestingModule({ imports }).compile()).init();
+
+  /** Queues an email, and returns the error of that call, or null. Or returns the subjects that this process has sent. */
+  async function answer(request: { subject: string; expiresInMs?: number } | 'sent') {
+    if (request === 'sent') return subjects.toSorted();
+    const { subject, expiresInMs } = request;
+    const options = expiresInMs === undefined ? {} : { expiresAt: new Date(Date.now() + expiresInMs) };
+    const queued = app.get(EmailQueue).sendMail({ to: 'ada@example.com', subject, text: 'Hello.' }, options);
+    return await queued.then(() => null, String);
+  }
+
+  return { answer, stop: () => app.close() } satisfies Hosted;
+}
