@@ -20,22 +20,15 @@ const folders = (from, allowed, library, parent = 'src') => ({
   },
 });
 
-/**
- * The rules for folders that are listed from the bottom up: each may import only those before it.
- *
- * @param shared patterns for the files that lower layers may import too
- */
-const layers = (parent, names, shared = []) =>
+/** The rules for folders that are listed from the bottom up: each may import only those before it. */
+const layers = (parent, names) =>
   names.map((name, index) => ({
     name: `${parent}/${name}`,
     comment: `${name}/ may import ${index ? names.slice(0, index).join('/, ') + '/' : 'no other folder'} of ${parent}.`,
     severity: 'error',
     from: { path: `^${parent}/${name}/` },
-    to: { path: `^${parent}/`, pathNot: [`^${parent}/(${names.slice(0, index + 1).join('|')})/`, ...shared] },
+    to: { path: `^${parent}/`, pathNot: `^${parent}/(${names.slice(0, index + 1).join('|')})/` },
   }));
-
-/** The stored names of queued emails. */
-const emailRows = '^libs/queue/src/emails/email-rows\\.ts$';
 
 /** Every library may import `libs/utils`. */
 const libraries = (from, allowed) => ({
@@ -137,18 +130,7 @@ module.exports = {
     libraries('email', ['deliveries', 'handlers', 'monitoring', 'options', 'queue']),
     libraries('brokers', ['deliveries', 'options', 'queue']),
     libraries('testing', ['deliveries', 'handlers', 'options', 'queue', 'webhooks']),
-    ...layers(
-      'libs/queue/src',
-      ['core', 'database', 'channels', 'recording', 'upkeep', 'workers', 'emails', 'seam'],
-      [emailRows],
-    ),
-    {
-      name: 'email-rows',
-      comment: 'Lower layers import this file, so it must import nothing.',
-      severity: 'error',
-      from: { path: emailRows },
-      to: {},
-    },
+    ...layers('libs/queue/src', ['core', 'database', 'channels', 'recording', 'upkeep', 'workers', 'emails', 'seam']),
     ...layers('libs/queue/src/channels', ['registry', 'order', 'pause', 'rates', 'applications']),
     ...layers('libs/queue/src/recording', ['story', 'lease', 'record', 'reactions']),
     ...layers('libs/queue/src/upkeep', ['change', 'clean-up', 'incoming', 'schedule']),

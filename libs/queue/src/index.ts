@@ -390,7 +390,7 @@ export {
   queuedEmailLabelSql,
   queuedEmailType,
   type RecipientLists,
-} from './emails/email-rows';
+} from './core/delivery/email-rows';
 export { forgetEmailEvents } from './emails/forget-emails.sql';
 export { markUnansweredSql } from './emails/late-answers.sql';
 

@@ -1,5 +1,5 @@
 import type { Attempt, Delivery } from '../core/delivery/delivery';
-import type { EmailProgress, EmailReceipt, QueuedEmailAccess } from './email-rows';
+import type { EmailProgress, EmailReceipt, QueuedEmailAccess } from '../core/delivery/email-rows';
 import type { Sql, SqlValues } from '../database/connections/named-sql';
 import type { Queue } from '../database/queue';
 import type { Reactions } from '../recording/reactions/reactions';

@@ -1,5 +1,5 @@
 import { emailHandlersChannel, storedDedupeKey } from '../core/delivery/handler-rows';
-import { queuedEmailHandler } from './email-rows';
+import { queuedEmailHandler } from '../core/delivery/email-rows';
 import { GuardedStatement, isOpen } from '../database/connections/guarded-statement';
 import { numberParameters, orderValues } from '../database/connections/named-sql';
 import { storyParameters, storySql } from '../recording/story/story.sql';

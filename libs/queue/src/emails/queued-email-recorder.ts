@@ -8,7 +8,7 @@ import { codeOf } from '../database/connections/connection-errors';
 import type { OwnDatabase } from '../database/connections/own-database';
 import type { DeliveryEvent } from '../core/delivery/delivery';
 import { emailHandlersChannel } from '../core/delivery/handler-rows';
-import { queuedEmailHandler } from './email-rows';
+import { queuedEmailHandler } from '../core/delivery/email-rows';
 import { DeliveriesError, TransactionRequiredError } from '../core/errors';
 import type { Queue } from '../database/queue';
 import {
