@@ -2,12 +2,9 @@ import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap
 import { type Channel, ChannelRegistry } from '../../channels/registry/channel-registry';
 import { validateConcurrency } from '../../channels/registry/handler-concurrency';
 import { KnownHandlers } from '../../channels/registry/known-handlers';
-import { Claimer } from '../claim/claimer';
 import type { DueWork } from '../../core/delivery/due-work';
 import { handlersChannel, incomingOf, isIncoming, preparedOf } from '../../core/delivery/handler-rows';
-import { BacklogCheck } from '../../upkeep/incoming/backlog-check';
 import { Preparer } from '../../upkeep/incoming/preparer';
-import type { Claim } from '../../core/delivery/row';
 import { RecordedLeases } from '../../recording/lease/recorded-leases';
 import { LaneHolds } from '../../channels/pause/lane-holds';
 import { ClaimByHand } from './claim-by-hand';
@@ -16,18 +13,15 @@ import { Queue } from '../../database/queue';
 import { AttemptObserver, type AttemptTally } from '../attempt/attempt-observer';
 import { inOwnContext } from '../../core/process/own-context';
 import { Ticker } from '../../upkeep/schedule/ticker';
-import { Settler } from '../settle/settler';
 import { WakeUps } from '../../database/wake-up/wake-ups';
 import type { DeliveredByHand } from '../attempt/call-result';
 import { Drain, type DrainLimits } from './drain';
 import { LeaseSlots } from './lease-slots';
 import { PollScheduler } from './poll-scheduler';
-import { SoloGate } from '../limits/solo-gate';
 import type { Turns } from '../fairness/turns';
-import { type WorkerParts, WorkerSet } from './worker-set';
-import { tuning } from '../../channels/registry/tuning';
-import { HandlerRates } from '../../channels/rates/handler-rates';
-import { HandlerSeats } from '../limits/handler-seats';
+import { SendByHand } from './send-by-hand';
+import { createWorkerParts, type WorkerParts } from './worker-parts';
+import { WorkerSet } from './worker-set';
 
 /** The delay before the check for a copied database is retried after an error. */
 const copyCheckRetryDelayMs = 1_000;
@@ -50,8 +44,8 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   private readonly parts: WorkerParts;
   /** The permanent workers of this process, as opposed to those of drains. */
   private readonly workers: WorkerSet;
-  /** Claims one delivery at a time, for callers that send without workers. */
-  private readonly claimByHand: ClaimByHand;
+  /** Sends one delivery at a time, for callers without workers. */
+  private readonly sendByHand: SendByHand;
   /** Makes all channels poll at the same moment, so that they share a statement. */
   private readonly polls: PollScheduler;
   /** The drains that are running. */
@@ -63,7 +57,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /** Whether the application has started, so that workers may start too. */
   private started = false;
   /** Whether {@link byHand} has turned the workers off, so that tests send each delivery themselves. */
-  private sendsByHand = false;
+  private areWorkersOff = false;
   /** Channels whose workers have not been started yet. */
   private readonly channelsToStart = new Set<Channel>();
   /** Retries the start of the workers after the check for a copied database has failed. */
@@ -85,42 +79,24 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     private readonly ticker: Ticker,
     private readonly leases: RecordedLeases,
   ) {
-    const { options, schema } = queue;
-    const claimer = new Claimer(
+    this.parts = createWorkerParts({
+      queue,
       database,
-      schema,
-      options.paused,
-      (name) => handlers.knownWorkOf(name),
-      (name) => channels.get(name)?.instance[tuning]?.handlers !== undefined,
-    );
-    const { reactions } = preparer;
-    const settler = new Settler(
-      database,
-      schema,
-      ({ id, attempt }) => void claimer.uncountCrash(id, attempt),
-      reactions,
-    );
-    settler.unstored.onRelease = (): void => this.wake();
-    const gate = new SoloGate(() => this.wake());
-    this.parts = {
-      claimer,
-      settler,
+      channels,
+      observer,
       holds,
       handlers,
-      backlog: new BacklogCheck(database, handlers, preparer, (channel) => this.prepareIncoming(channel)),
-      reactions,
-      rates: new HandlerRates(database),
-      seats: new HandlerSeats(database, schema, options.pollInterval),
-      gate,
-      observer,
-      errorDetails: options.errorDetails,
-      openTransaction: (work) => queue.transaction(work),
-    };
+      preparer,
+      wake: () => this.wake(),
+      prepareIncoming: (channel) => this.prepareIncoming(channel),
+    });
     this.workers = new WorkerSet(this.parts, wakeUps);
     this.polls = new PollScheduler(queue, (channel) => void this.poll(channel));
     observer.subscribe(ticker.skipped);
     observer.onFlush(() => ticker.skipped.clear());
-    this.claimByHand = new ClaimByHand(claimer, holds, database, schema);
+    const claims = new ClaimByHand(this.parts.claimer, holds, database, queue.schema);
+    const isStopping = (): boolean => this.stopping !== undefined;
+    this.sendByHand = new SendByHand(claims, this.parts, this.workers.runner, preparer, isStopping);
   }
 
   /** Plans the start of this process's workers and schedules, for when the whole application has started. */
@@ -131,7 +107,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     this.queue.start.afterwards(async () => {
       this.started = true;
       await this.startChannels();
-      await (this.sendsByHand ? this.recordTicks() : inOwnContext(() => this.ticker.declare()));
+      await (this.areWorkersOff ? this.recordTicks() : inOwnContext(() => this.ticker.declare()));
     });
   }
 
@@ -144,7 +120,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /** Starts the workers of the channels in {@link channelsToStart}, after the check for a copied database. */
   private async startChannels(): Promise<void> {
     const { copyCheck } = this.parts.claimer;
-    const willSend = !this.sendsByHand && [...this.channelsToStart].some(({ workers }) => workers > 0);
+    const willSend = !this.areWorkersOff && [...this.channelsToStart].some(({ workers }) => workers > 0);
     if (willSend && !copyCheck.isDone) {
       try {
         await copyCheck.run();
@@ -156,7 +132,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
       }
     }
     for (const channel of this.channelsToStart) {
-      if (channel.workers > 0 && !this.sendsByHand && !this.stopping) inOwnContext(() => this.startWorkers(channel));
+      if (channel.workers > 0 && !this.areWorkersOff && !this.stopping) inOwnContext(() => this.startWorkers(channel));
     }
     this.channelsToStart.clear();
     await this.ticker.start(this.workers.channels);
@@ -264,7 +240,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    * @returns undefined if none is due, or the application is stopping
    */
   sendNext(channel: Channel): Promise<DeliveredByHand | undefined> {
-    return this.sendOne(channel, () => this.claimByHand.claimUnordered(channel));
+    return this.sendByHand.sendUnordered(channel);
   }
 
   /**
@@ -273,7 +249,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    * Call it in tests, before the application starts.
    */
   byHand(): void {
-    this.sendsByHand = true;
+    this.areWorkersOff = true;
     this.inTests();
   }
 
@@ -298,16 +274,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    */
   async sendDue(channelClass?: Type): Promise<DeliveredByHand | undefined> {
     const channels = channelClass ? [this.channels.of(channelClass)] : this.channels.all();
-    let hasIncoming = true;
-    while (hasIncoming) {
-      const round = await inOwnContext(() => this.preparer.round(channels.map(({ name }) => name)));
-      hasIncoming = round.hasMore;
-    }
-    for (const channel of channels) {
-      const delivered = await this.sendOne(channel, () => this.claimByHand.claimAny(channel));
-      if (delivered) return delivered;
-    }
-    return undefined;
+    return this.sendByHand.sendAny(channels);
   }
 
   /**
@@ -326,24 +293,6 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   }
 
   /**
-   * Claims one delivery with `claimOne`, and sends it. It runs outside the caller's async context, so that channels
-   * find the same context as when a worker sends.
-   */
-  private sendOne(channel: Channel, claimOne: () => Promise<Claim | undefined>): Promise<DeliveredByHand | undefined> {
-    return inOwnContext(async () => {
-      if (this.stopping) return undefined;
-      await this.parts.claimer.copyCheck.run();
-      const holder = this.parts.gate.enter();
-      try {
-        const claim = await claimOne();
-        return claim && (await this.workers.runner.deliverByHand(channel, claim));
-      } finally {
-        this.parts.gate.leave(holder);
-      }
-    });
-  }
-
-  /**
    * Sends with temporary workers, for `DeliveryDrainer`.
    *
    * @internal
@@ -352,7 +301,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     channels: readonly Channel[],
     limits: DrainLimits,
   ): Promise<{ tally: AttemptTally; isComplete: boolean }> {
-    if (!this.sendsByHand && !this.stopping) await this.parts.claimer.copyCheck.run();
+    if (!this.areWorkersOff && !this.stopping) await this.parts.claimer.copyCheck.run();
     if (!this.stopping && !limits.signal.aborted) await this.recordTicks(channels);
     const drain = new Drain(channels, this.parts, this.preparer, this.unfinishedDrainTurns);
     if (this.stopping) return { tally: drain.tally, isComplete: false };

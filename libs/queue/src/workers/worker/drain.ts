@@ -5,7 +5,8 @@ import { type AttemptObserver, AttemptTally } from '../attempt/attempt-observer'
 import type { HandlerSeats } from '../limits/handler-seats';
 import { Turns } from '../fairness/turns';
 import { RateHolds } from './rate-holds';
-import { type WorkerParts, WorkerSet } from './worker-set';
+import type { WorkerParts } from './worker-parts';
+import { WorkerSet } from './worker-set';
 
 /** How often a drain checks whether its workers are idle. The check sends no statement. */
 const idleCheckIntervalMs = 10;

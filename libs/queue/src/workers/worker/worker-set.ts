@@ -5,20 +5,15 @@ import type { ClaimPath } from '../../core/delivery/row';
 import { abortGraceMs } from '../send/attempt-in-flight';
 import { Shutdown } from '../send/send';
 import type { WakeUps } from '../../database/wake-up/wake-ups';
-import { AttemptRunner, type RunnerParts } from '../attempt/attempt-runner';
+import { AttemptRunner } from '../attempt/attempt-runner';
 import { ChannelWorker } from './channel-worker';
 import { ClaimBackoff } from './claim-backoff';
 import { LaneScheduler } from './lane-scheduler';
-import type { SoloGate } from '../limits/solo-gate';
+import type { WorkerParts } from './worker-parts';
 import { Turns } from '../fairness/turns';
 
 /** How long a shutdown waits until outcomes and returned claims are written, if PostgreSQL is slow or down. */
 const shutdownWriteTimeoutMs = 5_000;
-
-/** The services that all workers of a process share. */
-export interface WorkerParts extends RunnerParts {
-  readonly gate: SoloGate;
-}
 
 /**
  * Gives the slots of all workers of a channel to a single worker. The claims of handlers take turns anyway, so one
