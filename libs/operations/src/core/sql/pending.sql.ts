@@ -44,8 +44,8 @@ export function pendingRanges(schema: string, wanted: PendingQuery): PendingRang
     if (states[0] === 'scheduled') return [pendingIndexes.plain, { where: awaitsItsTime }, pendingIndexes.parked];
   }
   const inLane = lane === undefined ? 'true' : `d.lane = ${lane}`;
-  const indexes = handler === undefined ? Object.values(pendingIndexes) : rangesOfHandler(handler);
-  const ranges = indexes.map((index) => narrowIndex(index, inLane));
+  const ofHandler = handler === undefined ? Object.values(pendingIndexes).map(wholeIndex) : rangesOfHandler(handler);
+  const ranges = ofHandler.map((range) => narrowRange(range, inLane));
   if (states === undefined || states.includes('scheduled')) return ranges;
   return [
     ...ranges.map((range) => withoutScheduled(schema, wanted, range)),
@@ -54,27 +54,34 @@ export function pendingRanges(schema: string, wanted: PendingQuery): PendingRang
   ];
 }
 
-/** A partial index on pending deliveries, or a range of it: its SQL condition, and the columns that order it. */
-interface PendingIndex {
+/** A partial index on pending deliveries. */
+type PendingIndex = (typeof pendingIndexes)[keyof typeof pendingIndexes];
+
+/** A range of an index, with a condition that includes the predicate of the index. */
+interface IndexRange {
+  readonly index: PendingIndex;
   readonly where: string;
-  readonly order: string;
 }
 
-/** Restricts an index to the rows that also match an SQL condition. */
-const narrowIndex = ({ where, order }: PendingIndex, range: string): PendingIndex => ({
-  where: `${where} AND ${range}`,
-  order,
+const wholeIndex = (index: PendingIndex): IndexRange => ({ index, where: index.where });
+
+/** Restricts a range to the rows that also match an SQL condition. */
+const narrowRange = ({ index, where }: IndexRange, condition: string): IndexRange => ({
+  index,
+  where: `${where} AND ${condition}`,
 });
 
+const partOfIndex = (index: PendingIndex, condition: string): IndexRange => narrowRange(wholeIndex(index), condition);
+
 /** Returns the index ranges that can hold the pending deliveries of one handler. */
-function rangesOfHandler(handler: string): PendingIndex[] {
+function rangesOfHandler(handler: string): IndexRange[] {
   return [
-    pendingIndexes.plain,
-    narrowIndex(pendingIndexes.inLane, inTenantsOfHandler(handler)),
-    narrowIndex(pendingIndexes.parked, `d.lane = ${handler}`),
-    narrowIndex(pendingIndexes.ordered, inKeysOfHandler(handler, 'orderingKey')),
-    narrowIndex(pendingIndexes.ordered, inKeysOfHandler(handler, 'latestOnly')),
-    narrowIndex(pendingIndexes.ordered, `d.ordering_key = ${handler}`),
+    wholeIndex(pendingIndexes.plain),
+    partOfIndex(pendingIndexes.inLane, inTenantsOfHandler(handler)),
+    partOfIndex(pendingIndexes.parked, `d.lane = ${handler}`),
+    partOfIndex(pendingIndexes.ordered, inKeysOfHandler(handler, 'orderingKey')),
+    partOfIndex(pendingIndexes.ordered, inKeysOfHandler(handler, 'latestOnly')),
+    partOfIndex(pendingIndexes.ordered, `d.ordering_key = ${handler}`),
   ];
 }
 
@@ -86,12 +93,10 @@ function rangesOfHandler(handler: string): PendingIndex[] {
 function withoutScheduled(
   schema: string,
   { channel, maxRows }: PendingQuery,
-  { where, order }: PendingIndex,
+  { index, where }: IndexRange,
 ): PendingRange {
-  const groups = order.split(', ');
-  const last = groups.pop()!;
-  const wanted = order === pendingIndexes.ordered.order ? isWaiting : `(${isWaiting} OR d.due_at <= now())`;
-  const index = Object.values(pendingIndexes).find((candidate) => candidate.order === order)!;
+  const { groupColumns: groups, lastColumn: last, order } = index;
+  const wanted = index === pendingIndexes.ordered ? isWaiting : `(${isWaiting} OR d.due_at <= now())`;
   return {
     bounds: `SELECT ${[...groups, `max(${last}) AS last`].join(', ')}
                FROM (SELECT ${order} FROM ${schema}.deliveries d

@@ -71,6 +71,22 @@ export const isBlocked = (schema: string): string =>
 
 const { unparked, parked } = laneConditions('d');
 
+/** The order of an index. */
+interface IndexOrder {
+  /** The first columns, which name a lane or a key. */
+  readonly groupColumns: readonly string[];
+  /** The column that orders the deliveries within such a group. */
+  readonly lastColumn: string;
+  /** All columns, for `ORDER BY`. */
+  readonly order: string;
+}
+
+const orderedBy = (groupColumns: readonly string[], lastColumn: string): IndexOrder => ({
+  groupColumns,
+  lastColumn,
+  order: [...groupColumns, lastColumn].join(', '),
+});
+
 /**
  * SQL for reading each of the four indexes that together contain all pending deliveries. There is no index on their
  * age, because each claim would have to write an entry to it. That costs a quarter of PostgreSQL's time per delivery
@@ -83,14 +99,14 @@ const { unparked, parked } = laneConditions('d');
 export const pendingIndexes = {
   plain: {
     where: `d.status = 'pending' AND d.ordering_key IS NULL AND d.lane = ''`,
-    order: 'd.due_at',
+    ...orderedBy([], 'd.due_at'),
     dueSince: 'd.due_at',
   },
-  inLane: { where: unparked, order: 'd.tenant, d.lane, d.due_at', dueSince: 'd.due_at' },
-  parked: { where: parked, order: 'd.lane, d.due_at', dueSince: 'NULL::timestamptz' },
+  inLane: { where: unparked, ...orderedBy(['d.tenant', 'd.lane'], 'd.due_at'), dueSince: 'd.due_at' },
+  parked: { where: parked, ...orderedBy(['d.lane'], 'd.due_at'), dueSince: 'NULL::timestamptz' },
   ordered: {
     where: `d.status = 'pending' AND d.ordering_key IS NOT NULL`,
-    order: 'd.ordering_key, d.ordinal',
+    ...orderedBy(['d.ordering_key'], 'd.ordinal'),
     dueSince: 'd.waiting_since',
   },
 } as const;
