@@ -2,8 +2,9 @@ import type { Outcome } from '../../../deliveries/src';
 import type { TransportResult } from '../transport';
 
 /**
- * The transport's own errors behind each outcome, for the option `onSendError`. They can quote an address, so they are
- * kept beside the outcomes, which are stored and logged.
+ * The transport's own errors behind each outcome, for the option `onSendError`. They can't be a field: an outcome is
+ * stored and logged, and an error can quote an address. Nor can the result carry them, because an application's
+ * transport passes on only the outcome of `outcomeOfSmtpError`.
  */
 const errorsByOutcome = new WeakMap<Outcome, readonly unknown[]>();
 

@@ -111,6 +111,8 @@ interface ProgressStore {
 class TrackedAttempt {
   /** The codes of the copies that the relay has deferred in this attempt. */
   private deferredCopies: readonly string[] = [];
+  /** Whether this attempt has finished copies that it could not store, so that a retry would repeat them. */
+  private hasUnstoredCopies = false;
 
   constructor(
     private readonly id: string,
@@ -143,8 +145,7 @@ class TrackedAttempt {
     };
     const isStored = await progressStore.store(next, receiptWith(this.email.messageId, result.providerId));
     if (isStored) this.progress = next;
-    // A retry would repeat what has arrived, so the other copies are given up.
-    else if (this.hasOnlyCopies) this.progress = { finished: next.finished, copiesSince: 0 };
+    else this.hasUnstoredCopies = this.hasOnlyCopies;
     return result;
   }
 
@@ -156,7 +157,8 @@ class TrackedAttempt {
       return outcome;
     }
     const hasDeferredCopies = isAccepted && this.deferredCopies.length > 0;
-    const next = outcomeOfCopies(this.progress, hasDeferredCopies ? retry(copyDeferredKind) : outcome);
+    const wanted = hasDeferredCopies ? retry(copyDeferredKind) : outcome;
+    const next = this.hasUnstoredCopies ? succeeded() : outcomeOfCopies(this.progress, wanted);
     const cause = 'kind' in outcome ? outcome.kind : outcome.type;
     if (next.type === 'succeeded') logLostCopies(this.id, isAccepted ? this.deferredCopies : [cause]);
     return next;
