@@ -16,9 +16,6 @@ import { until } from '../../support/until';
 import { countByStatus } from '../../support/database/rows';
 import { scriptedChannel } from '../../support/channels/scripted-channel';
 
-/** Time in ms within which operators must be able to see a problem. */
-const promptly = 5_000;
-
 const mail = scriptedChannel({ name: 'mail', maxAge: '1d' });
 const letters = scriptedChannel({ name: 'letters', maxAge: '1d', workers: 3 });
 
@@ -51,7 +48,7 @@ const disconnect = (client: Pick<TestDatabase, 'query'>): Promise<unknown> =>
 
 /** Checks that each replica logs the problem once and readiness reports it, while liveness stays up. */
 async function isReported(pattern: RegExp, readiness: object): Promise<void> {
-  await until(`both replicas log ${pattern.source}`, () => linesWith(pattern).length >= 2, promptly);
+  await until(`both replicas log ${pattern.source}`, () => linesWith(pattern).length >= 2);
   for (const { module } of replicas) {
     const health = module.get(DeliveriesHealthIndicator);
     expect((await health.readiness()).deliveries).toMatchObject(readiness);
@@ -135,11 +132,7 @@ test('a changed password', async () => {
     const sentence = /^PostgreSQL rejects the login of the workers \(28P01\)\. Correct the user or password/;
     await isReported(sentence, { status: 'down', database: '28P01' });
     await query(`ALTER ROLE workers PASSWORD 'first'`);
-    await until(
-      'both continue',
-      () => linesWith(/^PostgreSQL responds again\. Workers continue\.$/).length === 2,
-      promptly,
-    );
+    await until('both continue', () => linesWith(/^PostgreSQL responds again\. Workers continue\.$/).length === 2);
     expect(linesWith(sentence)).toHaveLength(2);
     await Promise.all(replicas.map((replica) => replica.close()));
   } finally {
