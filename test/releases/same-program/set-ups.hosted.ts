@@ -1,12 +1,12 @@
 // Programs of 1.7.0 whose pool, roles or tables are unusual. Each has the readings that it must keep.
 import { TypeOrmModule } from '@nestjs/typeorm';
-import { deliveryEvent, DeliveryHandler, DeliveryOperations } from 'nest-deliveries';
+import { DeliveryDrainer, deliveryEvent, DeliveryHandler, DeliveryOperations } from 'nest-deliveries';
 import { applyMigrations } from 'nest-deliveries/migrations';
 import { DataSource } from 'typeorm';
 import type { Hosted } from '../../support/releases/host.child';
 import { gate } from '../../support/until';
 import { openApp } from './small-app';
-import { createRole, endOf, hostPrograms, keep, stage, storedDeliveries } from './stage';
+import { column, createRole, endOf, hostPrograms, keep, releasedRights, stage, storedDeliveries } from './stage';
 
 const orderPaid = deliveryEvent<number>('order_paid');
 
@@ -17,6 +17,29 @@ async function migrateWithoutExecute(schema: string): Promise<void> {
   await applyMigrations(async (sql: string, values?: unknown[]) => (await client.query(sql, values)).rows, schema);
   await client.query('ALTER DEFAULT PRIVILEGES GRANT EXECUTE ON FUNCTIONS TO PUBLIC; COMMIT');
   keep({ close: () => client.query(`DROP SCHEMA ${schema} CASCADE`) });
+}
+
+/**
+ * Lets a transaction of an ordinary role time out when it has read 1,000 delayed deliveries, as one does that reads
+ * millions. The sequence counts these timeouts, because it survives their rollbacks.
+ */
+async function timeOutLongReads(): Promise<void> {
+  await stage.client.query(`
+    CREATE SEQUENCE timeouts;
+    GRANT USAGE ON timeouts TO PUBLIC;
+    CREATE FUNCTION read_delayed() RETURNS boolean LANGUAGE plpgsql AS $$
+    DECLARE earlier CONSTANT integer := coalesce(nullif(current_setting('test.read', true), ''), '0');
+    BEGIN
+      PERFORM set_config('test.read', (earlier + 1)::text, true);
+      IF earlier < 1000 THEN RETURN true; END IF;
+      PERFORM nextval('public.timeouts');
+      RAISE query_canceled USING MESSAGE = 'canceling statement due to statement timeout';
+    END $$;
+    CREATE POLICY slow ON deliveries.deliveries USING (due_at < now() + interval '1 hour' OR read_delayed()) WITH CHECK (true);
+    ALTER TABLE deliveries.deliveries ENABLE ROW LEVEL SECURITY`);
+  const undo = `ALTER TABLE deliveries.deliveries DISABLE ROW LEVEL SECURITY;
+    DROP FUNCTION read_delayed CASCADE; DROP SEQUENCE timeouts`;
+  keep({ close: () => stage.client.query(undo) });
 }
 
 export const programs = {
@@ -73,6 +96,43 @@ export const programs = {
       };
       await Promise.all([reader.close(), owner.close()]);
       return readings;
+    },
+  },
+
+  'workers without metrics, beside more delayed deliveries than can be counted in time': {
+    kept: { repeatsTimeouts: false, warnsOfEachTimeout: true, hasWorkload: true },
+    async run() {
+      const signedUp = deliveryEvent<number>('signed_up');
+      class Shop {
+        @DeliveryHandler(signedUp, { name: 'reminder', delay: '1d' })
+        remind(): void {}
+
+        @DeliveryHandler(orderPaid, { name: 'invoice' })
+        write(): void {}
+      }
+      const { url } = await createRole(releasedRights('rights'));
+      await stage.client.query('TRUNCATE deliveries.delivery_counts');
+      await timeOutLongReads();
+      const warnings: string[] = [];
+      const { app, recorder } = await openApp({ connection: url, providers: [Shop], warnings });
+      await recorder.emit(Array.from({ length: 1_500 }, (_, account) => signedUp(account)));
+      await stage.client.query('ANALYZE deliveries.deliveries');
+
+      // Each drain ends with a sample for the charts.
+      for (const order of [1, 2, 3]) {
+        await recorder.emit(orderPaid(order));
+        await app.get(DeliveryDrainer).drain({ cleanUp: false });
+      }
+
+      const [timeoutCount] = await column(
+        'SELECT CASE WHEN is_called THEN last_value::integer ELSE 0 END FROM timeouts',
+      );
+      const workloads = await column('SELECT due FROM deliveries.delivery_counts WHERE due IS NOT NULL');
+      return {
+        repeatsTimeouts: timeoutCount > 1,
+        warnsOfEachTimeout: warnings.filter((text) => text.includes('chart')).length === timeoutCount,
+        hasWorkload: workloads.length > 0,
+      };
     },
   },
 };

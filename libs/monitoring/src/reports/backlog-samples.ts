@@ -1,5 +1,15 @@
 import { Injectable } from '@nestjs/common';
-import { ChannelRegistry, hasHandlers, Loop, OwnDatabase, preparedOf, Queue, type SqlRunner } from '../../../queue/src';
+import { DeliveriesLogger } from '../../../options/src';
+import {
+  ChannelRegistry,
+  hasHandlers,
+  Loop,
+  OwnDatabase,
+  preparedOf,
+  Queue,
+  RequestTimeoutError,
+  type SqlRunner,
+} from '../../../queue/src';
 import { minuteMs, secondMs } from '../../../utils/src';
 import type { Backlog } from '../backlog/backlog';
 import { beginSampleSql, countBacklogsSql, sampleWorkloadSql, storeSampleSql } from './backlog-samples.sql';
@@ -9,6 +19,8 @@ import { QueueCounter } from '../counter/queue-counter';
 
 /** The timeout of each statement that takes or stores a sample. */
 const statementTimeoutMs = 5_000;
+/** How long the backlog isn't counted after a count has timed out. */
+const restAfterTimeoutMs = 5 * minuteMs;
 
 /**
  * The waiting deliveries of each channel that was counted in one minute. The empty name has the channel's total. The
@@ -46,6 +58,8 @@ export class BacklogSamples {
   private nextStoreAt = 0;
   /** The `performance.now()` from which each channel is sampled again: the start of the database's next minute. */
   private readonly nextSampleAt = new Map<string, number>();
+  /** The `performance.now()` at which the last count of the backlog timed out. Undefined if it succeeded. */
+  private timedOutAt: number | undefined;
 
   constructor(
     private readonly database: OwnDatabase,
@@ -96,12 +110,13 @@ export class BacklogSamples {
   private takeSample(active: readonly string[]): Promise<number> {
     const { schema, options } = this.queue;
     // The shorter count of the workload is only exact while it can examine every retry.
-    const isWorkloadEnough = this.sharedCount?.every(({ waiting }) => waiting < maxExaminedHeads) ?? false;
+    const isWorkloadExact = this.sharedCount?.every(({ waiting }) => waiting < maxExaminedHeads) ?? false;
+    const isResting = this.timedOutAt !== undefined && performance.now() - this.timedOutAt < restAfterTimeoutMs;
     const charted = this.sharedCount ? [] : [...new Set([...this.channels.names(), ...channelsWithHandlers])];
     return this.database.transaction(async (run) => {
       const [needs] = await run<SampleNeeds>(beginSampleSql(schema), [active, charted]);
       const { restOfMinuteMs, withoutWorkload } = needs!;
-      if (isWorkloadEnough) {
+      if (isWorkloadExact || isResting) {
         if (withoutWorkload.length > 0) await run(sampleWorkloadSql(schema), [withoutWorkload]);
         return restOfMinuteMs;
       }
@@ -116,7 +131,7 @@ export class BacklogSamples {
   private async sampleBacklogs(run: SqlRunner, { withoutWorkload, withoutBacklog }: SampleNeeds): Promise<Backlog[]> {
     const names = [...new Set([...withoutWorkload, ...withoutBacklog])];
     if (names.length === 0) return [];
-    const counted = await run<CountedChannel>(countBacklogsSql(this.queue.schema), [names]);
+    const counted = await this.countBacklogs(run, names);
     const backlogs = counted.map(({ backlog }) => backlog);
     const active = counted.filter(({ backlog }) => withoutWorkload.includes(backlog.channel));
     await run(storeSampleSql, {
@@ -125,6 +140,26 @@ export class BacklogSamples {
       dues: active.map(({ due }) => due),
     });
     return backlogs;
+  }
+
+  /** Counts the backlogs of these channels. A timeout begins a rest, and the first one in a row is logged. */
+  private async countBacklogs(run: SqlRunner, names: readonly string[]): Promise<CountedChannel[]> {
+    try {
+      const counted = await run<CountedChannel>(countBacklogsSql(this.queue.schema), [names]);
+      this.timedOutAt = undefined;
+      return counted;
+    } catch (error) {
+      if (!(error instanceof RequestTimeoutError)) throw error;
+      if (this.timedOutAt === undefined) {
+        new DeliveriesLogger().warn(
+          `Counting the waiting deliveries took over ${statementTimeoutMs / secondMs} s, so their chart has a gap. The ` +
+            `count is tried again every ${restAfterTimeoutMs / minuteMs} minutes. If many deliveries were just recorded, ` +
+            `run VACUUM ANALYZE ${this.queue.schema}.deliveries.`,
+        );
+      }
+      this.timedOutAt = performance.now();
+      throw error;
+    }
   }
 }
 
