@@ -86,15 +86,16 @@ const caughtErrorExplanation =
 /** Adds the reason to PostgreSQL's "current transaction is aborted". The error keeps its class and its code. */
 export function explainAborted(error: unknown, failure: unknown): unknown {
   if (!isError(error) || !isAbortedError(error) || error.message.includes(caughtErrorExplanation)) return error;
-  const message = caughtErrorExplanation + error.message.trim();
-  Reflect.set(
-    error,
-    'stack',
-    error.stack?.replace(error.message, () => message),
-  );
-  Reflect.set(error, 'message', message);
+  replaceMessage(error, caughtErrorExplanation + error.message.trim());
   if (failure !== undefined && error.cause === undefined) {
     Reflect.defineProperty(error, 'cause', { value: failure, writable: true, configurable: true });
   }
   return error;
+}
+
+/** Gives an error another message, also in its stack. */
+export function replaceMessage(error: Error, message: string): void {
+  const stack = error.stack?.replace(error.message, () => message);
+  Reflect.set(error, 'stack', stack);
+  Reflect.set(error, 'message', message);
 }
