@@ -1,6 +1,7 @@
 import { DeliveriesLogger } from '../../options/src';
 import { type CanActivate, type Type } from '@nestjs/common';
 import { MetadataScanner } from '@nestjs/core';
+import { bypassCache } from './response-cache';
 
 /** A method of a controller that handles a route. */
 type RouteHandler = (this: unknown, ...args: unknown[]) => unknown;
@@ -13,7 +14,7 @@ const mergedMetadataKeys = /^__(guards|interceptors|pipes|exceptionFilters)__$|^
 
 /**
  * Applies the application's decorators to a controller, and copies their metadata to each route, because some guards
- * read only one of them.
+ * read only one of them. It also keeps the routes out of the application's cache.
  *
  * The controller gets its own route functions. The inherited ones are shared by all applications in the process, and
  * metadata is stored on the function.
@@ -38,6 +39,7 @@ export function decorateRoutes(controller: Type, decorators: readonly ClassDecor
     copyMetadata(added, controller, routeCopy);
     Object.defineProperty(controller.prototype, name, { value: routeCopy, writable: true, configurable: true });
   }
+  bypassCache(controller);
 }
 
 function copyMetadata(keys: readonly unknown[], from: object, to: object): void {

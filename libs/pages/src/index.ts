@@ -17,6 +17,7 @@ export {
   requestUserName,
   relativeRoot,
 } from './request';
+export { bypassCache } from './response-cache';
 export { servedPath, SiteRoutes } from './routes';
 export { formToken, crossSiteProblem, type FormProblem, hostHeaderAdvice } from './same-site';
 export { bodyView, readableText } from './look/body';

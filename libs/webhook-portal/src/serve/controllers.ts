@@ -13,6 +13,7 @@ import {
 import { integerAsText } from '../../../options/src';
 import {
   ApiExcludeController,
+  bypassCache,
   requestCookie,
   decorateRoutes,
   formToken,
@@ -41,7 +42,10 @@ const zoneCookie = 'nest-deliveries-zone';
 /** Creates the controllers of a portal module. Each module gets its own classes, because paths and guards differ. */
 export function portalControllers({ path, linkDecorators, session }: ResolvedEarlyOptions): Type[] {
   const publicControllers = [linkController(path), assetController(path)];
-  for (const controller of publicControllers) for (const decorate of linkDecorators) decorate(controller);
+  for (const controller of publicControllers) {
+    for (const decorate of linkDecorators) decorate(controller);
+    bypassCache(controller);
+  }
   if (!session) return publicControllers;
   const signedIn = sessionController(path, session);
   decorateRoutes(signedIn, session.decorators ?? []);

@@ -1,0 +1,127 @@
+import {
+  type CanActivate,
+  type ExecutionContext,
+  Inject,
+  Injectable,
+  type OnModuleInit,
+  RequestMethod,
+  type Type,
+  UseGuards,
+} from '@nestjs/common';
+import { ApplicationConfig, MetadataScanner } from '@nestjs/core';
+import { DeliveriesLogger } from '../../options/src';
+
+/** A `CacheInterceptor` of `@nestjs/cache-manager`, or a subclass. It caches an answer if `trackBy` returns a key. */
+interface CacheInterceptor {
+  trackBy(context: ExecutionContext): unknown;
+}
+
+/** The metadata key of `@CacheKey`. */
+const cacheKeyMetadata = 'cache_module:cache_key';
+
+/** As the value of `@CacheKey`, this turns the cache off from `@nestjs/cache-manager` 3.1 on. */
+const noKey = (): undefined => undefined;
+
+/** The interceptors that a warning has named. */
+const reportedCaches = new WeakSet<CacheInterceptor>();
+
+const isCache = (interceptor: unknown): interceptor is CacheInterceptor =>
+  ['trackBy', 'isRequestCacheable'].every((method) => typeof Object(interceptor)[method] === 'function');
+
+/**
+ * Keeps the application's global `CacheInterceptor` from storing our answers. Its key is the URL, so one caller would
+ * get the answer of another.
+ *
+ * Up to 3.0, {@link noKey} itself would become the key of all routes, and so would the text "undefined" in a subclass
+ * that adds to the usual key. So the guard asks the interceptors before each request, and withdraws `noKey` if needed.
+ */
+abstract class CacheGuard implements CanActivate, OnModuleInit {
+  protected abstract readonly controller: Type;
+  private caches: readonly CacheInterceptor[] = [];
+  /** Whether an interceptor has made a key in spite of {@link noKey}. Requests share the metadata, so this is final. */
+  private isWithdrawn = false;
+
+  constructor(@Inject(ApplicationConfig) private readonly config: ApplicationConfig) {}
+
+  /** Finds the interceptors, and warns if one of them would cache an anonymous request. */
+  async onModuleInit(): Promise<void> {
+    const ofRequests = this.config.getGlobalRequestInterceptors().map(({ metatype }): unknown => metatype?.prototype);
+    this.caches = [...this.config.getGlobalInterceptors(), ...ofRequests].filter(isCache);
+    if (this.caches.length === 0) return;
+    // A `trackBy` that throws needs a signed-in user, so only a real request can show what it does.
+    await this.optOut(anonymousRead(this.controller), false);
+  }
+
+  async canActivate(context: ExecutionContext): Promise<boolean> {
+    if (this.caches.length > 0) await this.optOut(context, true);
+    return true;
+  }
+
+  /** Turns the cache off for a request's route, or else leaves the route as it was, and warns. */
+  private async optOut(context: ExecutionContext, isErrorAKey: boolean): Promise<void> {
+    const route = context.getHandler();
+    const isSetByApplication = (Reflect.getOwnMetadata(cacheKeyMetadata, route) ?? noKey) !== noKey;
+    if (isSetByApplication) return;
+    if (!this.isWithdrawn) {
+      Reflect.defineMetadata(cacheKeyMetadata, noKey, route);
+      if (!(await this.findCacheWithKey(context, isErrorAKey))) return;
+      this.isWithdrawn = true;
+    }
+    Reflect.deleteMetadata(cacheKeyMetadata, route);
+    const cache = await this.findCacheWithKey(context, isErrorAKey);
+    if (cache) warnOnce(cache);
+  }
+
+  private async findCacheWithKey(
+    context: ExecutionContext,
+    isErrorAKey: boolean,
+  ): Promise<CacheInterceptor | undefined> {
+    for (const cache of this.caches) {
+      try {
+        if (await cache.trackBy(context)) return cache;
+      } catch {
+        if (isErrorAKey) return cache;
+      }
+    }
+    return undefined;
+  }
+}
+
+function warnOnce(cache: CacheInterceptor): void {
+  if (reportedCaches.has(cache)) return;
+  reportedCaches.add(cache);
+  new DeliveriesLogger().warn(
+    `The global interceptor ${cache.constructor.name} caches the routes of nest-deliveries. Their answers are stale, and ` +
+      "a customer or operator gets another's data unless the key names the caller. Use @nestjs/cache-manager 3.1 or " +
+      'later, and let your own trackBy return undefined when super.trackBy does. Or bind the interceptor to your own ' +
+      'controllers with @UseInterceptors.',
+  );
+}
+
+/** Returns the context of a GET request without headers for one of the controller's routes. */
+function anonymousRead(controller: Type): ExecutionContext {
+  const routes = new MetadataScanner()
+    .getAllMethodNames(controller.prototype)
+    .map((name) => controller.prototype[name]);
+  const route = routes.find((each) => Reflect.getMetadata('method', each) === RequestMethod.GET);
+  const url = `/${Reflect.getMetadata('path', controller)}/${Reflect.getMetadata('path', route)}`;
+  const request = { method: 'GET', url, originalUrl: url, path: url, headers: {}, query: {}, params: {} };
+  const context = {
+    getType: () => 'http',
+    getClass: () => controller,
+    getHandler: () => route,
+    getArgs: () => [request],
+    getArgByIndex: (index: number) => [request][index],
+    switchToHttp: () => ({ getRequest: () => request }),
+  };
+  return context as unknown as ExecutionContext;
+}
+
+/** Keeps a controller's answers out of the application's cache. Call it last, when the controller has its guards. */
+export function bypassCache(controller: Type): void {
+  @Injectable()
+  class ControllerCacheGuard extends CacheGuard {
+    protected readonly controller = controller;
+  }
+  UseGuards(ControllerCacheGuard)(controller);
+}

@@ -1,0 +1,185 @@
+// Our routes behind a global CacheInterceptor. `test/package/consumer/neighbours.long.spec.ts` uses the real package.
+import {
+  type CallHandler,
+  Controller,
+  type ExecutionContext,
+  Get,
+  type INestApplication,
+  Module,
+  type NestInterceptor,
+} from '@nestjs/common';
+import { APP_INTERCEPTOR } from '@nestjs/core';
+import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
+import { eventType, Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
+import { map, type Observable, of, tap } from 'rxjs';
+import { compileDeliveriesApp } from '../support/deliveries-app';
+import { record, useApp } from '../support/fixture';
+import { handlerOf, orderPaid } from '../support/handlers/handlers';
+import { createHttpApp } from '../support/http-platforms';
+import { newKeyring } from '../support/webhooks/webhooks-app';
+
+const fixture = useApp({ database: 'shared' });
+afterEach(() => fixture.database.truncate('deliveries.deliveries, deliveries.webhook_endpoints'));
+
+/** Models the interceptor of `@nestjs/cache-manager` up to 3.0, for which a route's metadata is the key itself. */
+class OldCache implements NestInterceptor {
+  readonly entries = new Map<string, unknown>();
+
+  async intercept(context: ExecutionContext, next: CallHandler): Promise<Observable<unknown>> {
+    const key = await this.trackBy(context);
+    if (!key) return next.handle();
+    const entry = this.entries.get(String(key));
+    return entry ? of(entry) : next.handle().pipe(tap((result) => this.entries.set(String(key), result)));
+  }
+
+  trackBy(context: ExecutionContext): any {
+    const metadata = Reflect.getMetadata('cache_module:cache_key', context.getHandler());
+    if (metadata) return this.keyOf(metadata, context);
+    return this.isRequestCacheable(context) ? context.getArgByIndex(0).originalUrl : undefined;
+  }
+
+  isRequestCacheable(context: ExecutionContext): boolean {
+    return context.getArgByIndex(0).method === 'GET';
+  }
+
+  protected keyOf(metadata: any, _context: ExecutionContext): unknown {
+    return metadata;
+  }
+}
+
+/** From 3.1 on, the metadata may be a function that returns the key. */
+class Cache extends OldCache {
+  protected override keyOf(metadata: any, context: ExecutionContext): unknown {
+    return typeof metadata === 'function' ? metadata(context) : metadata;
+  }
+}
+
+/** Puts the signed-in user in front of the usual key, without expecting that there may be none. */
+class CacheForEachUser extends Cache {
+  override trackBy(context: ExecutionContext): any {
+    const { method, user } = context.getArgByIndex(0);
+    if (method !== 'GET') return undefined;
+    return user ? `${user}:${super.trackBy(context)}` : super.trackBy(context);
+  }
+}
+
+class CacheWithoutReports extends Cache {
+  override trackBy(context: ExecutionContext): any {
+    return context.getArgByIndex(0).url.startsWith('/reports') ? undefined : super.trackBy(context);
+  }
+}
+
+/** Caches only the application's controller. */
+class OldCacheForShop extends OldCache {
+  override isRequestCacheable(context: ExecutionContext): boolean {
+    return context.getClass() === Shop;
+  }
+}
+
+@Controller('visits')
+class Shop {
+  private visits = 0;
+
+  @Get()
+  count(): number {
+    return (this.visits += 1);
+  }
+}
+
+/** Inside the cache, it turns the empty result of a page into one that can be cached. */
+const envelope: NestInterceptor = { intercept: (_context, next) => next.handle().pipe(map((data) => ({ data }))) };
+
+const signIn = {
+  canActivate(context: ExecutionContext): boolean {
+    const request = context.switchToHttp().getRequest();
+    request.user = request.headers['x-user'];
+    return true;
+  },
+};
+
+async function start(cache: OldCache) {
+  const providers = [cache, envelope].map((useValue) => ({ provide: APP_INTERCEPTOR, useValue }));
+  @Module({ controllers: [Shop], providers })
+  class ShopModule {}
+  const module = await compileDeliveriesApp(fixture.database.url, [handlerOf(orderPaid, { name: 'crm' })], {
+    run: [],
+    admin: { guards: [signIn], canSeePayload: ({ user }: any) => user === 'ada' },
+    imports: [
+      ShopModule,
+      WebhooksModule.forRoot({
+        keyring: newKeyring(),
+        http: { testMode: true },
+        eventTypes: { 'order.paid': eventType<object>({ description: 'An order was paid.', example: {} }) },
+        api: { guards: [signIn], tenantOf: ({ user }: any) => user },
+      }),
+      WebhookPortalModule.forRoot({ name: 'Shop', baseUrl: 'http://localhost' }),
+    ],
+  });
+  const warnings: string[] = [];
+  const warn = (text: unknown): unknown => /cache/i.test(String(text)) && warnings.push(String(text));
+  const logger = { log() {}, error() {}, warn };
+  const app: INestApplication = fixture.keep(createHttpApp(module, 'express', { logger, forceCloseConnections: true }));
+  await app.listen(0, '127.0.0.1');
+  const root = await app.getUrl();
+  for (const tenant of ['ada', 'bob']) {
+    await app
+      .get(Webhooks)
+      .of(tenant)
+      .create({ url: `http://127.0.0.1/hooks-of-${tenant}`, eventTypes: ['*'] });
+  }
+  const read = async (path: string, user = 'ada'): Promise<string> =>
+    (await fetch(root + path, { headers: { 'x-user': user } })).text();
+  return { app, read, warnings };
+}
+
+type Started = Awaited<ReturnType<typeof start>>;
+
+async function expectOwnAnswers({ app, read }: Started): Promise<void> {
+  expect(await read('/api/webhooks/endpoints', 'ada')).toContain('hooks-of-ada');
+  expect(await read('/api/webhooks/endpoints', 'bob')).toContain('hooks-of-bob');
+  await record(app, orderPaid({ orderId: 'secret-order' }));
+  const [{ id }] = (await fixture.rows('true')) as [{ id: string }];
+  expect(await read(`/admin/deliveries/api/deliveries/${id}`, 'ada')).toContain('secret-order');
+  expect(await read(`/admin/deliveries/api/deliveries/${id}`, 'bob')).not.toContain('secret-order');
+}
+
+it.each([Cache, CacheWithoutReports, OldCacheForShop])(
+  'with %p, only the routes of the application are cached',
+  async (Interceptor) => {
+    const cache = new Interceptor();
+    const started = await start(cache);
+    const { app, read, warnings } = started;
+
+    await expectOwnAnswers(started);
+    const portal = new URL(app.get(WebhookPortal).link({ tenant: 'ada', timeZone: 'UTC' })).pathname;
+    const styleSheet = /assets\/[^"]+\.css/.exec(await read(portal))![0];
+    expect(await read(`/webhooks/${styleSheet}`)).toContain(':root');
+    expect(await read('/admin/deliveries/now')).toContain('<title>');
+
+    expect([await read('/visits'), await read('/visits')]).toEqual(['{"data":1}', '{"data":1}']);
+    expect([...cache.entries.keys()]).toEqual(['/visits']);
+    expect(warnings).toEqual([]);
+  },
+);
+
+it('warns at the start of a version that cannot skip a route, and keeps the routes apart', async () => {
+  const cache = new OldCache();
+  const { read, warnings } = await start(cache);
+  expect(warnings).toEqual([expect.stringMatching(/OldCache.*@nestjs\/cache-manager 3\.1/)]);
+
+  await read('/api/webhooks/endpoints');
+  await read('/api/webhooks/messages');
+
+  expect([...cache.entries.keys()]).toEqual(['/api/webhooks/endpoints', '/api/webhooks/messages']);
+  expect(warnings).toHaveLength(1);
+});
+
+it('keeps the keys of a trackBy that tells callers apart, and warns once that it caches our routes', async () => {
+  const cache = new CacheForEachUser();
+  const started = await start(cache);
+
+  await expectOwnAnswers(started);
+
+  expect([...cache.entries.keys()].slice(0, 2)).toEqual(['ada:/api/webhooks/endpoints', 'bob:/api/webhooks/endpoints']);
+  expect(started.warnings).toEqual([expect.stringMatching(/CacheForEachUser.*trackBy/)]);
+});
