@@ -12,7 +12,7 @@ import {
 } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
 import { messageKinds, welcome } from '../docs/email/message-kinds';
-import { limitRecipients } from '../docs/email/staging';
+import { limitedTransports, limitRecipients } from '../docs/email/staging';
 import type { DeliveriesApp } from '../support/deliveries-app';
 import { useApp } from '../support/fixture';
 import { isLongRun, longOnly } from '../support/long-run';
@@ -98,17 +98,14 @@ async function startWithNodemailer(mode: string): Promise<DeliveriesApp> {
 }
 
 async function startWithMailerModule(mode: string): Promise<DeliveriesApp> {
-  const limit = {
-    provide: 'limit',
-    inject: [MailerService],
-    useFactory: (mailer: MailerService) =>
-      [mailer.getTransporter(), mailer.getTransporter('news')].map((each) => limitRecipients(each, mode)),
-  };
-  const imports = [
-    MailerModule.forRoot({ transport: relayUrl(), transports: { news: relayUrl() } }),
-    EmailModule.forRoot(emailOptions),
-  ];
-  return fixture.start([Letters, LetterChannel, limit], { imports });
+  const mailer = MailerModule.forRootAsync({
+    imports: [],
+    useFactory: () => ({ transport: relayUrl(), transports: { news: relayUrl() }, defaults: { from } }),
+    extraProviders: [limitedTransports],
+  });
+  process.env.EMAIL_TO = mode;
+  fixture.onCleanup(() => delete process.env.EMAIL_TO);
+  return fixture.start([Letters, LetterChannel], { imports: [mailer, EmailModule.forRoot(emailOptions)] });
 }
 
 type Setup = [mailer: string, mode: string, start: typeof startWithNodemailer];
@@ -152,6 +149,17 @@ it('covers a named transport of MailerModule', async () => {
 
   expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
   expect(takeReceivers(relay)).toEqual([ada, inbox]);
+});
+
+it('covers a transport that is added at run time, and keeps the mailer’s defaults', async () => {
+  const app = await startWithMailerModule('staff');
+  const relay = relayWith();
+  app.module.get(MailerService).addTransporter('tenant-7', relayUrl());
+  await ways['the queue']!(app, { subject: 'Hello', text: 'Hello.', to: bob, transporterName: 'tenant-7' });
+
+  expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
+  expect(relay.received(inbox)[0]).toContain(`<${from.address}>`);
+  expect(takeReceivers(relay)).toEqual([inbox]);
 });
 
 it('redirects the emails of kinds, if the transporter replaces the option url', async () => {

@@ -1,5 +1,6 @@
 // The recipe for staging in docs/email/queued-emails.md. test/email/staging.slow.spec.ts sends through it.
-import type { Transporter } from 'nodemailer';
+import { MAILER_OPTIONS, MAILER_TRANSPORT_FACTORY, type MailerOptions } from '@nestjs-modules/mailer';
+import { createTransport, type Transporter } from 'nodemailer';
 
 const inbox = 'staging@example.com';
 const staffDomains = ['example.com'];
@@ -17,3 +18,11 @@ export function limitRecipients<T extends Transporter>(transporter: T, mode = pr
     done();
   });
 }
+
+export const limitedTransports = {
+  provide: MAILER_TRANSPORT_FACTORY,
+  inject: [MAILER_OPTIONS],
+  useFactory: ({ transport, defaults }: MailerOptions) => ({
+    createTransport: (options: any = transport) => limitRecipients(createTransport(options, defaults)),
+  }),
+};
