@@ -5,6 +5,7 @@ import { simpleParser } from 'mailparser';
 import { deliveryEvent } from 'nest-deliveries';
 import { EmailHandler, EmailModule, nodemailerTransport } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
+import { captureLog } from '../support/captured-log';
 import { runCommand } from '../support/operators/commands';
 import { useApp } from '../support/fixture';
 import { receiptTo } from './support/harness';
@@ -99,6 +100,16 @@ describe('from as a string', () => {
   it.each(['', 'Shop', 'a@example.com, b@example.com'])('refuses %j', async (sender) => {
     await expect(start(EmailModule.forRoot({ from: sender, kinds: [] }))).rejects.toThrow(/from.* must be .*address/);
   });
+});
+
+it('names the cause if a handler returns the email of a kind, and the module has only a transporter', async () => {
+  const transport = nodemailerTransport(createTransport(url));
+  const { recorder } = await start(EmailModule.forRoot({ transport, from }));
+  const log = captureLog();
+  await recorder.emit(wanted('kind'));
+
+  expect(await fixture.ended()).toMatchObject([{ status: 'cancelled', error: 'no_relay' }]);
+  expect(log.join('\n')).toMatch(/email\(kind, …\).*Return \{ to, subject, text \}.*kinds/);
 });
 
 it.each([

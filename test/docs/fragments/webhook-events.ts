@@ -1,11 +1,8 @@
 import { type PayloadOf, skipped } from 'nest-deliveries';
-import { email, emailAddress, EmailHandler, emailKind, field } from 'nest-deliveries/email';
+import { EmailHandler } from 'nest-deliveries/email';
 import { webhookEndpointChanged, webhookMessageFailed } from 'nest-deliveries/webhooks';
 
-const endpointRedirected = emailKind('endpoint-redirected', { host: field.text });
-const messagesLost = emailKind('messages-lost', { endpointId: field.text });
-
-const nextHour = (time: string) => new Date(new Date(time).setUTCMinutes(60, 0, 0));
+const nextDay = (time: string) => new Date(new Date(time).setUTCHours(24, 0, 0, 0));
 
 export class Notices {
   declare private readonly owners: { emailOf(tenant: string): Promise<string> };
@@ -13,15 +10,17 @@ export class Notices {
   @EmailHandler(webhookEndpointChanged, { name: 'endpoint-redirected' })
   async redirected({ tenant, changed, host }: PayloadOf<typeof webhookEndpointChanged>) {
     if (!changed.includes('url')) return skipped('same_url');
-    return email(endpointRedirected, emailAddress(await this.owners.emailOf(tenant)), { host: host ?? 'unknown' });
+    const text = `Your webhooks now go to ${host}. If you didn't change that, contact us.`;
+    return { to: await this.owners.emailOf(tenant), subject: 'Your webhook URL has changed', text };
   }
 
   @EmailHandler(webhookMessageFailed, {
     name: 'messages-lost',
-    latestOnly: ({ endpointId, failedAt }) => `${endpointId}/${nextHour(failedAt).getTime()}`,
-    notBefore: ({ failedAt }) => nextHour(failedAt),
+    latestOnly: ({ endpointId, failedAt }) => `${endpointId}/${nextDay(failedAt).getTime()}`,
+    notBefore: ({ failedAt }) => nextDay(failedAt),
   })
   async lost({ tenant, endpointId }: PayloadOf<typeof webhookMessageFailed>) {
-    return email(messagesLost, emailAddress(await this.owners.emailOf(tenant)), { endpointId });
+    const text = `Some webhooks didn't reach your endpoint ${endpointId}. You can resend them.`;
+    return { to: await this.owners.emailOf(tenant), subject: 'Some webhooks have failed', text };
   }
 }

@@ -36,7 +36,6 @@ export function setUp(): void {
   WebhooksModule.forRoot({
     keyring: WebhookKeyring.from(process.env.WEBHOOK_KEYS),
     eventTypes,
-    endpoints: { responses: true },
   });
 }
 

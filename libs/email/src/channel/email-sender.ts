@@ -178,7 +178,14 @@ export class EmailSender {
       );
       return cancelled('no_mailer');
     }
-    if (!transport) return cancelled('no_relay');
+    if (!transport) {
+      logger.error(
+        `Delivery ${delivery.id} of channel ${delivery.channel} is cancelled (no_relay): it has the result of email(kind, …), which your mailer can't send. ` +
+          'Return { to, subject, text } instead, or give EmailModule the option kinds, and url or transport. ' +
+          'Then send it with: nest-deliveries retry --status cancelled --error no_relay',
+      );
+      return cancelled('no_relay');
+    }
     const composed = await this.render(delivery, dropTypos(message, onDropped));
     return {
       to: composed.to,
