@@ -2,7 +2,9 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, readdirSync, rmSync } from 'node:fs';
+import { connect } from 'node:net';
 import { join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { name as packageName, version } from '../package.json';
 import { chooseDatabase, lineOfUrl, type LocalDatabase, startDatabase } from './postgres/local-database';
 
@@ -45,19 +47,35 @@ function npm(args: readonly string[], cwd: string): void {
 async function runExample(folder: string, databaseUrl: string): Promise<void> {
   const port = process.env.PORT ?? '3000';
   const url = `http://localhost:${port}`;
-  console.log(`
-When it has started, place an order in another terminal, and log in with any name and the password "secret":
+  const instructions = `
+The example has started. Place an order in another terminal, and log in with any name and the password "secret":
 
   curl --json '{"item":"a lamp"}' ${url}/orders
   ${url}/admin/deliveries
 
-Press Ctrl-C to stop.`);
+Press Ctrl-C to stop.`;
   const env = { WAREHOUSE_URL: `${url}/test-receiver`, ...process.env, DATABASE_URL: databaseUrl };
   const example = spawn('npm', ['start'], { cwd: folder, env, stdio: 'inherit' });
   // The application needs its database until it has shut down, so this process must outlive the signal.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => example.kill(signal));
+  // Nest logs every route while it starts, which would push the instructions off the screen.
+  void untilListening(Number(port)).then(() => console.log(instructions));
   const [code] = (await once(example, 'exit')) as [number | null];
   process.exitCode = code ?? 0;
+}
+
+/** Resolves when a server on this machine accepts connections at the port. Its timer doesn't keep the process alive. */
+async function untilListening(port: number): Promise<void> {
+  for (;;) {
+    await sleep(500, undefined, { ref: false });
+    const socket = connect(port, '127.0.0.1');
+    const isListening = await once(socket, 'connect').then(
+      () => true,
+      () => false,
+    );
+    socket.destroy();
+    if (isListening) return;
+  }
 }
 
 main(process.argv[2]).catch((error: unknown) => {
