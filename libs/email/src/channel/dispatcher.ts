@@ -4,7 +4,7 @@ import { type Attempt, type Delivery, type Outcome, postponed, retry } from '../
 import { keepPlaceOf, placeInQueue } from '../../../queue/src';
 import type { PreparedEmail, TransportResult } from '../transport';
 import { TransportBreakers } from '../breaker/transport-breakers';
-import { skipIfExpired } from '../queue/expiry';
+import { skipIfExpired } from './expiry';
 import { RecipientTracker } from '../recipients/recipient-tracker';
 import { type DispatchLimits, EmailRates } from './email-rates';
 import { LateAnswers } from './late-answers';

@@ -31,7 +31,7 @@ import {
 import { emailChannel } from './email-channel';
 import { type EmailResult, type EmailSender, loadAndSend } from './email-sender';
 import { receiptOf } from '../answers/receipts';
-import { expiryOfEmail, skipIfExpired } from '../queue/expiry';
+import { expiryOfEmail, skipIfExpired } from './expiry';
 import type { RecipientTracker } from '../recipients/recipient-tracker';
 
 /** The options of the channel that runs `@EmailHandler` methods. */

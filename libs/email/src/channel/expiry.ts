@@ -6,13 +6,12 @@ import {
   queuedEmailHandler,
   queuedEmailType,
 } from '../../../queue/src';
-import type { QueuedEmailPayload } from './queued-email';
 
 const queuedEmailDestination = eventDestination(queuedEmailHandler, queuedEmailType);
 
 /** Returns the option `expiresAt` of a queued email, in ms since 1970. Other emails have none. */
 export const expiryOfEmail = ({ destination, payload }: Delivery): number | undefined =>
-  destination === queuedEmailDestination ? (payload as QueuedEmailPayload).expiresAtMs : undefined;
+  destination === queuedEmailDestination ? (payload as { expiresAtMs?: number }).expiresAtMs : undefined;
 
 /** Returns the outcome that ends an attempt whose email has expired, or undefined if the email may be sent. */
 export const skipIfExpired = (attempt: Attempt): Outcome | undefined =>
