@@ -1,0 +1,189 @@
+// @starts-first
+// The packed library beside the packages and settings that most applications have: each alone, and then all at once.
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { useCleanup } from '../../support/fixture';
+import type { Platform } from '../../support/http-platforms';
+import { patient, until } from '../../support/until';
+import type { Neighbour, NeighbourName } from './neighbours/app/set-ups';
+import { type Installation, installations, installShop } from './neighbours/install';
+import { RunningShop } from './neighbours/running-shop';
+import { addEndpoints, listEndpoints, useShop } from './neighbours/use-shop';
+import { packPackage, root } from './support/tarball';
+
+/** A page that a neighbour keeps from answering would otherwise hold up the run for long. */
+const testTimeoutMs = patient(120_000);
+
+const { keep } = useCleanup();
+let folder: string;
+
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'nest-deliveries-neighbours-'));
+  const { path } = await packPackage();
+  await Promise.all(Object.entries(installations).map(([name, each]) => installShop(join(folder, name), path, each)));
+});
+
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+async function start(neighbours: readonly NeighbourName[], platform: Platform, installation: Installation = '12') {
+  const shop = keep(await RunningShop.create(neighbours));
+  await shop.start(join(folder, installation), platform);
+  return shop;
+}
+
+let visitCount = 0;
+/** Calls the application's own route, with a URL that no cache has seen. */
+const visit = (shop: RunningShop) => shop.call('ada', shop.ownUrlOf(`visits?n=${(visitCount += 1)}`));
+const logs = (shop: RunningShop, pattern: RegExp) => until(`the log has ${pattern}`, () => pattern.test(shop.log));
+
+async function expectCachedVisits(shop: RunningShop): Promise<void> {
+  const read = async (): Promise<unknown> => (await shop.call('ada', shop.ownUrlOf('visits'))).json;
+  expect(await read()).toEqual(await read());
+}
+
+/**
+ * Shows that a neighbour is at work. Pipes and interceptors that only pass values on have no proof. Together, they are
+ * set up in this order: the cache comes before the envelope, and so can store the wrapped result of a page.
+ */
+const proofs: Record<Neighbour, ((shop: RunningShop) => Promise<unknown>) | undefined> = {
+  helmet: async (shop) => expect((await visit(shop)).headers.get('x-frame-options')).toBe('SAMEORIGIN'),
+  compression: async (shop) => expect((await visit(shop)).headers.get('content-encoding')).toBe('gzip'),
+  'express-session': async (shop) => expect((await visit(shop)).headers.get('set-cookie')).toContain('connect.sid'),
+  'csrf-csrf': async (shop) => expect((await shop.call('ada', shop.ownUrlOf('visits'), {})).status).not.toBe(201),
+  'passport-jwt': async (shop) => expect((await fetch(shop.ownUrlOf('visits'))).status).toBe(401),
+  '@nestjs/throttler': async (shop) => expect((await visit(shop)).headers.get('x-ratelimit-limit')).toBe('30'),
+  async '@nestjs/cache-manager'(shop) {
+    await expectCachedVisits(shop);
+    expect((await fetch(shop.ownUrlOf('health'))).headers.has('x-cache')).toBe(false);
+  },
+  'a response envelope': async (shop) => expect((await visit(shop)).json).toHaveProperty('count'),
+  'a timeout interceptor': undefined,
+  ClassSerializerInterceptor: undefined,
+  ValidationPipe: undefined,
+  'nestjs-zod': undefined,
+  '@sentry/nestjs': (shop) => until('Sentry has got a trace', () => shop.receivers.sentry.arrivals.length > 0),
+  'a catch-all filter': async (shop) =>
+    expect((await shop.call('ada', shop.urlOf('api/webhooks/endpoints/1'))).json).toHaveProperty('timestamp'),
+  'nestjs-pino': (shop) => logs(shop, /hooks\/payments.*"msg":"request completed"/),
+  'nest-winston': (shop) => logs(shop, /^\{"context":"Deliveries","level":"info"/m),
+  'nestjs-cls': async (shop) => expect((await visit(shop)).json).toMatchObject({ isClsActive: true }),
+  'nestjs-i18n': async (shop) => expect((await visit(shop)).json).toMatchObject({ greeting: 'Hello' }),
+  async '@nestjs/graphql'(shop) {
+    const headers = { 'apollo-require-preflight': 'true' };
+    const response = await fetch(`${shop.origin}/graphql?query={__typename}`, { headers });
+    expect(await response.json()).toEqual({ data: { __typename: 'Query' } });
+  },
+  '@nestjs/serve-static': async (shop) => expect(await (await fetch(shop.origin)).text()).toContain('front end'),
+  'a prefix with versions and CORS': async (shop) =>
+    expect(
+      (await fetch(shop.ownUrlOf('health'), { headers: { origin: 'https://shop.example' } })).headers.has(
+        'access-control-allow-origin',
+      ),
+    ).toBe(true),
+};
+
+const allNeighbours = Object.keys(proofs) as Neighbour[];
+const onlyOnExpress: readonly Neighbour[] = ['express-session', 'csrf-csrf'];
+
+const expectedWarnings = [
+  // For the forged webhooks.
+  /its signature is missing or wrong/,
+  // Nest objects to how Sentry's filter and the route of nestjs-pino are declared.
+  /SentryGlobalFilter has no decorator|Unsupported route path: \W+shop\/\*/,
+  // NestJS 10 says this on a busy machine.
+  /is taking \S+ to serialize/,
+];
+
+/** The other warnings and errors, in the formats of Nest, pino and winston. */
+const problemsIn = ({ log }: RunningShop): string[] =>
+  log
+    .split('\n')
+    .filter(
+      (line) =>
+        / (WARN|ERROR) |"level":([456]0|"warn"|"error")/.test(line) &&
+        !expectedWarnings.some((pattern) => pattern.test(line)),
+    );
+
+describe.each(['express', 'fastify'] as const)('on %s', (platform) => {
+  const supported = allNeighbours.filter((name) => platform === 'express' || !onlyOnExpress.includes(name));
+  const alone = supported.map((name): [string, Neighbour[]] => [name, [name]]);
+
+  it.each([...alone, ['all of them at once', supported]])(
+    'every route works beside %s',
+    async (_, neighbours) => {
+      const shop = await start(neighbours, platform);
+
+      await useShop(shop);
+      for (const name of neighbours) await proofs[name]?.(shop);
+
+      await shop.stop();
+      expect(problemsIn(shop)).toEqual([]);
+    },
+    testTimeoutMs,
+  );
+});
+
+describe('@nestjs/cache-manager', () => {
+  it.each<[Installation, NeighbourName]>([
+    ['3.1', '@nestjs/cache-manager'],
+    ['3.0', 'a cache on own controllers'],
+    ['2.3', 'a cache on own controllers'],
+  ])(
+    '%s, set up as %s, caches only the routes of the application',
+    async (version, setUp) => {
+      const shop = await start([setUp], 'express', version);
+
+      await useShop(shop);
+      await expectCachedVisits(shop);
+
+      await shop.stop();
+      expect(problemsIn(shop)).toEqual([]);
+    },
+    testTimeoutMs,
+  );
+
+  async function expectRoutesApart(shop: RunningShop): Promise<void> {
+    const read = async (path: string): Promise<unknown> => (await shop.call('ada', shop.urlOf(path))).json;
+    expect(await listEndpoints(shop, 'ada')).toEqual([shop.receivers.ada.url]);
+    expect(await read('api/webhooks/messages')).toMatchObject({ items: [] });
+    expect(await read('admin/deliveries/api/deliveries')).toMatchObject({ deliveries: [] });
+  }
+
+  it.each<Installation>(['2.3', '3.0'])(
+    '%s gets a warning at the start, and no two routes share an entry',
+    async (version) => {
+      const shop = await start(['@nestjs/cache-manager'], 'express', version);
+      await logs(shop, /WARN .*CacheInterceptor caches .*3\.1 or later.*@UseInterceptors/);
+
+      await addEndpoints(shop);
+      await expectRoutesApart(shop);
+
+      await shop.stop();
+      expect(problemsIn(shop)).toHaveLength(1);
+    },
+  );
+
+  it.each(Object.keys(installations) as Installation[])(
+    '%s keeps the keys of a trackBy that names the caller',
+    async (version) => {
+      const shop = await start(['a cache for each user'], 'express', version);
+
+      await addEndpoints(shop);
+
+      await expectRoutesApart(shop);
+      expect(await listEndpoints(shop, 'bob')).toEqual([shop.receivers.bob.url]);
+    },
+  );
+});
+
+it('the manual lists each neighbour', () => {
+  const page = readFileSync(join(root, 'docs/start/existing-application.md'), 'utf8');
+  const table = page
+    .split('\n')
+    .filter((line) => line.startsWith('|'))
+    .join('\n')
+    .toLowerCase();
+
+  expect(allNeighbours.filter((name) => !table.includes(name.toLowerCase()))).toEqual([]);
+});
