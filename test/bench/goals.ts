@@ -20,7 +20,7 @@ export const goals = {
   email_backlog_cpu: aimAt(1, 'CPU time per email of a backlog: untuned graphile-worker / ours'),
   job_delay: aimAt(1, 'Median delay of a 50 ms job, at 20 per second: untuned graphile-worker / ours'),
   job_backlog: aimAt(1, 'Run per second, a backlog of 50 ms jobs: ours / untuned graphile-worker'),
-  shared_job_backlog: aimAt(0.9, 'Run per second, 50 ms jobs beside an idle handler: ours / untuned graphile-worker'),
+  default_job_backlog: aimAt(0.9, 'Run per second, 50 ms jobs, with our default slots: ours / untuned graphile-worker'),
   ordered_job_call: aimAt(1, 'Median time in the call that records an ordered job: untuned graphile-worker / ours'),
   ordered_job_delay: aimAt(1, 'Median delay of a 50 ms job with an ordering key: untuned graphile-worker / ours'),
   ordered_job_backlog: aimAt(1, 'Run per second, 50 ms jobs with 100 ordering keys: ours / untuned graphile-worker'),

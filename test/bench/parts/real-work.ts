@@ -6,7 +6,7 @@ import { cpuUnits, graphile, type LineOfTurns, measureTurns, notified, shopsOf, 
 
 type Work = RealWork['work'];
 
-export const sharedJobs = 'jobs beside another handler' satisfies Work;
+export const defaultJobs = 'jobs with default slots' satisfies Work;
 export const realRate = 20;
 export const realAtRate = (work: Work): string => `real work: ${work}, ${realRate} per second`;
 export const realBacklog = (work: Work): string => `real work: a backlog of ${work}`;
@@ -29,8 +29,8 @@ function linesOf(run: Run, work: Work): LineOfTurns<RealTurn>[] {
     turn: { count: 400, isBacklog: true },
     rounds,
   };
-  // The slots that are kept for another handler matter only in a backlog.
-  return work === sharedJobs ? [backlog] : [atRate, backlog];
+  // The number of slots matters only in a backlog.
+  return work === defaultJobs ? [backlog] : [atRate, backlog];
 }
 
 function realWorkPart(name: string, about: string, work: Work, ratiosOf: (ratio: RatioOf) => Ratios): Part {
@@ -64,9 +64,14 @@ export const realWorkParts: readonly Part[] = [
     job_delay: ratio(realAtRate('jobs'), 'p50', untuned, 'ours'),
     job_backlog: ratio(realBacklog('jobs'), 'rate', 'ours', untuned),
   })),
-  realWorkPart('shared-jobs', `Jobs of ${jobMs} ms in a process with a second handler`, sharedJobs, (ratio) => ({
-    shared_job_backlog: ratio(realBacklog(sharedJobs), 'rate', 'ours', untuned),
-  })),
+  realWorkPart(
+    'default-jobs',
+    `Jobs of ${jobMs} ms, of which our default settings run 18 at once`,
+    defaultJobs,
+    (ratio) => ({
+      default_job_backlog: ratio(realBacklog(defaultJobs), 'rate', 'ours', untuned),
+    }),
+  ),
   realWorkPart('ordered-jobs', `Jobs of ${jobMs} ms with ${orderingKeys} ordering keys`, 'ordered jobs', (ratio) => ({
     ordered_job_call: ratio(realAtRate('ordered jobs'), 'call', untuned, 'ours'),
     ordered_job_delay: ratio(realAtRate('ordered jobs'), 'p50', untuned, 'ours'),

@@ -29,11 +29,11 @@ export interface Contender {
    * @param listenUrl set if `url` leads to a pooler: the address for one direct connection
    */
   shop?(url: string, work: Work, emptyQueues: number, listenUrl?: string): Promise<Shop>;
-  /** Starts an application that records jobs or emails, and works on them with {@link realWorkSlots} slots. */
+  /** Starts an application that records jobs or emails, and runs {@link realWorkSlots} of them at once. */
   realWork?(url: string, jobs: RealJobs): Promise<RealQueue>;
 }
 
-/** The number of slots that this package has by default. */
+/** How many jobs or emails each queue runs at once. */
 export const realWorkSlots = 20;
 
 /** These options keep a pool's connections and their plans during the turns of the others, as steady work would. */
@@ -48,8 +48,8 @@ export interface RealJobs {
   readonly transporter: Transporter | undefined;
   /** Returns the ordering key of order `n`, if the jobs have keys. */
   readonly keyOf: ((n: number) => string) | undefined;
-  /** Whether our process has a second handler, which gets no jobs. The other queues keep no slots free for one. */
-  readonly sharesProcess: boolean;
+  /** Whether this package keeps its default of 20 slots, of which one handler gets 18. */
+  readonly hasDefaultSlots: boolean;
 }
 
 export interface RealQueue extends Worker {

@@ -4,7 +4,7 @@ import { drained as emptyJobs } from '../parts/drain';
 import { atRate, everydayRates } from '../parts/everyday';
 import { atRest } from '../parts/idle';
 import { backlogs } from '../parts/production';
-import { realAtRate, realBacklog, sharedJobs } from '../parts/real-work';
+import { realAtRate, realBacklog, defaultJobs } from '../parts/real-work';
 import { bull, careful, graphile, notified, polling, total } from '../parts/shops';
 import { withSlots } from '../parts/slots';
 import { backupPeriods } from '../parts/snapshot';
@@ -48,7 +48,7 @@ const realWorkRows = (work: Parameters<typeof realAtRate>[0]): Row[] => [
   { label: 'A backlog: CPU time, µs', what: realBacklog(work), figure: total },
 ];
 
-const sharedJobsRow: Row = { label: 'Beside a handler: per second', what: realBacklog(sharedJobs), figure: 'rate' };
+const defaultJobsRow: Row = { label: 'Default slots: per second', what: realBacklog(defaultJobs), figure: 'rate' };
 
 /** The kinds of work, each with its label. */
 export const kinds = [
@@ -83,7 +83,7 @@ Rows without a range have a single round.
 ## Real work
 
 One process with TypeORM stores orders, each in a transaction with an email or a job, and also works on them. Each round trip to PostgreSQL takes 2 ms longer,
-and every queue has 20 slots. The call is the time in \`sendMail\` or \`record\`. The delay runs from that call until the relay has the email, or the job starts.
+and every queue runs 20 at once. The call is the time in \`sendMail\` or \`record\`. The delay runs from that call until the relay has the email, or the job starts.
 A backlog of 400 is measured from its commit.${loadWarning(result)}
 
 ${comparison('Emails of 30 kB', realWorkQueues, realWorkRows('emails'), result.measured)}
@@ -91,11 +91,11 @@ ${comparison('Emails of 30 kB', realWorkQueues, realWorkRows('emails'), result.m
 All queues send through the same pooled nodemailer, to a relay that takes 100 ms. Only this package encrypts the stored emails.
 The untuned graphile-worker has its defaults, so it neither locks jobs ahead nor gathers their completions.
 
-${comparison('Jobs of 50 ms', realWorkQueues, [...realWorkRows('jobs'), sharedJobsRow], result.measured)}
+${comparison('Jobs of 50 ms', realWorkQueues, [...realWorkRows('jobs'), defaultJobsRow], result.measured)}
 
 ${comparison('With 100 ordering keys', realWorkQueues, realWorkRows('ordered jobs'), result.measured)}
 
-A lone handler gets all 20 slots. Beside a second handler, its backlog gets 18, or 15 if a job takes over a second, so that the other can start at once.
+We run 20 at once with \`concurrency: 11\`. By default a handler gets 18, or 15 if a job takes over a second, so that another can start at once.
 
 ## At everyday rates
 

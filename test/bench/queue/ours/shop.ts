@@ -21,7 +21,7 @@ import {
   type PayloadOf,
   succeeded,
 } from 'nest-deliveries';
-import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
+import { EmailHandler, EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
 import { Webhooks } from 'nest-deliveries/webhooks';
 import type { PoolClient } from 'pg';
 import { DataSource } from 'typeorm';
@@ -121,6 +121,21 @@ function batchHandlerOf(handle: Handle, batchSize: number, transactional = false
   return Handler;
 }
 
+/**
+ * Two workers then have 22 slots. They keep a tenth for other handlers, so one handler runs 20 attempts at once. Real
+ * work has a second, idle handler, because 1.8.0 keeps no slots without one.
+ */
+const twentyAtOnce: DeliveriesOptions = { concurrency: 11 };
+
+const orderCancelled = eventType('order_cancelled');
+
+class IdleEmailHandler {
+  @EmailHandler(orderCancelled, { name: 'cancellation' })
+  compose() {
+    return { to: 'customer@example.test', subject: 'Cancelled', text: 'Your order was cancelled.' };
+  }
+}
+
 function realHandlerOf({ run, keyOf }: RealJobs): Type {
   const ordering = keyOf && { orderingKey: ({ seq }: PayloadOf<typeof updated>) => keyOf(seq) };
   class Handler {
@@ -203,9 +218,10 @@ export const ourShop: Contender = {
 
   async realWork(_url, jobs) {
     const { dataSource, transporter } = jobs;
+    const options = jobs.hasDefaultSlots ? {} : twentyAtOnce;
     if (!transporter) {
-      const idleHandlers = jobs.sharesProcess ? [handlerOf(() => undefined, 1, eventType('order_cancelled'))] : [];
-      const app = await start(dataSource, { providers: [realHandlerOf(jobs), ...idleHandlers] });
+      const idleHandler = handlerOf(() => undefined, 1, orderCancelled);
+      const app = await start(dataSource, { providers: [realHandlerOf(jobs), idleHandler] }, options);
       const recorder = app.get(DeliveryRecorder);
       return { add: ({ own }, job) => recorder.record(own, updated(job)), stop: () => app.close() };
     }
@@ -214,7 +230,7 @@ export const ourShop: Contender = {
       transport: nodemailerTransport(transporter),
       from: { name: 'Shop', address: 'shop@example.test' },
     });
-    const app = await start(dataSource, { imports: [emailModule] });
+    const app = await start(dataSource, { imports: [emailModule], providers: [IdleEmailHandler] }, options);
     const emails = app.get(EmailQueue);
     return { add: ({ own }, mail) => emails.sendMail(mail, { tx: own }), stop: () => app.close() };
   },

@@ -14,7 +14,7 @@ import type { Setting } from './scenario';
 /** One process with TypeORM stores orders, and sends an email or runs a job for each. The contenders take turns. */
 export interface RealWork {
   readonly kind: 'real work';
-  readonly work: 'emails' | 'jobs' | 'ordered jobs' | 'jobs beside another handler';
+  readonly work: 'emails' | 'jobs' | 'ordered jobs' | 'jobs with default slots';
   /** These turns are not measured. */
   readonly warmUp: readonly RealTurn[];
   readonly turns: readonly RealTurn[];
@@ -56,7 +56,7 @@ export async function realWork(
     dataSource: client.dataSource!,
     transporter: relay?.transporter,
     keyOf,
-    sharesProcess: work === 'jobs beside another handler',
+    hasDefaultSlots: work === 'jobs with default slots',
     run: relay ? (mail: Receipt) => relay.transporter.sendMail(mail) : runJob,
   });
 
