@@ -9,12 +9,13 @@ import { incomingOfSql, isLatestOnly } from './handler-rows';
 
 /**
  * SQL condition: the `notBefore` of the delivery `d` has not come. It is not counted as waiting, and only a change that
- * names it sends it sooner.
+ * names it sends it sooner. `now()` would not do, because a statement also sees what was recorded after its transaction
+ * began.
  */
-export const isScheduled = 'd.waiting_since > now()';
+export const isScheduled = 'd.waiting_since > statement_timestamp()';
 
 /** SQL condition: the delivery `d` has no `notBefore` in the future. This is the opposite of {@link isScheduled}. */
-export const isWaiting = 'd.waiting_since <= now()';
+export const isWaiting = 'd.waiting_since <= statement_timestamp()';
 
 /** SQL condition: an attempt of `d` is running. The token alone doesn't show that, since a killed worker leaves it. */
 export const isInFlight = '(d.claim_token IS NOT NULL AND d.lease_expires_at > now())';
@@ -43,7 +44,7 @@ export const inState: Readonly<Record<PendingState, string>> = {
  * SQL condition: the delivery `d` was postponed, and its time has not come. This is not a separate state: the delivery
  * counts as `due`, and its age keeps counting.
  */
-export const isPostponed = `(${isWaiting} AND d.due_at > now() AND d.last_error IS NULL)`;
+export const isPostponed = `(${isWaiting} AND d.due_at > statement_timestamp() AND d.last_error IS NULL)`;
 
 const stateCases = pendingStates.map((state) => `WHEN ${inState[state]} THEN '${state}'`).join(' ');
 
