@@ -67,6 +67,7 @@ function attempt(lane: string, error?: string, { waited = 0, endedAt = performan
     outcome,
     error,
     times: { waited, took: 5, endedAt },
+    deliveryMs: waited + 5,
   } as const;
 }
 

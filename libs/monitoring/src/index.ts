@@ -20,7 +20,7 @@ export { OutageLog } from './receivers/outage-log';
 export { overdueSql } from './backlog/overdue.sql';
 export { type PendingCount, QueueCounter } from './counter/queue-counter';
 export { type Part, readInBulk, readInSteps } from './counter/reading';
-export { delayBounds } from './reports/receiver-tally';
+export { delayBounds, deliveryTimeBounds, percentileBoundMs } from './reports/histograms';
 export {
   firstDeadlineSql,
   waitingInOrderSql,

@@ -367,6 +367,7 @@ export {
   type EndedSend,
   type SendSubscriber,
 } from './workers/attempt/attempt-observer';
+export { deliveryTimeStartMs } from './workers/attempt/delivery-time';
 export type { DeliveredByHand } from './workers/attempt/call-result';
 export { maxBriefHoldMs } from './workers/attempt/claim-returns';
 export { awaitsRandomBackoff } from './workers/catch-up/catch-up.sql';

@@ -119,19 +119,20 @@ SELECT r.channel, r.lane, r.failing_since AS since, clock_timestamp() - $2::floa
  * Adds attempts to the counts: of channels by minute, of lanes by ten minutes.
  *
  * All parameters but `$ageMs`, the age of the counts, are arrays. An empty lane stands for the whole channel. `$delays`
- * has histograms as text, and null for lanes.
+ * and `$deliveryTimes` have histograms as text, and null for lanes.
  */
 export const addCountsSql = new NamedSql(
-  ['channels', 'lanes', 'ageMs', 'succeeded', 'retried', 'failed', 'tookMs', 'delays'],
+  ['channels', 'lanes', 'ageMs', 'succeeded', 'retried', 'failed', 'tookMs', 'delays', 'deliveryTimes'],
   (schema) => `
-INSERT INTO ${schema}.delivery_counts AS c (channel, lane, at, succeeded, retried, failed, took_ms, delays)
+INSERT INTO ${schema}.delivery_counts AS c
+       (channel, lane, at, succeeded, retried, failed, took_ms, delays, delivery_times)
 SELECT channel, lane,
        date_bin(CASE lane WHEN '' THEN interval '1 minute' ELSE interval '10 minutes' END,
                 clock_timestamp() - $ageMs::float8 * interval '1 ms', 'epoch'),
-       succeeded, retried, failed, took, delays::integer[]
+       succeeded, retried, failed, took, delays::integer[], delivery_times::integer[]
   FROM unnest($channels::text[], $lanes::text[], $succeeded::integer[], $retried::integer[], $failed::integer[],
-              $tookMs::float8[], $delays::text[])
-       AS n (channel, lane, succeeded, retried, failed, took, delays)
+              $tookMs::float8[], $delays::text[], $deliveryTimes::text[])
+       AS n (channel, lane, succeeded, retried, failed, took, delays, delivery_times)
  ORDER BY channel, lane
 ON CONFLICT (channel, lane, at) DO UPDATE
    SET succeeded = c.succeeded + excluded.succeeded,
@@ -139,7 +140,10 @@ ON CONFLICT (channel, lane, at) DO UPDATE
        failed = c.failed + excluded.failed,
        took_ms = c.took_ms + excluded.took_ms,
        delays = CASE WHEN c.delays IS NULL THEN excluded.delays ELSE ARRAY (
-         SELECT a + b FROM unnest(c.delays, excluded.delays) WITH ORDINALITY AS d (a, b, n) ORDER BY n) END`,
+         SELECT a + b FROM unnest(c.delays, excluded.delays) WITH ORDINALITY AS d (a, b, n) ORDER BY n) END,
+       delivery_times = CASE WHEN c.delivery_times IS NULL THEN excluded.delivery_times ELSE ARRAY (
+         SELECT coalesce(a, 0) + coalesce(b, 0)
+           FROM unnest(c.delivery_times, excluded.delivery_times) WITH ORDINALITY AS d (a, b, n) ORDER BY n) END`,
 );
 
 /**

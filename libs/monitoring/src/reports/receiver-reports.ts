@@ -275,12 +275,12 @@ export function reportParameters(receivers: readonly ReceiverEntry[]): ValuesOf<
 /** Returns the parameters of {@link addCountsSql} for the attempts of a batch, by channel, handler and lane. */
 function countParameters({ receivers, channels, at }: ReportBatch): ValuesOf<typeof addCountsSql> {
   const lanes = receivers.filter(({ report }) => report.lane !== '' && !hasHandlers(report.channel));
-  const rows: { channel: string; lane: string; count: AttemptCount; delays: string | null }[] = [
-    ...[...channels].map(([channel, count]) => ({ channel, lane: '', count, delays: `{${count.delays.join()}}` })),
+  const rows: { channel: string; lane: string; count: AttemptCount & Partial<ChannelCount> }[] = [
+    ...[...channels].map(([channel, count]) => ({ channel, lane: '', count })),
     ...[...channels].flatMap(([channel, { handlers }]) =>
-      [...handlers].map(([name, count]) => ({ channel, lane: name, count, delays: null })),
+      [...handlers].map(([name, count]) => ({ channel, lane: name, count })),
     ),
-    ...lanes.map(({ report: { channel, lane }, count }) => ({ channel, lane, count, delays: null })),
+    ...lanes.map(({ report: { channel, lane }, count }) => ({ channel, lane, count })),
   ];
   return {
     channels: rows.map(({ channel }) => channel),
@@ -290,6 +290,10 @@ function countParameters({ receivers, channels, at }: ReportBatch): ValuesOf<typ
     retried: rows.map(({ count }) => count.retried),
     failed: rows.map(({ count }) => count.failed),
     tookMs: rows.map(({ count }) => Math.round(count.took)),
-    delays: rows.map(({ delays }) => delays),
+    delays: rows.map(({ count }) => arrayLiteral(count.delays)),
+    deliveryTimes: rows.map(({ count }) => arrayLiteral(count.deliveryTimes)),
   };
 }
+
+const arrayLiteral = (histogram: readonly number[] | undefined): string | null =>
+  histogram ? `{${histogram.join()}}` : null;

@@ -1,13 +1,6 @@
 import type { EndedSend } from '../../../queue/src';
 import { RefusedAddresses } from '../errors/refused-addresses';
-
-/**
- * Upper bounds of the histogram of delays, in ms. With 2, 5 and 10 in each decade, "half of them within 100 ms" is
- * close enough.
- */
-export const delayBounds = [
-  10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 30_000, 60_000, 300_000, 3_600_000,
-] as const;
+import { addToHistogram, delayBounds, deliveryTimeBounds } from './histograms';
 
 /** A summary of one receiver's attempts since it was last written. Times are values of `performance.now()`. */
 export interface ReceiverReport {
@@ -46,6 +39,8 @@ export interface AttemptCount {
 export interface ChannelCount extends AttemptCount {
   /** A histogram of the time from when a delivery was due until it had succeeded, by {@link delayBounds}. */
   readonly delays: number[];
+  /** A histogram of the whole time until a success, by {@link deliveryTimeBounds}. It ends with its last count. */
+  readonly deliveryTimes: number[];
   /** Each handler's attempts, by name. Handlers are few, so their counts are written as often as their channel's. */
   readonly handlers: Map<string, AttemptCount>;
 }
@@ -80,7 +75,8 @@ export class ReceiverTally {
     const { report } = receiver();
     report.deliveryId = deliveryId;
     if (outcome === 'succeeded') {
-      total.delays[delayBucketIndex(times.waited + times.took)]! += 1;
+      addToHistogram(total.delays, delayBounds, times.waited + times.took);
+      addToHistogram(total.deliveryTimes, deliveryTimeBounds, ended.deliveryMs);
       succeeded(report, times.endedAt);
     } else failed(report, error, outcome === 'retried', times.endedAt);
   }
@@ -135,7 +131,7 @@ export class ReceiverTally {
     let count = this.channels.get(channel);
     if (!count) {
       const delays = new Array<number>(delayBounds.length + 1).fill(0);
-      count = { ...noAttempts, delays, handlers: new Map() };
+      count = { ...noAttempts, delays, deliveryTimes: [], handlers: new Map() };
       this.channels.set(channel, count);
     }
     return count;
@@ -190,13 +186,4 @@ function failed(report: ReceiverReport, error: string | undefined, isRetried: bo
   report.lastFailure = now;
   if (isRetried) report.lastRetry = now;
   report.error = error;
-}
-
-/** Returns the index of the histogram bucket for a delay in ms. The last bucket is for delays above all bounds. */
-function delayBucketIndex(delay: number): number {
-  let bucket = 0;
-  for (const bound of delayBounds) {
-    if (delay > bound) bucket += 1;
-  }
-  return bucket;
 }

@@ -2,7 +2,7 @@ import { inspect } from 'node:util';
 import { channel as diagnosticsChannel } from 'node:diagnostics_channel';
 import { Injectable, type LogLevel } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
-import { withTimeout } from '../../../../utils/src';
+import { secondMs, withTimeout } from '../../../../utils/src';
 import { KnownHandlers } from '../../channels/registry/known-handlers';
 import type { Delivery } from '../../core/delivery/delivery';
 import { handlerChannels, hasLaneInEveryRelease, handlerNameOf } from '../../core/delivery/handler-rows';
@@ -126,6 +126,10 @@ export const attemptChannel = 'nest-deliveries:attempt';
 export interface SendTimes {
   /** The time from when the delivery was due to the start of the send. */
   readonly waited: number;
+  /** The time from its creation or scheduled time to the start of the send. It includes earlier attempts and backoff. */
+  readonly waitedInAll: number;
+  /** The time from its creation to the start of the send. */
+  readonly age: number;
   /** The duration of the send. */
   readonly took: number;
   /** When the send ended, by `performance.now()`. */
@@ -142,7 +146,9 @@ export interface EndedSend {
   readonly outcome: Exclude<CountedOutcome, 'lease_lost'>;
   /** The kind of the error. Undefined for a success. */
   readonly error: string | undefined;
-  readonly times: SendTimes;
+  readonly times: Omit<SendTimes, 'waitedInAll' | 'age'>;
+  /** The time from the delivery's creation or scheduled time to the end of this attempt, in ms. */
+  readonly deliveryMs: number;
 }
 
 /** Receives the finished sends of this process, for example to keep statistics about their receivers. */
@@ -318,8 +324,21 @@ export class AttemptObserver {
     const isSkipped = outcome === 'succeeded' && kind !== undefined;
     if (outcome === 'lease_lost' || isSkipped || kind === shutdownKind) return;
     const { channel, lane, id } = delivery;
-    const ended = { channel, lane, handler: findHandlerName(delivery), deliveryId: id, outcome, error: kind, times };
+    const handler = findHandlerName(delivery);
+    const wasPreparedLate = times.age - times.waitedInAll > secondMs && this.isPreparedForNow(channel, handler);
+    const deliveryMs = (wasPreparedLate ? times.age : times.waitedInAll) + times.took;
+    const ended = { channel, lane, handler, deliveryId: id, outcome, error: kind, times, deliveryMs };
     for (const subscriber of this.subscribers) subscriber.add(ended);
+  }
+
+  /**
+   * Whether a handler is subscribed, and schedules nothing for later. Its deliveries look scheduled for the time at
+   * which a worker prepared them, which would hide an outage of its workers.
+   */
+  private isPreparedForNow(channel: string, name: string | undefined): boolean {
+    const handler = name === undefined ? undefined : this.handlers.find(channel, name);
+    if (!handler || handler.timing?.delay || handler.timing?.hasNotBefore) return false;
+    return this.handlers.isSubscribed(handler);
   }
 
   /** Durations of a channel's sends since the process started. */

@@ -28,7 +28,7 @@ export interface CallOutcomes extends Pick<Sent, 'outcomes' | 'listedErrors' | '
   /** When the attempt started, by the database's clock, in ms since 1970. */
   readonly startedAt: number;
   /** Undefined if the channel was not called. */
-  readonly times?: Omit<SendTimes, 'waited'>;
+  readonly times?: Pick<SendTimes, 'took' | 'endedAt'>;
 }
 
 /** Returns a promise for the end of the channel's call, if the worker has stopped waiting while it may still send. */

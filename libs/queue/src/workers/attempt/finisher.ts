@@ -14,6 +14,7 @@ import type { AttemptObserver } from './attempt-observer';
 import { sharesRetries } from './batches';
 import type { CallOutcomes, CallResult, DeliveredByHand } from './call-result';
 import { ClaimReturns, type Postponement } from './claim-returns';
+import { deliveryTimeStartMs } from './delivery-time';
 import { InFlightCount } from './in-flight-count';
 import { RecentCatchUps } from './recent-catch-ups';
 import { holdsLanes, updateLaneHold } from './update-lane-hold';
@@ -275,7 +276,9 @@ export class Finisher {
     }
     const outcome = written === 'lost' ? 'lease_lost' : countedOutcomeByStatus[settlement.status];
     const waited = result.startedAt - claim.wasDueAt / 1_000;
-    const times = result.times && { waited, took: result.times.took, endedAt: result.times.endedAt };
+    const waitedInAll = result.startedAt - deliveryTimeStartMs(claim.delivery, claim.waitingSince);
+    const age = result.startedAt - claim.delivery.createdAt.getTime();
+    const times = result.times && { waited, waitedInAll, age, took: result.times.took, endedAt: result.times.endedAt };
     const error = settlement.attempt?.error;
     const retryDelayMs = settlement.status === 'pending' ? settlement.dueIn : undefined;
     this.parts.observer.ended(claim.delivery, claim.attempt, outcome, error, times, isCancelled, retryDelayMs);
