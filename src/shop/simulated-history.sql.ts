@@ -54,10 +54,10 @@ export async function insertHistory(
 
 /** The attempts since $1. `error` is null for a success. */
 const attemptsSql = `
-SELECT channel, lane, tenant, settled_at AS at, settled_at - due_at AS took, NULL AS error
+SELECT channel, lane, tenant, settled_at AS at, settled_at - due_at AS took, settled_at - created_at AS age, NULL AS error
   FROM deliveries.deliveries WHERE status = 'succeeded' AND settled_at >= $1
  UNION ALL
-SELECT d.channel, d.lane, d.tenant, a.ended_at, a.ended_at - a.started_at, a.error
+SELECT d.channel, d.lane, d.tenant, a.ended_at, a.ended_at - a.started_at, a.ended_at - d.created_at, a.error
   FROM deliveries.delivery_attempts a JOIN deliveries.deliveries d ON d.id = a.delivery_id
  WHERE a.ended_at >= $1 AND a.error IS NOT NULL`;
 
@@ -82,19 +82,28 @@ UPDATE deliveries.webhook_endpoints e SET failing_since = r.failing_since, creat
   FROM deliveries.delivery_receivers r
  WHERE r.channel = 'webhooks' AND r.lane = e.id::text AND e.status = 'enabled'`;
 
-/** Where each entry of the library's histogram of waiting times begins, in ms. */
+/** Where each entry of the library's histograms begins, in ms: that of waiting times, and that of delivery times. */
 const delayBoundsMs = [0, 10, 20, 50, 100, 200, 500, 1e3, 2e3, 5e3, 1e4, 3e4, 6e4, 3e5, 3.6e6];
+const deliveryTimeBoundsMs = [
+  ...delayBoundsMs.filter((ms) => ms < 60_000),
+  ...[1, 2, 3, 5, 10, 15, 30, 60, 120, 180, 360, 720, 1_440].map((minutes) => minutes * 60_000),
+];
 
-/** SQL aggregates for the entries of that histogram. */
-const delayCounts = delayBoundsMs.map((_, index) => `count(*) FILTER (WHERE error IS NULL AND delay = ${index + 1})`);
+/** An SQL aggregate for the histogram of the successes of a channel, by the number of their entry. */
+function histogramSql(entry: string, boundsMs: readonly number[]): string {
+  const counts = boundsMs.map((_, index) => `count(*) FILTER (WHERE error IS NULL AND ${entry} = ${index + 1})`);
+  return `CASE per.lane WHEN '' THEN ARRAY[${counts.join(', ')}] END`;
+}
 
 /** Writes the counts of attempts since $1: for channels by minute, and for lanes by ten minutes. */
 const countsSql = `
-INSERT INTO deliveries.delivery_counts (channel, lane, at, succeeded, retried, took_ms, delays)
+INSERT INTO deliveries.delivery_counts (channel, lane, at, succeeded, retried, took_ms, delays, delivery_times)
 SELECT channel, per.lane, date_bin(per.width, at, 'epoch'), count(*) FILTER (WHERE error IS NULL), count(error),
-       date_part('epoch', sum(took)) * 1000, CASE per.lane WHEN '' THEN ARRAY[${delayCounts.join(', ')}] END
+       date_part('epoch', sum(took)) * 1000, ${histogramSql('delay', delayBoundsMs)},
+       ${histogramSql('delivery_time', deliveryTimeBoundsMs)}
   FROM (${attemptsSql}) attempt
  CROSS JOIN width_bucket(date_part('epoch', took) * 1000, '{${delayBoundsMs.join()}}'::float8[]) AS delay
+ CROSS JOIN width_bucket(date_part('epoch', age) * 1000, '{${deliveryTimeBoundsMs.join()}}'::float8[]) AS delivery_time
  CROSS JOIN LATERAL (VALUES ('', interval '1 minute'), (nullif(lane, ''), interval '10 minutes')) AS per (lane, width)
  WHERE per.lane IS NOT NULL
  GROUP BY 1, 2, 3

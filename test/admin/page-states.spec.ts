@@ -39,7 +39,9 @@ it.each([
 
 it.each([
   [{ pauses: [{ reason: 'retry_after' }] }, {}, 'plain No success yet'],
-  [{ failingSince: now }, { kind: 'behind' }, 'bad Failing'],
+  [{ failingSince: now }, { kind: 'behind' }, 'warn Failing'],
+  [{ failingSince: now }, { kind: 'receiver_fails' }, 'bad Failing'],
+  [{ failingSince: now }, { receiver: null }, 'warn Failing'],
   [{ failingSince: now, lastError: 'format_failed' }, {}, 'bad Not sent'],
   [{}, { kind: 'not_sending', error: 'crashed' }, 'bad Crashes'],
   [{}, { kind: 'not_sending' }, 'bad Not running'],
@@ -48,8 +50,8 @@ it.each([
   [{}, { kind: 'behind' }, 'warn Behind'],
   [{}, { kind: 'behind', harm: 'late' }, 'bad Behind'],
   [{}, { kind: 'failed', harm: 'lost', blocked: 1 }, 'bad Stuck'],
-  [{}, { kind: 'obstacle' }, 'warn Warning'],
-  [{}, { kind: 'answers_again' }, 'info Answers again'],
+  [{}, { kind: 'obstacle' }, 'bad Warning'],
+  [{}, { kind: 'answers_again' }, 'warn Answers again'],
 ])('labels a receiver with %j and the problem %j', (fields, problem, expected) => {
   const receiver = { channel: 'webhooks', lane: 'a', pauses: [], ...fields };
   const { tone, label } = receiverBadgeState(

@@ -194,7 +194,7 @@ it('shows the backlog on the overview, on a handler’s page and in the API, wit
   const root = `${await app.getUrl()}/admin/deliveries/`;
   const values = async (path: string): Promise<string> => {
     const { text } = await ServedPage.open(root + path);
-    return /Waiting deliveries .*? Time Waiting ((?:(?:\d+ \w+ )?\d\d:\d\d UTC \S+ )+)/
+    return /Waiting deliveries .*? Time Waiting now (\S+ (?:(?:\d+ \w+ )?\d\d:\d\d UTC \S+ )+)/
       .exec(text)![1]!
       .replaceAll(/(\d+ [A-Z]\w+ )?\d\d:\d\d UTC /g, '');
   };

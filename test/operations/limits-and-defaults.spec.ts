@@ -80,11 +80,13 @@ it('charts an hour by default, in at most 72 buckets, and a lane in buckets of t
 });
 
 it.each([
-  ['the first line', 10_000, () => ops.situation().then(({ at }) => at)],
-  ['a chart', 15_000, () => ops.chart({ window: '2h' }).then(({ until }) => until)],
-])('shows %s from the cache for at most %i ms', async (_, maxAgeMs, readAt) => {
-  // The first line of an empty queue is read again sooner.
-  await insertDeliveries(database, { channel: 'cached', status: 'succeeded', count: 1 });
+  ['the first line', 1, 2_000, () => ops.situation().then(({ at }) => at)],
+  ['the first line', 10_000, 10_000, () => ops.situation().then(({ at }) => at)],
+  ['a chart', 1, 15_000, () => ops.chart({ window: '2h' }).then(({ until }) => until)],
+])('shows %s of %i deliveries from the cache for at most %i ms', async (_, count, maxAgeMs, readAt) => {
+  await database.truncate('deliveries.deliveries');
+  await insertDeliveries(database, { channel: 'cached', status: 'pending', count });
+  app.module.get(QueueState).forget();
   const firstAt = Math.ceil(performance.now());
   const clock = jest.spyOn(performance, 'now');
   const times: Date[] = [];

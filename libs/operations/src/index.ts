@@ -23,7 +23,8 @@ export {
   type Outage,
 } from './judging/overview/chart';
 export { ReceiverList } from './judging/overview/receiver-list';
-export { delayBounds } from '../../monitoring/src';
+export { maxRecentOutages, type RecentOutage, RecentOutages } from './judging/overview/recent-outages';
+export { deliveryTimeBounds } from '../../monitoring/src';
 export { DeliveryOperations } from './delivery-operations';
 export { emailEventTitle } from './reading/describe/email-events';
 export { explainEmailError } from './reading/describe/email-errors';
@@ -82,7 +83,7 @@ export type { PauseOptions, PauseResult } from './changing/immediate/pauses';
 export type { PauseTarget, PauseView } from './reading/channels/pause-list';
 export { type SearchHit, type SearchOptions } from './reading/search/search';
 export type { HandlerFilter, HandlerSettings, HandlerView } from './judging/handlers/handler';
-export { activeFirst, isInTrouble, problemsOfHandler } from './judging/handlers/handler-health';
+export { activeFirst, problemsOfHandler } from './judging/handlers/handler-health';
 export { handledEventTypes, HandlerTable } from './judging/handlers/handler-table';
 export {
   eitherDayText,
@@ -112,6 +113,7 @@ export {
   repeatLabel,
   unlistedDeliveriesText,
 } from './reading/story/story-words';
+export { failedAttemptsText, successDetails } from './reading/story/success-words';
 export { causeOf, type ErrorCause, errorCauses, errorInWords, type Failure, readFailure } from '../../monitoring/src';
 export { checksOmitted } from './judging/situation/rules/finding';
 export {

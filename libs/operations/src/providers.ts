@@ -5,6 +5,7 @@ import { Operations } from './changing/background/operations';
 import { UnknownNames } from './changing/background/unknown-names';
 import { ChannelList } from './judging/overview/channel-list';
 import { Charts } from './judging/overview/chart';
+import { RecentOutages } from './judging/overview/recent-outages';
 import { DeliveryDrainer } from './delivery-drainer';
 import { DeliveryOperations } from './delivery-operations';
 import { deprecatedProviders } from './deprecated/deprecated-operations';
@@ -52,6 +53,7 @@ export const operationsProviders: { readonly exported: readonly Type[]; readonly
     ChannelNames,
     ChannelList,
     Charts,
+    RecentOutages,
     ReceiverList,
     Descriptions,
     EmailRecipientReader,

@@ -1,6 +1,7 @@
 import type { INestApplication } from '@nestjs/common';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
+import { deliveryTimeBounds } from '../../../libs/monitoring/src';
 import { useApp } from '../../support/fixture';
 import { seriousFindings } from '../../support/operators/axe';
 import { describeInBrowser, TestBrowser } from '../../support/operators/browser';
@@ -10,20 +11,32 @@ import { longOnly } from '../../support/long-run';
 // With WRITE_DOCS=1, it retakes the manual's pictures of the dashboard. Install the font Inter first.
 const images = process.env.WRITE_DOCS ? join(__dirname, '../../../docs/images') : undefined;
 
-/** Stages an hour of counts for the charts: a backlog that grows for 20 minutes, and is worked off in ten. */
+/**
+ * Stages an hour of counts for the charts. The handler `loyalty` gets six events a minute, fails for 20 minutes, and
+ * works off its backlog in ten, the oldest first.
+ */
 const historySql = `
   WITH minute AS (
-    SELECT date_trunc('minute', now()) - ago * interval '1 minute' AS at, ago,
+    SELECT date_trunc('minute', now()) - ago * interval '1 minute' AS at,
            greatest(0, least((42 - ago) * 6, (ago - 12) * 12)) + 4 + ago % 3 AS waiting,
-           CASE WHEN ago BETWEEN 12 AND 21 THEN 12 ELSE 2 + ago % 2 END AS wait_step
-      FROM generate_series(1, 60) AS ago)
-  INSERT INTO deliveries.delivery_counts (channel, lane, at, waiting, delays)
-  SELECT '*', '', at, jsonb_build_object('handlers', jsonb_build_object('', waiting)), NULL FROM minute
+           CASE WHEN ago > 42 OR ago <= 12 THEN 6 WHEN ago > 22 THEN 0 ELSE 18 END AS succeeded,
+           CASE WHEN ago BETWEEN 23 AND 42 THEN 30 ELSE 0 END AS retried,
+           width_bucket(CASE WHEN ago BETWEEN 13 AND 22 THEN (ago - 12) * 110000 ELSE 30 + ago % 2 * 30 END,
+                        '{${deliveryTimeBounds.join()}}'::integer[]) AS step
+      FROM generate_series(1, 60) AS ago
+  ), outage AS (
+    INSERT INTO deliveries.delivery_outages (channel, lane, since, until, error)
+    SELECT 'handlers', 'loyalty', min(at), max(at) + interval '1 minute', '503' FROM minute WHERE retried > 0)
+  INSERT INTO deliveries.delivery_counts AS c (channel, lane, at, waiting, succeeded, retried, took_ms, delivery_times)
+  SELECT '*', '', at, jsonb_build_object('handlers', jsonb_build_object('', waiting)), 0, 0, 0, NULL FROM minute
   UNION ALL
-  SELECT 'handlers', '', at, NULL,
-         ARRAY (SELECT CASE step - wait_step WHEN 0 THEN 9 WHEN 1 THEN 1 ELSE 0 END FROM generate_series(0, 14) AS step)
-    FROM minute
-  ON CONFLICT DO NOTHING`;
+  SELECT 'handlers', '', at, NULL, succeeded, retried, 0, array_fill(0, ARRAY[step]) || succeeded FROM minute
+  UNION ALL
+  SELECT 'handlers', 'loyalty', date_bin('10 minutes', at, 'epoch'), NULL, sum(succeeded), sum(retried),
+         20 * sum(succeeded + retried), NULL
+    FROM minute GROUP BY 3
+  ON CONFLICT (channel, lane, at) DO UPDATE
+     SET succeeded = c.succeeded + excluded.succeeded, took_ms = c.took_ms + excluded.took_ms`;
 
 /** Presses Tab until the control with this name has the focus, and checks that the focus is visible. */
 async function tabTo(page: Page, name: string): Promise<void> {
@@ -55,8 +68,8 @@ describeInBrowser('the pages of handlers', () => {
 
   beforeAll(async () => {
     ({ app, url } = await serve(database, [Shop]));
-    await database.query(historySql);
     await fillStates(app, database);
+    await database.query(historySql);
     browser = await TestBrowser.launch();
   });
   afterEach(() => browser.requireContent());

@@ -135,7 +135,7 @@ it('names a removed handler, one that always throws, ignored messages, and witho
     lines: {
       critical: [/No worker has run the handler archive since .* 2 deliveries wait.* removed or renamed/],
       warning: [
-        /crm has failed \d+ times since .*TypeError.* 24 deliveries/,
+        /crm has failed every attempt since .*TypeError.* 24 deliveries/,
         /Messages from stripe are ignored: they have no kind.* 24 /,
         /acme keeps failing with 500.* 1 delivery is stuck, and 11 wait behind it/,
       ],

@@ -177,6 +177,13 @@ export class ReceiverNameModel implements AllFields<Receiver, ReceiverNameModel>
   @ApiProperty({ type: String }) name: string;
 }
 
+/** The attempts before a delivery's success. */
+class FailedAttemptsModel {
+  @ApiProperty({ type: Number }) count: number;
+  @ApiProperty(nullableStringSchema) lastError: string | null;
+  @ApiProperty({ type: Boolean, description: 'Whether all failed with that error' }) sameError: boolean;
+}
+
 /** The state of a message's delivery to one receiver. */
 export class MessageDeliveryModel implements AllFields<MessageDelivery, MessageDeliveryModel> {
   @ApiProperty({ type: String, format: 'uuid' }) id: string;
@@ -192,6 +199,13 @@ export class MessageDeliveryModel implements AllFields<MessageDelivery, MessageD
   @ApiProperty({ type: Boolean, description: 'False if it was sent to this receiver again later' }) isLatest: boolean;
   @ApiProperty({ type: String, format: 'date-time', required: false }) scheduledFor?: Date;
   @ApiProperty({ type: String, format: 'uuid', required: false }) replacedBy?: string;
+  @ApiProperty({
+    type: Number,
+    required: false,
+    description: 'The time to its success, if that took a minute or a retry',
+  })
+  deliveryMs?: number;
+  @ApiProperty({ type: FailedAttemptsModel, required: false }) failedAttempts?: FailedAttemptsModel;
 }
 
 /** A message with its deliveries to all receivers. */
@@ -375,6 +389,18 @@ class LastHourModel {
   @ApiProperty({ type: Number }) delivered: number;
   /** The time in ms within which at least half of the last hour's deliveries succeeded. */
   @ApiProperty({ type: Number, nullable: true }) halfWithinMs: number | null;
+  @ApiProperty({ type: Number, required: false, nullable: true, description: 'The same with retries and backoff' })
+  medianDeliveryMs?: number | null;
+}
+
+/** The deliveries of one channel that are being retried. */
+class RetriesModel {
+  @ApiProperty({ type: String }) channel: string;
+  @ApiProperty({ type: ReceiverNameModel, nullable: true }) receiver: ReceiverNameModel | null;
+  @ApiProperty({ type: Number }) count: number;
+  @ApiProperty({ type: Boolean, description: 'Whether there may be more' }) capped: boolean;
+  @ApiProperty({ type: String, description: 'The most frequent error' }) error: string;
+  @ApiProperty({ type: Boolean }) sameError: boolean;
 }
 
 /** A problem that the health checks found, with its severity, its extent and the actions that may solve it. */
@@ -404,6 +430,8 @@ class ProblemFields {
   @ApiProperty({ type: CountOfModel, nullable: true }) receivers: CountOfModel | null;
   @ApiProperty({ type: BacklogModel, nullable: true }) backlog: BacklogModel | null;
   @ApiProperty({ type: LastHourModel, nullable: true }) lastHour: LastHourModel | null;
+  @ApiProperty({ type: [RetriesModel], required: false, description: 'What is being retried while the kind is `fine`' })
+  retries?: readonly RetriesModel[];
   @ApiProperty(nullableEnumSchema(errorCauses)) cause?: ErrorCause | null;
   @ApiProperty({ ...nullableStringSchema, description: 'The kind of message that a receiver rejects' }) title?:
     | string
@@ -464,6 +492,12 @@ export class BucketModel implements AllFields<ChartBucket, BucketModel> {
   })
   medianWaitMs?: number | null;
   @ApiProperty({ ...waitSchema, description: 'The 95th percentile of the same time' }) p95WaitMs?: number | null;
+  @ApiProperty({
+    ...waitSchema,
+    description: 'Half of the successes came this soon after their creation or scheduled time. Null: over 7 days',
+  })
+  medianDeliveryMs?: number | null;
+  @ApiProperty({ ...waitSchema, description: 'The 95th percentile of the same time' }) p95DeliveryMs?: number | null;
 }
 
 /** A period in which a receiver was failing. */

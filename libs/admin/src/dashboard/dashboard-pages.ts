@@ -2,6 +2,7 @@ import { Injectable } from '@nestjs/common';
 import { handlersChannel, InvalidRequestError } from '../../../queue/src';
 import {
   ChannelList,
+  Charts,
   type DeliveryConditions,
   type DeliveryFilter,
   DeliveryFinder,
@@ -15,9 +16,9 @@ import {
   hitsOutsideStory,
   addsToSearchResults,
   listStart,
-  type Outage,
   read,
   ReceiverNames,
+  RecentOutages,
   type SearchHit,
   withoutPayload,
 } from '../../../operations/src';
@@ -31,6 +32,7 @@ import { logPage, auditedReceiver } from './pages/log-page';
 import { messagePage } from './pages/message-page';
 import { messagesPage } from './pages/messages-page';
 import { nowPage, nowWindows } from './pages/now-page';
+import { chooseOutages } from './pages/outages-view';
 import { runAgainPage } from './pages/run-again-page';
 import { singleResultHref, searchPage } from './pages/search-page';
 import { findPause, pausedName } from './pauses';
@@ -56,6 +58,8 @@ export class DashboardPages {
     private readonly handlers: HandlerList,
     private readonly descriptions: Descriptions,
     private readonly emailRecipients: EmailRecipientReader,
+    private readonly charts: Charts,
+    private readonly recentOutages: RecentOutages,
   ) {}
 
   /** Renders the overview page "Now". */
@@ -71,6 +75,7 @@ export class DashboardPages {
         operations: [],
         chart: undefined,
         history: undefined,
+        stepsWithoutWorker: [],
         outages: [],
         channels: [],
         handlers: [],
@@ -78,22 +83,28 @@ export class DashboardPages {
       return { page: nowPage(view, { situation, window, ...emptyFacts }), status: 503 };
     }
     const [[channels, lastHour], handlers] = await Promise.all([numbers, table]);
-    const [history, day, operations] = await Promise.all([
+    const [history, stepsWithoutWorker, day, recent, operations] = await Promise.all([
       slow.fallBackOnTimeout('the chart', this.operations.chart({ window }), undefined),
+      slow.fallBackOnTimeout('the chart', this.charts.readStepsWithoutWorker(window), []),
       slow.fallBackOnTimeout('past outages', this.operations.chart({ window: '1d' }), undefined),
+      slow.fallBackOnTimeout('past outages', this.recentOutages.list(), []),
       slow.fallBackOnTimeout('running operations', recentOperations(this.operations, view), []),
     ]);
     const chart = window === '1h' ? lastHour : history;
-    const all = (window === '1h' ? day : chart)?.outages ?? [];
-    // An outage that has just ended explains the backlog of its receiver.
-    const isBehind = ({ channel, lane }: Outage): boolean =>
-      [situation, ...situation.further].some(
-        ({ receiver, waiting }) => waiting > 0 && receiver?.channel === channel && receiver.lane === lane,
-      );
-    const outages = all.filter((each) => each.until !== null && (each.failed > 0 || isBehind(each))).slice(0, 3);
+    const outages = chooseOutages(recent, (window === '1h' ? day : chart)?.outages ?? [], situation);
     return {
       page: slow.addTimeoutWarning(
-        nowPage(view, { situation, window, chart, history, outages, channels, handlers, operations }),
+        nowPage(view, {
+          situation,
+          window,
+          chart,
+          history,
+          stepsWithoutWorker,
+          outages,
+          channels,
+          handlers,
+          operations,
+        }),
       ),
     };
   }

@@ -91,7 +91,7 @@ export class HandlerPages {
       this.operations.situation(),
     ]);
     const handlers = ofEvent.filter((each) => each.name.toLowerCase().includes(name?.toLowerCase() ?? ''));
-    const page = handlersPage(view, { handlers, name, event, events: handledEventTypes(all) });
+    const page = handlersPage(view, { handlers, situation, name, event, events: handledEventTypes(all) });
     return { page: new SlowParts().addTimeoutWarning(page, situation) };
   }
 
@@ -120,9 +120,10 @@ export class HandlerPages {
       this.handlers.all(),
     ]);
     const slow = new SlowParts();
-    const [chart, backlog, latest, recent, failures, replays = [], processes] = await Promise.all([
+    const [chart, backlog, stepsWithoutWorker, latest, recent, failures, replays = [], processes] = await Promise.all([
       slow.fallBackOnTimeout('the charts', operations.chart({ window, channel, lane: name }), undefined),
       slow.fallBackOnTimeout('the charts', this.charts.readBacklog(window, channel, name), undefined),
+      slow.fallBackOnTimeout('the charts', this.charts.readStepsWithoutWorker(window), []),
       slow.fallBackOnTimeout('the latest deliveries', this.loadLatestRows(view, handler), undefined),
       slow.fallBackOnTimeout('running operations', recentOperations(operations, view), []),
       slow.fallBackOnTimeout('the failures', this.loadFailureGroups(view, handler), []),
@@ -142,6 +143,7 @@ export class HandlerPages {
         situation,
         chart,
         backlog,
+        stepsWithoutWorker,
         window,
         failures,
         processes,

@@ -5,18 +5,20 @@ import {
   entryHeading,
   explainEmailError,
   type MessageDelivery,
+  plainLine,
   recipientLabels,
   repeatLabel,
   type Story,
   storyDeliveries,
   type StoryEntry,
+  successDetails,
   unlistedDeliveriesText,
   wasFiltered,
 } from '../../../operations/src';
 import { wasReplaced } from '../../../queue/src';
 import type { OneArgument } from '../base/command';
 import { OperationsCommand } from '../base/operations-command';
-import { isTerminal, print, printJson, printLines, printTable } from '../output';
+import { isTerminal, print, printJson, printLines, printNote, printTable } from '../output';
 import type { Flags } from '../base/flags';
 import { jsonFlag } from '../base/shared-flags';
 
@@ -51,12 +53,22 @@ export const addressLimitNote = (text: string): string =>
 export function printStory(story: Story): void {
   const rows = story.entries.flatMap((entry) => storyEntryRows(entry, story));
   printTable(['TIME', 'WHAT', 'STATUS', 'ERROR', 'ID'], rows, 80);
+  // Scripts parse what goes to a file or pipe, so they get these lines on standard error.
+  for (const line of story.entries.flatMap(lateSuccessLines)) (isTerminal() ? printLines : printNote)(line);
   printLines(...new Set(storyDeliveries(story).flatMap(emailErrorLines)));
   for (const entry of story.entries.filter((each) => statusCountLabels(each).length > 0)) {
     print(`The rest with the command list and --event-id ${entry.id}\n`);
   }
   if (story.isCut) print(`${truncatedStoryNotice}\n`);
   if (story.next !== null) print(`Older entries with the command story and --after ${story.next}\n`);
+}
+
+/** Returns a line for each delivery of an entry that has succeeded late, or after retries. */
+function lateSuccessLines(entry: StoryEntry): string[] {
+  return entry.deliveries.flatMap((delivery) => {
+    const details = successDetails(delivery, entry);
+    return details ? [`${recipientLabels(delivery).name} (${delivery.id}): Succeeded ${plainLine(details)}`] : [];
+  });
 }
 
 /** Returns the line that explains the error of an email below the table, or none. */

@@ -42,4 +42,14 @@ export interface MessageDelivery {
    * due.
    */
   readonly replacedBy?: string;
+  /** The time from its creation or scheduled time to its success, in ms. Only set if that took a minute or a retry. */
+  readonly deliveryMs?: number;
+  /** The attempts before its success. Only set if there were any. */
+  readonly failedAttempts?: {
+    readonly count: number;
+    /** The error of the last one. Null if the attempts can't be read. */
+    readonly lastError: string | null;
+    /** Whether all are known to have failed with that error. */
+    readonly sameError: boolean;
+  };
 }

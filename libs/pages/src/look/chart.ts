@@ -17,6 +17,8 @@ export interface Point {
   readonly values: readonly (number | null)[];
   /** The address that a click on the point opens. */
   readonly href?: string;
+  /** Whether its time is shaded. The chart's `shadeLabel` says why. */
+  readonly isShaded?: boolean;
 }
 
 /** The data and texts from which a chart over time is drawn. */
@@ -34,8 +36,8 @@ export interface TimeChart {
   readonly format: (value: number) => string;
   /** The top of the scale, such as 100 for percentages. Default: a round number above the highest value. */
   readonly top?: number;
-  /** If set, times without any value are shaded, and the legend names them so. */
-  readonly gapLabel?: string;
+  /** What the legend calls the shaded times. */
+  readonly shadeLabel?: string;
   /** The link that opens the values as a table, and the heading of its first column. Default: in English. */
   readonly texts?: { readonly table: string; readonly time: string };
 }
@@ -81,24 +83,22 @@ export function timeChart(chart: TimeChart): Html {
   </figure>`;
 }
 
-const isGap = ({ values }: Point): boolean => values.every((value) => value === null);
-
-const hasShadedGaps = ({ gapLabel, points }: TimeChart): boolean => gapLabel !== undefined && points.some(isGap);
+const hasShadedGaps = ({ points }: TimeChart): boolean => points.some(({ isShaded }) => isShaded);
 
 /** Renders the legend of a chart that has several series, or shaded gaps. */
 function legend(chart: TimeChart): HtmlValue {
   const named = chart.series.length > 1 ? chart.series : [];
   const entries = [
     ...named.map(({ label, tone }) => html`<span class="${tone}">${label}</span> `),
-    ...(hasShadedGaps(chart) ? [html`<span class="gap">${chart.gapLabel}</span>`] : []),
+    ...(hasShadedGaps(chart) ? [html`<span class="gap">${chart.shadeLabel}</span>`] : []),
   ];
   return entries.length > 0 && html`<span class="legend">${entries}</span>`;
 }
 
-/** Shades the times without a value, so that they can't be taken for zero. */
+/** Draws the background of the shaded times. */
 function drawGaps(points: readonly Point[]): Html {
   const shapes = points.map(
-    (point, at) => isGap(point) && `M${at * pointWidth} 0h${pointWidth}v${height}h-${pointWidth}z`,
+    ({ isShaded = false }, at) => isShaded && `M${at * pointWidth} 0h${pointWidth}v${height}h-${pointWidth}z`,
   );
   return html`<path class="gap" d="${shapes}" />`;
 }

@@ -19,7 +19,9 @@ it('says how often a handler has failed and where, and selects what waits withou
   await site.sell(9);
   await site.pass(4);
   await site.expectLines(
-    new RegExp(`^warning: crm has failed 8 times since .* UTC, ${place}\\. Last error: TypeError\\. 4 deliveries`),
+    new RegExp(
+      `^warning: crm has failed every attempt since .* UTC, ${place}\\. Last error: TypeError\\. 4 deliveries`,
+    ),
   );
   await expectLinkTo(4);
 

@@ -85,7 +85,9 @@ describe('a handler that throws for some events', () => {
     isDown = true;
     await record(app, ...orders(3));
     await run(3);
-    expect(await lines()).toEqual([expect.stringMatching(/^warning: crm has failed \d+ times .*RangeError.* 7 deliv/)]);
+    expect(await lines()).toEqual([
+      expect.stringMatching(/^warning: crm has failed every attempt .*RangeError.* 7 deliv/),
+    ]);
   });
 });
 

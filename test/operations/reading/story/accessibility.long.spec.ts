@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { Logger } from '@nestjs/common';
+import { DeliveriesTester } from 'nest-deliveries/testing';
 import { seriousFindings } from '../../../support/operators/axe';
 import { describeInBrowser, TestBrowser } from '../../../support/operators/browser';
 import { createTestDatabase, type TestDatabase } from '../../../support/test-database';
@@ -18,7 +19,12 @@ describeInBrowser('the page of a story', () => {
     jest.spyOn(Logger.prototype, 'error').mockImplementation();
     database = await createTestDatabase();
     [shop, browser] = await Promise.all([startShop(database.url), TestBrowser.launch()]);
+    shop.answer(() => 503);
     await shop.pay('ord_123', 'evt_3QxLm2');
+    const tester = shop.nest.get(DeliveriesTester);
+    await tester.drain({ until: '1m' });
+    shop.answer(() => 204);
+    await tester.drain({ until: '6m' });
     await shop.record(Array.from({ length: 26 }, () => ({ type: 'y'.repeat(200), subject: long })));
   });
 
@@ -47,6 +53,7 @@ describeInBrowser('the page of a story', () => {
       const path = join(folder, `${name}-${width}-${colorScheme}.png`);
       await page.screenshot({ path, fullPage: name === 'story' });
     }
+    expect(await page.getByText('after 2 attempts that failed with 503').count()).toBe(2);
     await context.close();
     browser.requireContent();
   });

@@ -18,7 +18,7 @@ import type { EntityManager } from 'typeorm';
 import { type DashboardApp, startDashboardApp } from '../../../support/operators/dashboard-app';
 import { from, receipt, templates } from '../../../support/channels/email-kinds';
 import { startMailSink } from '../../../support/mail-sink';
-import { startTestReceiver } from '../../../support/receiver';
+import { startTestReceiver, type TestReceiver } from '../../../support/receiver';
 import { catalogOf } from '../../../support/webhooks/sender-app';
 import { newKeyring } from '../../../support/webhooks/webhooks-app';
 
@@ -104,6 +104,8 @@ export interface Shop extends Omit<DashboardApp, 'record'> {
   readonly webhooks: Webhooks<ReturnType<typeof catalogOf>>;
   /** Of the endpoint of the customer `acme`. */
   readonly endpointUrl: string;
+  /** Sets how that endpoint answers. */
+  readonly answer: TestReceiver['answer'];
   /** Stores Stripe's message, and sends all that follows from it. */
   pay(orderId: string, eventId: string, customer?: string): Promise<void>;
   record(events: DeliveryEvent[]): Promise<unknown>;
@@ -132,6 +134,7 @@ export async function startShop(databaseUrl: string, { hasEndpoint = false } = {
     ...app,
     webhooks,
     endpointUrl: receiver.url,
+    answer: (next) => receiver.answer(next),
     drain,
     record: (events) => recorder.transaction((tx) => recorder.record(tx, events)),
     pay: async (orderId, id, customer) => {

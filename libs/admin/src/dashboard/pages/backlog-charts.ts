@@ -1,78 +1,91 @@
-import { type BacklogPoint, type Chart, delayBounds, pendingText } from '../../../../operations/src';
+import { type BacklogPoint, type Chart, deliveryTimeBounds, pendingText } from '../../../../operations/src';
 import { type Html, timeChart } from '../../../../pages/src';
 import { durationText, numberText } from '../view/text';
 import type { View } from '../view/view';
 
-/** The summary compares the backlog with a count that is at least this many steps of the chart old. */
-const trendSteps = 5;
-/** A backlog is steady if it has changed by less than this share, or by fewer than `minTrendChange` deliveries. */
-const minTrendShare = 0.05;
-const minTrendChange = 5;
+/** The caption names a fall of the backlog only if it is at least this share, and `minFall` deliveries. */
+const minFallShare = 0.05;
+const minFall = 5;
 
 /**
  * Renders the chart of waiting deliveries.
  *
- * @param waitingNow replaces the last step's count, so that the chart agrees with the figures above it
+ * @param waitingNow the last point, so that the chart agrees with the figures above it
+ * @param stepsWithoutWorker the starts of the steps that are shaded, unless they have a count
  */
-export function backlogChart(view: View, history: readonly BacklogPoint[], waitingNow: number): Html {
-  const earlier = history.slice(0, -1);
-  const points = [...earlier, { from: history.at(-1)!.from, waiting: waitingNow }];
+export function backlogChart(
+  view: View,
+  history: readonly BacklogPoint[],
+  waitingNow: number,
+  stepsWithoutWorker: readonly Date[],
+): Html {
+  const shadedMs = new Set(stepsWithoutWorker.map((from) => from.getTime()));
+  // The present step may have no count yet, which would cut the last point off from the line.
+  const steps = history.at(-1)?.waiting === undefined ? history.slice(0, -1) : history;
+  const points = steps.map(({ from, waiting }) => ({
+    label: view.clock.text(from),
+    values: [waiting ?? null],
+    isShaded: waiting === undefined && shadedMs.has(from.getTime()),
+  }));
   return timeChart({
     title: 'Waiting deliveries',
-    summary: `${pendingText(waitingNow)} now${trendText(view, earlier, waitingNow)}`,
+    summary: `${pendingText(waitingNow)} now${fallText(view, history, waitingNow)}`,
     kind: 'line',
     series: [{ label: 'Waiting', tone: 'info' }],
-    points: points.map(({ from, waiting }) => ({ label: view.clock.text(from), values: [waiting ?? null] })),
+    points: [...points, { label: 'now', values: [waitingNow] }],
     format: numberText,
-    gapLabel: 'Not counted',
+    shadeLabel: 'No worker was running',
   });
 }
 
-/** Says whether the backlog rises or falls, such as `, rising from 40 at 06:12`. It is empty if that is unknown. */
-function trendText({ clock }: View, earlier: readonly BacklogPoint[], waitingNow: number): string {
-  const compared = earlier.slice(-3 * trendSteps, 1 - trendSteps).findLast(({ waiting }) => waiting !== undefined);
-  if (compared?.waiting === undefined || compared.waiting + waitingNow === 0) return '';
-  const change = waitingNow - compared.waiting;
-  const time = clock.text(compared.from);
-  if (Math.abs(change) < Math.max(minTrendChange, minTrendShare * compared.waiting)) {
-    return `, about as many as at ${time}`;
+/**
+ * Names the peak from which the line has fallen to its end, such as `, down from 701 around 06:12`. There is no text
+ * for a rise, because a backlog that is above its last count may have been falling since just after it.
+ */
+function fallText({ clock }: View, history: readonly BacklogPoint[], waitingNow: number): string {
+  let peak = { from: clock.now, waiting: waitingNow };
+  for (const { from, waiting } of history.toReversed()) {
+    if (waiting === undefined || waiting === peak.waiting) continue;
+    if (waiting < peak.waiting) break;
+    peak = { from, waiting };
   }
-  return `, ${change > 0 ? 'rising' : 'falling'} from ${numberText(compared.waiting)} at ${time}`;
+  if (peak.waiting - waitingNow < Math.max(minFall, minFallShare * peak.waiting)) return '';
+  return `, down from ${numberText(peak.waiting)} around ${clock.text(peak.from)}`;
 }
 
-/** Returns the height of a wait in the chart: the position of its bound, so that both 20 ms and an hour are legible. */
-function waitStep(waitMs: number | null | undefined): number | null {
-  if (waitMs === undefined) return null;
-  return waitMs === null ? delayBounds.length : delayBounds.findIndex((boundMs) => boundMs === waitMs);
+/** Returns the height of a time in the chart: the position of its bound, so that both 20 ms and a day are legible. */
+function timeStep(ms: number | null | undefined): number | null {
+  if (ms === undefined) return null;
+  return ms === null ? deliveryTimeBounds.length : deliveryTimeBounds.indexOf(ms);
 }
 
-/** Names a height of {@link waitStep}, such as `≤ 50 ms`. */
-function waitStepText(step: number): string {
-  const boundMs = delayBounds[step];
-  return boundMs === undefined
-    ? `> ${durationText(delayBounds.at(-1)!)}`
-    : `≤ ${durationText(boundMs).replace('.0 ', ' ')}`;
-}
+/** Formats the bound of a {@link timeStep}, or the highest bound for the step above all. */
+const boundText = (step: number): string =>
+  durationText(deliveryTimeBounds[step] ?? deliveryTimeBounds.at(-1)!).replace('.0 ', ' ');
 
-/** Renders the chart of the time from when deliveries were due until they had succeeded. */
-export function waitingTimeChart(view: View, { buckets }: Chart): Html {
-  const points = buckets.map(({ from, medianWaitMs, p95WaitMs }) => ({
+const isAboveBounds = (step: number): boolean => step >= deliveryTimeBounds.length;
+
+/** Renders the chart of the time from the creation or scheduled time of deliveries to their success. */
+export function deliveryTimeChart(view: View, { buckets }: Chart): Html {
+  const points = buckets.map(({ from, medianDeliveryMs, p95DeliveryMs }) => ({
     label: view.clock.text(from),
-    values: [waitStep(medianWaitMs), waitStep(p95WaitMs)],
+    values: [timeStep(medianDeliveryMs), timeStep(p95DeliveryMs)],
   }));
-  const highestStep = Math.max(1, ...points.map(({ values: [, p95] }) => p95 ?? 0));
-  const hasSuccesses = points.some(({ values: [median] }) => median !== null);
+  const highestStep = Math.max(0, ...points.map(({ values: [, p95] }) => p95 ?? 0));
+  const slowest = points.findLast(({ values: [, p95] }) => p95 === highestStep);
+  const share = isAboveBounds(highestStep) ? '5% took over' : '95% within';
+  const withoutTimes = buckets.some(({ succeeded }) => succeeded > 0) ? 'Not measured' : 'Nothing succeeded';
   return timeChart({
-    title: 'Waiting time',
-    summary: hasSuccesses ? 'Only deliveries that have succeeded' : 'Nothing succeeded',
+    title: 'Delivery time',
+    summary: slowest ? `Slowest successes around ${slowest.label}: ${share} ${boundText(highestStep)}` : withoutTimes,
     kind: 'line',
     series: [
       { label: 'Median', tone: 'info' },
       { label: '95th percentile', tone: 'plain', isDashed: true },
     ],
     points,
-    format: waitStepText,
+    format: (step) => `${isAboveBounds(step) ? '>' : '≤'} ${boundText(step)}`,
     // The label in the middle needs a whole step.
-    top: highestStep + (highestStep % 2),
+    top: Math.max(2, highestStep + (highestStep % 2)),
   });
 }

@@ -1,9 +1,8 @@
 import { card, html, type Html, type Point, tabs, timeChart } from '../../../../pages/src';
-import type { Chart, ChartBucket, DeliveryConditions, Outage } from '../../../../operations/src';
-import { hasHandlers } from '../../../../queue/src';
+import type { Chart, ChartBucket, DeliveryConditions } from '../../../../operations/src';
 import { messagesHref, withQuery } from '../view/links';
-import { link, type View } from '../view/view';
-import { durationText, deliveriesText, numberText, percentText } from '../view/text';
+import type { View } from '../view/view';
+import { durationText, numberText, percentText } from '../view/text';
 import { hourMs, minuteMs } from '../../../../utils/src';
 
 const countAttempts = ({ succeeded, retried, failed }: ChartBucket): number => succeeded + retried + failed;
@@ -130,23 +129,3 @@ export const windowTabs = (view: View, offered: readonly ChartWindow[], current:
     })),
   );
 };
-
-/** Renders outages as links to the deliveries that failed during them. */
-export const outagesView = (view: View, outages: readonly Outage[]): Html | false =>
-  outages.length > 0 &&
-  html`<section class="card flush">
-    <header><h2>Outages</h2></header>
-    <ul class="rows">
-      ${outages.map(({ channel, lane, name, from, until, failed }) => {
-        const conditions = { channel, ...(lane !== null && { lane }), from, ...(until && { until }) };
-        const down = hasHandlers(channel) ? 'failing' : 'down';
-        const text = until
-          ? [`${name} was ${down} from `, from, ' to ', until]
-          : [`${name} has been ${down} since `, from];
-        return html`<li>
-          ${link(view, messagesHref({ ...(failed > 0 && { status: 'failed' }), ...conditions }), view.clock.sentence(text))}
-          <span class="dim">${failed > 0 ? `${deliveriesText(failed)} failed` : 'No delivery was given up'}</span>
-        </li>`;
-      })}
-    </ul>
-  </section>`;

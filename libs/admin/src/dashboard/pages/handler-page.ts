@@ -24,6 +24,7 @@ import { failureGroupList } from './failure-view';
 import { handlerButtons } from './handler-buttons';
 import { settingsCard } from './handler-settings';
 import {
+  countWaiting,
   handlerConditions,
   handlerBadge,
   timeLeftText,
@@ -48,6 +49,8 @@ export interface HandlerFacts {
   readonly chart: Chart | undefined;
   /** The handler's waiting deliveries over time. Missing if the query timed out. */
   readonly backlog: readonly BacklogPoint[] | undefined;
+  /** The starts of the backlog's steps in which no worker was running. */
+  readonly stepsWithoutWorker: readonly Date[];
   /** The handler's latest deliveries. Missing if the query timed out. */
   readonly latest: readonly DeliveryRow[] | undefined;
   /** The processes of all applications. Missing if the query timed out or was not permitted. */
@@ -76,7 +79,7 @@ export function handlerPage(view: View, facts: HandlerFacts): PageContent {
     main: html`${heading({
       above: link(view, handlersPath, 'Handlers'),
       title: bidiIsolated(handler.name),
-      badge: handlerBadge(handler),
+      badge: handlerBadge(handler, facts.situation),
       details: [triggerSentence(view, handler), ...problemSentences(facts).map((text) => view.clock.sentence(text))],
       actions: [...handlerButtons(view, handler), listed && replayLink(view, listed)],
       isLive: true,
@@ -139,11 +142,11 @@ function latestDeliveriesCard(view: View, { handler, latest, hindrances }: Handl
 }
 
 /** Renders the card with a handler's backlog over time. Its tabs set the period of all charts. */
-const backlogCard = (view: View, { handler, backlog, window }: HandlerFacts): HtmlValue =>
+const backlogCard = (view: View, { handler, backlog, stepsWithoutWorker, window }: HandlerFacts): HtmlValue =>
   backlog &&
   card(
     { title: 'Backlog', beside: windowTabs(view, handlerWindows, window) },
-    backlogChart(view, backlog, handler.running + handler.due + handler.retrying),
+    backlogChart(view, backlog, countWaiting([handler]), stepsWithoutWorker),
   );
 
 /** Renders the cards with a handler's attempts and durations over time. */

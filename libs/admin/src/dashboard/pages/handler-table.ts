@@ -2,16 +2,18 @@ import {
   type DeliveryConditions,
   eventText,
   type HandlerView,
-  isInTrouble,
   lastHourText,
   otherTriggerTexts,
+  problemsOfHandler,
+  type Situation,
   timingTexts,
 } from '../../../../operations/src';
 import { badge, type Column, html, type Html, type HtmlValue, type Stat, table } from '../../../../pages/src';
 import { emailHandlersChannel, pendingStates } from '../../../../queue/src';
 import { handlerHref, handlersPath, messagesHref, withQuery } from '../view/links';
 import { link, type View } from '../view/view';
-import { durationText, bidiIsolated, numberText, spanText } from '../view/text';
+import { bidiIsolated, breakableName, durationText, numberText, spanText } from '../view/text';
+import { situationTone } from './situation-view';
 
 /** The delivery states for which the table of handlers shows counts. */
 const countedStates = [...pendingStates, 'failed'] as const;
@@ -29,6 +31,10 @@ const listHref = (conditions: DeliveryConditions, state: CountedState): string =
 /** Adds up the deliveries of these handlers in one state. */
 const sumDeliveries = (handlers: readonly HandlerView[], state: CountedState | 'blocked'): number =>
   handlers.reduce((sum, each) => sum + each[state], 0);
+
+/** Adds up the deliveries of these handlers that the charts count as waiting. */
+export const countWaiting = (handlers: readonly HandlerView[]): number =>
+  sumDeliveries(handlers, 'running') + sumDeliveries(handlers, 'due') + sumDeliveries(handlers, 'retrying');
 
 /** Formats the number of these handlers' deliveries in one state, with `about` before an estimate. */
 const stateCountText = (handlers: readonly HandlerView[], state: CountedState | 'blocked'): string =>
@@ -59,7 +65,7 @@ function stateRemark(view: View, handlers: readonly HandlerView[], state: Counte
     return since && `for ${spanText(since, view.clock.now)}`;
   }
   const next = first(state === 'retrying' ? 'nextRetryAt' : 'nextScheduledAt');
-  return next && (timeLeftText(view, next) === 'now' ? 'due now' : `next ${timeLeftText(view, next)}`);
+  return next && (timeLeftText(view, next) === 'now' ? 'next due now' : `next ${timeLeftText(view, next)}`);
 }
 
 /**
@@ -96,10 +102,12 @@ export const stateStats = (view: View, handlers: readonly HandlerView[], conditi
     note: statNote(view, handlers, state),
   }));
 
-export function handlerBadge(handler: HandlerView): Html {
-  const { severity, label } = handler;
-  if (isInTrouble(handler)) return badge('bad', label);
-  if (severity === 'warning' || label === 'Retrying') return badge('warn', label);
+/** Renders a handler's status. If the first line reports a problem of the handler, the badge has that colour. */
+export function handlerBadge(handler: HandlerView, situation: Situation): Html {
+  const { label } = handler;
+  const [worst] = problemsOfHandler(handler, situation);
+  if (worst && worst.severity !== 'note') return badge(situationTone(worst), label);
+  if (label === 'Retrying') return badge('warn', label);
   if (label === 'Healthy') return badge('good', label);
   return badge(label === 'Running' ? 'info' : 'plain', label);
 }
@@ -107,7 +115,7 @@ export function handlerBadge(handler: HandlerView): Html {
 /** Renders what triggers a handler. Each event type links to all handlers that run on it. */
 export function sourcesView(view: View, handler: HandlerView): HtmlValue {
   const events = handler.events.map((event) =>
-    link(view, withQuery(handlersPath, { event }), bidiIsolated(eventText(event))),
+    link(view, withQuery(handlersPath, { event }), breakableName(eventText(event))),
   );
   const all = [...events, ...otherTriggerTexts(handler)];
   return all.length === 0 ? 'unknown' : all.map((source, nth) => html`${nth > 0 && ', '}${source}`);
@@ -122,15 +130,15 @@ const handlerColumns: readonly Column[] = [
   { label: 'Average', kind: 'number' },
 ];
 
-export function handlerTable(view: View, handlers: readonly HandlerView[]): Html {
+export function handlerTable(view: View, handlers: readonly HandlerView[], situation: Situation): Html {
   const hasSeveral = new Set(handlers.flatMap(({ application }) => application ?? [])).size > 1;
   const rows = handlers.map((handler) => {
     const { name, channel, application } = handler;
     const about = [channel === emailHandlersChannel && 'email', hasSeveral && application].filter(Boolean).join(', ');
     return {
       cells: [
-        html`${link(view, handlerHref(handler), name)}${cellRemark(about)}`,
-        handlerBadge(handler),
+        html`${link(view, handlerHref(handler), breakableName(name))}${cellRemark(about)}`,
+        handlerBadge(handler, situation),
         html`${sourcesView(view, handler)}${cellRemark(timingText(view, handler))}`,
         ...countedStates.map((state) => countCell(view, handler, state)),
         lastHourCell(view, handler),

@@ -1,4 +1,4 @@
-import { activeFirst, eventText, type HandlerView } from '../../../../operations/src';
+import { activeFirst, eventText, type HandlerView, type Situation } from '../../../../operations/src';
 import { card, heading, html, type Html, type HtmlValue } from '../../../../pages/src';
 import { handlerChannels } from '../../../../queue/src';
 import { handlersPath, receiverHref } from '../view/links';
@@ -9,6 +9,7 @@ import { handlerTable } from './handler-table';
 /** The data of the page "Handlers". */
 export interface HandlersFacts {
   readonly handlers: readonly HandlerView[];
+  readonly situation: Situation;
   /** The text that the names of the listed handlers must contain. */
   readonly name: string | undefined;
   /** The event type by which the list is filtered. */
@@ -55,7 +56,7 @@ export function handlersPage(view: View, facts: HandlersFacts): PageContent {
   };
 }
 
-function handlerListCard(view: View, { handlers, name, event }: HandlersFacts): Html {
+function handlerListCard(view: View, { handlers, situation, name, event }: HandlersFacts): Html {
   if (handlers.length === 0) {
     return card(
       { isFlush: true },
@@ -73,7 +74,7 @@ function handlerListCard(view: View, { handlers, name, event }: HandlersFacts): 
     );
   return card(
     { isFlush: true },
-    handlerTable(view, activeFirst(handlers)),
+    handlerTable(view, activeFirst(handlers), situation),
     (name ?? event) === undefined && html`<footer><span>Pause or retry ${groups} at once.</span></footer>`,
   );
 }
@@ -90,7 +91,7 @@ const handlerFilterForm = (view: View, { name, event, events }: HandlersFacts): 
   </form>`;
 
 /** Renders a card with the most relevant handlers and a link to all. */
-export const handlersCard = (view: View, handlers: readonly HandlerView[]): HtmlValue =>
+export const handlersCard = (view: View, handlers: readonly HandlerView[], situation: Situation): HtmlValue =>
   handlers.length > 0 &&
   card(
     {
@@ -98,7 +99,7 @@ export const handlersCard = (view: View, handlers: readonly HandlerView[]): Html
       beside: html`<a class="button slim" href="${view.root}${handlersPath}">All handlers</a>`,
       isFlush: true,
     },
-    handlerTable(view, chooseCardHandlers(activeFirst(handlers))),
+    handlerTable(view, chooseCardHandlers(activeFirst(handlers)), situation),
     handlers.length > maxHandlersInCard &&
       html`<footer>These are ${maxHandlersInCard} of ${numberText(handlers.length)}: those in trouble, then the active ones.</footer>`,
   );

@@ -30,7 +30,7 @@ import {
 } from '../../../../queue/src';
 import { handlerHref, messageHref, messagesHref, receiverHref, withQuery } from '../view/links';
 import { form, link, livePart, menu, type PageContent, type View } from '../view/view';
-import { durationText, bidiIsolated } from '../view/text';
+import { breakableName, durationText } from '../view/text';
 import { contentView } from './content-view';
 import { whyEndpointRefuses } from './endpoint-state';
 import { errorCard } from './failure-view';
@@ -167,7 +167,7 @@ function deliveryTable(view: View, all: readonly MessageDelivery[], { delivery, 
       { label: 'Ended', kind: 'fit', isLabelled: true },
     ],
     all.map((each) => {
-      const name = bidiIsolated(receiverDisplayName(each));
+      const name = breakableName(receiverDisplayName(each));
       return {
         cells: [
           html`${each.isDeleted ? name : link(view, messageHref(each.id), name)}

@@ -2,6 +2,7 @@ import { badge, type Column, html, type Html, type HtmlValue, table } from '../.
 import {
   type DeliveryRow,
   explainEmailError,
+  failedAttemptsText,
   handlerOf,
   type MessageDelivery,
   type MessageView,
@@ -9,7 +10,7 @@ import {
 } from '../../../../operations/src';
 import { handlerHref, messageHref, receiverHref, withQuery } from '../view/links';
 import { link, type View } from '../view/view';
-import { durationText, bidiIsolated, spanText } from '../view/text';
+import { breakableName, durationText, isLongName, spanText } from '../view/text';
 import { type Hindrances, type BadgeState, deliveryBadgeState } from './message-words';
 import { isAboutQueuedEmail, isQueuedEmail, withEmailNamed } from './queued-emails';
 import { isTick, withTickNamed } from './ticks';
@@ -69,9 +70,15 @@ export const messageRows = (
       customer,
       receiver: delivery.receiver,
       destination: delivery.destination,
-      state: withEmailMeaning(deliveryBadgeState(delivery, hindrances), delivery),
+      state: withEmailMeaning(withFailedAttempts(deliveryBadgeState(delivery, hindrances), delivery), delivery),
       at: delivery.settledAt ?? createdAt,
     }));
+
+/** Adds to the state of a success the attempts that failed before it. */
+function withFailedAttempts(state: BadgeState, delivery: MessageDelivery): BadgeState {
+  const failures = failedAttemptsText(delivery);
+  return failures === undefined ? state : { ...state, detail: [failures] };
+}
 
 /** Adds to the state of a queued email what its error means, so that a search for an address answers by itself. */
 function withEmailMeaning(state: BadgeState, delivery: MessageDelivery): BadgeState {
@@ -240,20 +247,28 @@ function timeCell({ clock }: View, { at, progress, state: { newer } }: MessageRo
 }
 
 const titleCell = (view: View, { id, title, hasPage }: MessageRow): HtmlValue =>
-  hasPage ? html`<a class="to" href="${view.root}${messageHref(id)}">${title}</a>` : title;
+  hasPage ? html`<a class="to" href="${view.root}${messageHref(id)}">${breakableName(title)}</a>` : title;
 
 /** Renders text that is cut with an ellipsis, because long ids would take the width of the other columns. */
 const clippedText = (text: string | null): HtmlValue =>
-  text !== null && html`<bdi class="clipped" ${text.length > 24 && html`title="${text}"`}>${text}</bdi>`;
+  text !== null && html`<bdi class="clipped" ${isLongName(text) && html`title="${text}"`}>${text}</bdi>`;
 
 /** Whether a row must show its destination. Without a lane, nothing else says where a message goes. */
 const needsDestination = ({ receiver, destination, title, customer }: MessageRow): boolean =>
   receiver.lane === null && destination !== null && destination !== title && destination !== customer;
 
+/** Returns the name of a row's receiver. If it begins with a long customer, that is left to the column "Customer". */
+function shortReceiverName({ receiver: { channel, name }, customer }: MessageRow): string {
+  if (customer === null || !isLongName(customer) || !name.startsWith(customer)) return name;
+  const rest = name.slice(customer.length);
+  if (rest.startsWith(': ')) return rest.slice(': '.length);
+  return rest === '' || rest.startsWith(' ') ? `${channel}${rest}` : name;
+}
+
 function receiverCell(view: View, row: MessageRow): Html {
   const handler = rowHandlerName(row);
-  if (handler !== undefined) return link(view, handlerHref({ ...row.receiver, name: handler }), handler);
-  const receiverLink = link(view, receiverHref(row.receiver), bidiIsolated(row.receiver.name));
+  if (handler !== undefined) return link(view, handlerHref({ ...row.receiver, name: handler }), breakableName(handler));
+  const receiverLink = link(view, receiverHref(row.receiver), breakableName(shortReceiverName(row)));
   return needsDestination(row)
     ? html`${clippedText(row.destination)} <span class="detail">${receiverLink}</span>`
     : receiverLink;

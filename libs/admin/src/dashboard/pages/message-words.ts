@@ -11,7 +11,7 @@ import {
 } from '../../../../operations/src';
 import type { Tone } from '../../../../pages/src';
 import { hasLatestOnlyKey, skippedError, wasReplaced } from '../../../../queue/src';
-import type { Sentence } from '../view/clock';
+import { type Sentence, upcomingTime } from '../view/clock';
 import { spanText } from '../view/text';
 import { errorName, lastThrowingAttempt } from './failure-view';
 
@@ -82,7 +82,7 @@ export function deliveryBadgeState(delivery: BadgeFields, hindrances: Hindrances
   return {
     tone: 'warn',
     label: 'Retrying',
-    detail: nextAttemptAt ? [`${lastError}, next at `, nextAttemptAt] : detail,
+    detail: nextAttemptAt ? [`${lastError}, next `, ...upcomingTime(nextAttemptAt)] : detail,
   };
 }
 
@@ -179,14 +179,20 @@ export function explainDelivery(
   }
   if (paused !== undefined) return { headline: [`This delivery waits, because ${paused} is paused`], details: [] };
   if (lastError !== null) {
-    return { headline: [threw ?? headlines.erred], details: [...meaning, 'The next attempt is at ', dueAt, '.'] };
+    return {
+      headline: [threw ?? headlines.erred],
+      details: [...meaning, 'The next attempt is ', ...upcomingTime(dueAt, now), '.'],
+    };
   }
   if (state === 'due' && dueAt > now) {
     return { headline: ['This delivery is postponed until ', dueAt], details: ['Waiting uses up no attempt.'] };
   }
   return {
     headline: [headlines.waits],
-    details: [dueAt > now ? 'The first attempt is at ' : 'It has been due since ', dueAt, '.'],
+    details:
+      dueAt > now
+        ? ['The first attempt is ', ...upcomingTime(dueAt, now), '.']
+        : ['It has been due since ', dueAt, '.'],
   };
 }
 

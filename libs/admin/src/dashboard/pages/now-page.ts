@@ -6,7 +6,6 @@ import {
   explain,
   type HandlerView,
   type Operation,
-  type Outage,
   pendingText,
   type Situation,
 } from '../../../../operations/src';
@@ -14,12 +13,13 @@ import { hasHandlers } from '../../../../queue/src';
 import type { Sentence } from '../view/clock';
 import { messagesHref, receiverHref, waitingConditions } from '../view/links';
 import { link, livePart, type PageContent, type View } from '../view/view';
-import { numberText } from '../view/text';
-import { backlogChart, waitingTimeChart } from './backlog-charts';
-import { activityCard, windowText, outagesView, chartTotals, type ChartWindow, windowTabs } from './chart-view';
-import { stateStats } from './handler-table';
+import { attemptsText, numberText } from '../view/text';
+import { backlogChart, deliveryTimeChart } from './backlog-charts';
+import { activityCard, windowText, chartTotals, type ChartWindow, windowTabs } from './chart-view';
+import { countWaiting, stateStats } from './handler-table';
 import { firstHandlerCard, handlersCard } from './handlers-page';
 import { operationsView, refreshIntervalMs } from './operation-view';
+import { type ListedOutage, outagesView } from './outages-view';
 import { situationTone, situationView } from './situation-view';
 
 /** The data of the overview page "Now". */
@@ -28,10 +28,12 @@ export interface NowFacts {
   readonly operations: readonly Operation[];
   /** The attempts over time. Missing if the database doesn't respond, or not in time. */
   readonly chart: Chart | undefined;
-  /** The backlog and the waiting time over the same period, which may be a few seconds older. */
+  /** The backlog and the delivery time over the same period, which may be a few seconds older. */
   readonly history: Chart | undefined;
   readonly window: ChartWindow;
-  readonly outages: readonly Outage[];
+  /** The starts of the steps of `history` in which no worker was running. */
+  readonly stepsWithoutWorker: readonly Date[];
+  readonly outages: readonly ListedOutage[];
   readonly channels: readonly ChannelState[];
   /** All handlers. Missing if the query timed out. */
   readonly handlers: readonly HandlerView[] | undefined;
@@ -58,29 +60,33 @@ export function nowPage(view: View, facts: NowFacts): PageContent {
     ...page,
     main: html`${situationView(view, situation)} ${operationsView(view, operations)}
     ${livePart('numbers', situation.kind === 'nothing_yet' ? firstSteps : overviewStats(view, facts))}
-    ${livePart('backlog', situation.kind !== 'nothing_yet' && backlogCard(view, facts))}
     ${livePart('outages', outagesView(view, outages))}
-    ${livePart('handler-table', handlers && handlersCard(view, handlers))}
+    ${livePart('backlog', situation.kind !== 'nothing_yet' && backlogCard(view, facts))}
+    ${livePart('handler-table', handlers && handlersCard(view, handlers, situation))}
     ${livePart('chart', situation.kind !== 'nothing_yet' && chartCard(view, facts))}
     ${livePart('channels', channels.length > 0 && card({ title: 'Channels', isFlush: true }, channelTable(view, situation, channels)))}`,
   };
 }
 
+/** Returns the handlers if the key figures are theirs, because there are no other channels. */
+const onlyHandlers = ({ handlers, channels }: NowFacts): readonly HandlerView[] | undefined =>
+  channels.every(({ channel }) => hasHandlers(channel)) ? handlers : undefined;
+
 /** Renders the key figures of the overview page, such as the numbers of waiting and failed deliveries. */
-function overviewStats(view: View, { chart, window, channels, handlers }: NowFacts): Html | false {
+function overviewStats(view: View, facts: NowFacts): Html | false {
+  const { chart, window, channels } = facts;
   if (!chart || channels.length === 0) return false;
   const { succeeded, attempts, rate } = chartTotals(chart);
   const successes = { label: 'Succeeded', value: numberText(succeeded), note: `in the ${windowText(window)}` };
-  if (handlers && channels.every(({ channel }) => hasHandlers(channel))) {
-    return stats([...stateStats(view, handlers, {}), successes]);
-  }
+  const handlers = onlyHandlers(facts);
+  if (handlers) return stats([...stateStats(view, handlers, {}), successes]);
   const sum = (field: 'waiting' | 'failed' | 'scheduled'): number =>
     channels.reduce((total, each) => total + each[field], 0);
   const href = (status: 'pending' | 'failed'): string =>
     view.root + messagesHref(status === 'pending' ? waitingConditions : { status });
   return stats([
     successes,
-    { label: 'Success rate', value: rate ?? '–', note: `of ${numberText(attempts)} attempts` },
+    { label: 'Success rate', value: rate ?? '–', note: `of ${attemptsText(attempts)}` },
     {
       label: 'Waiting',
       value: pendingText(sum('waiting')),
@@ -106,12 +112,14 @@ function failedRemark(channels: readonly ChannelState[]): string {
 }
 
 /** Renders the card "Backlog", which shows whether workers catch up. Its tabs set the period of all charts. */
-function backlogCard(view: View, { history, window, channels }: NowFacts): HtmlValue {
+function backlogCard(view: View, facts: NowFacts): HtmlValue {
+  const { history, stepsWithoutWorker, window, channels } = facts;
   if (!history) return false;
-  const waiting = channels.reduce((total, each) => total + each.waiting, 0);
+  const handlers = onlyHandlers(facts);
+  const waiting = handlers ? countWaiting(handlers) : channels.reduce((total, each) => total + each.waiting, 0);
   return card(
     { title: 'Backlog', beside: windowTabs(view, nowWindows, window) },
-    html`<div class="chart-pair">${backlogChart(view, history.buckets, waiting)} ${waitingTimeChart(view, history)}</div>`,
+    html`<div class="chart-pair">${backlogChart(view, history.buckets, waiting, stepsWithoutWorker)} ${deliveryTimeChart(view, history)}</div>`,
   );
 }
 
@@ -157,6 +165,7 @@ function channelBadge({ channel, pauses, delivered, waiting }: ChannelState, sit
   const worst = all.find((each) => (each.receiver?.channel ?? each.channel) === channel);
   if (worst?.severity === 'critical') return badge('bad', 'Critical');
   if (worst?.severity === 'warning') return badge(situationTone(worst), 'Warning');
+  if (situation.retries?.some((each) => each.channel === channel)) return badge('warn', 'Retrying');
   if (delivered > 0) return badge('good', 'Sending');
   return badge('plain', waiting > 0 ? 'Waiting' : 'Idle');
 }

@@ -14,7 +14,7 @@ import {
   type Situation,
 } from '../../../../operations/src';
 import { hasHandlers, isHold, type ReceiverState } from '../../../../queue/src';
-import type { Sentence } from '../view/clock';
+import { type Sentence, upcomingTime } from '../view/clock';
 import {
   askingAction,
   handlersPath,
@@ -24,12 +24,11 @@ import {
   withQuery,
 } from '../view/links';
 import { form, link, livePart, menu, type PageContent, type View } from '../view/view';
-import { capitalized, channelText, bidiIsolated, numberText } from '../view/text';
+import { attemptsText, capitalized, channelText, bidiIsolated, numberText } from '../view/text';
 import {
   attemptsChart,
   windowText,
   latencyChart,
-  outagesView,
   rateChart,
   chartTotals,
   type ChartWindow,
@@ -40,6 +39,7 @@ import { failureGroupList } from './failure-view';
 import { handlersCard } from './handlers-page';
 import { messageTable, deliveryRow } from './message-table';
 import type { Hindrances } from './message-words';
+import { outagesView } from './outages-view';
 import { operationsView, refreshIntervalMs } from './operation-view';
 import { receiverBadgeState, receiverProblems, receiverTable } from './receiver-table';
 import { bulkExplanation, pauseMenu, pauseSentence, sendAllLabel, spreadChoices } from './situation-view';
@@ -101,7 +101,7 @@ export function receiverPage(view: View, facts: ReceiverFacts): PageContent {
     ${livePart(
       'receivers',
       isOfHandlers
-        ? handlersCard(view, facts.handlers)
+        ? handlersCard(view, facts.handlers, facts.situation)
         : others.length > 0 &&
             card(
               { title: 'Receivers', beside: all(withQuery('receivers', { channel }), 'All receivers'), isFlush: true },
@@ -156,7 +156,7 @@ function receiverStats(view: View, { receiver, chart, window }: ReceiverFacts): 
   return stats([
     ...counts,
     { label: 'Succeeded', value: numberText(succeeded), note: `in the ${windowText(window)}` },
-    { label: 'Success rate', value: rate ?? '–', note: `of ${numberText(attempts)} attempts` },
+    { label: 'Success rate', value: rate ?? '–', note: `of ${attemptsText(attempts)}` },
     { label: 'Latency', value: latency ?? '–', note: 'on average' },
   ]);
 }
@@ -218,7 +218,7 @@ function statusSentences({ receiver, state, others, situation }: ReceiverFacts):
   const isRetried = failingSince !== null && nextAttemptAt !== null && pauses.every(({ reason }) => isHold(reason));
   const receiverHealth = problemSentences.length > 0 ? [] : healthText(receiver);
   const health = others.length > 0 ? channelHealthText(others) : receiverHealth;
-  const nextAttempt: Sentence = isRetried ? [' The next attempt is at ', nextAttemptAt, '.'] : [];
+  const nextAttempt: Sentence = isRetried ? [' The next attempt is ', ...upcomingTime(nextAttemptAt), '.'] : [];
   const sentences = hasHandlers(receiver.channel)
     ? [...problemSentences, nextAttempt]
     : [[...health, ...nextAttempt], ...problemSentences];

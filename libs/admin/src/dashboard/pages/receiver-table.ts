@@ -1,10 +1,10 @@
 import { html, type Html, table } from '../../../../pages/src';
 import { pendingText, type ReceiverHealth, type Situation } from '../../../../operations/src';
 import { isHold, webhookErrors, webhooksChannel } from '../../../../queue/src';
-import { dayMs } from '../../../../utils/src';
+import { dayMs, minuteMs } from '../../../../utils/src';
 import { messagesHref, receiverConditions, receiverHref, waitingConditions } from '../view/links';
 import { link, type View } from '../view/view';
-import { bidiIsolated, numberText } from '../view/text';
+import { breakableName, numberText } from '../view/text';
 import { stateView } from './message-table';
 import type { BadgeState } from './message-words';
 import { situationTone } from './situation-view';
@@ -35,20 +35,27 @@ export function receiverBadgeState(receiver: ReceiverHealth, situation: Situatio
     return { tone: 'bad', label: 'Not sent', detail: ['your format fails since ', failingSince] };
   }
   if (failingSince) {
-    // Like the first line, the badge stops asking for action after a day, because few such receivers are repaired.
-    const isAbandoned = !worst && situation.at.getTime() - failingSince.getTime() >= dayMs;
     return {
-      tone: isAbandoned ? 'plain' : 'bad',
+      tone: worst ? tone : unreportedFailureTone(situation.at.getTime() - failingSince.getTime()),
       label: 'Failing',
       detail: [lastError === null ? 'since ' : `${lastError} since `, failingSince],
     };
   }
-  if (problem('obstacle')) return { tone: 'warn', label: 'Warning', detail: [] };
+  if (problem('obstacle')) return { tone, label: 'Warning', detail: [] };
   if (problem('behind')) return { tone, label: 'Behind', detail: [] };
-  if (problem('answers_again')) return { tone: 'info', label: 'Answers again', detail: [] };
+  if (problem('answers_again')) return { tone, label: 'Answers again', detail: [] };
   return lastSuccessAt
     ? { tone: 'good', label: 'Accepting', detail: [] }
     : { tone: 'plain', label: 'No success yet', detail: [] };
+}
+
+/**
+ * Returns the colour of a failing receiver that has no line of its own in the overview. Like the first line, it asks
+ * for no action in the first minute, or after a day, because few such receivers are repaired.
+ */
+function unreportedFailureTone(failingForMs: number): BadgeState['tone'] {
+  if (failingForMs < minuteMs) return 'warn';
+  return failingForMs < dayMs ? 'bad' : 'plain';
 }
 
 export function receiverTable(view: View, receivers: readonly ReceiverHealth[], situation: Situation): Html {
@@ -75,7 +82,7 @@ export function receiverTable(view: View, receivers: readonly ReceiverHealth[], 
     ],
     receivers.map((receiver) => ({
       cells: [
-        link(view, receiverHref(receiver), bidiIsolated(receiver.name)),
+        link(view, receiverHref(receiver), breakableName(receiver.name)),
         stateView(view, receiverBadgeState(receiver, situation)),
         html`<span class="dim">${receiver.channel}</span>`,
         count(receiver, 'pending', receiver.waiting),

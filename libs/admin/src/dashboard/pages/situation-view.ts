@@ -8,7 +8,7 @@ import {
   type SituationAction,
 } from '../../../../operations/src';
 import { handlersChannel, hasHandlers } from '../../../../queue/src';
-import type { Sentence } from '../view/clock';
+import { type Sentence, upcomingTime } from '../view/clock';
 import {
   askingAction,
   failingReceiversHref,
@@ -53,10 +53,11 @@ export function situationTone({ severity, kind, harm, error, isOver }: Situation
   return isOver || canWait ? 'warn' : 'bad';
 }
 
-const severityBadge = (situation: Situation): Html =>
-  situation.kind === 'nothing_yet'
-    ? badge('plain', 'Ready')
-    : badge(situationTone(situation), severityLabels[situation.severity]);
+function severityBadge(situation: Situation): Html {
+  if (situation.kind === 'nothing_yet') return badge('plain', 'Ready');
+  if (situation.retries) return badge('warn', 'Retrying');
+  return badge(situationTone(situation), severityLabels[situation.severity]);
+}
 
 /** Maximum number of problems that are visible below the worst one. The others open with a click. */
 const maxVisibleFurtherProblems = 4;
@@ -73,7 +74,9 @@ export function situationView(view: View, situation: Situation): Html {
       above: severityBadge(situation),
       title: href === undefined ? title : link(view, href, title),
       details: [details, nextAttemptSentence(situation)].map((text) => text.length > 0 && view.clock.sentence(text)),
-      actions: situation.actions.map((action, at) => situationButton(view, situation, action, at === 0)),
+      actions: situation.retries
+        ? html`<a class="button" href="${view.root}${messagesHref({ state: 'retrying' })}">See the retries</a>`
+        : situation.actions.map((action, at) => situationButton(view, situation, action, at === 0)),
       isLive: true,
     })}
     ${livePart(
@@ -250,5 +253,7 @@ function seeLabel(situation: Situation): string {
 
 /** Says when the next automatic attempt is, if one lies ahead. */
 function nextAttemptSentence({ nextAttemptAt, at }: Situation): Sentence {
-  return nextAttemptAt !== null && nextAttemptAt > at ? ['The next attempt is at ', nextAttemptAt, '.'] : [];
+  return nextAttemptAt !== null && nextAttemptAt > at
+    ? ['The next attempt is ', ...upcomingTime(nextAttemptAt), '.']
+    : [];
 }

@@ -11,6 +11,7 @@ import {
   repeatLabel,
   type Story,
   type StoryEntry,
+  successDetails,
   unlistedDeliveriesText,
 } from '../../../../operations/src';
 import { messageHref, messagesHref, withQuery } from '../view/links';
@@ -70,7 +71,7 @@ function storyEntryView(view: View, story: Story, entry: StoryEntry, hindrances:
     </div>
     <ul>
       ${countsView(view, entry)}
-      ${entry.deliveries.map((each) => deliveryView(view, each, hindrances))}
+      ${entry.deliveries.map((each) => deliveryView(view, entry, each, hindrances))}
       ${repeatViews(view, entry)}
       ${unlisted !== '' && html`<li class="dim">${unlisted}</li>`}
     </ul>
@@ -96,15 +97,16 @@ const repeatViews = (view: View, { repeats = [] }: StoryEntry): Html[] =>
   );
 
 /** Renders one delivery of a story (timeline): who gets it, and its state. */
-function deliveryView(view: View, delivery: MessageDelivery, hindrances: Hindrances): Html {
+function deliveryView(view: View, entry: StoryEntry, delivery: MessageDelivery, hindrances: Hindrances): Html {
   const { name, channel } = recipientLabels(delivery);
   const meaning = explainEmailError(delivery.receiver.channel, delivery.lastError);
+  const [before, at, after] = successDetails(delivery, entry) ?? [];
   return html`<li>
     <span>
       ${delivery.isDeleted ? bidiIsolated(name) : link(view, messageHref(delivery.id), bidiIsolated(name))}
       <small class="dim">${channel}${!delivery.isLatest && ', sent again later'}</small>
     </span>
-    <span>${stateView(view, deliveryBadgeState(delivery, hindrances))}</span>
+    <span>${stateView(view, deliveryBadgeState(delivery, hindrances))}${at && html`<span class="detail">${before}${view.clock.time(at, entry.at)}${after}</span>`}</span>
     ${meaning !== undefined && html`<small class="meaning dim">${meaning}</small>`}
   </li>`;
 }

@@ -1,6 +1,6 @@
 import { requestCookie, type Html, html, type IncomingRequest } from '../../../../pages/src';
 import { bidiIsolated, spanText } from './text';
-import { minuteMs } from '../../../../utils/src';
+import { minuteMs, secondMs } from '../../../../utils/src';
 
 /** A text in parts, whose dates are formatted later in the user's time zone. */
 export type Sentence = readonly (string | Date)[];
@@ -10,6 +10,16 @@ const zoneCookie = 'nest-deliveries-zone';
 
 /** A sentence gives no age for a time that is more recent than this, so that it doesn't change with each refresh. */
 const minShownAgeMs = 90_000;
+
+/**
+ * Says when something will happen: `at 06:12`, `in 20 s` or `due now`. A near time is given in seconds, because its
+ * minute may already have begun.
+ */
+export function upcomingTime(at: Date, now: Date = new Date()): Sentence {
+  const leftMs = at.getTime() - now.getTime();
+  if (leftMs < secondMs) return ['due now'];
+  return leftMs < minuteMs ? [`in ${spanText(now, at)}`] : ['at ', at];
+}
 
 /** Formats times in the user's time zone. Without scripts the zone is unknown, and times are in UTC. */
 export class Clock {

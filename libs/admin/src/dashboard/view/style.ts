@@ -16,6 +16,7 @@ main { padding-top: 1.75rem }
 .sign-out { margin-inline-start: -1rem }
 /* Holds a part that may appear later. It must not leave a gap. */
 .slot { display: contents }
+.heading .above { overflow-wrap: anywhere }
 
 .situation { padding: 0 }
 .situation > .heading { padding: 1.5rem var(--inset) }
@@ -72,10 +73,13 @@ progress.output { margin-bottom: .75rem }
 .table tbody tr:is(:has(input:checked), [aria-current]) { background: color-mix(in srgb, var(--accent) 6%, var(--background)) }
 .table td.main { min-width: 10rem }
 .clipped { display: inline-block; max-width: 15rem; overflow: hidden; text-overflow: ellipsis; vertical-align: bottom; white-space: nowrap }
+/* Unlike the rule above, this lets the text shrink with its column. */
+.clipped[title] { display: -webkit-inline-box; -webkit-box-orient: vertical; -webkit-line-clamp: 1; white-space: normal; word-break: break-all }
+.table .long { overflow-wrap: anywhere }
 .table .detail { margin-inline-start: .25rem; color: var(--dim); font-size: var(--text-s) }
 .table td:not(.main) a:not(:hover, .to) { color: inherit }
 /* A column is at least as wide as its longest word, so a name breaks only if it is wider than this limit. */
-.table td:not(.number, .control) > a { display: inline-block; max-width: 16rem; overflow-wrap: break-word }
+.table td:not(.number, .control) > a { display: inline-block; max-width: 16rem; overflow-wrap: break-word; vertical-align: top }
 a > .clipped { text-decoration: inherit }
 .card:has(> .table), .scrolls { position: relative; overflow-x: auto }
 .table .control input::before { content: ""; position: absolute; width: 2.5rem; height: 2.5rem; translate: -.75rem -.75rem }
@@ -93,6 +97,7 @@ a > .clipped { text-decoration: inherit }
 .handler-table:first-child thead th { border-top: 0 }
 .own-line { display: block; overflow-wrap: anywhere }
 @media (width > 60rem) {
+  .card > .table:has(thead th:nth-child(7)) :is(th, td):not(:first-child, :last-child) { padding-inline: .5rem }
   .with-aside.around { grid-template-rows: auto 1fr }
   .with-aside.around > :nth-child(2) { grid-row: span 2 }
 }

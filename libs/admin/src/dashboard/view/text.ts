@@ -19,6 +19,9 @@ export const numberText = (value: number): string => value.toLocaleString('en-GB
 export const deliveriesText = (count: number, isLowerBound = false): string =>
   `${isLowerBound ? 'more than ' : ''}${numberText(count)} ${count === 1 && !isLowerBound ? 'delivery' : 'deliveries'}`;
 
+/** Formats a number of attempts, such as `1 attempt`. */
+export const attemptsText = (count: number): string => `${numberText(count)} ${count === 1 ? 'attempt' : 'attempts'}`;
+
 /** The phrases that name the built-in channels in a sentence. */
 const channelTexts = new Map([
   [everyChannel, 'everything'],
@@ -47,3 +50,10 @@ const rightToLeftRun = new RegExp(`(${rightToLeftLetter}(?:[ .'-]?${rightToLeftL
  */
 export const bidiIsolated = (text: string): Html =>
   html`${text.split(rightToLeftRun).map((part, at) => (at % 2 === 1 ? html`<bdi>${part}</bdi>` : part))}`;
+
+/** Whether a name is so long that a table may clip it or break it anywhere, in order to fit. */
+export const isLongName = (name: string): boolean => name.length > 24;
+
+/** Renders a name for a table cell. Only a long one may break in the middle of a word. */
+export const breakableName = (name: string): Html =>
+  isLongName(name) ? html`<bdi class="long">${name}</bdi>` : bidiIsolated(name);

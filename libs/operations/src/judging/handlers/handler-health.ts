@@ -79,7 +79,7 @@ const isIdle = ({ severity, running, due, lastHour }: HandlerView): boolean =>
   severity === 'ok' && running + due === 0 && lastHour.every(({ succeeded, failed }) => succeeded + failed === 0);
 
 /** Whether the handler's work is held up now, as opposed to having been lost earlier. */
-export const isInTrouble = ({ severity, label }: HandlerView): boolean =>
+const isInTrouble = ({ severity, label }: HandlerView): boolean =>
   severity === 'critical' || (severity === 'warning' && ['Failing', 'Late', 'No worker'].includes(label));
 
 /** Sorts handlers that are in trouble now before others. */

@@ -12,12 +12,13 @@ import { readPauses } from '../../reading/channels/pause-list';
 import { optionalText, refuseUnknownKeys } from '../../core/conditions';
 import { handlersSql, lacksLane, type ListedHandler } from '../../reading/processes/handler-list';
 import { readSchedules } from '../../reading/schedule/schedules.sql';
-import { QueueState } from '../situation/queue-state';
+import { sumBy } from '../situation/lists';
+import { maxQuickDeliveries, QueueState } from '../situation/queue-state';
 import { Situations } from '../situation/situations';
 import { defaultLateAfterMs } from '../situation/thresholds';
 import type { HandlerFilter, HandlerSettings, HandlerView } from './handler';
 import { type HandlerFacts, troubleFirst, withHealth } from './handler-health';
-import { handlerCountsSql, handlerRunsSql } from './handlers.sql';
+import { handlerCountsSql, handlerRunsSql, storedHandlerChannels } from './handlers.sql';
 import type { Cached } from '../../core/cached';
 
 /** The counts of a handler that has no pending or failed deliveries. */
@@ -48,7 +49,7 @@ type HandlerDeclaration = Pick<
 /** The table of all handlers: those that a process has reported, and any other with unfinished deliveries. */
 @Injectable()
 export class HandlerTable {
-  private readonly cache: Cached<HandlerFacts[]>;
+  private readonly cache: Cached<readonly HandlerFacts[]>;
 
   constructor(
     private readonly database: OwnDatabase,
@@ -56,7 +57,7 @@ export class HandlerTable {
     private readonly situations: Situations,
     private readonly queue: Queue,
   ) {
-    this.cache = state.createCache();
+    this.cache = state.createCache(isQuickToRead);
   }
 
   /** Returns all handlers, or those that run on one event type, the ones with problems first. */
@@ -90,7 +91,7 @@ export class HandlerTable {
   private async load(run: SqlRunner, extraHandlers: readonly HandlerKey[]): Promise<HandlerFacts[]> {
     const { schema } = this.queue;
     const listed = indexByHandler(await run<ListedHandler>(handlersSql(schema)));
-    const counts = indexByHandler(await run<HandlerCounts>(handlerCountsSql(schema)));
+    const counts = indexByHandler(await run<HandlerCounts>(handlerCountsSql(schema), [storedHandlerChannels]));
     const keys = [...indexByHandler([...listed.values(), ...counts.values(), ...extraHandlers]).values()];
     if (keys.length === 0) return [];
     const runs = await run<HandlerRuns>(handlerRunsSql(schema), [
@@ -121,6 +122,10 @@ export class HandlerTable {
 /** The event types that any of these handlers runs on, sorted. */
 export const handledEventTypes = (handlers: readonly HandlerView[]): string[] =>
   [...new Set(handlers.flatMap(({ events }) => events))].toSorted();
+
+const isQuickToRead = (handlers: readonly HandlerFacts[]): boolean =>
+  sumBy(handlers, (each) => each.running + each.due + each.retrying + each.scheduled + each.failed) <
+  maxQuickDeliveries;
 
 const handlerMapKey = ({ channel, name }: HandlerKey): string => `${channel} ${name}`;
 

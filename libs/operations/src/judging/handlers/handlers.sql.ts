@@ -24,9 +24,9 @@ const maxCountedEmails = 200_000;
 const maxSearchedSuccesses = 500;
 
 /** The names under which the deliveries of handlers are stored, including the incoming channels. */
-const storedHandlerChannels = handlerChannels.flatMap(storedChannels);
+export const storedHandlerChannels = handlerChannels.flatMap(storedChannels);
 /** An SQL table `c` with one row for each channel that stores deliveries of handlers. */
-const handlerChannelsTable = `unnest('{${storedHandlerChannels.join()}}'::text[]) c (channel)`;
+const handlerChannelsTable = 'unnest($1::text[]) c (channel)';
 /** The SQL columns `channel` and `name`, which identify the handler of the delivery `d` in the channel `c`. */
 const handlerColumns = `${shownChannelSql('c.channel')} AS channel, ${handlerNameSql('d.destination')} AS name`;
 
@@ -73,6 +73,9 @@ function waitingSql(schema: string): string {
 /**
  * Counts the deliveries of each handler by state. No index has the state, and the rows of 100,000 reminders take too
  * long to read. So scheduled and due deliveries are what remains of the counts from the indexes.
+ *
+ * $1 {@link storedHandlerChannels}. Only a statement with parameters gets its `statement_timestamp()` after its
+ * snapshot, so that a delivery that is recorded during the planning doesn't look scheduled.
  */
 export const handlerCountsSql = (schema: string): string => `
 WITH pending AS (${pendingSql(schema)}), waiting AS (${waitingSql(schema)}), retrying AS (
@@ -106,7 +109,7 @@ SELECT channel, name, n.*, (coalesce(p.total, 0) - n.running - n.retrying - n.sc
 /**
  * Selects the recent runs of the given handlers, in their order. Counts are kept for two days. After that, as for a
  * weekly schedule, the duration comes from the delivery that succeeded last. `BETWEEN` on the lane keeps the planner
- * from searching all counts by time.
+ * from searching all counts by time. A step has one row, unless the testing kit's clock has moved the counts.
  *
  * $1 channels · $2 names
  */
@@ -133,8 +136,11 @@ SELECT hour.steps AS "lastHour", greatest(r.last_success_at, r.last_failure_at, 
                      ORDER BY ago DESC) AS steps,
            sum(c.took_ms)::float8 / nullif(sum(c.succeeded + c.retried + c.failed), 0) AS took
       FROM generate_series(0, 5) ago LEFT JOIN LATERAL (
-        SELECT * FROM ${schema}.delivery_counts c
-         WHERE c.channel = h.channel AND c.lane = h.name
-           AND c.at = date_bin('10 minutes', now(), 'epoch') - ago * interval '10 minutes'
-         LIMIT 1) c ON true) hour
+        SELECT sum(c.succeeded) AS succeeded, sum(c.retried) AS retried, sum(c.failed) AS failed,
+               sum(c.took_ms) AS took_ms
+          FROM (SELECT * FROM ${schema}.delivery_counts c
+                 WHERE c.channel = h.channel AND c.lane BETWEEN h.name AND h.name
+                   AND c.at >= date_bin('10 minutes', now(), 'epoch') - ago * interval '10 minutes'
+                   AND c.at < date_bin('10 minutes', now(), 'epoch') - (ago - 1) * interval '10 minutes'
+                 ORDER BY c.lane, c.at LIMIT 10) c) c ON true) hour
  ORDER BY h.nth`;

@@ -42,3 +42,35 @@ export async function readBacklogHistory(run: SqlRunner, scope: ChartScope): Pro
     return counts.size === 0 || lacksBacklog ? undefined : sumBy([...counts.values()], (count) => count);
   });
 }
+
+/**
+ * Selects the starts of the buckets in which no process with workers was alive. Processes are forgotten a day after
+ * their last report, so it selects none before that, or before the first known start.
+ */
+const bucketsWithoutWorkerSql = new NamedSql(
+  ['startMs', 'bucketMs', 'bucketCount'],
+  (schema) => `
+WITH alive AS MATERIALIZED (
+  SELECT range_agg(tstzrange(p.started_at, greatest(p.started_at, ended.at), '[]')) AS periods
+    FROM ${schema}.delivery_processes p
+   CROSS JOIN LATERAL (
+     SELECT CASE WHEN p.live_until > now() AND p.stopped_at IS NULL THEN 'infinity' ELSE p.seen_at END AS at) ended
+   WHERE p.channels <> '{}'
+)
+SELECT bucket.start
+  FROM alive
+ CROSS JOIN generate_series(0, $bucketCount::integer - 1) nth
+ CROSS JOIN LATERAL (
+   SELECT timestamptz 'epoch' + ($startMs::float8 + nth * $bucketMs::float8) * interval '1 ms' AS start) bucket
+ WHERE bucket.start > greatest(lower(alive.periods), now() - interval '1 day')
+   AND NOT alive.periods && tstzrange(bucket.start, bucket.start + $bucketMs::float8 * interval '1 ms')`,
+);
+
+/** Reads the starts of the buckets in which no worker was running. */
+export async function readBucketsWithoutWorker(
+  run: SqlRunner,
+  { startMs, bucketMs, bucketCount }: Omit<ChartScope, 'channel' | 'lane'>,
+): Promise<Date[]> {
+  const rows: { start: Date }[] = await run(bucketsWithoutWorkerSql, { startMs, bucketMs, bucketCount });
+  return rows.map(({ start }) => start);
+}

@@ -1,15 +1,14 @@
 import { Injectable } from '@nestjs/common';
-import { delayBounds, isDown } from '../../../../monitoring/src';
+import { delayBounds, deliveryTimeBounds, isDown, percentileBoundMs } from '../../../../monitoring/src';
 import { type Duration, milliseconds } from '../../../../options/src';
-import { InvalidRequestError, NamedSql, OwnDatabase, type SqlRunner } from '../../../../queue/src';
+import { InvalidRequestError, isMissingRight, NamedSql, OwnDatabase, type SqlRunner } from '../../../../queue/src';
 import { dayMs, minuteMs } from '../../../../utils/src';
 import { Cached } from '../../core/cached';
 import { ReceiverFinder } from '../../reading/describe/receiver-finder';
 import { optionalText, refuseUnknownKeys } from '../../core/conditions';
 import { ReceiverNames } from '../../reading/describe/receiver-names';
 import type { Receiver } from '../../core/receiver';
-import { waitWithinMs } from '../situation/rules/all-clear';
-import { type ChartScope, readBacklogHistory } from './backlog-history';
+import { type ChartScope, readBacklogHistory, readBucketsWithoutWorker } from './backlog-history';
 
 /** Options of `chart`. */
 export interface ChartOptions {
@@ -20,7 +19,7 @@ export interface ChartOptions {
   readonly lane?: string;
 }
 
-/** Exact counts of attempts over time, with the backlog and the waiting time. */
+/** Exact counts of attempts over time, with the backlog and the delivery time. */
 export interface Chart {
   readonly from: Date;
   readonly until: Date;
@@ -57,6 +56,14 @@ export interface ChartBucket {
   readonly medianWaitMs?: number | null;
   /** The 95th percentile of the time that `medianWaitMs` measures. */
   readonly p95WaitMs?: number | null;
+  /**
+   * The time within which half of the successes came after their delivery's creation or scheduled time, in ms. Unlike
+   * `medianWaitMs`, it includes failed attempts and backoff. It is rounded up to the next of 27 bounds from 10 ms to 7
+   * days, and null above them. It is missing without successes, with `lane`, and for workers of 1.8.0 and older.
+   */
+  readonly medianDeliveryMs?: number | null;
+  /** The 95th percentile of the time that `medianDeliveryMs` measures. */
+  readonly p95DeliveryMs?: number | null;
 }
 
 /** A time in which a receiver accepted nothing. */
@@ -78,8 +85,11 @@ const cacheFreshMs = 5_000;
 /** How long a cached chart is still returned while it is refreshed. */
 const cacheMaxAgeMs = 15_000;
 
-/** SQL aggregates for the entries of the histogram `delays`, which has one more than bounds. */
-const delaySums = Array.from({ length: delayBounds.length + 1 }, (_, index) => `sum(c.delays[${index + 1}])`);
+/** An SQL aggregate that adds up the histograms in a column. Each has at most one entry more than its bounds. */
+function histogramSum(column: string, bounds: readonly number[]): string {
+  const sums = Array.from({ length: bounds.length + 1 }, (_, index) => `sum(${column}[${index + 1}])`);
+  return `to_jsonb(array_remove(ARRAY[${sums.join(', ')}], NULL))`;
+}
 
 /**
  * Sums up the attempts in each bucket of a chart.
@@ -93,7 +103,8 @@ const bucketsSql = (withDurations: boolean): NamedSql<'channel' | 'lane' | 'star
 SELECT floor((date_part('epoch', c.at) * 1000 - $startMs::float8) / $bucketMs::float8)::integer AS bucket,
        sum(c.succeeded)::integer AS succeeded, sum(c.retried)::integer AS retried, sum(c.failed)::integer AS failed,
        ${withDurations ? 'sum(c.took_ms)' : 'NULL'}::float8 AS took,
-       to_jsonb(array_remove(ARRAY[${delaySums.join(', ')}], NULL)) AS delays
+       ${histogramSum('c.delays', delayBounds)} AS delays,
+       ${histogramSum('c.delivery_times', deliveryTimeBounds)} AS "deliveryTimes"
   FROM ${schema}.delivery_counts c
  WHERE c.lane = coalesce($lane::text, '') AND ($channel::text IS NULL OR c.channel = $channel)
    AND c.at >= timestamptz 'epoch' + $startMs::float8 * interval '1 ms'
@@ -133,6 +144,7 @@ interface BucketRow {
   readonly failed: number;
   readonly took: number | null;
   readonly delays: readonly number[];
+  readonly deliveryTimes: readonly number[];
 }
 
 /** A row of `outagesSql`. Its lane is empty for what a channel sends without a lane. */
@@ -146,6 +158,7 @@ export type BacklogPoint = Pick<ChartBucket, 'from' | 'waiting'>;
 export class Charts {
   private readonly cache = new Cached<Chart>(cacheFreshMs, cacheMaxAgeMs);
   private readonly backlogCache = new Cached<BacklogPoint[]>(cacheFreshMs, cacheMaxAgeMs);
+  private readonly absenceCache = new Cached<Date[]>(cacheFreshMs, cacheMaxAgeMs);
 
   constructor(
     private readonly database: OwnDatabase,
@@ -181,6 +194,20 @@ export class Charts {
     );
   }
 
+  /** Returns the starts of those steps of a backlog's chart in which no worker was running. */
+  readStepsWithoutWorker(window: Duration): Promise<Date[]> {
+    return this.absenceCache.get(String(window), () =>
+      this.database
+        .read(async (run) =>
+          readBucketsWithoutWorker(run, chooseBuckets(await readNow(run), milliseconds(window)!, minuteMs)),
+        )
+        .catch((error: unknown) => {
+          if (!isMissingRight(error)) throw error;
+          return [];
+        }),
+    );
+  }
+
   /** Reads a chart from the database. */
   private async load(windowMs: number, channel: string | null, lane: string | null): Promise<Chart> {
     const { outages, ...chart } = await this.database.read(async (run) => {
@@ -209,11 +236,18 @@ export class Charts {
 
 /** Returns the fields of a bucket that describe its attempts. A bucket without attempts may have no row. */
 function attemptFields(row: BucketRow | undefined): Omit<ChartBucket, 'from' | 'until'> {
-  const { succeeded = 0, retried = 0, failed = 0, took = null, delays = [] } = row ?? {};
+  const { succeeded = 0, retried = 0, failed = 0, took = null, delays = [], deliveryTimes = [] } = row ?? {};
   const attempts = succeeded + retried + failed;
   const average = took !== null && attempts > 0 && { averageMs: Math.round(took / attempts) };
-  const waits = delays.some(Boolean) && { medianWaitMs: waitWithinMs(delays, 50), p95WaitMs: waitWithinMs(delays, 95) };
-  return { succeeded, retried, failed, ...average, ...waits };
+  const waits = delays.some(Boolean) && {
+    medianWaitMs: percentileBoundMs(delays, delayBounds, 50),
+    p95WaitMs: percentileBoundMs(delays, delayBounds, 95),
+  };
+  const times = deliveryTimes.some(Boolean) && {
+    medianDeliveryMs: percentileBoundMs(deliveryTimes, deliveryTimeBounds, 50),
+    p95DeliveryMs: percentileBoundMs(deliveryTimes, deliveryTimeBounds, 95),
+  };
+  return { succeeded, retried, failed, ...average, ...waits, ...times };
 }
 
 async function readNow(run: SqlRunner): Promise<Date> {

@@ -5,6 +5,7 @@ import type { Facts } from './facts/facts';
 import { type CounterResults, FactsReading } from './facts/facts-reading';
 import { ReceiverNames } from '../../reading/describe/receiver-names';
 import { StuckReceivers } from './facts/stuck-receivers';
+import { sumBy } from './lists';
 import { isSameReceiver } from './rules/finding';
 import type { ReceiverKey } from '../../core/receiver';
 
@@ -15,21 +16,24 @@ import type { ReceiverKey } from '../../core/receiver';
 const cacheFreshMs = 2_000;
 /**
  * How long the cached state is returned while it is refreshed. This is twice the refresh interval of an open page, so
- * that such a page always gets a cached answer.
+ * that such a page never waits for a large backlog to be counted.
  */
 const cacheMaxAgeMs = 10_000;
 
 /**
- * Whether the queue is empty. A new user looks again right after the first delivery, and an empty queue is quick to
- * read.
+ * The number of unfinished deliveries below which a reading is quick, so that a viewer waits for a fresh one. Such a
+ * backlog can be gone within the life of a cached answer.
  */
-const hasNoDeliveries = ({ channels }: Facts): boolean => channels.every(({ isEmpty }) => isEmpty);
+export const maxQuickDeliveries = 10_000;
+
+const isQuickToRead = ({ channels, omitted }: Facts): boolean =>
+  omitted.length === 0 && sumBy(channels, ({ pending, failed }) => pending + failed) < maxQuickDeliveries;
 
 /** Reads the state of the whole queue, for any number of viewers at most every two seconds. */
 @Injectable()
 export class QueueState {
   /** The cached facts about the queue that the health checks judge. */
-  private readonly facts = new Cached<Facts>(cacheFreshMs, cacheMaxAgeMs, hasNoDeliveries);
+  private readonly facts = new Cached<Facts>(cacheFreshMs, cacheMaxAgeMs, isQuickToRead);
   private readonly caches: { forget(): void }[] = [this.facts];
 
   constructor(
@@ -41,9 +45,13 @@ export class QueueState {
     private readonly queue: Queue,
   ) {}
 
-  /** Creates a cache for a list that costs as much as the facts, and is dropped with them. */
-  createCache<T>(): Cached<T> {
-    const cache = new Cached<T>(cacheFreshMs, cacheMaxAgeMs);
+  /**
+   * Creates a cache for a list that costs as much as the facts, and is dropped with them.
+   *
+   * @param isQuick selects the answers that are read again instead of being returned stale
+   */
+  createCache<T>(isQuick?: (answer: T) => boolean): Cached<T> {
+    const cache = new Cached<T>(cacheFreshMs, cacheMaxAgeMs, isQuick);
     this.caches.push(cache);
     return cache;
   }

@@ -142,7 +142,25 @@ export interface Situation {
   /** `behind`: when the backlog will be gone. */
   readonly backlog: Backlog | null;
   /** `fine`: the last hour. */
-  readonly lastHour: { readonly delivered: number; readonly halfWithinMs: number | null } | null;
+  readonly lastHour: {
+    readonly delivered: number;
+    /** The median time from when a successful attempt was due until it ended. It leaves out backoff. */
+    readonly halfWithinMs: number | null;
+    /** The median of the whole delivery time, as in `chart()`. */
+    readonly medianDeliveryMs?: number | null;
+  } | null;
+  /** `fine`: what is being retried in each channel, although that is no problem yet. Only set if there is any. */
+  readonly retries?: readonly {
+    readonly channel: string;
+    /** Null if they go to several receivers. */
+    readonly receiver: Receiver | null;
+    readonly count: number;
+    /** Whether there may be more than `count`. The other fields describe only the counted ones. */
+    readonly capped: boolean;
+    /** The most frequent error. */
+    readonly error: string;
+    readonly sameError: boolean;
+  }[];
   /** `paused`: the operator, or null if a channel or the module paused it. */
   readonly pausedBy: string | null;
   /** The problem and what to do, as sentences, where the other fields don't tell. */
@@ -166,6 +184,9 @@ export interface Situation {
   /** When this was read, by the database's clock. */
   readonly at: Date;
 }
+
+/** The deliveries of one channel that are being retried. */
+export type Retries = NonNullable<Situation['retries']>[number];
 
 /** How a backlog develops, from its size in the last minutes. */
 export interface Backlog {

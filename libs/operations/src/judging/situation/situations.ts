@@ -33,11 +33,16 @@ export class Situations {
   }
 
   private async withReceiverNames(situation: Situation): Promise<Situation> {
+    const { retries } = situation;
     const all = [situation, ...situation.further];
-    const names = await this.names.of(all.flatMap(({ receiver }) => receiver ?? []));
-    const withName = (finding: Situation): Situation =>
+    const names = await this.names.of([...all, ...(retries ?? [])].flatMap(({ receiver }) => receiver ?? []));
+    const withName = <T extends Pick<Situation, 'receiver'>>(finding: T): T =>
       finding.receiver ? { ...finding, receiver: names.named(finding.receiver) } : finding;
-    return { ...withName(situation), further: situation.further.map(withName) };
+    return {
+      ...withName(situation),
+      further: situation.further.map(withName),
+      ...(retries && { retries: retries.map(withName) }),
+    };
   }
 
   /** Returns the situation for a reading that has failed because the database is unreachable, overloaded or slow. */

@@ -30,6 +30,7 @@ import { type DeliveryDetail, type DeliverySummary, summaryColumns } from '../..
 import { ReceiverNames } from './receiver-names';
 import { toContentAndBody } from './body';
 import type { MessageDelivery, MessageView } from '../../core/messages';
+import { type LateSuccess, readLateSuccesses, type WaitedDelivery } from './late-successes';
 import { previewPayload } from './payload-preview';
 
 /** How long a channel may take to describe deliveries. After that, they are shown without its descriptions. */
@@ -87,14 +88,15 @@ SELECT to_jsonb(e.delivery_ids) AS ids FROM ${schema}.events e
 /** Selects the summary of each delivery, and whether it is scheduled for later. $1 ids */
 const statesSql = (schema: string): string =>
   `
-SELECT ${summaryColumns}, ${isScheduled} AS "isScheduled" FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
+SELECT ${summaryColumns}, ${isScheduled} AS "isScheduled", d.waiting_since AS "waitingSince"
+  FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
 
 /** Selects for each delivery the newer one that replaces it under `latestOnly`. $1 ids */
 const replacementsSql = (schema: string): string =>
   `SELECT d.id, ${replacedBySql(schema)} AS newer FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
 
 /** The stored state of a delivery, as the view of its message needs it. */
-interface StateRow extends DeliverySummary {
+interface StateRow extends WaitedDelivery {
   readonly isScheduled: boolean;
   replacedBy?: string | null;
 }
@@ -233,7 +235,11 @@ export class Descriptions {
   async messages(messages: readonly ChannelMessage[]): Promise<MessageView[]> {
     if (messages.length === 0) return [];
     const stored = await this.readStates(messages.flatMap(({ deliveryIds }) => deliveryIds.filter(isUuid)));
-    const withStates = messages.map((message) => ({ ...message, states: collectDeliveryStates(message, stored) }));
+    const late = await readLateSuccesses(this.database, this.queue.schema, [...stored.values()]);
+    const withStates = messages.map((message) => ({
+      ...message,
+      states: collectDeliveryStates(message, stored, late),
+    }));
     await this.names.of(withStates.flatMap(({ states }) => states));
     return withStates.map(
       ({ channel, id, title, label, subject, key, customer, deliveryIds: [first = ''], states }) => ({
@@ -363,11 +369,12 @@ interface DeliveryState extends Omit<MessageDelivery, 'receiver' | 'isLatest'> {
 function collectDeliveryStates(
   { channel, deliveryIds, deleted = [] }: ChannelMessage,
   stored: Map<string, StateRow>,
+  late: ReadonlyMap<string, LateSuccess>,
 ): DeliveryState[] {
   const outcomes = new Map(deleted.map((delivery) => [delivery.id, delivery]));
   return deliveryIds.flatMap((id): DeliveryState[] => {
     const row = stored.get(id);
-    if (row) return [toDeliveryState(row)];
+    if (row) return [{ ...toDeliveryState(row), ...late.get(id) }];
     const outcome = outcomes.get(id);
     const unknown = { destination: null, inFlight: false, attempts: null, nextAttemptAt: null, settledAt: null };
     return outcome ? [{ ...outcome, ...unknown, channel, isDeleted: true }] : [];

@@ -1,8 +1,8 @@
-import { type Changes, channel, line, minutesAgo, type Row } from './facts';
+import { builder, type Changes, channel, type Facts, line, minutesAgo, type Row } from './facts';
 
 /** Ten deliveries, of which these many took up to 10 ms, 20 ms and 50 ms. */
 const delivered = (...delays: number[]) => [
-  { at: minutesAgo(1), succeeded: 10, retried: 0, failed: 0, due: 0, delays },
+  { at: minutesAgo(1), succeeded: 10, retried: 0, failed: 0, due: 0, delays, deliveryTimes: delays },
 ];
 
 it.each<Row<Changes<typeof channel>, string>>([
@@ -16,6 +16,42 @@ it.each<Row<Changes<typeof channel>, string>>([
     ': 10 deliveries in the last hour, half of them within 10 ms.',
   ],
   ['was quick for less than half', { minutes: delivered(4, 0, 6) }, 'half of them within 50 ms.'],
+  [
+    'has only counts of an earlier release',
+    { minutes: [{ ...delivered(10)[0]!, deliveryTimes: null }] },
+    ': 10 deliveries in the last hour.',
+  ],
 ])('sums up a healthy queue that %s', (_, counts, text) => {
   expect(line({ channels: [channel(counts)] })).toContain(text);
+});
+
+const retries = builder<NonNullable<Facts['retries']>[number]>({
+  channel: 'webhooks',
+  lane: 'acme',
+  count: 3,
+  capped: false,
+  error: '503',
+  sameError: true,
+});
+
+it.each<Row<Changes<typeof retries>[], string>>([
+  ['one delivery', [{ count: 1 }], '1 delivery to acme is being retried after 503. In all, 3 deliveries wait.'],
+  ['a channel without lanes', [{ lane: '' }], '3 deliveries of webhooks are being retried after 503.'],
+  [
+    'several handlers and errors',
+    [{ channel: 'handlers', lane: null, sameError: false }],
+    '3 deliveries of several handlers are being retried after errors such as 503.',
+  ],
+  [
+    'too many to count',
+    [{ count: 1_000, capped: true }],
+    '1,000 or more deliveries to acme are being retried after 503.',
+  ],
+  [
+    'several channels',
+    [{}, { channel: 'handlers', lane: 'crm', error: 'TypeError' }],
+    '6 deliveries are being retried. 3 to acme after 503; 3 of crm after TypeError.',
+  ],
+])('names the first retries of %s', (_, all, text) => {
+  expect(line({ channels: [channel({ waiting: 3 })], retries: all.map((each) => retries(each)) })).toBe(text);
 });

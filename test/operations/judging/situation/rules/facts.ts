@@ -154,6 +154,7 @@ export const completeFacts = builder<Stored.Facts>({
   withoutHooks: [],
   emailsWithoutMailer: 0,
   newlyFailing: [],
+  retries: [],
   recovered: [],
   stuck: [],
   mismatches: [],

@@ -30,7 +30,7 @@ it.each<Row<Outage, string>>([
   [
     'a handler',
     crm,
-    'crm has failed 9 times since 11:55. Last error: 503. 3 deliveries are safe and waiting; everything',
+    'crm has failed every attempt since 11:55. Last error: 503. 3 deliveries are safe and waiting; everything',
   ],
   [
     'a missing key',

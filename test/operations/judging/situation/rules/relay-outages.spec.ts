@@ -17,7 +17,7 @@ const handler = (lane: string, changes: Changes<typeof failing> = {}) =>
   failing({ channel, lane, error: '421', ...changes });
 const both = (changes: Changes<typeof failing>) => [handler('welcome', changes), handler('reset', changes)];
 const outage = 'warning: The relay of email.handlers has answered 421 since 11:56';
-const alone = (name: string): string => `warning: ${name} has failed 9 times since 11:55`;
+const alone = (name: string): string => `warning: ${name} has failed every attempt since 11:55`;
 
 it.each([
   ['two handlers at a relay that is down', both({ relayDownSince }), [outage]],

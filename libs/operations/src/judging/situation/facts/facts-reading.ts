@@ -57,6 +57,7 @@ import { errorPlacesSql } from './error-places.sql';
 import { addLaneCounts, channelCountsOf, type LaneCounts } from './backlog-counts';
 import { laggingSql } from './lagging.sql';
 import { pacedSql } from './paced.sql';
+import { retriesSql } from './retries.sql';
 
 /** How long a delivery may be due before workers count as late. */
 const overdueAfterMs = 30_000;
@@ -111,6 +112,7 @@ export class FactsReading {
     withoutHooks: [],
     emailsWithoutMailer: 0,
     newlyFailing: [],
+    retries: [],
     recovered: [],
     stuck: [],
     mismatches: [],
@@ -139,6 +141,8 @@ export class FactsReading {
       // No check can do without the counts. If they took too long, a rough count may still end in time.
       { read: (run) => this.countBacklogs(run, { isRough: true }) },
       ...this.checks(),
+      // The retries only change the words of a queue without problems, so a timeout is no omitted check.
+      { read: (run) => this.readRetries(run), onError: rethrowUnlessTimeout },
     ];
     await readInSteps(database, parts, statementTimeoutMs, reducedTimeoutMs);
     return this.facts;
@@ -220,7 +224,7 @@ export class FactsReading {
   /** Defines a check whose name is listed in `omitted` if it times out. Any other error fails the whole reading. */
   private check(name: string, read: Part['read']): Required<Part> {
     const onError = (error: unknown): void => {
-      if (!(error instanceof RequestTimeoutError)) throw error;
+      rethrowUnlessTimeout(error);
       this.facts.omitted.push(name);
     };
     return { read, onError };
@@ -407,6 +411,13 @@ export class FactsReading {
     }
   }
 
+  /** Reads what is being retried in the channels in which deliveries wait. */
+  private async readRetries(run: SqlRunner): Promise<void> {
+    const channels = channelNames(this.facts.channels.filter(({ waiting }) => waiting > 0));
+    if (channels.length === 0 || this.counterResults) return;
+    this.facts.retries = await run(retriesSql(this.schema), [channels]);
+  }
+
   /** Returns how long before this reading a time was, or 0 if there is no time. */
   private ageMs(time: Date | null): number {
     return time === null ? 0 : this.facts.now.getTime() - time.getTime();
@@ -415,6 +426,10 @@ export class FactsReading {
 
 /** The name under which the check for stuck deliveries is listed in `omitted`. */
 const stuckCheckName = 'stuck deliveries';
+
+function rethrowUnlessTimeout(error: unknown): void {
+  if (!(error instanceof RequestTimeoutError)) throw error;
+}
 
 const channelNames = (list: readonly { readonly channel: string }[]): string[] => list.map(({ channel }) => channel);
 

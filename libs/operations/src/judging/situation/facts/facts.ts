@@ -12,6 +12,8 @@ export interface MinuteFacts {
   readonly failed: number;
   /** A histogram of how long the successful deliveries had waited, with the buckets of `delayBounds`. */
   readonly delays: readonly number[] | null;
+  /** A histogram of their whole delivery times, with the buckets of `deliveryTimeBounds`. */
+  readonly deliveryTimes?: readonly number[] | null;
   /** Deliveries that were due in this minute, if they were counted. */
   readonly due: number | null;
 }
@@ -91,6 +93,19 @@ export interface FailingFacts {
   readonly failed: number;
   /** The `failed` deliveries that failed in the last day. */
   readonly failedLately: number;
+}
+
+/** The deliveries of a channel that are being retried. */
+export interface RetryFacts {
+  readonly channel: string;
+  /** The lane or handler that all of them have. Empty if they have none, and null if they have several. */
+  readonly lane: string | null;
+  readonly count: number;
+  /** Whether there may be more than `count`. The other fields describe only the counted ones. */
+  readonly capped: boolean;
+  /** The most frequent error. */
+  readonly error: string;
+  readonly sameError: boolean;
 }
 
 /** A receiver with deliveries that keep failing. The counts are those of `StuckRow`. */
@@ -309,6 +324,8 @@ export interface Facts {
   readonly emailsWithoutMailer: number;
   /** Two of the receivers that have begun to fail, but don't count as down yet. */
   readonly newlyFailing: readonly { readonly channel: string; readonly lane: string | null }[];
+  /** The waiting deliveries of each channel whose last attempt has failed. */
+  readonly retries: readonly RetryFacts[];
   readonly recovered: readonly RecoveredFacts[];
   readonly stuck: readonly StuckFacts[];
   readonly mismatches: readonly Mismatch[];

@@ -1,11 +1,13 @@
-import { delayBounds } from '../../../../../monitoring/src';
-import type { Facts, MinuteFacts } from '../facts/facts';
+import { delayBounds, deliveryTimeBounds, percentileBoundMs } from '../../../../../monitoring/src';
+import { preparedOf } from '../../../../../queue/src';
+import type { Facts, MinuteFacts, RetryFacts } from '../facts/facts';
 import { sumBy } from '../lists';
+import type { Retries } from '../situation';
 import { countText } from '../text/line-parts';
-import type { Finding } from './finding';
+import { type Finding, receiverFields } from './finding';
 
 /** Returns the finding for a queue without problems, which sums up the last hour. */
-export function allClearFinding({ channels, emailsWithoutMailer }: Facts): Finding {
+export function allClearFinding({ channels, emailsWithoutMailer, retries }: Facts): Finding {
   const minutes = channels.flatMap((channel) => channel.minutes);
   const delivered = sumBy(minutes, (minute) => minute.succeeded);
   const waiting = sumBy(channels, (channel) => channel.waiting);
@@ -16,7 +18,12 @@ export function allClearFinding({ channels, emailsWithoutMailer }: Facts): Findi
     severity: 'ok',
     waiting,
     failed,
-    lastHour: { delivered, halfWithinMs: medianDelayMs(minutes, delivered) },
+    lastHour: {
+      delivered,
+      halfWithinMs: medianMs(minutes, 'delays', delayBounds, delivered),
+      medianDeliveryMs: medianMs(minutes, 'deliveryTimes', deliveryTimeBounds, delivered),
+    },
+    ...(retries.length > 0 && { retries: retries.map(describeRetries) }),
     ...(emailsWithoutMailer > 0 && { advice: noMailerAdvice(emailsWithoutMailer) }),
     actions: [],
   };
@@ -27,23 +34,21 @@ const noMailerAdvice = (count: number): string =>
   `${countText(count, 'email was', 'emails were')} cancelled in the last 24 hours, because the application had no mailer or sender. ` +
   'If email is meant to be on, set it up, and run: nest-deliveries retry --status cancelled --error no_mailer';
 
-/** Returns the upper bound of the histogram bucket that holds the median delay of the `delivered` messages, if any. */
-function medianDelayMs(minutes: readonly MinuteFacts[], delivered: number): number | null {
+/** Returns the upper bound of the bucket that holds the median of the `delivered` messages in one of the histograms. */
+function medianMs(
+  minutes: readonly MinuteFacts[],
+  name: 'delays' | 'deliveryTimes',
+  bounds: readonly number[],
+  delivered: number,
+): number | null {
   if (delivered === 0) return null;
-  const histogram = delayBounds.map((_, bucket) => sumBy(minutes, ({ delays }) => delays?.[bucket] ?? 0));
-  return waitWithinMs(histogram, 50, delivered);
+  const histogram = bounds.map((_, bucket) => sumBy(minutes, (minute) => minute[name]?.[bucket] ?? 0));
+  return percentileBoundMs(histogram, bounds, 50, delivered);
 }
 
-/** Returns the first of `delayBounds` within which this share of a histogram's deliveries lies, if there is one. */
-export function waitWithinMs(
-  histogram: readonly number[],
-  percent: number,
-  total = sumBy(histogram, (count) => count),
-): number | null {
-  let cumulativeCount = 0;
-  for (const [bucket, boundMs] of delayBounds.entries()) {
-    cumulativeCount += histogram[bucket]!;
-    if (cumulativeCount * 100 >= total * percent) return boundMs;
-  }
-  return null;
+/** Describes the retries of a channel. `Situations` adds the receiver's real name later. */
+function describeRetries({ channel: stored, lane, ...retries }: RetryFacts): Retries {
+  const channel = preparedOf(stored);
+  const receiver = lane === null ? null : receiverFields({ channel, lane: lane || null }).receiver;
+  return { channel, receiver, ...retries };
 }

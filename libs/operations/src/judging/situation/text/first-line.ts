@@ -2,6 +2,7 @@ import { causeOf, type ErrorCause, errorInWords } from '../../../../../monitorin
 import { handlersChannel } from '../../../../../queue/src';
 import { isRelayOutage } from '../rules/relay-outages';
 import type { Situation } from '../situation';
+import { phraseAllClear } from './all-clear-lines';
 import { handlerPhrasing } from './handler-lines';
 import {
   atPlace,
@@ -9,7 +10,6 @@ import {
   countText,
   deliveriesText,
   deliveryStatusText,
-  formatDuration,
   formatNumber,
   type Line,
   otherProblemsText,
@@ -196,20 +196,7 @@ const phrasingByKind: Record<Situation['kind'], Phrasing> = {
       [`${deliveriesText(failed)} to ${count === 1 ? 'it' : 'them'} failed in the last 24 hours. This is no outage.`],
     ];
   },
-  fine: ({ lastHour, waiting, failed, advice }) => {
-    const { delivered, halfWithinMs } = lastHour!;
-    const speed =
-      halfWithinMs === null ? '' : `, ${delivered > 1 ? 'half of them ' : ''}within ${formatDuration(halfWithinMs)}`;
-    // The only advice without a problem is about cancelled emails.
-    const done = advice ? 'Everything except some emails is delivered' : 'Everything is delivered';
-    const start = waiting === 0 ? done : `${countText(waiting, 'delivery is', 'deliveries are')} on the way`;
-    const older = failed === 0 ? '' : `${deliveriesText(failed)} failed more than a day ago.`;
-    // Workers report their counts a few seconds late, so a zero may be out of date.
-    if (delivered === 0) return [[start], [older]];
-    const period = `in the last hour${speed}. ${older}`.trimEnd();
-    if (waiting > 0) return [[start], [`${countText(delivered, 'succeeded', 'succeeded')} ${period}`]];
-    return [[start], [`${deliveriesText(delivered)} ${period}`], ':'];
-  },
+  fine: phraseAllClear,
   nothing_yet: () => [['No deliveries yet'], []],
 };
 

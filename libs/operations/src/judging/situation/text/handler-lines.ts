@@ -41,18 +41,14 @@ const phraseGivenUp: Phrasing = (situation) => [
   [situation.failed === 1 ? 'It failed at ' : 'The first failed at ', startTime(situation), '.'],
 ];
 
-/** Returns a text such as ` 3 times` or ` once`, which is empty if no failure has been reported yet. */
-function failureCountText(failures: number): string {
-  if (failures > 1) return ` ${formatNumber(failures)} times`;
-  return failures === 1 ? ' once' : '';
-}
-
-/** Words a situation in which every run of a handler fails. */
+/**
+ * Words a situation in which every run of a handler fails. It leaves out `failures`, which can be a minute behind the
+ * table of handlers.
+ */
 const phraseFailing: Phrasing = (situation) => {
-  const { failures = 0, error } = situation;
-  const times = failureCountText(failures);
+  const { error } = situation;
   return [
-    [`${subjectName(situation)} has failed${times} since `, startTime(situation), atPlace(situation)],
+    [`${subjectName(situation)} has failed every attempt since `, startTime(situation), atPlace(situation)],
     [
       error === null ? '' : `Last error: ${errorInWords(error)}. `,
       ...deliveryStatusText(situation),
