@@ -98,6 +98,7 @@ a > .clipped { text-decoration: inherit }
 .own-line { display: block; overflow-wrap: anywhere }
 @media (width > 60rem) {
   .card > .table:has(thead th:nth-child(7)) :is(th, td):not(:first-child, :last-child) { padding-inline: .5rem }
+  .story ul li:has(> span + span) { grid-template-columns: minmax(0, 1fr) minmax(0, 2fr) }
   .with-aside.around { grid-template-rows: auto 1fr }
   .with-aside.around > :nth-child(2) { grid-row: span 2 }
 }
