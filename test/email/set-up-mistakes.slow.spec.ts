@@ -129,3 +129,15 @@ it.each([
   );
   expect(after.code).toBe(before.code);
 });
+
+it('does not say that everything is delivered after an email was cancelled with no_relay', async () => {
+  const app = await start(EmailModule.forRoot({ transport: nodemailerTransport(createTransport(url)), from }));
+  await app.recorder.emit(wanted('kind'));
+  await fixture.reach(1, 'cancelled');
+
+  const { stdout, code } = await runCommand(['situation'], fixture.database.url);
+  expect(stdout.replaceAll(/\s+/g, ' ')).toMatch(
+    /^Everything except some emails is delivered\. .*1 email was cancelled.* no relay\..*--error no_relay/,
+  );
+  expect(code).toBe(0);
+});

@@ -152,7 +152,7 @@ export const completeFacts = builder<Stored.Facts>({
   loops: [],
   areProcessesDying: false,
   withoutHooks: [],
-  emailsWithoutMailer: 0,
+  cancelledEmails: [],
   newlyFailing: [],
   retries: [],
   recovered: [],

@@ -36,8 +36,8 @@ import { manyReceivers, minBacklog } from '../thresholds';
 import { leftoverRetriesSql } from './leftover-retries.sql';
 import type { ChannelFacts, Facts, FailingFacts, LaggingFacts, MinuteFacts } from './facts';
 import {
+  cancelledEmailsSql,
   dyingProcessesSql,
-  emailsWithoutMailerSql,
   failingSql,
   isSendingSql,
   lastHourSql,
@@ -110,7 +110,7 @@ export class FactsReading {
     loops: [],
     areProcessesDying: false,
     withoutHooks: [],
-    emailsWithoutMailer: 0,
+    cancelledEmails: [],
     newlyFailing: [],
     retries: [],
     recovered: [],
@@ -215,8 +215,7 @@ export class FactsReading {
       this.check('cancelled emails', async (run) => {
         const hasEmails = facts.channels.some(({ channel, isEmpty }) => channel === emailHandlersChannel && !isEmpty);
         if (!hasEmails || this.counterResults) return;
-        const [row] = await run<{ count: number }>(emailsWithoutMailerSql(schema));
-        facts.emailsWithoutMailer = row!.count;
+        facts.cancelledEmails = await run(cancelledEmailsSql(schema));
       }),
     ];
   }

@@ -320,8 +320,8 @@ export interface Facts {
   readonly areProcessesDying: boolean;
   /** The work that processes without shutdown hooks have run lately. This is only read after crashes. */
   readonly withoutHooks: readonly Pick<Work, 'channel' | 'handler'>[];
-  /** How many emails were cancelled in the last day, because the application had no mailer or sender. */
-  readonly emailsWithoutMailer: number;
+  /** How many emails were cancelled in the last day, because nothing could send them, by their error. */
+  readonly cancelledEmails: readonly { readonly error: 'no_mailer' | 'no_relay'; readonly count: number }[];
   /** Two of the receivers that have begun to fail, but don't count as down yet. */
   readonly newlyFailing: readonly { readonly channel: string; readonly lane: string | null }[];
   /** The waiting deliveries of each channel whose last attempt has failed. */

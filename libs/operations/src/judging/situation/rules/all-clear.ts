@@ -7,7 +7,7 @@ import { countText } from '../text/line-parts';
 import { type Finding, receiverFields } from './finding';
 
 /** Returns the finding for a queue without problems, which sums up the last hour. */
-export function allClearFinding({ channels, emailsWithoutMailer, retries }: Facts): Finding {
+export function allClearFinding({ channels, cancelledEmails, retries }: Facts): Finding {
   const minutes = channels.flatMap((channel) => channel.minutes);
   const delivered = sumBy(minutes, (minute) => minute.succeeded);
   const waiting = sumBy(channels, (channel) => channel.waiting);
@@ -24,15 +24,17 @@ export function allClearFinding({ channels, emailsWithoutMailer, retries }: Fact
       medianDeliveryMs: medianMs(minutes, 'deliveryTimes', deliveryTimeBounds, delivered),
     },
     ...(retries.length > 0 && { retries: retries.map(describeRetries) }),
-    ...(emailsWithoutMailer > 0 && { advice: noMailerAdvice(emailsWithoutMailer) }),
+    ...(cancelledEmails.length > 0 && { advice: cancelledEmails.map(cancelledEmailsAdvice).join('; ') }),
     actions: [],
   };
 }
 
+const lackedByError = { no_mailer: 'mailer or sender', no_relay: 'relay' };
+
 /** Names the emails that nothing could send. They are no problem, because an operator may have turned email off. */
-const noMailerAdvice = (count: number): string =>
-  `${countText(count, 'email was', 'emails were')} cancelled in the last 24 hours, because the application had no mailer or sender. ` +
-  'If email is meant to be on, set it up, and run: nest-deliveries retry --status cancelled --error no_mailer';
+const cancelledEmailsAdvice = ({ error, count }: Facts['cancelledEmails'][number]): string =>
+  `${countText(count, 'email was', 'emails were')} cancelled in the last 24 hours, because the application had no ${lackedByError[error]}. ` +
+  `If email is meant to be on, set it up, and run: nest-deliveries retry --status cancelled --error ${error}`;
 
 /** Returns the upper bound of the bucket that holds the median of the `delivered` messages in one of the histograms. */
 function medianMs(
