@@ -1,17 +1,21 @@
+import { keys } from '../support/channels/email-queue';
 import { grantsOf } from '../support/documented-grants';
 import { useApp } from '../support/fixture';
-import { longOnly } from '../support/long-run';
+import { firstInCi, longOnly } from '../support/long-run';
 import { until } from '../support/until';
-import { checkout, lastRelease, type Release, releases } from '../support/releases/checkout';
+import { checkout, lastRelease, type Release, releases, withCampaign } from '../support/releases/checkout';
 import { type StartOld, useRelease } from '../support/releases/release-process';
+import { start as startEmailApp } from './support/expiring.hosted';
 
 const fixture = useApp();
 const { database } = fixture;
 const allReleases = Object.keys(releases) as Release[];
 const sinceFirstStable = allReleases.slice(allReleases.indexOf('1.0.0'));
 
-/** Records with the roles that a release documents, by login and behind `SET ROLE`, and sends everything. */
-async function recordAndSend(start: StartOld, documentedBy: Release) {
+const urlOf = (username: string) => Object.assign(new URL(database.url), { username, password: 'test' }).href;
+
+/** Creates the two roles that a release documents, and returns their names. */
+async function createRoles(documentedBy: Release) {
   const [application, web] = [`application_${database.name}`, `web_${database.name}`];
   const root = checkout(documentedBy);
   await database.query(
@@ -22,8 +26,12 @@ async function recordAndSend(start: StartOld, documentedBy: Release) {
     ].join(';'),
   );
   fixture.onCleanup(() => database.query(`DROP OWNED BY ${application}, ${web}; DROP ROLE ${application}, ${web}`));
-  const urlOf = (username: string) => Object.assign(new URL(database.url), { username, password: 'test' }).href;
+  return { application, web };
+}
 
+/** Records with the roles that a release documents, by login and behind `SET ROLE`, and sends everything. */
+async function recordAndSend(start: StartOld, documentedBy: Release) {
+  const { application, web } = await createRoles(documentedBy);
   const owner = await start('roles.hosted.ts', [database.url, 'records']);
   await owner.ask({ orderId: '1', role: web });
   await owner.ask({ orderId: '2', role: application });
@@ -48,6 +56,24 @@ describe('today’s processes', () => {
 
   it.each(sinceFirstStable)('record, send and report with the rights of %s', async (release) => {
     expect(await recordAndSend(start, release)).toEqual(everything);
+  });
+
+  // The roles of earlier releases have no rights on the table of queued emails.
+  it.each(firstInCi(withCampaign))('queue and skip an expired email with the rights of %s', async (release) => {
+    const { application, web } = await createRoles(release);
+    const recorder = await startEmailApp(['today', urlOf(web), keys('a'), '0']);
+    fixture.onCleanup(() => recorder.stop());
+    expect(await recorder.answer({ subject: 'expired', expiresInMs: -1_000 })).toBeNull();
+    expect(await recorder.answer({ subject: 'valid', expiresInMs: 3_600_000 })).toBeNull();
+    const sender = await startEmailApp(['today', urlOf(application), keys('a'), '1']);
+    fixture.onCleanup(() => sender.stop());
+
+    expect(await fixture.ended()).toMatchObject([
+      { status: 'succeeded', error: 'email_expired' },
+      { status: 'succeeded', error: null },
+    ]);
+    expect(await sender.answer('sent')).toEqual(['valid']);
+    expect(await database.query('SELECT FROM deliveries.queued_emails')).toEqual([]);
   });
 });
 

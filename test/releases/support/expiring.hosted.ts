@@ -7,8 +7,9 @@ import type { Hosted } from '../../support/releases/host.child';
 export async function start([, connection, encryptionKeys, workers]: string[]) {
   const subjects: string[] = [];
   const transport = nodemailerTransport({ sendMail: async ({ subject }) => (subjects.push(subject), {}) });
+  const onlyRecords = { workers: 0, cleanUpInterval: false, metrics: false } as const;
   const imports = [
-    DeliveriesModule.forRoot({ connection, pollInterval: 50, migrate: false, workers: Number(workers) }),
+    DeliveriesModule.forRoot({ connection, pollInterval: 50, migrate: false, ...(workers === '0' && onlyRecords) }),
     EmailModule.forRoot({ encryptionKeys, transport, from: { name: 'Shop', address: 'hello@shop.example' } }),
   ];
   const app = await (await Test.createTestingModule({ imports }).compile()).init();
