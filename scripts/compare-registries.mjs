@@ -32,10 +32,8 @@ for (const file of files) {
 // Read the generated document instead of the table, so that no build is needed. A test keeps them in sync.
 const document = readFileSync(new URL('../docs/generated/address-table.md', import.meta.url), 'utf8');
 const table = new Map();
-for (const [, block, name, date, verdict] of document.matchAll(
-  /^\| `([^`]+)` \| (.*?) \| .*? \| (.*?) \| (.*?) \|/gm,
-)) {
-  if (date !== '—') table.set(block, { name, verdict });
+for (const [, block, name, verdict] of document.matchAll(/^\| `([^`]+)` \| (.*?) \| (.*?) \|/gm)) {
+  if (!name.endsWith('†')) table.set(block, { name, verdict });
 }
 
 const state = (reachable) => (reachable ? 'globally reachable' : 'not globally reachable');
