@@ -1,15 +1,15 @@
 import { type BatchHandling, deliveryEvent, DeliveryHandler, type Handling, type PayloadOf } from 'nest-deliveries';
-import type { EntityManager } from 'typeorm';
+import { Column, Entity, type EntityManager, PrimaryGeneratedColumn } from 'typeorm';
 import { DeliveriesModule, failed, postponed, succeeded } from 'nest-deliveries';
 
 export const orderPaid = deliveryEvent<{ orderId: string; accountId: string }>('order_paid', {
   subject: (event) => event.orderId,
 });
 
-const quoteAsked = deliveryEvent<{ isImport: boolean }>('quote_asked');
-declare const render: { isReady: boolean };
+export const quoteAsked = deliveryEvent<{ isImport: boolean }>('quote_asked');
+export const render = { isReady: true };
 
-const orderCancelled = deliveryEvent<{ orderId: string }>('order_cancelled');
+export const orderCancelled = deliveryEvent<{ orderId: string }>('order_cancelled');
 
 export class OrderList {
   constructor(private readonly list: { add(...ids: string[]): Promise<void>; remove(id: string): Promise<void> }) {}
@@ -19,15 +19,12 @@ export class OrderList {
     if (orderPaid.is(event)) await this.list.add(orderId, event.payload.accountId);
     else await this.list.remove(orderId);
   }
-
-  @DeliveryHandler(orderPaid, { name: 'invoice', sendTimeout: '5m', maxAttempts: 10, concurrency: 2 })
-  render(): void {}
 }
 
 DeliveriesModule.forRoot({ handlers: { sendTimeout: '30s', maxAge: '7d', concurrency: 50 } });
 
-const tableBooked = deliveryEvent<{ startsAt: Date }>('table_booked');
-const productEdited = deliveryEvent<{ productId: string; shopId: string; editedAt: Date }>('product_edited');
+export const tableBooked = deliveryEvent<{ startsAt: Date }>('table_booked');
+export const productEdited = deliveryEvent<{ productId: string; shopId: string; editedAt: Date }>('product_edited');
 
 const nextMinute = (time: string) => new Date(Math.ceil(Date.parse(time) / 60_000) * 60_000);
 
@@ -61,16 +58,22 @@ export class Jobs {
   }
 
   @DeliveryHandler(orderPaid, { name: 'accounting', perSecond: 1, lateAfter: '4h' })
-  @DeliveryHandler(orderPaid, { name: 'crm', perSecond: 5 })
+  @DeliveryHandler(orderPaid, { name: 'erp', perSecond: 5 })
   sync(): void {}
 
   @DeliveryHandler(orderPaid, { name: 'export', globalConcurrency: 2 })
   export(): void {}
 }
 
-const pageViewed = deliveryEvent<{ path: string }>('page_viewed');
-declare class PageView {
-  path: string;
+export const pageViewed = deliveryEvent<{ path: string }>('page_viewed');
+
+@Entity()
+export class PageView {
+  @PrimaryGeneratedColumn()
+  id!: number;
+
+  @Column('text')
+  path!: string;
 }
 
 export class Analytics {
