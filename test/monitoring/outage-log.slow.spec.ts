@@ -140,7 +140,8 @@ it.each(['Handler "crm"', 'Channel "fax"'])('%s gets a warning after three retri
   notices.length = 0;
   outcome = succeeded();
   await send(2, add);
-  expect(notices).toEqual([expect.stringMatching(`^${subject} succeeds again, after 1 min`)]);
+  // The line promises nothing about waiting retries, which keep their times in a drain.
+  expect(notices).toEqual([expect.stringMatching(`^${subject} succeeds again, after 1 min[^.]*\\.$`)]);
 
   outcome = retry(503);
   await send(1, add);

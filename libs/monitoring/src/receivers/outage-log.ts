@@ -1,7 +1,6 @@
 import type { DeliveriesLogger } from '../../../options/src';
 import { durationText } from '../../../queue/src';
 import { minuteMs } from '../../../utils/src';
-import { downThresholds } from './receivers.sql';
 
 /** The shortest time between two warnings, for a receiver that keeps failing and recovering. */
 const minWarningIntervalMs = minuteMs;
@@ -46,9 +45,6 @@ export class OutageLog {
     const { streak } = this;
     this.streak = undefined;
     if (!streak?.isLogged) return;
-    const durationMs = performance.now() - streak.since;
-    const hasCatchUp = streak.failures >= downThresholds.minFailures && durationMs >= downThresholds.minDurationMs;
-    const when = hasCatchUp ? 'now, unless they have fixed delays or maxAttempts' : 'when they are due';
-    this.logger.log(`${this.rules.describeEnd(durationText(durationMs))} Waiting retries follow ${when}.`);
+    this.logger.log(this.rules.describeEnd(durationText(performance.now() - streak.since)));
   }
 }
