@@ -19,6 +19,8 @@ export interface Job {
    */
   state: 'recording' | 'pending' | 'blocked' | 'running' | 'done' | 'replaced';
   attempts: number;
+  /** The earliest end of the backoff after its last attempt, if that has failed alone. */
+  backoffEndsAt?: number | undefined;
   firstStartAt?: number;
   /** The process of its last attempt. */
   process?: Process;
@@ -179,6 +181,7 @@ export class Ledger {
   /** @param dueInMs when the job runs again, unless it is done */
   ended(job: Job, dueInMs?: number): void {
     this.active.delete(job);
+    job.backoffEndsAt = undefined;
     job.lane.lastEndAt = this.now;
     if (dueInMs === undefined) {
       job.state = 'done';

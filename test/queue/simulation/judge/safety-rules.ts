@@ -100,6 +100,16 @@ export const rateLimit = (ledger: Ledger): Rule => ({
   },
 });
 
+/** No job comes before the end of its backoff more than four times. */
+export function boundedEarlyAttempts(ledger: Ledger): Rule {
+  const counts = new Map<Job, number>();
+  function count(job: Job): string | undefined {
+    if (ledger.now < (job.backoffEndsAt ?? -Infinity)) counts.set(job, (counts.get(job) ?? 0) + 1);
+    return (counts.get(job) ?? 0) > 4 ? `job ${job.id} has ${counts.get(job)} early attempts` : undefined;
+  }
+  return { beforeStart: count, beforeBatch: (_, others) => others.map(count).find(Boolean) };
+}
+
 export const pauses = (ledger: Ledger): Rule => ({
   beforeStart({ id, lane: { pause } }) {
     const isPaused = pause && ledger.now > pause.from + inFlightMs && ledger.now < pause.until;

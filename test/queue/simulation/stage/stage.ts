@@ -151,6 +151,8 @@ export class Stage {
       const runsAgain = endsAll || each === culprit;
       this.ledger.ended(each, runsAgain ? Math.max(forMs, defaults.retryMs) * 1.1 + delaySlackMs : undefined);
     }
+    // A delay of the list can be a tenth shorter.
+    if (isFailure && others.length === 0) job.backoffEndsAt = world.now + defaults.retryMs * 0.9;
     const mayRest = isFailure && lane.plan.jobsPerCall !== undefined;
     if (holdsLane || mayRest) {
       lane.closedUntil = Math.max(lane.closedUntil, world.now + (holdsLane ? forMs : batchRestMs) + delaySlackMs);
