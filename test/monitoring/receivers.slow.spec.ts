@@ -64,6 +64,7 @@ function attempt(lane: string, error?: string, { waited = 0, endedAt = performan
     channel: 'mail',
     lane,
     deliveryId: randomUUID(),
+    attempt: 1,
     outcome,
     error,
     times: { waited, took: 5, endedAt },

@@ -372,7 +372,7 @@ export type { DeliveredByHand } from './workers/attempt/call-result';
 export { maxBriefHoldMs } from './workers/attempt/claim-returns';
 export { awaitsRandomBackoff } from './workers/catch-up/catch-up.sql';
 export { CatchUps } from './workers/catch-up/catch-ups';
-export type { EndedOutage } from './workers/catch-up/outage-retries';
+export type { EndedOutage } from './workers/catch-up/outage-catch-up';
 export { minCrashesToSendAlone } from './workers/limits/solo-gate';
 export { copyObstacles } from './workers/claim/copy-check';
 export { awaitsItsTime, dueLatestOnlySql, readyInKey } from './workers/claim/ready.sql';

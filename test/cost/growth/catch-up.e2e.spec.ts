@@ -36,7 +36,7 @@ async function rowsReadUntil(isDone: (catchUps: number) => unknown, run: () => u
   const handler = handlerOf(orderPaid, { name: 'crm' }, run);
   const options = { retry: { first: '10s', max: '1h' }, runsOperations: false, pollInterval: 1_000 } as const;
   const app = await fixture.start([handler, parcels.type], options);
-  const catchUps = app.module.get(CatchUps)['byReceiver'];
+  const catchUps = app.module.get(CatchUps)['ofOutages'];
   const steps = await stepsOf(async () => {
     await app.recorder.emit(orderPaid({ orderId: '1' }));
     await enqueue(app, parcels, [{}]);
@@ -102,6 +102,6 @@ it('finds the retries behind a full page of others that keep their times', async
   const rows = await rowsReadUntil((catchUps) => catchUps === 0);
 
   expect(await countOf(`status = 'succeeded'`)).toBe(17);
-  // Each of the two passes reads them once.
-  expect(rows).toBeLessThan(2 * 3 * (pageSize + 300));
+  // Two rounds and the pass for hung attempts read them once each.
+  expect(rows).toBeLessThan(3 * 3 * (pageSize + 300));
 });

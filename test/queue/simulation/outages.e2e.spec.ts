@@ -8,14 +8,16 @@ import {
   newMessagesBeside,
   outageOf,
 } from './outages/plans';
-import { useSimulator } from './simulator';
+import { earlyAttempts, useOutages } from './outages/judge';
+import { badPayloads, brokenBesideFlaky, brokenTenant, waitingJobs } from './outages/programs';
+import { maintenance, recoveries, recoveryMs } from './outages/recoveries';
 
-const simulator = useSimulator();
+const play = useOutages();
 
 it.each(['jobs', 'emails'] as const)(
   '100 %s follow within 30 seconds of the first success, once each',
   async (kind) => {
-    const report = await simulator.playOutage({ ...outageOf(2 * minute), kind });
+    const report = await play({ ...outageOf(2 * minute), kind });
 
     expect(new Set(accepted(report).map(({ id }) => id)).size).toBe(101);
     expect(accepted(report)).toHaveLength(101);
@@ -26,7 +28,7 @@ it.each(['jobs', 'emails'] as const)(
 
 it('a new job waits less than a second behind a catch-up of slow jobs, which go oldest first', async () => {
   const plan = newMessagesBeside(500, 40, 1_000);
-  const report = await simulator.playOutage(plan);
+  const report = await play(plan);
 
   const retried = accepted(report).filter(({ id }) => id < 500);
   expect(retried.length).toBeGreaterThan(450);
@@ -35,8 +37,8 @@ it('a new job waits less than a second behind a catch-up of slow jobs, which go 
 });
 
 it('perSecond holds during a catch-up', async () => {
-  const options = { perSecond: 2, retry: { first: '10m', max: '10m' } };
-  const report = await simulator.playOutage({ ...outageOf(2 * minute, 40), options });
+  const options = { perSecond: 2, retry: { first: '10m', max: '10m' } } as const;
+  const report = await play({ ...outageOf(2 * minute, 40), options });
 
   const times = accepted(report).map(({ atMs }) => atMs);
   expect(times).toHaveLength(41);
@@ -48,17 +50,64 @@ it('perSecond holds during a catch-up', async () => {
 it.each([5, 8_000])(
   'a receiver that goes down again gets at most ten retries (it refuses in %d ms)',
   async (refusalMs) => {
-    const options = { retry: { first: '10m', max: '10m' } };
+    const options = { retry: { first: '10m', max: '10m' } } as const;
     const bursts = [
       { atMs: 0, count: 20 },
       { atMs: 2 * minute, count: 1 },
     ];
     const plan = { ...outageOf(2 * minute), bursts, options, refusalMs, maxMs: 3 * minute };
-    const report = await simulator.playOutage({ ...plan, maxAccepted: 1 });
+    const report = await play({ ...plan, maxAccepted: 1 });
     // With `maxAttempts`, only the retries come that are due anyway.
-    const without = await simulator.playOutage({ ...plan, maxAccepted: 1, options: { ...options, maxAttempts: 99 } });
+    const without = await play({ ...plan, maxAccepted: 1, options: { ...options, maxAttempts: 99 } });
 
     expect(callsAfterSuccess(report)).toBeGreaterThan(callsAfterSuccess(without));
     expect(callsAfterSuccess(report)).toBeLessThanOrEqual(callsAfterSuccess(without) + 10);
   },
 );
+
+// A rolling deployment is played with real processes, in `../workers/catch-up`.
+const inCi = (['one tenant', 'one mail domain', 'flapping', 'a rate limit', 'a crash'] as const).map(
+  (name) => [name, recoveries[name]] as const,
+);
+
+it.each([...inCi, ['a maintenance page', maintenance] as const])(
+  'the backlog follows after %s',
+  async (_, recovery) => {
+    const report = await play(recovery.plan);
+
+    expect(recoveryMs(report, recovery)).toBeLessThanOrEqual(recovery.limitMs);
+    expect(report.logs).toEqual([]);
+  },
+);
+
+it('no retry comes sooner than its Retry-After', async () => {
+  const { calls } = await play({ ...outageOf(2 * minute, 20), retryAfterSeconds: 8, skipsUntilMs: 110_000 });
+
+  const gapsMs = calls.flatMap(({ id, atMs }, index) => {
+    const previous = calls.slice(0, index).findLast((call) => call.id === id);
+    return previous ? [Math.round(atMs - previous.atMs)] : [];
+  });
+  expect(calls.filter(({ isAccepted }) => isAccepted)).toHaveLength(21);
+  expect(Math.min(...gapsMs)).toBeGreaterThanOrEqual(8_000);
+});
+
+it.each([
+  ['bad payloads beside successes', badPayloads(12)],
+  ['a tenant that stays broken', brokenTenant],
+])('with %s, no delivery has a second early attempt', async (_, plan) => {
+  expect(Math.max(...earlyAttempts(await play(plan), plan))).toBe(1);
+});
+
+it('the late successes of one tenant free no retry of another', async () => {
+  const early = earlyAttempts(await play(brokenBesideFlaky), brokenBesideFlaky);
+
+  expect(early.filter((count, id) => count > 0 && id % 2 === 0).length).toBeGreaterThan(0);
+  expect(early.filter((count, id) => count > 0 && id % 2 === 1)).toEqual([]);
+});
+
+it('of jobs that each wait for something else, few get an early attempt', async () => {
+  const plan = waitingJobs([{ atMs: 0, count: 100 }]);
+  const early = earlyAttempts(await play({ ...plan, skipsUntilMs: 110_000, maxMs: 12 * minute }), plan);
+
+  expect(early.filter((count) => count > 0).length).toBeLessThan(40);
+});

@@ -1,25 +1,24 @@
-import type { OutagePlan, OutageReport } from './outages/plan';
+import type { HandlerOptions, OutagePlan, OutageReport } from './outages/plan';
 import {
   accepted,
   callsAfterSuccess,
   catchUpMs,
-  earlyRetries,
   flapping,
   longestWaitMs,
   minute,
   newMessagesBeside,
   outageOf,
 } from './outages/plans';
-import { useSimulator } from './simulator';
+import { earlyAttempts, useOutages } from './outages/judge';
 
-const today = useSimulator();
+const today = useOutages();
 /** The last release in which retries kept their times after an outage. */
-const released = useSimulator('1.7.0');
+const released = useOutages('1.7.0');
 jest.setTimeout(1_200_000);
 
 /** Plays a plan on both versions, and prints the figures. */
 async function compare<Figures>(plan: OutagePlan, figuresOf: (report: OutageReport) => Figures, seed = 1) {
-  const reports = await Promise.all([today, released].map((simulator) => simulator.playOutage(plan, seed)));
+  const reports = await Promise.all([today, released].map((play) => play(plan, seed)));
   const figures = { now: figuresOf(reports[0]!), before: figuresOf(reports[1]!) };
   process.stderr.write(`${expect.getState().currentTestName}: ${JSON.stringify(figures)}\n`);
   expect(reports[0]!.logs).toEqual([]);
@@ -57,7 +56,7 @@ describe.each(lengths)('after $minutes minutes', ({ minutes, ...settings }) => {
 
 it('slow jobs take at most 30 seconds longer than their work', async () => {
   const plan = { ...outageOf(20 * minute, 400), takesMs: 5_000, pollIntervalMs: 5_000 };
-  const report = await today.playOutage(plan);
+  const report = await today(plan);
 
   // Two processes have 40 slots.
   expect(accepted(report)).toHaveLength(401);
@@ -79,14 +78,14 @@ it('during a catch-up of 50,000, a new job waits at most a second longer than on
   expect(now.lastRetryMs).toBeLessThan(30_000 + (50_000 * 50) / 20);
 });
 
-it.each([{}, { maxAge: '10m' }])('a flapping receiver loses no more with %j', async (options) => {
+it.each<HandlerOptions>([{}, { maxAge: '10m' }])('a flapping receiver loses no more with %j', async (options) => {
   const { now, before } = await compare(flapping(options), losses);
 
   expect(before.lost).toEqual(expect.arrayContaining(now.lost));
 });
 
 /** A backlog for a receiver that takes two calls at once. */
-const overloaded = (options: object): OutagePlan => ({
+const overloaded = (options: HandlerOptions): OutagePlan => ({
   ...outageOf(5 * minute, 200),
   capacity: 2,
   takesMs: 500,
@@ -107,8 +106,10 @@ it.each([
   ['flapping', flapping, 6],
   ['overloaded', overloaded, 8],
 ])('with maxAttempts, no retry comes early to a receiver that is %s', async (_, planWith, maxAttempts) => {
-  expect(earlyRetries(await today.playOutage(planWith({ maxAttempts })))).toBe(0);
-  expect(earlyRetries(await today.playOutage(planWith({})))).toBeGreaterThan(0);
+  const mostEarlyAttempts = async (plan: OutagePlan) => Math.max(...earlyAttempts(await today(plan), plan));
+
+  expect(await mostEarlyAttempts(planWith({ maxAttempts }))).toBe(0);
+  expect(await mostEarlyAttempts(planWith({}))).toBeGreaterThan(0);
 });
 
 // A retry that is due during the catch-up can find the receiver busy with it, and a new backoff could pass `maxAge`.

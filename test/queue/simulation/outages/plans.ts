@@ -1,8 +1,10 @@
-import { backoff } from '../../../../libs/queue/src/workers/settle/decide-settlement';
-import type { OutageCall, OutagePlan, OutageReport } from './plan';
+import type { HandlerOptions, OutageCall, OutagePlan, OutageReport } from './plan';
 
 export const minute = 60_000;
-const defaultBackoff = { first: 10_000, max: 60 * minute };
+
+/** Records this many messages at each interval. */
+export const steadily = (count: number, everyMs: number, untilMs: number, fromMs = 0): OutagePlan['bursts'] =>
+  Array.from({ length: (untilMs - fromMs) / everyMs }, (_, n) => ({ atMs: fromMs + n * everyMs, count }));
 
 /** Ten bursts during an outage, and one message just after it. */
 export function outageOf(lengthMs: number, count = 100): OutagePlan {
@@ -26,14 +28,14 @@ export function newMessagesBeside(backlog: number, newCount: number, takesMs: nu
     bursts: [...bursts, ...news],
     down: [{ fromMs: 0, untilMs }],
     takesMs,
-    options: { retry: { first: '1h', max: '1h' } },
+    options: { retry: { first: '60m', max: '60m' } },
     processes: 1,
     maxMs: news.at(-1)!.atMs + 10_000,
   };
 }
 
 /** A receiver that is down for two minutes and up for the next two, with a message every five seconds at first. */
-export const flapping = (options: object): OutagePlan => ({
+export const flapping = (options: HandlerOptions): OutagePlan => ({
   bursts: Array.from({ length: 200 }, (_, n) => ({ atMs: n * 5_000, count: 1 })),
   down: Array.from({ length: 10 }, (_, n) => n * 4 * minute).map((fromMs) => ({
     fromMs,
@@ -54,16 +56,6 @@ export const catchUpMs = (report: OutageReport): number =>
 /** How many calls have followed the first accepted one. */
 export const callsAfterSuccess = ({ calls }: OutageReport): number =>
   calls.length - 1 - calls.findIndex(({ isAccepted }) => isAccepted);
-
-/** How many retries have come before the end of the default backoff that was drawn for them. */
-export function earlyRetries({ calls }: OutageReport): number {
-  const last = new Map<number, { attempt: number; dueAtMs: number }>();
-  return calls.filter(({ id, atMs, jitter = 0 }) => {
-    const { attempt = 0, dueAtMs = 0 } = last.get(id) ?? {};
-    last.set(id, { attempt: attempt + 1, dueAtMs: atMs + backoff(attempt + 1, defaultBackoff, jitter) });
-    return atMs < dueAtMs;
-  }).length;
-}
 
 /** The longest time for which one of the single messages of a plan has waited for its call. */
 export function longestWaitMs({ calls }: OutageReport, { bursts }: OutagePlan): number {

@@ -1,141 +1,94 @@
-import { createHash } from 'node:crypto';
-import { type INestApplicationContext, Module, type Type } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
-import { TypeOrmModule } from '@nestjs/typeorm';
-import { DeliveriesModule, deliveryEvent, DeliveryHandler, DeliveryRecorder, retry } from 'nest-deliveries';
-import { EmailHandler, EmailModule, nodemailerTransport } from 'nest-deliveries/email';
 import type { Network } from '../driver/network';
-import { outside, type Owner, world } from '../driver/world';
-import type { OutageCall, OutagePlan, OutageReport } from './plan';
+import { epochMs, outside, type Owner, world } from '../driver/world';
+import { type OutageApplication, startApplication } from './application';
+import { backdateReceiversSql, backdateRetriesSql } from './backdate.sql';
+import type { OutagePlan, OutageReport } from './plan';
+import { Receiver } from './receiver';
 
-const expectedLogs = /enableShutdownHooks|data source with the default name|keeps failing|is unavailable/;
-const events = ['a', 'b', 'c'].map((name) => deliveryEvent<number>(name));
-const seededRandom = Math.random;
+const expectedLogs =
+  /enableShutdownHooks|data source with the default name|keeps failing|is unavailable|asks to slow down/;
 const anyPendingSql = `SELECT FROM deliveries.deliveries WHERE status = 'pending' LIMIT 1`;
 const lostSql = `SELECT payload::text::integer AS id FROM deliveries.deliveries WHERE status = 'failed' ORDER BY 1`;
-
-/** The receiver of a plan, in virtual time. */
-class Receiver {
-  readonly calls: OutageCall[] = [];
-  beganAt = 0;
-  private acceptedCount = 0;
-  private inFlight = 0;
-  private readonly failuresById = new Map<number, number>();
-
-  constructor(private readonly plan: OutagePlan) {}
-
-  /** @returns whether it has accepted the message */
-  async call(id: number): Promise<boolean> {
-    const { down, maxAccepted = Infinity, capacity = Infinity, takesMs = 20, refusalMs = 5 } = this.plan;
-    const atMs = world.now - this.beganAt;
-    const isDown = down.some(({ fromMs, untilMs }) => atMs >= fromMs && atMs < untilMs);
-    const isAccepted = !isDown && this.acceptedCount < maxAccepted && this.inFlight < capacity;
-    if (!isAccepted) {
-      const jitter = this.nextJitterOf(id);
-      this.calls.push({ atMs, id, isAccepted, jitter });
-      await world.sleep(refusalMs);
-      // The worker's next random number is that of the backoff.
-      Math.random = () => {
-        Math.random = seededRandom;
-        return jitter;
-      };
-      return false;
-    }
-    this.calls.push({ atMs, id, isAccepted });
-    this.acceptedCount += 1;
-    this.inFlight += 1;
-    await world.sleep(takesMs);
-    this.inFlight -= 1;
-    return true;
-  }
-
-  /**
-   * Gives the n-th failure of a message the same random number on every version, so that runs can be compared message
-   * by message.
-   */
-  private nextJitterOf(id: number): number {
-    const failures = (this.failuresById.get(id) ?? 0) + 1;
-    this.failuresById.set(id, failures);
-    const digest = createHash('sha256').update(`${world.seed} ${id} ${failures}`).digest();
-    return digest.readUInt32BE() / 2 ** 32;
-  }
-}
-
-function handlersOf({ kind, options }: OutagePlan, receiver: Receiver): Type[] {
-  class Jobs {
-    @DeliveryHandler(events[0]!, { name: 'jobs', ...options })
-    async run(id: number) {
-      return (await receiver.call(id)) ? undefined : retry(503);
-    }
-  }
-  if (kind !== 'emails') return [Jobs];
-  return events.map((event, index) => {
-    class Emails {
-      @EmailHandler(event, { name: `emails-${index}`, ...options })
-      letter(id: number) {
-        return { to: `reader${id}@example.com`, subject: String(id), text: '.' };
-      }
-    }
-    return Emails;
-  });
-}
-
-function emailModuleOf(receiver: Receiver) {
-  const sendMail = async ({ subject }: { subject: string }): Promise<object> => {
-    if (await receiver.call(Number(subject))) return {};
-    throw Object.assign(new Error('Refused.'), { code: 'ECONNREFUSED' });
-  };
-  const from = { name: 'Shop', address: 'shop@example.com' };
-  return EmailModule.forRoot({ transport: nodemailerTransport({ sendMail }), from });
-}
-
-/** Starts what a user would write for the plan. It uses only the public API, so that it also runs on a release. */
-function startApplication(plan: OutagePlan, receiver: Receiver, connection: object, log: (line: unknown) => void) {
-  @Module({
-    imports: [
-      TypeOrmModule.forRoot({ type: 'postgres', ...connection, installExtensions: false }),
-      DeliveriesModule.forRoot({ metrics: false, logAttempts: 'none', pollInterval: plan.pollIntervalMs }),
-      ...(plan.kind === 'emails' ? [emailModuleOf(receiver)] : []),
-    ],
-    providers: handlersOf(plan, receiver),
-  })
-  class AppModule {}
-
-  const logger = { log: () => undefined, warn: log, error: log };
-  return NestFactory.createApplicationContext(AppModule, { abortOnError: false, logger });
-}
 
 /** Plays a plan in the current world. */
 export async function play(plan: OutagePlan, network: Network, database: string): Promise<OutageReport> {
   const { host, port, user: username } = network.server.address;
-  const receiver = new Receiver(plan);
   const logs: string[] = [];
   const log = (line: unknown) => void (expectedLogs.test(String(line)) || logs.push(String(line)));
-  const processes: { readonly owner: Owner; readonly app: INestApplicationContext }[] = [];
-  for (let index = 0; index < (plan.processes ?? 2); index += 1) {
-    const owner = { name: `worker-${index}`, startedAt: world.now };
-    const app = await world.runIn(owner, () =>
-      startApplication(plan, receiver, { host, port, username, database }, log),
+  /** The processes that are up, oldest first. */
+  const processes: (OutageApplication & { readonly owner: Owner })[] = [];
+  let startedCount = 0;
+  const receiver = new Receiver(plan, (count) => {
+    if (count === plan.crashesAtAccepted) world.schedule(world.now, outside, () => void crashAll());
+  });
+
+  async function start(hasBug = false): Promise<void> {
+    const owner = { name: `worker-${startedCount++}`, startedAt: world.now };
+    const call = (id: number) => receiver.call(id, hasBug);
+    const application = await world.runIn(owner, () =>
+      startApplication(plan, call, { host, port, username, database }, log),
     );
-    processes.push({ owner, app });
+    processes.push({ owner, ...application });
     // Otherwise all processes would poll at the same moment.
     await world.sleep(world.random.below(300));
   }
 
-  receiver.beganAt = world.now;
-  let nextId = 0;
-  for (const [turn, { atMs, count }] of plan.bursts.entries()) {
-    const ids = Array.from({ length: count }, () => nextId++);
-    const recorded = ids.map((id) => events[plan.kind === 'emails' ? id % events.length : 0]!(id));
-    const { owner, app } = processes[turn % processes.length]!;
-    world.schedule(receiver.beganAt + atMs, owner, () => void app.get(DeliveryRecorder).emit(recorded));
+  async function replaceOldest(): Promise<void> {
+    await start();
+    const { owner, app } = processes.shift()!;
+    await world.runIn(owner, () => app.close());
+    network.kill(owner);
   }
 
-  const runSql = (text: string) =>
+  async function crashAll(): Promise<void> {
+    const crashed = processes.splice(0);
+    for (const { owner } of crashed) network.kill(owner);
+    await world.sleep(1_000);
+    while (processes.length < crashed.length) await start();
+  }
+
+  async function record(ids: readonly number[], turn: number): Promise<void> {
+    while (processes.length === 0) await world.sleep(100);
+    const process = processes[turn % processes.length]!;
+    await world.runIn(process.owner, () => process.record(ids));
+  }
+
+  const runSql = (text: string, values?: unknown[]) =>
     new Promise<{ id: number }[]>((resolve) =>
-      world.schedule(world.now, outside, async () => resolve((await network.control.query(text)).rows)),
+      world.schedule(world.now, outside, async () => resolve((await network.control.query(text, values)).rows)),
     );
-  await world.sleep(Math.max(...plan.bursts.map(({ atMs }) => atMs)));
+
+  /** Lets the skipped messages fail once, and then gives them their history. */
+  async function skip(recordedAtMs: readonly number[]): Promise<void> {
+    const beganAt = new Date(epochMs + receiver.beganAt);
+    await record([...recordedAtMs.keys()], 0);
+    // No retry is due within a second.
+    await world.sleep(900);
+    await runSql('DELETE FROM deliveries.delivery_attempts');
+    await runSql(backdateRetriesSql, [beganAt, JSON.stringify(receiver.backdate(recordedAtMs))]);
+    // By now, the processes have reported the failures.
+    await world.sleep(2_000);
+    await runSql(backdateReceiversSql, [beganAt]);
+  }
+
+  while (processes.length < (plan.processes ?? 2)) await start(plan.deploysAtMs !== undefined);
+  const { skipsUntilMs = 0 } = plan;
+  receiver.beganAt = world.now - skipsUntilMs;
+  const skipped = plan.bursts.flatMap(({ atMs, count }) =>
+    atMs < skipsUntilMs ? Array<number>(count).fill(atMs) : [],
+  );
+  let nextId = skipped.length;
+  for (const [turn, { atMs, count }] of plan.bursts.filter((burst) => burst.atMs >= skipsUntilMs).entries()) {
+    const ids = Array.from({ length: count }, () => nextId++);
+    world.schedule(receiver.beganAt + atMs, outside, () => void record(ids, turn));
+  }
+  for (const atMs of plan.deploysAtMs ?? []) {
+    world.schedule(receiver.beganAt + atMs, outside, () => void replaceOldest());
+  }
+  if (skipped.length > 0) await skip(skipped);
+
+  const { minMs = Math.max(...plan.bursts.map(({ atMs }) => atMs)) } = plan;
+  await world.sleep(Math.max(0, receiver.beganAt + minMs - world.now));
   do await world.sleep(5_000);
   while (world.now < receiver.beganAt + plan.maxMs && (await runSql(anyPendingSql)).length > 0);
   return { calls: receiver.calls, lost: (await runSql(lostSql)).map(({ id }) => id), logs };

@@ -1,13 +1,10 @@
-import { randomUUID } from 'node:crypto';
 import { reply, startRelay } from '../../../support/servers/relay';
-import { checkout } from '../../../support/releases/checkout';
 import { callers, emailHandlers, type Order, start } from './outage.hosted';
 import { useRelease } from '../../../support/releases/release-process';
-import { grantsOf } from '../../../support/documented-grants';
 import { useApp } from '../../../support/fixture';
 import { startTestReceiver } from '../../../support/receiver';
 import { until } from '../../../support/until';
-import { awaitFailing, passMinutes, range } from './support';
+import { awaitFailing, passMinutes, range, urlWithRightsOf } from './support';
 
 const fixture = useApp();
 const { database } = fixture;
@@ -27,12 +24,8 @@ async function startReceivers() {
     return 204;
   });
 
-  const url = new URL(database.url);
-  url.username = url.password = `catch_up_${randomUUID().slice(0, 8)}`;
-  await database.query(`CREATE ROLE ${url.username} LOGIN PASSWORD '${url.password}'`);
-  fixture.onCleanup(() => database.query(`DROP OWNED BY ${url.username}; DROP ROLE ${url.username}`));
-  await database.query(grantsOf('rights', 'application', url.username, checkout('1.7.0')).join(';'));
-  return { state, relay, args: [url.href, String(relay.port), receiver.url] };
+  const url = await urlWithRightsOf('1.7.0', fixture);
+  return { state, relay, args: [url, String(relay.port), receiver.url] };
 }
 
 async function startHere(args: string[]) {

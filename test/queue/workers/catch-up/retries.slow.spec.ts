@@ -1,5 +1,5 @@
 import { Logger } from '@nestjs/common';
-import { deliveryEvent, type DeliveryHandlerOptions, postponed, retry } from 'nest-deliveries';
+import { deliveryEvent, type DeliveryHandlerOptions, failed, postponed, retry } from 'nest-deliveries';
 import { WebhookConfig, WebhookDestination } from 'nest-deliveries/webhooks';
 import { QueueState } from '../../../../libs/operations/src/judging/situation/queue-state';
 import { handlerOf } from '../../../support/handlers/handlers';
@@ -113,7 +113,7 @@ it.each([{}, { orderingKey: 'key' }])('only the lane of a channel that is back c
   expect(await waiting()).toBe(3);
 });
 
-it('a Retry-After, a postponement, a delay and a retry from before the outage keep their times [SEND-13]', async () => {
+it('a postponement, a delay and a retry from before the outage keep their times [SEND-13]', async () => {
   const notBefore = (number: number) => (number === 3 ? new Date(Date.now() + 900_000) : null);
   const app = await start({ notBefore });
   await fail(app, [0]);
@@ -123,15 +123,15 @@ it('a Retry-After, a postponement, a delay and a retry from before the outage ke
   await flushReports(app.module);
   await passMinutes(database, 2);
 
-  answer = (number) => (number === 2 ? postponed('15m', { onlyThis: true }) : retry(503, { retryAfter: 1 }));
-  await fail(app, [1, 2, 3]);
+  answer = () => postponed('15m', { onlyThis: true });
+  await fail(app, [2, 3]);
   answer = () => retry(503);
   await fail(app, [4, 5, 6]);
   await recover(app);
   await fixture.reach(5);
 
   expect(calls.toSorted((a, b) => a - b)).toEqual([-1, 4, 5, 6]);
-  expect(await waiting()).toBe(4);
+  expect(await waiting()).toBe(3);
 });
 
 it.each<[string, Partial<DeliveryHandlerOptions<number>>]>([
@@ -156,11 +156,11 @@ it('the retries of the webhook outbox keep their times', async () => {
   const outbox = await app.outboxes.open(config, newSigningKey());
   await app.dataSource.transaction((tx) => outbox.enqueue(tx, 'key', 'type', Buffer.from('{}')));
 
-  const [failed] = await until('it has failed', async () => {
+  const [retried] = await until('it has failed', async () => {
     const rows = await fixture.rows('last_error IS NOT NULL');
     return rows.length > 0 && rows;
   });
-  expect(failed).toMatchObject({ status: 'pending', backoff_due_at: null });
+  expect(retried).toMatchObject({ status: 'pending', backoff_due_at: null });
 });
 
 it('no retry comes sooner than a tenth of retry.first after its attempt', async () => {
@@ -229,6 +229,72 @@ it('stops when the receiver fails again, and goes on after its next success', as
   await emit(app, [-2]);
   await fixture.reach(32 - failedAgain);
   expect(await fixture.rows(`last_error = '503'`)).toEqual([]);
+});
+
+/** Lets the first job have failed three times, and makes it due. The failures so far count as no outage. */
+async function retryFirstLate(): Promise<void> {
+  await passMinutes(database, 2);
+  await database.query('UPDATE deliveries.delivery_receivers SET failing_since = NULL, failures = 0');
+  await database.query(`UPDATE deliveries.deliveries SET attempts = 3, due_at = now()
+                         WHERE id = (SELECT id FROM deliveries.deliveries WHERE status = 'pending'
+                                      ORDER BY payload::text::integer LIMIT 1)`);
+}
+
+it.each<[string, Partial<DeliveryHandlerOptions<number>>]>([
+  ['no further option', {}],
+  ['priorities', { priority: (number) => 1 + number }],
+  ['ordering keys', { orderingKey: String }],
+])('a late success frees the retries with its error, in a handler with %s [SEND-13]', async (_, options) => {
+  const app = await start(options);
+  answer = (number) => retry(number < 4 ? 503 : 500);
+  await fail(app, range(6));
+  answer = () => undefined;
+  await retryFirstLate();
+  await fixture.reach(4);
+
+  expect(await fixture.rows(`status = 'pending'`)).toMatchObject(Array(2).fill({ last_error: '500', attempts: 1 }));
+  expect(await waiting()).toBe(2);
+});
+
+it('a stopped catch-up does not keep another tenant’s retries waiting', async () => {
+  const app = await start({ tenant: (number) => (number < 20 ? 'acme' : 'globex') });
+  await fail(app, range(25));
+  answer = (number) => (number === 0 || number >= 20 ? undefined : retry(503));
+  await retryFirstLate();
+  await until('three have failed again', async () => (await fixture.rows('attempts = 2')).length >= 3);
+
+  await database.query(`UPDATE deliveries.deliveries SET attempts = 3, due_at = now() WHERE payload::text = '20'`);
+  await fixture.reach(6);
+  expect((await fixture.rows(`status = 'pending' AND attempts = 1`)).length).toBeGreaterThan(5);
+});
+
+it('an operator’s retry lets a failed delivery come early again', async () => {
+  const app = await start();
+  answer = () => failed('gone');
+  await emit(app, [0]);
+  await fixture.reach(1, 'failed');
+  await database.query('UPDATE deliveries.deliveries SET early_attempts = 4');
+  answer = () => retry(503);
+  const [{ id }] = await fixture.rows();
+  await app.operations.retry(id, { actor: 'ada' });
+  await awaitWaiting(1);
+  await fail(app, [1, 2, 3]);
+  await recover(app);
+
+  expect(await fixture.ended()).toMatchObject(Array(5).fill({ status: 'succeeded' }));
+});
+
+it('the dashboard asks for no click while another round is to come', async () => {
+  const app = await start();
+  await fail(app, range(3));
+  await recover(app, (number) => (number === 0 ? retry(500) : undefined));
+  await fixture.reach(3);
+  await emit(app, [-1]);
+  await fixture.reach(4);
+  await flushReports(app.module);
+
+  expect(await waiting()).toBe(1);
+  expect(await offers(app)).toEqual([]);
 });
 
 it('an attempt that hung when the outage ended follows too', async () => {

@@ -194,3 +194,9 @@ test('a catch-up may cut a backoff to a tenth of the first, but not while the at
   expect(minRetryDelayMs(retry(503), ages, limits)).toBe(1_000);
   expect(minRetryDelayMs(retry(503), { ...ages, busyFor: 45_000 }, limits)).toBe(45_000);
 });
+
+test('a Retry-After is the shortest delay of a catch-up, unless it outlasts every backoff', () => {
+  expect(minRetryDelayMs(retry(503, { retryAfter: '2' }), ages, limits)).toBe(2_000);
+  expect(minRetryDelayMs(retry(503, { retryAfter: 1 }), ages, limits)).toBe(1_000);
+  expect(minRetryDelayMs(retry(503, { retryAfter: '1h' }), ages, limits)).toBeUndefined();
+});

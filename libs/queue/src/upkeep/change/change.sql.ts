@@ -105,7 +105,7 @@ export function retryLocked(schema: string, { isNamed, behind, delay = '0' }: Re
      SET status = 'pending',
          due_at = greatest(${start}, clock_timestamp() + ${delay} * interval '1 ms', d.lease_expires_at), ${keepLease},
          waiting_since = ${start}, retried_at = clock_timestamp(), settled_at = NULL,
-         attempts_at_retry = d.attempts, crashes = 0, planned_at = NULL
+         attempts_at_retry = d.attempts, crashes = 0, early_attempts = NULL, planned_at = NULL
     ${fromLockedSql}
 ), ${endLaneHoldsSql(schema)}, ${restartAgeBehindSql(schema, behind, isNamed ? '' : 'SKIP LOCKED')}`;
 }

@@ -143,6 +143,8 @@ export interface EndedSend {
   /** The name of its handler. A delivery that an older release has recorded may have no lane. */
   readonly handler?: string | undefined;
   readonly deliveryId: string;
+  /** The number of the attempt, from 1. */
+  readonly attempt: number;
   readonly outcome: Exclude<CountedOutcome, 'lease_lost'>;
   /** The kind of the error. Undefined for a success. */
   readonly error: string | undefined;
@@ -277,7 +279,7 @@ export class AttemptObserver {
       const { waited, sent } = this.durationsOf(delivery.channel);
       waited.add(times.waited);
       sent.add(times.took);
-      if (isCounted) this.notifySubscribers(delivery, outcome, kind, times);
+      if (isCounted) this.notifySubscribers(delivery, attempt, outcome, kind, times);
     }
     // `Logger.isLevelEnabled` can't be used here: in NestJS 11 it returns false unless log levels were set explicitly.
     const isLogged = this.isLogged(outcome);
@@ -317,6 +319,7 @@ export class AttemptObserver {
    */
   private notifySubscribers(
     delivery: Delivery,
+    attempt: number,
     outcome: CountedOutcome,
     kind: string | undefined,
     times: SendTimes,
@@ -327,7 +330,7 @@ export class AttemptObserver {
     const handler = findHandlerName(delivery);
     const wasPreparedLate = times.age - times.waitedInAll > secondMs && this.isPreparedForNow(channel, handler);
     const deliveryMs = (wasPreparedLate ? times.age : times.waitedInAll) + times.took;
-    const ended = { channel, lane, handler, deliveryId: id, outcome, error: kind, times, deliveryMs };
+    const ended = { channel, lane, handler, deliveryId: id, attempt, outcome, error: kind, times, deliveryMs };
     for (const subscriber of this.subscribers) subscriber.add(ended);
   }
 

@@ -6,8 +6,6 @@ const firstWindow = 10;
 const maxWindow = 5_000;
 /** By how much a success widens the window once a retry has failed. An overloaded receiver refuses about this share. */
 const cautiousGrowth = 0.1;
-/** How many failures in a row show that the receiver is down again. A single one may be a bad payload. */
-const maxFailuresInRow = 3;
 /** Over how many steps the workers' pace is averaged. */
 const averagedSteps = 4;
 /** For how many steps the released retries should keep the workers busy. A new delivery waits behind that many. */
@@ -25,22 +23,20 @@ export type ProgressCounts = Readonly<Record<RetryProgress, number>>;
  *   That limit also covers slow handlers, rate limits, holds and pauses.
  */
 export class Portions {
+  /** How many released retries have failed since the last step with a success. */
+  failuresInRow = 0;
   private window = firstWindow;
   /** By how much each success widens the window. */
   private growth = 1;
-  private failuresInRow = 0;
   /** How many retries the workers have started in each of the last steps. */
   private recentStarts: readonly number[] = [];
   /** How many retries were waiting at the end of the last step. */
   private waiting = 0;
 
-  /** Whether the receiver has stopped accepting the retries. */
-  get isReceiverDown(): boolean {
-    return this.failuresInRow >= maxFailuresInRow;
-  }
-
   /** Takes note of what has happened since the last step, and returns the size of the next portion. */
-  next({ waiting, running, succeeded, failed }: ProgressCounts): number {
+  next(counts: ProgressCounts): number {
+    const { running, succeeded, failed } = counts;
+    const waiting = counts.waiting + counts.delayed;
     this.failuresInRow = succeeded > 0 ? 0 : this.failuresInRow + failed;
     if (failed > 0) {
       this.window = Math.max(1, Math.min(this.window - failed, waiting + running + succeeded));

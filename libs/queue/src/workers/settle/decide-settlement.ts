@@ -188,8 +188,10 @@ export function minRetryDelayMs(
   limits: SettlementLimits,
 ): number | undefined {
   const bounds = movableBackoffOf(limits);
-  if (!bounds || outcome.type !== 'retry' || retryAfterMs(outcome.retryAfter, ages.now)) return undefined;
-  return Math.max(backoff(1, bounds, 0), ages.busyFor ?? 0);
+  if (!bounds || outcome.type !== 'retry') return undefined;
+  const requestedDelayMs = retryAfterMs(outcome.retryAfter, ages.now) ?? 0;
+  if (requestedDelayMs >= bounds.max) return undefined;
+  return Math.max(backoff(1, bounds, 0), requestedDelayMs, ages.busyFor ?? 0);
 }
 
 /**

@@ -1,0 +1,99 @@
+import { secondMs } from '../../../../utils/src';
+import { toArrayLiteral } from '../../core/delivery/row';
+import type { SqlRunner } from '../../database/connections/named-sql';
+import { type RetryProgress, retryProgressSql } from './catch-up.sql';
+import type { MovableRetries } from './movable-retries';
+import { Portions, type ProgressCounts } from './portions';
+import type { Stops } from './stops';
+
+/**
+ * The time between two steps of a first round while the workers take the retries. It grows by as much with each round,
+ * because the pace may be what has made those retries fail.
+ */
+const stepIntervalMs = 250;
+/** The longest time between two steps. The interval grows to this while the workers take none, as in a pause. */
+export const maxStepIntervalMs = 2 * secondMs;
+
+/** Goes through a receiver's retries once, and releases a portion in each step. */
+export class Pass {
+  /** Whether one of the released retries has succeeded. */
+  hasSucceeded = false;
+  /** Whether a retry has succeeded since failures last stopped this pass. */
+  isSucceeding = false;
+  /** The time until the next step is due. */
+  intervalMs = stepIntervalMs;
+  private readonly portions = new Portions();
+  /** The released retries that have not ended, each with the number of attempts that it had at its release. */
+  private readonly unfinished = new Map<string, number>();
+
+  constructor(
+    private readonly run: SqlRunner,
+    private readonly retries: MovableRetries,
+    private readonly stops: Stops,
+  ) {}
+
+  get hasReleasedAll(): boolean {
+    return this.retries.isAtEnd;
+  }
+
+  /** Whether all retries have been released and have ended. Those that a long delay holds back don't count. */
+  get hasEnded(): boolean {
+    return this.hasReleasedAll && this.unfinished.size === 0;
+  }
+
+  /** Whether failures keep the remaining retries waiting for {@link resume}. */
+  get isStopped(): boolean {
+    return this.portions.failuresInRow >= this.stops.maxFailuresInRow && !this.hasReleasedAll;
+  }
+
+  /** Goes on with a small portion if failures have stopped this pass and its rest is over, and returns whether it does. */
+  resume(): boolean {
+    if (!this.isStopped || this.stops.isResting) return false;
+    this.unfinished.clear();
+    this.portions.restart();
+    return true;
+  }
+
+  /** Looks at what has become of the released retries, releases the next portion, and returns its size. */
+  async step(): Promise<number> {
+    if (this.isStopped) return 0;
+    const counts = await this.readProgress();
+    this.hasSucceeded ||= counts.succeeded > 0;
+    const size = this.portions.next(counts);
+    this.isSucceeding = !this.isStopped && (this.isSucceeding || counts.succeeded > 0);
+    this.stops.addSuccesses(counts.succeeded);
+    if (this.isStopped) {
+      this.stops.addStop();
+      return 0;
+    }
+
+    if (this.stops.inRow > 0) this.retries.preferFewAttempts();
+    const released = await this.retries.release(size);
+    for (const { id, attempts } of released) this.unfinished.set(id, attempts);
+    this.portions.add(released.length);
+
+    const waitsForWorkers = size === 0 && counts.waiting + counts.delayed > 0 && counts.running === 0;
+    const hasProgress = released.length + counts.succeeded + counts.failed > 0;
+    const isStalled = !hasProgress && (waitsForWorkers || this.hasReleasedAll || this.retries.waitsForBudget);
+    const usualMs = this.retries.filter.round * stepIntervalMs;
+    this.intervalMs = isStalled ? Math.min(2 * this.intervalMs, maxStepIntervalMs) : usualMs;
+    return released.length;
+  }
+
+  /** Counts the released retries by their state, and forgets those that have ended. */
+  private async readProgress(): Promise<ProgressCounts> {
+    const counts = { delayed: 0, waiting: 0, running: 0, succeeded: 0, failed: 0, dropped: 0 };
+    if (this.unfinished.size === 0) return counts;
+    const rows: { id: string; progress: RetryProgress }[] = await this.run(retryProgressSql, {
+      ids: toArrayLiteral([...this.unfinished.keys()]),
+      attempts: toArrayLiteral([...this.unfinished.values()]),
+    });
+    for (const { id, progress } of rows) {
+      counts[progress] += 1;
+      const isAwaited =
+        progress === 'delayed' ? !this.hasReleasedAll : progress === 'waiting' || progress === 'running';
+      if (!isAwaited) this.unfinished.delete(id);
+    }
+    return counts;
+  }
+}
