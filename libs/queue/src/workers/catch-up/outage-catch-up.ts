@@ -7,10 +7,10 @@ import type { Stops } from './stops';
 /** The waits before the second, third and fourth round. */
 const roundDelaysMs = [4 * secondMs, 16 * secondMs, 64 * secondMs] as const;
 /**
- * The waits outlast a rolling deployment of a minute. Slow rounds use up that time too, so a wait ends this long after
- * the outage, unless it would be shorter than the first.
+ * How long after an outage old replicas may still fail retries, in a rolling deployment of a minute. Until then, a stop
+ * brings no rest. A wait for a round ends then, unless that makes it shorter than the first.
  */
-const maxWaitAfterOutageMs = 75 * secondMs;
+const deploymentMs = 75 * secondMs;
 
 /** An outage of one receiver that a success has ended. The times are by the database's clock. */
 export interface EndedOutage {
@@ -31,7 +31,7 @@ export class OutageCatchUp extends CatchUp {
   private pass: Pass | undefined;
   /** The number of the last round that has begun, from 1. */
   private round = 0;
-  private readonly beganAt = this.nextStepAt;
+  private readonly deploymentEndsAt = this.nextStepAt + deploymentMs;
   /** When the next round begins; infinite if none is planned. */
   private nextRoundAt = this.nextStepAt;
   /** When the attempts that hung have ended; infinite once a pass has begun after that. */
@@ -45,6 +45,7 @@ export class OutageCatchUp extends CatchUp {
     stops: Stops | undefined,
   ) {
     super(parts, receiver, stops);
+    this.stops.restsBeginAt = this.deploymentEndsAt;
     this.hungEndAt = this.nextStepAt + receiver.sendTimeoutMs + secondMs;
   }
 
@@ -90,7 +91,7 @@ export class OutageCatchUp extends CatchUp {
     const delayMs = roundDelaysMs[this.round - 1];
     if (hasSucceeded && delayMs !== undefined && this.nextRoundAt === Infinity) {
       const now = performance.now();
-      const latestAt = Math.max(this.beganAt + maxWaitAfterOutageMs, now + roundDelaysMs[0]);
+      const latestAt = Math.max(this.deploymentEndsAt, now + roundDelaysMs[0]);
       this.nextRoundAt = Math.min(now + delayMs, latestAt);
     }
     this.nextStepAt = Math.min(this.nextRoundAt, this.hungEndAt);

@@ -14,7 +14,8 @@ export class Stops {
   /** How often failures have stopped the catch-up, since it last had many successes. */
   inRow = 0;
   private successes = 0;
-  /** By `performance.now()`. */
+  /** The `performance.now()` before which a stop is followed by no rest. */
+  restsBeginAt = -Infinity;
   private restsUntil = -Infinity;
 
   /** How many failures in a row stop the catch-up. A single one may be a bad payload, but not after repeated stops. */
@@ -32,7 +33,9 @@ export class Stops {
   }
 
   addStop(): void {
-    this.restsUntil = performance.now() + restsMs[Math.min(this.inRow, restsMs.length - 1)]!;
+    const now = performance.now();
+    const restMs = restsMs[Math.min(this.inRow, restsMs.length - 1)]!;
+    this.restsUntil = now < this.restsBeginAt ? now : now + restMs;
     this.inRow += 1;
     this.successes = 0;
   }
