@@ -288,3 +288,11 @@ it('has one count of failures, and says in seconds when a retry is near', async 
   expect(story.text).toMatch(/Retrying 503, next in \d\d? s$/);
   expect((await story.follow(/^crm$/)).heading).toMatch(/The next attempt is in \d\d? s\./);
 });
+
+it('speaks of one attempt in the singular', async () => {
+  const incident = keep(await Incident.start(database));
+  await incident.signUp(1, acme);
+  await incident.untilWaiting(0);
+
+  expect((await incident.open('receiver?channel=handlers')).text).toContain('100% of 1 attempt ');
+});
