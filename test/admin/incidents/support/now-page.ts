@@ -140,7 +140,13 @@ function expectTrueDeliveryTimes(incident: Incident, page: ServedPage): void {
     expectStep(incident, median!, maybe, isExact ? [50, 50] : [0, 100]);
     expectStep(incident, p95!, maybe, isExact ? [95, 95] : [0, 100]);
   }
-  const [, slowestTime, within] = /^Slowest successes around (.*): 95% within (.*)$/.exec(caption)!;
+  const words = /^Slowest successes around (.*): 95% within (.*?)(?:\. No success since (.*))?$/;
+  const [, slowestTime, within, silentSince] = words.exec(caption)!;
+  const attempts = chartOf(page, 'Attempts per minute').rows;
+  const isFailing = attempts.findLast(([, ...counts]) => counts.some((count) => Number(count) > 0))![1] === '0';
+  expect(silentSince !== undefined).toBe(isFailing);
+  if (silentSince)
+    expect(accepted.filter(({ earliest }) => earliest > minuteOf(incident, silentSince) + minuteMs)).toEqual([]);
   expect(rows.find(([time]) => time === slowestTime)![2]).toBe(`≤ ${within}`);
   expect(Math.max(...rows.map(([, , p95]) => (p95 === '–' ? 0 : parseMs(p95!.slice(2)))))).toBe(parseMs(within!));
 

@@ -65,6 +65,13 @@ const boundText = (step: number): string =>
 
 const isAboveBounds = (step: number): boolean => step >= deliveryTimeBounds.length;
 
+/** Says since when attempts only fail. The line ends there, and its last times would otherwise look like the present. */
+function silenceText({ clock }: View, buckets: Chart['buckets']): string {
+  const sinceLastSuccess = buckets.slice(buckets.findLastIndex(({ succeeded }) => succeeded > 0) + 1);
+  const hasFailures = sinceLastSuccess.some(({ retried, failed }) => retried + failed > 0);
+  return hasFailures ? `. No success since ${clock.text(sinceLastSuccess[0]!.from)}` : '';
+}
+
 /** Renders the chart of the time from the creation or scheduled time of deliveries to their success. */
 export function deliveryTimeChart(view: View, { buckets }: Chart): Html {
   const points = buckets.map(({ from, medianDeliveryMs, p95DeliveryMs }) => ({
@@ -74,10 +81,13 @@ export function deliveryTimeChart(view: View, { buckets }: Chart): Html {
   const highestStep = Math.max(0, ...points.map(({ values: [, p95] }) => p95 ?? 0));
   const slowest = points.findLast(({ values: [, p95] }) => p95 === highestStep);
   const share = isAboveBounds(highestStep) ? '5% took over' : '95% within';
+  const bound = `${share} ${boundText(highestStep)}`;
   const withoutTimes = buckets.some(({ succeeded }) => succeeded > 0) ? 'Not measured' : 'Nothing succeeded';
   return timeChart({
     title: 'Delivery time',
-    summary: slowest ? `Slowest successes around ${slowest.label}: ${share} ${boundText(highestStep)}` : withoutTimes,
+    summary: slowest
+      ? `Slowest successes around ${slowest.label}: ${bound}${silenceText(view, buckets)}`
+      : withoutTimes,
     kind: 'line',
     series: [
       { label: 'Median', tone: 'info' },

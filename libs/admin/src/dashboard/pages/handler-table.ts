@@ -127,7 +127,7 @@ const handlerColumns: readonly Column[] = [
   { label: 'Runs on' },
   ...countedStates.map((state): Column => ({ label: stateLabels[state], kind: 'number' })),
   { label: 'Last hour', kind: 'fit', isLabelled: true },
-  { label: 'Average', kind: 'number' },
+  { label: 'Average run', kind: 'number' },
 ];
 
 export function handlerTable(view: View, handlers: readonly HandlerView[], situation: Situation): Html {
@@ -192,7 +192,8 @@ function sparkline({ lastHour }: HandlerView): Html {
     html`<path class="${tone}" d="${lastHour.map((step, nth) => `M${nth * 6} 16v-${heightOf(step)}h4V16z`)}" />`;
   return html`<svg class="spark" viewBox="0 0 34 16" aria-hidden="true">${[
     bars('plain', () => 1),
-    bars('bad', ({ succeeded, failed }) => height(succeeded) + height(failed)),
+    // Red would say that the deliveries were given up, as it does in the chart of attempts.
+    bars('warn', ({ succeeded, failed }) => height(succeeded) + height(failed)),
     bars('good', ({ succeeded }) => height(succeeded)),
   ]}</svg>`;
 }

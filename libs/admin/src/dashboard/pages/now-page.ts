@@ -77,7 +77,9 @@ function overviewStats(view: View, facts: NowFacts): Html | false {
   const { chart, window, channels } = facts;
   if (!chart || channels.length === 0) return false;
   const { succeeded, attempts, rate } = chartTotals(chart);
-  const successes = { label: 'Succeeded', value: numberText(succeeded), note: `in the ${windowText(window)}` };
+  // Workers report successes every few seconds, so right after a catch-up some would seem to be lost.
+  const note = `in the ${windowText(window)}, a few seconds behind`;
+  const successes = { label: 'Succeeded', value: numberText(succeeded), note };
   const handlers = onlyHandlers(facts);
   if (handlers) return stats([...stateStats(view, handlers, {}), successes]);
   const sum = (field: 'waiting' | 'failed' | 'scheduled'): number =>
