@@ -25,7 +25,7 @@ const specs = [
   'test/handlers/(clients|transaction-packages)',
   'test/webhooks/endpoints/publish/publish-clients',
   'test/(email|backchannel-logout|outbound-http)/',
-  'test/webhooks/(core/vectors|receiving/receive|outbox/outbox.slow|receiving/inbox/(hosts|http|recipes))',
+  'test/webhooks/(core/vectors|outbox/outbox.slow|receiving/(receive|route-middleware|inbox/(hosts|http|recipes)))',
   'test/(queue/startup|deliveries|pages)/',
   'test/docs/(webhook-portal|customer-guide)',
   'test/package/(private-members|side-effects/)',
