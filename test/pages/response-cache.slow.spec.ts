@@ -76,6 +76,23 @@ class OldCacheForShop extends OldCache {
   }
 }
 
+/** Caches only for a tenant, which the interceptor {@link findTenant} sets after all guards have run. */
+const forEachTenant = (Base: typeof OldCache): OldCache =>
+  new (class extends Base {
+    override trackBy(context: ExecutionContext): any {
+      const { method, tenant } = context.getArgByIndex(0);
+      return method === 'GET' && tenant ? `${tenant}:${super.trackBy(context)}` : undefined;
+    }
+  })();
+
+const findTenant: NestInterceptor = {
+  intercept(context, next) {
+    const request = context.switchToHttp().getRequest();
+    request.tenant = request.user;
+    return next.handle();
+  },
+};
+
 @Controller('visits')
 class Shop {
   private visits = 0;
@@ -98,7 +115,7 @@ const signIn = {
 };
 
 async function start(cache: OldCache) {
-  const providers = [cache, envelope].map((useValue) => ({ provide: APP_INTERCEPTOR, useValue }));
+  const providers = [findTenant, cache, envelope].map((useValue) => ({ provide: APP_INTERCEPTOR, useValue }));
   @Module({ controllers: [Shop], providers })
   class ShopModule {}
   const module = await compileDeliveriesApp(fixture.database.url, [handlerOf(orderPaid, { name: 'crm' })], {
@@ -182,4 +199,14 @@ it('keeps the keys of a trackBy that tells callers apart, and warns once that it
 
   expect([...cache.entries.keys()].slice(0, 2)).toEqual(['ada:/api/webhooks/endpoints', 'bob:/api/webhooks/endpoints']);
   expect(started.warnings).toEqual([expect.stringMatching(/CacheForEachUser.*trackBy/)]);
+});
+
+it.each([OldCache, Cache])('keeps the routes apart if a trackBy on %p needs an earlier interceptor', async (Base) => {
+  const cache = forEachTenant(Base);
+  const { read } = await start(cache);
+
+  await read('/api/webhooks/endpoints');
+
+  expect(await read('/api/webhooks/messages')).not.toContain('hooks-of-ada');
+  expect([...cache.entries.keys()]).toEqual(['ada:/api/webhooks/endpoints', 'ada:/api/webhooks/messages']);
 });

@@ -60,9 +60,12 @@ abstract class CacheGuard implements CanActivate, OnModuleInit {
   /** Turns the cache off for a request's route, or else leaves the route as it was, and warns. */
   private async optOut(context: ExecutionContext, isErrorAKey: boolean): Promise<void> {
     const route = context.getHandler();
-    const isSetByApplication = (Reflect.getOwnMetadata(cacheKeyMetadata, route) ?? noKey) !== noKey;
+    const metadata: unknown = Reflect.getOwnMetadata(cacheKeyMetadata, route);
+    const isSetByApplication = (metadata ?? noKey) !== noKey;
     if (isSetByApplication) return;
     if (!this.isWithdrawn) {
+      // A `trackBy` without a key may need an earlier interceptor, and could then make one key of `noKey`.
+      if (metadata !== noKey && !(await this.findCacheWithKey(context, isErrorAKey))) return;
       Reflect.defineMetadata(cacheKeyMetadata, noKey, route);
       if (!(await this.findCacheWithKey(context, isErrorAKey))) return;
       this.isWithdrawn = true;
