@@ -186,6 +186,27 @@ it('a retry still follows after an extra attempt has failed during the outage', 
   expect(await fixture.ended()).toMatchObject(Array(4).fill({ status: 'succeeded' }));
 });
 
+it('an early attempt does not lengthen a later backoff beyond maxAge', async () => {
+  // The backoffs are 7.6, 15.2 and 30.3 minutes, so only the third would end after this age.
+  const app = await start({ retry: { first: '8m', max: '1h' }, maxAge: '30m' });
+  const endedAttempts = (count: number) =>
+    until(`attempt ${count} has ended`, async () => {
+      const [row] = await fixture.rows(`payload = '1' AND attempts = ${count} AND claim_token IS NULL`);
+      return row;
+    });
+  await fail(app, [0, 1]);
+  await passMinutes(database, 1);
+  answer = (number) => (number === 0 ? undefined : retry(503));
+  await database.query(
+    `UPDATE deliveries.deliveries SET attempts = 3, due_at = now(), backoff_due_at = NULL WHERE payload = '0'`,
+  );
+  await endedAttempts(2);
+
+  await passMinutes(database, 7);
+
+  expect(await endedAttempts(3)).toMatchObject({ status: 'pending' });
+});
+
 it('a bad payload returns to its old time, instead of failing at its maxAge, and the others follow', async () => {
   // A new backoff of 19 minutes would end after this age.
   const app = await start({ maxAge: '20m' });

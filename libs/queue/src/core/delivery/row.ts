@@ -37,6 +37,8 @@ export interface Claim {
   readonly plannedAt: number | null;
   /** The end of its last random backoff, in ms since 1970, which a catch-up may have cut short. Null for none. */
   readonly backoffDueAt: number | null;
+  /** How often a catch-up has brought its retry forward. */
+  readonly earlyAttempts: number;
   /** The result of the channel's `Tuning.reads`, if the claim has read it. */
   readonly extra?: unknown;
 }
@@ -111,6 +113,7 @@ export interface ClaimRow extends QueuePosition {
   readonly was_due_us: number;
   readonly planned_ms: number | null;
   readonly backoff_due_ms: number | null;
+  readonly early_attempts: number | null;
   readonly claimed_ms: number;
   /** Whether the lane is on hold. Statements that don't claim from held lanes omit it. */
   readonly held?: boolean;
@@ -147,6 +150,7 @@ const deliveryColumns: Record<keyof Omit<ClaimRow, keyof QueuePosition | 'held' 
   was_due_us: '(extract(epoch FROM due.due_at) * 1000000)::float8',
   planned_ms: `date_part('epoch', d.planned_at) * 1000`,
   backoff_due_ms: `date_part('epoch', d.backoff_due_at) * 1000`,
+  early_attempts: 'd.early_attempts',
   claimed_ms: `date_part('epoch', clock_timestamp()) * 1000`,
 };
 /** SQL for each column that a claim returns, by the column's name. */
@@ -212,6 +216,7 @@ export function claimOf(
     wasDueAt: row.was_due_us,
     plannedAt: row.planned_ms,
     backoffDueAt: row.backoff_due_ms,
+    earlyAttempts: row.early_attempts ?? 0,
     extra: row.extra,
   };
 }

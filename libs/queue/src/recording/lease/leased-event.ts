@@ -137,6 +137,7 @@ export class LeasedEvent {
       was_due_us: this.dueAt,
       planned_ms: null,
       backoff_due_ms: null,
+      early_attempts: null,
       claimed_ms: at,
     };
     return claimOf(row, row, this.token, this.askedAt);

@@ -326,6 +326,7 @@ function decide(
     untilPlanned: claim.plannedAt === null ? undefined : claim.plannedAt - now,
     untilBackoffEnd: (claim.backoffDueAt ?? 0) - now,
     isCatchingUp,
+    earlyAttempts: claim.earlyAttempts,
   };
   const settlement = decideSettlement(outcome, claim.attemptSinceRetry, ages, call.channel, jitter);
   const minDelayMs = settlement.status === 'pending' ? minRetryDelayMs(outcome, ages, call.channel) : undefined;

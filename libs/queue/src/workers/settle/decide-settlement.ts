@@ -21,6 +21,8 @@ export interface SettlementAges {
   readonly untilBackoffEnd?: number | undefined;
   /** Whether a catch-up may be keeping the receiver busy. */
   readonly isCatchingUp?: boolean;
+  /** How many of the delivery's attempts a catch-up has added. */
+  readonly earlyAttempts?: number;
 }
 
 /** The limits that a channel sets for the retries of its deliveries. */
@@ -164,14 +166,19 @@ function restOfBackoff(attempt: number, ages: SettlementAges, { retry }: Settlem
 }
 
 /**
- * Draws the backoff after a failed attempt, in ms. During a catch-up, the receiver may have refused only because of the
- * retries that were brought forward. A draw that would then end the delivery is cut to half of the time that is left.
+ * Draws the backoff after a failed attempt, in ms. A catch-up must not be the reason why that draw ends the delivery:
+ *
+ * - During one, the receiver may have refused only because of the retries that were brought forward. Such a draw is cut
+ *   to half of the time that is left.
+ * - Each early attempt has doubled the bound. Such a draw is made as if there had been none.
  */
 function drawBackoff(attempt: number, ages: SettlementAges, limits: SettlementLimits, random: number): number {
   const drawnMs = backoff(attempt, limits.retry, random);
-  if (!ages.isCatchingUp || !movableBackoffOf(limits)) return drawnMs;
   const leftMs = Math.min(limits.maxAge - ages.sinceAccepted, ages.untilDeadline ?? Infinity);
-  return drawnMs > leftMs ? Math.max(backoff(attempt, limits.retry, 0), leftMs / 2) : drawnMs;
+  if (drawnMs <= leftMs || !movableBackoffOf(limits)) return drawnMs;
+  if (ages.isCatchingUp) return Math.max(backoff(attempt, limits.retry, 0), leftMs / 2);
+  // Older releases restart the count of attempts, but not that of early ones.
+  return backoff(Math.max(1, attempt - (ages.earlyAttempts ?? 0)), limits.retry, random);
 }
 
 /**
