@@ -36,7 +36,7 @@ it.each<[string, Columns, number]>([
     pageSize,
   ]),
 ])(`a late success every second reads few of ${many} retries of %s`, async (name, broken, rowsPerRest) => {
-  await addBallast(database, { ...retrying, ...broken }, 0, many);
+  await addBallast(database, { ...retrying, attempts: '1', ...broken }, 0, many);
   const stepsOf = await watchSteps(database);
   const handler = handlerOf(orderPaid, { name: 'crm' }, () => undefined);
   await fixture.start([handler], { retry: { first: '10s', max: '1h' }, runsOperations: false, pollInterval: 200 });
