@@ -56,7 +56,8 @@ it.each<[string, Columns, number]>([
   // A page that has nothing to free is followed by a rest of 50 seconds.
   const pages = 1 + Math.floor((performance.now() - beganAt) / 49_000);
   expect(reads.length).toBeGreaterThan(0);
-  expect(rows).toBeLessThan(pages * rowsPerRest + seconds * 30);
+  // Each pass also reads the flaky tenant's own deliveries that are not due yet.
+  expect(rows).toBeLessThan(pages * rowsPerRest + seconds * (30 + seconds));
 });
 
 it('a success at the third attempt sends no statement of a catch-up, but one at the fourth does', async () => {
