@@ -58,7 +58,10 @@ function parse(answer: string) {
   for (const list of ['waiting', 'lagging']) {
     said.facts[list] = Object.fromEntries(said.facts[list].map((row: Record<string, string>) => [nameOf(row), row]));
   }
-  return said;
+  // 1.6.0 didn't read these for the first line. `admin/incidents` compares the retries with a receiver's record.
+  const { retries: _retries, cancelledEmails, ...facts } = said.facts;
+  const withoutMailer = cancelledEmails?.find(({ error }: Record<string, string>) => error === 'no_mailer');
+  return { ...said, facts: { emailsWithoutMailer: withoutMailer?.count ?? 0, ...facts } };
 }
 
 /**

@@ -145,8 +145,9 @@ function expectTrueDeliveryTimes(incident: Incident, page: ServedPage): void {
   const attempts = chartOf(page, 'Attempts per minute').rows;
   const isFailing = attempts.findLast(([, ...counts]) => counts.some((count) => Number(count) > 0))![1] === '0';
   expect(silentSince !== undefined).toBe(isFailing);
-  if (silentSince)
+  if (silentSince) {
     expect(accepted.filter(({ earliest }) => earliest > minuteOf(incident, silentSince) + minuteMs)).toEqual([]);
+  }
   expect(rows.find(([time]) => time === slowestTime)![2]).toBe(`≤ ${within}`);
   expect(Math.max(...rows.map(([, , p95]) => (p95 === '–' ? 0 : parseMs(p95!.slice(2)))))).toBe(parseMs(within!));
 
