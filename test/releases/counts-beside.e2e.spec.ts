@@ -47,9 +47,9 @@ beforeAll(async () => {
              'channel', 'email.handlers', 'name', handler, 'destination', handler || ' (order_paid)')) email`);
 });
 
-/** What differs between any two processes, and the columns that only steer the reading or the order. */
+/** What differs between any two processes, the columns that only steer the reading or the order, and a newer field. */
 const ignoredKeys =
-  /^(deliveries_oldest_transaction.*|isLarge|hasOrdered|hasPending|nextLaneCheck|failedJustNow|isCatchingUp)$/;
+  /^(deliveries_oldest_transaction.*|isLarge|hasOrdered|hasPending|nextLaneCheck|failedJustNow|isCatchingUp|medianDeliveryMs)$/;
 
 function parse(answer: string) {
   const said = JSON.parse(answer, (key, value) => (ignoredKeys.test(key) ? undefined : value));

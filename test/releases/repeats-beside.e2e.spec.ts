@@ -144,7 +144,7 @@ describe('with the rights of 1.7.0', () => {
 describe('if the owner revokes EXECUTE from PUBLIC by default', () => {
   const { fixture, database, startToday, createRole, expectReadsAndPurges } = useExports({ empty: true });
 
-  it('the roles that may call the functions of 1.7.0 get those for repeats, and no other role does', async () => {
+  it('the roles that may call the functions of 1.7.0 can use those for repeats, which refuse other roles', async () => {
     const owner = new Client(database.url);
     await owner.connect();
     fixture.onCleanup(() => owner.end());
@@ -158,8 +158,13 @@ describe('if the owner revokes EXECUTE from PUBLIC by default', () => {
     const clicked: Clicked[] = [];
     for (const each of clicksOfAda) clicked.push(await click(each));
 
+    const [repeat] = await database.query('SELECT event_id FROM deliveries.delivery_repeats');
+    await database.query(`GRANT USAGE ON SCHEMA deliveries TO ${other}`);
+    await owner.query(`SET ROLE ${other}`);
+    const callAsOther = (call: string, values?: unknown[]) => owner.query(`SELECT * FROM deliveries.${call}`, values);
+    expect((await callAsOther('repeats_of($1)', [repeat!.event_id])).rows).toEqual([]);
+    await expect(callAsOther(`record_repeats('[]', false)`)).rejects.toMatchObject({ code: '42501' });
+    await expect(callAsOther(`purge_repeats('handlers', '{}')`)).rejects.toMatchObject({ code: '42501' });
     await expectReadsAndPurges(role, clicked);
-    const callable = `SELECT proname FROM pg_proc WHERE proname LIKE '%repeats%' AND has_function_privilege($1, oid, 'EXECUTE')`;
-    expect(await database.query(callable, [other])).toEqual([]);
   });
 });
