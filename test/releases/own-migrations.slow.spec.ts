@@ -98,7 +98,7 @@ describe('the printed SQL', () => {
 
   it.each([
     [13, 'deliveries.webhook_messages, deliveries.webhook_receipts'],
-    [59, 'deliveries.deliveries'],
+    [64, 'deliveries.deliveries'],
   ])('from version %i on, does not wait for a transaction that writes %s', async (version, tables) => {
     const database = await databaseAt(version);
     await (await connect(database.url)).query(`BEGIN; LOCK ${tables} IN ROW EXCLUSIVE MODE`);
