@@ -73,7 +73,7 @@ export class QueueState {
    */
   async load(counterResults?: CounterResults): Promise<Facts> {
     const facts = await new FactsReading(this.queue.schema, this.channels, counterResults).read(this.database);
-    const { failing, refusing, newlyFailing, leftoverRetries, recovered, lagging } = facts;
+    const { failing, refusing, newlyFailing, leftoverRetries, recovered, lagging, retries } = facts;
     // The next two steps call the channels, which need separate connections, so they come after the reading.
     const stuck = await this.stuck.summarize(facts.stuck);
     const isRemoved = await this.names.findRemoved([
@@ -84,6 +84,7 @@ export class QueueState {
       ...leftoverRetries,
       ...recovered,
       ...lagging,
+      ...retries,
     ]);
     const existing = <T extends ReceiverKey>(list: readonly T[]): T[] => list.filter((entry) => !isRemoved(entry));
     const disabled = failing.filter(({ cause }) => cause === 'disabled');
@@ -98,6 +99,7 @@ export class QueueState {
       leftoverRetries: existing(leftoverRetries),
       recovered: existing(recovered),
       lagging: existing(lagging),
+      retries: existing(retries),
     };
   }
 }
