@@ -200,3 +200,18 @@ test('a Retry-After is the shortest delay of a catch-up, unless it outlasts ever
   expect(minRetryDelayMs(retry(503, { retryAfter: 1 }), ages, limits)).toBe(1_000);
   expect(minRetryDelayMs(retry(503, { retryAfter: '1h' }), ages, limits)).toBeUndefined();
 });
+
+test('a retry that would come after its expiry is due a second after the expiry, or after its running attempt', () => {
+  const dueIn = (more: Partial<SettlementAges>) =>
+    decideSettlement(retry(503), 9, { ...ages, untilExpiry: 20_000, ...more }, limits, 0.5);
+  expect(dueIn({})).toMatchObject({ status: 'pending', dueIn: 21_000 });
+  expect(dueIn({ busyFor: 30_000 })).toMatchObject({ status: 'pending', dueIn: 31_000 });
+});
+
+test('a backoff beyond maxAge ends a delivery, unless only its early attempts have made it that long', () => {
+  const maxAge = ages.sinceAccepted + backoff(5, limits.retry, 0.5);
+  const settle = (more: Partial<SettlementAges>) =>
+    decideSettlement(retry(503), 6, { ...ages, ...more }, { ...limits, maxAge }, 0.5);
+  expect(settle({})).toMatchObject({ status: 'failed' });
+  expect(settle({ earlyAttempts: 1 })).toMatchObject({ status: 'pending', dueIn: backoff(5, limits.retry, 0.5) });
+});
