@@ -54,7 +54,7 @@ function outageHref({ channel, lane, from, until, failed, outcome }: ListedOutag
   return messagesHref({ status: 'failed', channel, ...(lane !== null && { lane }), from, ...end });
 }
 
-/** Says what became of the deliveries of an outage. */
+/** Says whether the deliveries of an outage have arrived. */
 function outcomeText({ failed, outcome }: ListedOutage): string {
   const cancelled = outcome?.cancelled ?? 0;
   const sentences = [

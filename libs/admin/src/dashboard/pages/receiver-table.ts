@@ -50,8 +50,8 @@ export function receiverBadgeState(receiver: ReceiverHealth, situation: Situatio
 }
 
 /**
- * Returns the colour of a failing receiver that has no line of its own in the overview. Like the first line, it asks
- * for no action in the first minute, or after a day, because few such receivers are repaired.
+ * Returns the colour of a failing receiver that has no separate line in the overview. Like the first line, it asks for
+ * no action in the first minute, or after a day, because few such receivers are repaired.
  */
 function unreportedFailureTone(failingForMs: number): BadgeState['tone'] {
   if (failingForMs < minuteMs) return 'warn';

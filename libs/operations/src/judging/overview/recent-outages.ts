@@ -6,7 +6,7 @@ import { ReceiverNames } from '../../reading/describe/receiver-names';
 import { QueueState } from '../situation/queue-state';
 import type { Outage } from './chart';
 
-/** An outage that has ended, and what became of the deliveries that were recorded before its end. */
+/** An outage that has ended, and the states of the deliveries that were recorded before its end. */
 export interface RecentOutage extends Outage {
   readonly until: Date;
   /** Missing if there were too many deliveries to tell. */

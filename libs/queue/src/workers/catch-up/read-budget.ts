@@ -1,6 +1,6 @@
 import { BoundedMap } from '../../../../utils/src';
 
-/** How long a range rests for each row that was read from it in vain. That allows 12,000 such rows a minute. */
+/** How long a range rests for each row that was read but not released. That allows 12,000 such rows a minute. */
 const restPerRowMs = 5;
 /** How many ranges are remembered. */
 const maxRanges = 10_000;
