@@ -58,7 +58,7 @@ async function main(): Promise<void> {
   await app.listen(0, '127.0.0.1');
   const origin = await app.getUrl();
   const pageHas = async (path: string, text: string): Promise<boolean> =>
-    (await (await fetch(origin + path)).text()).includes(text);
+    (await (await fetch(origin + path)).text()).replaceAll('<wbr />', '').includes(text);
 
   const receiver = createServer().listen(0, '127.0.0.1');
   await once(receiver, 'listening');
