@@ -85,6 +85,21 @@ const forEachTenant = (Base: typeof OldCache): OldCache =>
     }
   })();
 
+/** Uses the usual key for visitors, and puts a tenant in front of it. */
+class CacheForVisitorsAndTenants extends Cache {
+  override trackBy(context: ExecutionContext): any {
+    const { tenant } = context.getArgByIndex(0);
+    return tenant ? `${tenant}:${super.trackBy(context)}` : super.trackBy(context);
+  }
+}
+
+class AsyncCacheForVisitorsAndTenants extends CacheForVisitorsAndTenants {
+  override async trackBy(context: ExecutionContext): Promise<unknown> {
+    await Promise.resolve();
+    return super.trackBy(context);
+  }
+}
+
 const findTenant: NestInterceptor = {
   intercept(context, next) {
     const request = context.switchToHttp().getRequest();
@@ -209,4 +224,27 @@ it.each([OldCache, Cache])('keeps the routes apart if a trackBy on %p needs an e
 
   expect(await read('/api/webhooks/messages')).not.toContain('hooks-of-ada');
   expect([...cache.entries.keys()]).toEqual(['ada:/api/webhooks/endpoints', 'ada:/api/webhooks/messages']);
+});
+
+it.each([CacheForVisitorsAndTenants, AsyncCacheForVisitorsAndTenants])(
+  'keeps the routes apart if %p changes the key only after an earlier interceptor',
+  async (Interceptor) => {
+    const { read, warnings } = await start(new Interceptor());
+
+    expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
+
+    expect(await read('/api/webhooks/messages')).not.toContain('hooks-of-ada');
+    expect(await read('/admin/deliveries/api/deliveries')).not.toContain('hooks-of-ada');
+    expect(warnings).toEqual([expect.stringContaining(Interceptor.name)]);
+  },
+);
+
+// Another process with the same store would find such an entry for each of its routes.
+it('stores nothing under a key without the URL if trackBy answers at once', async () => {
+  const cache = new CacheForVisitorsAndTenants();
+  const { read } = await start(cache);
+
+  await read('/api/webhooks/endpoints');
+
+  expect([...cache.entries.keys()]).toEqual(['ada:/api/webhooks/endpoints']);
 });

@@ -19,14 +19,40 @@ interface CacheInterceptor {
 /** The metadata key of `@CacheKey`. */
 const cacheKeyMetadata = 'cache_module:cache_key';
 
-/** As the value of `@CacheKey`, this turns the cache off from `@nestjs/cache-manager` 3.1 on. */
-const noKey = (): undefined => undefined;
+/** The interceptors of each request that has passed a guard, until they ask {@link noKey} for the first time. */
+const cachesByRequest = new WeakMap<object, readonly CacheInterceptor[]>();
+
+/** The interceptors that have made a key in spite of {@link noKey} after they had made none for a guard. */
+const persistentCaches = new WeakSet<CacheInterceptor>();
 
 /** The interceptors that a warning has named. */
 const reportedCaches = new WeakSet<CacheInterceptor>();
 
 const isCache = (interceptor: unknown): interceptor is CacheInterceptor =>
   ['trackBy', 'isRequestCacheable'].every((method) => typeof Object(interceptor)[method] === 'function');
+
+/**
+ * As the value of `@CacheKey`, this turns the cache off from `@nestjs/cache-manager` 3.1 on.
+ *
+ * An earlier interceptor may have changed what `trackBy` does since the guard asked. So this asks once more, and
+ * returns the usual key, which is the URL, if the answer would be cached anyway.
+ */
+function noKey(context: ExecutionContext): string | undefined {
+  const request = context.switchToHttp().getRequest<{ url: string; originalUrl?: string }>();
+  const caches = cachesByRequest.get(request) ?? [];
+  cachesByRequest.delete(request);
+  // An interceptor whose `trackBy` throws stores nothing.
+  for (const cache of caches) noteIfPersistent(cache, context).catch(() => undefined);
+  return caches.some((cache) => persistentCaches.has(cache)) ? (request.originalUrl ?? request.url) : undefined;
+}
+
+/** Notes a key that isn't a promise at once. A promised key is only noted in time for the next request. */
+async function noteIfPersistent(cache: CacheInterceptor, context: ExecutionContext): Promise<void> {
+  const key = cache.trackBy(context);
+  if (!(typeof key === 'string' ? key : await key)) return;
+  persistentCaches.add(cache);
+  warnOnce(cache);
+}
 
 /**
  * Keeps the application's global `CacheInterceptor` from storing our answers. Its key is the URL, so one caller would
@@ -53,7 +79,9 @@ abstract class CacheGuard implements CanActivate, OnModuleInit {
   }
 
   async canActivate(context: ExecutionContext): Promise<boolean> {
-    if (this.caches.length > 0) await this.optOut(context, true);
+    if (this.caches.length === 0) return true;
+    await this.optOut(context, true);
+    cachesByRequest.set(context.switchToHttp().getRequest<object>(), this.caches);
     return true;
   }
 
@@ -63,6 +91,7 @@ abstract class CacheGuard implements CanActivate, OnModuleInit {
     const metadata: unknown = Reflect.getOwnMetadata(cacheKeyMetadata, route);
     const isSetByApplication = (metadata ?? noKey) !== noKey;
     if (isSetByApplication) return;
+    this.isWithdrawn ||= this.caches.some((cache) => persistentCaches.has(cache));
     if (!this.isWithdrawn) {
       // A `trackBy` without a key may need an earlier interceptor, and could then make one key of `noKey`.
       if (metadata !== noKey && !(await this.findCacheWithKey(context, isErrorAKey))) return;
