@@ -1,5 +1,5 @@
 // Starts the application of the guide, with recipes of other pages pasted into it.
-import { type ModuleMetadata, type Type } from '@nestjs/common';
+import { type DynamicModule, type ModuleMetadata, type Type } from '@nestjs/common';
 import { Test } from '@nestjs/testing';
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesModule, DeliveryRecorder } from 'nest-deliveries';
@@ -21,8 +21,12 @@ type ModuleName = keyof typeof configurable;
 export interface Pasted extends Pick<ModuleMetadata, 'imports' | 'controllers' | 'providers'> {
   /** Options that a page adds to those of the guide's modules. */
   readonly options?: Partial<Record<ModuleName, object>>;
+  /** Modules that a page shows in place of the guide's. */
+  readonly modules?: Partial<Record<ModuleName, DynamicModule>>;
   /** A provider of the guide that the page replaces. */
   readonly without?: Type;
+  /** Starts with the deliveries that an earlier application has left. */
+  readonly keepsDeliveries?: boolean;
 }
 
 /** Loads the guide's root module, and notes what it passes to each `forRoot`, so that a recipe can add options. */
@@ -56,11 +60,13 @@ export function useGuideApplication() {
     return { relay, ...loadGuide() };
   });
 
-  async function start({ options = {}, imports = [], controllers = [], providers = [], without }: Pasted) {
+  async function start(pasted: Pasted) {
+    const { options, modules, imports = [], controllers = [], providers = [], without, keepsDeliveries } = pasted;
     const { calls, listOf, relay } = guide();
     const ownImports = listOf('imports').map((imported) => {
       const call = calls.find(({ result }) => result === imported);
-      return call ? configurable[call.name].forRoot({ ...call.options, ...options[call.name] }) : imported;
+      if (!call) return imported;
+      return modules?.[call.name] ?? configurable[call.name].forRoot({ ...call.options, ...options?.[call.name] });
     });
     const module = await Test.createTestingModule({
       imports: [...ownImports, ...imports, DeliveriesTestingModule],
@@ -70,7 +76,7 @@ export function useGuideApplication() {
     const app = fixture.keep(module.createNestApplication());
     await app.listen(0, '127.0.0.1');
     const tester = app.get(DeliveriesTester);
-    await tester.reset();
+    if (!keepsDeliveries) await tester.reset();
     return { app, url: await app.getUrl(), relay, tester, recorder: app.get(DeliveryRecorder) };
   }
 

@@ -28,13 +28,16 @@ import { Bounces } from './fragments/email-bounces';
 import { Welcome } from './fragments/email-handler';
 import { InvoiceStatus, Invoicing, transportFor } from './fragments/email-queue';
 import { Invoices } from './fragments/gave-up';
+import { configuredByName } from './fragments/handler-settings';
 import * as handlers from './fragments/handlers';
 import { Credits, store } from './fragments/inbox';
 import { erase } from './fragments/operations';
 import { CronController } from './fragments/serverless';
+import { audited } from './fragments/recording';
 import { Notices } from './fragments/webhook-events';
 import { useGuideApplication } from './guide-application';
 import { Account } from './guide/account.entity';
+import { AccountsService } from './guide/accounts.service';
 import { WarehouseChannel as GuideChannel } from './guide/warehouse.channel';
 import { Customer } from './guides/entities';
 import { NewsletterChannel } from './guides/newsletter.channel';
@@ -122,6 +125,26 @@ describe('recipes that add to the application', () => {
     await tester.drain();
 
     expect(await parse(relay.received('grace@customer.example'))).toMatchObject([{ text: 'Hello Ada!\n' }]);
+  });
+
+  it('takes back an email with a rollback, with either cure, unless it is sent outside', async () => {
+    const { app, recorder, tester } = guide();
+    const emails = app.get(EmailQueue);
+    const audit = { log: async (subject: string) => void (await emails.sendMail({ ...hello, subject })) };
+
+    const passed = app.get(DataSource).transaction(async (tx) => {
+      await emails.sendMail({ ...hello, subject: 'Passed' }, { tx });
+      throw new Error('Declined');
+    });
+    await expect(passed).rejects.toThrow('Declined');
+    const joined = recorder.transaction(async () => {
+      await audit.log('Joined');
+      await audited(recorder, audit, 'Outside');
+      throw new Error('Declined');
+    });
+    await expect(joined).rejects.toThrow('Declined');
+
+    expect(await tester.queuedEmails()).toMatchObject([{ subject: 'Outside' }]);
   });
 
   it('marks an invoice as sent after its email', async () => {
@@ -290,6 +313,45 @@ describe('recipes that change a part of the application', () => {
       'no-show': 1,
       quotes: 1,
     });
+  });
+
+  longTest('postpones one delivery without using an attempt', async () => {
+    const { recorder, tester } = await start({ providers: [Jobs] });
+    const rendering = jest.replaceProperty(handlers.render, 'isReady', false);
+    await recorder.emit(handlers.quoteAsked({ isImport: false }));
+    await tester.drain();
+    expect(await tester.recordedFor('quotes')).toMatchObject([{ status: 'pending', attempts: 0 }]);
+
+    rendering.restore();
+    await tester.drain({ until: '31s' });
+    expect(await tester.recordedFor('quotes')).toMatchObject([{ status: 'succeeded', attempts: 1 }]);
+  });
+
+  it('takes a handler’s settings from configuration', async () => {
+    const startWith = (concurrency: string) => {
+      process.env.INVOICE_CONCURRENCY = concurrency;
+      return start({ modules: { deliveries: configuredByName }, providers: [OwnHandlers] });
+    };
+
+    await expect(startWith('four')).rejects.toThrow(/invoice.*concurrency/);
+    const { recorder, tester } = await startWith('4');
+    await recorder.emit(orderPaid({ orderId: '1', accountId: 'ada' }));
+    expect(await tester.recordedFor('invoice')).toHaveLength(1);
+  });
+
+  longTest('leaves the events and emails of a seed script to the application', async () => {
+    const crm = fixture.keep(await startReceiver());
+    process.env.CRM_URL = crm.url;
+    const script = await start({ options: { deliveries: { run: [] } } });
+    await script.app.get(AccountsService).create('seeded', 'seeded@customer.example');
+    await script.app.close();
+    expect(await fixture.rows('true')).toMatchObject([{ attempts: 0 }, { attempts: 0 }]);
+
+    const { relay, tester } = await start({ keepsDeliveries: true });
+    await tester.settled();
+
+    expect(crm.requests).toHaveLength(1);
+    expect(relay.received('seeded@customer.example')).toHaveLength(1);
   });
 
   longTest('sends through a provider’s SDK, and finds the email of a bounce', async () => {

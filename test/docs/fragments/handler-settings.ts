@@ -1,14 +1,18 @@
-import { ConfigService } from '@nestjs/config';
+import { ConfigModule, ConfigService } from '@nestjs/config';
 import { DeliveriesModule, DeliveryHandler, type DeliveryWorkers, scheduled } from 'nest-deliveries';
 
-DeliveriesModule.forRootAsync({
-  inject: [ConfigService],
-  useFactory: (config: ConfigService) => ({
-    handlers: { byName: { invoice: { concurrency: config.get('INVOICE_CONCURRENCY') } } },
+export const [configuredByName] = [
+  DeliveriesModule.forRootAsync({
+    imports: [ConfigModule],
+    inject: [ConfigService],
+    useFactory: (config: ConfigService) => ({
+      handlers: { byName: { invoice: { concurrency: config.get('INVOICE_CONCURRENCY') } } },
+    }),
   }),
-});
+];
 
 DeliveriesModule.forRootAsync({
+  imports: [ConfigModule],
   inject: [ConfigService],
   useFactory: (config: ConfigService) => ({
     handlers: { byName: { 'daily-report': { schedule: { cron: config.get('REPORT_CRON') } } } },

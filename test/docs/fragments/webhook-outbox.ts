@@ -1,4 +1,4 @@
-import { Injectable } from '@nestjs/common';
+import { Injectable, Module } from '@nestjs/common';
 import type { WebhookOutbox } from 'nest-deliveries/webhooks';
 import {
   WebhookConfig,
@@ -18,8 +18,12 @@ export class Secrets {
   readonly signingKey = '';
 }
 
+@Module({ providers: [Secrets], exports: [Secrets] })
+class SecretsModule {}
+
 export function openOutbox(): void {
   WebhooksModule.forRootAsync({
+    imports: [SecretsModule],
     inject: [Secrets],
     useFactory: (secrets: Secrets) => ({
       keyring: new WebhookKeyring(new WebhookStorageKey('storage-2026-09', secrets.storageKey)),
