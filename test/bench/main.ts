@@ -1,11 +1,12 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { libraryVersion } from '../../libs/options/src';
 import { readArguments, usage, type Arguments } from './arguments';
 import type { Ratios, Report } from './part';
 import { parts } from './parts/parts';
 import { withLibrariesOf } from './queue/builds';
 import { Stage } from './queue/stage';
-import { machine, type Result } from './report/result';
+import { joined, machine, type Result, type RunSummary } from './report/result';
 import { textReport } from './report/text-report';
 import { writeDocs } from './report/write-docs';
 
@@ -48,18 +49,18 @@ async function measure({ names, quick, rounds, kinds, rates, setUps, peers, ...g
   } finally {
     await stage.close();
   }
-  const result: Result = {
-    at: new Date().toISOString(),
+  const endedAt = new Date().toISOString();
+  const summary: RunSummary = {
+    date: endedAt.slice(0, 10),
+    version: libraryVersion,
     command: ['npm run bench --', ...process.argv.slice(2)].join(' '),
+    parts: [...new Set(measured.map(({ part }) => part))],
     seconds: Math.round((performance.now() - began) / 1_000),
-    machine: machine(),
-    server: stage.server,
-    contenders: stage.contenders,
-    ratios,
-    measured,
+    environment: { machine: machine(), server: stage.server, contenders: stage.contenders },
   };
+  const result: Result = { runs: [summary], ratios, measured };
   mkdirSync(folder, { recursive: true });
-  const file = join(folder, `${result.at.replaceAll(':', '-')}.json`);
+  const file = join(folder, `${endedAt.replaceAll(':', '-')}.json`);
   writeFileSync(file, `${JSON.stringify(result, null, 2)}\n`);
   progress(`the result is in ${file}`);
   if (failed.length > 0) {
@@ -74,21 +75,6 @@ const read = (files: string): Result =>
     .split(',')
     .map((file) => JSON.parse(readFileSync(file, 'utf8')) as Result)
     .reduce(joined);
-
-/**
- * Combines parts that ran one after the other; later results replace earlier ones. Machine and server details come from
- * the first.
- */
-const joined = (first: Result, second: Result): Result => ({
-  ...first,
-  command: `${first.command} && ${second.command}`,
-  seconds: first.seconds + second.seconds,
-  ratios: { ...first.ratios, ...second.ratios },
-  measured: [
-    ...first.measured.filter(({ part }) => !second.measured.some((row) => row.part === part)),
-    ...second.measured,
-  ],
-});
 
 function progress(line: string): void {
   process.stderr.write(`${new Date().toISOString().slice(11, 19)}  ${line}\n`);

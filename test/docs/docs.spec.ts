@@ -2,13 +2,13 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { checkTemplateFolder } from 'nest-deliveries/email';
 import packageJson from '../../package.json';
-import type { Result } from '../bench/report/result';
+import { type Result, runsOf } from '../bench/report/result';
 import { diskCells, walCells } from '../bench/report/sizing';
 import { adminFilterCells, adminRouteCells } from './admin-routes';
 import { messageKinds } from './email/message-kinds';
 import { applyBlock, fileOf, guideBlocks, guidePages, withoutIndent } from './guide-blocks';
 import { handlerOptionCells } from './handler-options';
-import { cellsOf, headlineFigures, headlineParts } from './headline-figures';
+import { cellsOf, headlineFigures, headlineLines } from './headline-figures';
 import { documentedOptions, optionRows, uncommented } from './option-tables';
 
 const root = resolve(__dirname, '../..');
@@ -154,10 +154,7 @@ test('the table of figures in the README is generated from one run of the benchm
   const cells = headlineFigures(result);
   expect(generatedTable('README.md', 'figures', cells)).toEqual(cells);
 
-  // A later run replaces the parts that it has measured. One without `--only` has measured all.
-  const runs = result.command.split(' && ').map((command) => /--only (\S+)/.exec(command)?.[1]!.split(','));
-  const runOf = (part: string) => runs.findLastIndex((parts) => parts?.includes(part) ?? true);
-  expect(new Set(headlineParts.map(runOf)).size).toBe(1);
+  expect(runsOf(result, ...headlineLines)).toHaveLength(1);
 });
 
 test.each([

@@ -1,6 +1,6 @@
 import { medianOf, rounded, roundsOf } from '../bench/part';
 import { batchBacklogs, untuned } from '../bench/parts/batches';
-import { realAtRate, realBacklog } from '../bench/parts/real-work';
+import { defaultJobs, realAtRate, realBacklog } from '../bench/parts/real-work';
 import { graphile, notified } from '../bench/parts/shops';
 import type { Result } from '../bench/report/result';
 
@@ -21,8 +21,8 @@ const rows = [
   ['A backlog of empty jobs', batchBacklogs.empty, 'rate'],
 ] as const;
 
-/** The parts of the bench that measure those rows. */
-export const headlineParts = ['emails', 'jobs', 'batches'];
+/** The lines of the bench that the README and the real work of the manual show, which must come from one run. */
+export const headlineLines = [...rows.map(([, what]) => what), realBacklog('ordered jobs'), realBacklog(defaultJobs)];
 
 /** The cells of a Markdown table, with its head. */
 export const cellsOf = (table: string): string[][] =>

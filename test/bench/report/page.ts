@@ -67,7 +67,7 @@ const delayAndCpu = (rate: number): Row[] =>
  * every result.
  */
 export function page(result: Result): string {
-  const compared = (title: string, rows: readonly Row[]): string => comparison(title, queues, rows, result.measured);
+  const compared = (title: string, rows: readonly Row[]): string => comparison(title, queues, rows, result);
 
   return `# Benchmarks
 
@@ -86,14 +86,14 @@ One process with TypeORM stores orders, each in a transaction with an email or a
 and every queue runs 20 at once. The call is the time in \`sendMail\` or \`record\`. The delay runs from that call until the relay has the email, or the job starts.
 A backlog of 400 is measured from its commit.${loadWarning(result)}
 
-${comparison('Emails of 30 kB', realWorkQueues, realWorkRows('emails'), result.measured)}
+${comparison('Emails of 30 kB', realWorkQueues, realWorkRows('emails'), result)}
 
 All queues send through the same pooled nodemailer, to a relay that takes 100 ms. Only this package encrypts the stored emails.
 The untuned graphile-worker has its defaults, so it neither locks jobs ahead nor gathers their completions.
 
-${comparison('Jobs of 50 ms', realWorkQueues, [...realWorkRows('jobs'), defaultJobsRow], result.measured)}
+${comparison('Jobs of 50 ms', realWorkQueues, [...realWorkRows('jobs'), defaultJobsRow], result)}
 
-${comparison('With 100 ordering keys', realWorkQueues, realWorkRows('ordered jobs'), result.measured)}
+${comparison('With 100 ordering keys', realWorkQueues, realWorkRows('ordered jobs'), result)}
 
 We run 20 at once with \`concurrency: 11\`. By default a handler gets 18, or 15 if a job takes over a second, so that another can start at once.
 
@@ -148,7 +148,7 @@ ${comparison(
     { label: 'Transactional jobs per second', what: batchBacklogs.transactional, figure: 'rate' },
     { label: 'Transactional job: CPU time, µs', what: batchBacklogs.transactional, figure: total },
   ],
-  result.measured,
+  result,
 )}
 
 Our batches have 500 empty jobs, and those of pg-boss have 1,000. A transactional job updates a row in the transaction that completes it. In batches, both queues update the rows of 100 such jobs in one statement.
@@ -183,7 +183,9 @@ npm run bench -- --quick --docs
 - CPU time leaves out vacuum and the later deletion of old rows.
 - This package has its default options. [The other queues are tuned](../../test/bench/results.md#settings-of-the-queues), and only sign and post their webhooks.
 
-${environment(result)}
+The tables come from these runs. [The result](../performance/result.json) has their commands and all rounds.
+
+${runsTable(result)}
 `;
 }
 
@@ -195,8 +197,8 @@ function loadWarning({ measured }: Result): string {
 }
 
 /** The section on a held snapshot, if the result has its figures. */
-function backupSection({ measured }: Result): string {
-  if (!measured.some(({ what }) => what === backupPeriods.end)) return '';
+function backupSection(result: Result): string {
+  if (!result.measured.some(({ what }) => what === backupPeriods.end)) return '';
   const figures = { p50: 'Median delay, ms', p99: '99th percentile, ms', [total]: 'CPU time, µs' };
   const rows = Object.entries(figures).flatMap(([figure, label]) => [
     { label: `${label}: before`, what: backupPeriods.before, figure },
@@ -208,27 +210,22 @@ function backupSection({ measured }: Result): string {
 A backup or a long report holds a snapshot. Until it ends, PostgreSQL can't remove the old row versions that a queue leaves behind, and workers have to step over them.
 Here, one process stores orders, and a separate worker runs an empty handler for each. The table compares the 20 seconds before a snapshot with the last 20 of its three minutes.
 
-${comparison('300 per second', queues, rows, measured)}
+${comparison('300 per second', queues, rows, result)}
 `;
 }
 
-function environment({ at, command, seconds, machine, server, contenders, measured }: Result): string {
-  // The careful sender's table states its own load.
-  const others = othersOf(measured.filter(({ part }) => part !== 'careful' && part !== 'life'));
-  const runs = command.split(' && ').length;
-  const origin =
-    runs === 1
-      ? code(command)
-      : `joined from ${runs} runs of some parts each, which [the result](../performance/result.json) lists`;
-  return table(
-    ['Run', `${at.slice(0, 10)}, ${origin},  ${Math.round(seconds / 60)} minutes`],
-    [
-      ['Machine', `${machine.cores} cores of ${machine.cpu}, ${machine.memoryGiB} GiB, ${machine.system}`],
-      ['Other processes', `${rounded(others.median)} cores busy (median of all runs), ${rounded(others.most)} at most`],
-      ['PostgreSQL', list(server)],
-      ['Packages', list(contenders)],
-    ],
-  );
+/** The machine, the server and the compared packages of each run. */
+function runsTable({ runs, measured }: Result): string {
+  const rows = runs.map(({ version, date, parts, environment }) => {
+    // The careful sender's table states its own load, and `life` counts only bytes.
+    const timedParts = parts.filter((part) => part !== 'careful' && part !== 'life');
+    const load = rounded(othersOf(measured.filter(({ part }) => timedParts.includes(part))).median);
+    if (!environment) return [version, date, load, 'Not recorded', '–'];
+    const { machine, server, contenders } = environment;
+    const hardware = `${machine.cores} cores of ${machine.cpu}, ${machine.memoryGiB} GiB, ${machine.system}`;
+    return [version, date, load, hardware, list({ ...contenders, ...server })];
+  });
+  return table(['Version', 'Date', 'Other load, cores', 'Machine', 'Packages and PostgreSQL'], rows);
 }
 
 const list = (entries: Readonly<Record<string, string>>): string =>

@@ -3,20 +3,54 @@ import { type Goal, type GoalName, goals, minRatioToRelease } from '../goals';
 import { medianOf, OTHERS, type Measurement, pairedRatios, type Ratios, roundsOf } from '../part';
 import { before, total } from '../parts/shops';
 
-/** The result of a run, as printed by `--json`. */
+/** The result of one run, as printed by `--json`, or of several that `--from` has joined. */
 export interface Result {
-  /** End of the run. */
-  readonly at: string;
+  /** Oldest first. Each part belongs to one of them. */
+  readonly runs: readonly RunSummary[];
+  readonly ratios: Ratios;
+  readonly measured: readonly (Measurement & { readonly part: string })[];
+}
+
+export interface RunSummary {
+  /** The day on which the run ended. */
+  readonly date: string;
+  /** The version of this package. */
+  readonly version: string;
   /** The command line. */
   readonly command: string;
+  readonly parts: readonly string[];
   readonly seconds: number;
+  /** Missing if the run hasn't recorded it. */
+  readonly environment?: Environment;
+}
+
+export interface Environment {
   readonly machine: Machine;
   readonly server: Readonly<Record<string, string>>;
   /** Versions of the compared packages and of the Node version that all contenders ran on. */
   readonly contenders: Readonly<Record<string, string>>;
-  readonly ratios: Ratios;
-  readonly measured: readonly (Measurement & { readonly part: string })[];
 }
+
+/** Combines two results. A part of the second replaces that of the first. */
+export function joined(first: Result, second: Result): Result {
+  const isKept = (part: string): boolean => !second.runs.some(({ parts }) => parts.includes(part));
+  const earlierRuns = first.runs.map((run) => ({ ...run, parts: run.parts.filter(isKept) }));
+  return {
+    runs: [...earlierRuns.filter(({ parts }) => parts.length > 0), ...second.runs],
+    ratios: { ...first.ratios, ...second.ratios },
+    measured: [...first.measured.filter(({ part }) => isKept(part)), ...second.measured],
+  };
+}
+
+/** Returns the runs that have measured these lines. */
+export function runsOf({ runs, measured }: Result, ...lines: readonly string[]): RunSummary[] {
+  const rows = measured.filter(({ what }) => lines.includes(what));
+  return runs.filter(({ parts }) => rows.some(({ part }) => parts.includes(part)));
+}
+
+/** Returns the versions on which these lines were measured, for the head of their table. */
+export const versionsOf = (result: Result, ...lines: readonly string[]): string =>
+  [...new Set(runsOf(result, ...lines).map(({ version }) => version))].join(' and ');
 
 export interface Machine {
   readonly cores: number;

@@ -2,7 +2,7 @@ import { mediansIn } from '../part';
 import { onDisk } from '../parts/disk';
 import { compressed, wholeLife, withoutHistory } from '../parts/life';
 import type { Work } from '../queue/contender';
-import type { Result } from './result';
+import { type Result, versionsOf } from './result';
 
 /** The bytes of one job, by the retention that decides how long they stay. */
 export interface BytesOnDisk {
@@ -46,15 +46,22 @@ export function diskCells(result: Result): string[][] {
       gigabytes(delivery * succeeded + message * keep + event * (succeeded + events), 0),
     ),
   ]);
-  return [['Retention', 'A million jobs a day', 'A million webhooks a day'], ...rows];
+  return [
+    [
+      `Retention (measured on ${versionsOf(result, onDisk('handlers'))})`,
+      'A million jobs a day',
+      'A million webhooks a day',
+    ],
+    ...rows,
+  ];
 }
 
 /** The table of WAL in docs/operations/sizing.md, with its head. */
-export function walCells({ measured }: Result): string[][] {
+export function walCells(result: Result): string[][] {
   const walOf = (work: Work['kind'], contender: string): string =>
-    gigabytes(mediansIn(measured)(wholeLife(work), contender, 'WAL'), 1);
+    gigabytes(mediansIn(result.measured)(wholeLife(work), contender, 'WAL'), 1);
   return [
-    ['A million a day', 'WAL a day'],
+    ['A million a day', `WAL a day (measured on ${versionsOf(result, wholeLife('handlers'))})`],
     ['Jobs', walOf('handlers', 'ours')],
     ['Jobs [without a history](#many-small-jobs)', walOf('handlers', withoutHistory)],
     ['Webhooks', walOf('webhooks', 'ours')],

@@ -1,4 +1,5 @@
-import { type Measurement, medianOf, pairedRatios, rounded, roundsOf } from '../part';
+import { medianOf, pairedRatios, rounded, roundsOf } from '../part';
+import { type Result, versionsOf } from './result';
 
 /** A figure that all queues are compared by. Lower is better, except for a rate. */
 export interface Row {
@@ -30,14 +31,15 @@ function winnerOf(contenders: readonly (readonly number[])[], isHigherBetter: bo
  * queues have their paired ratio to ours instead, unless there was only one round. A queue that won every round is
  * bold.
  *
- * @param queues the headings, by contender. Ours is the first
+ * @param queues the headings, by contender. Ours is the first, and gets its version
  */
 export function comparison(
   title: string,
   queues: Readonly<Record<string, string>>,
   rows: readonly Row[],
-  measured: readonly Measurement[],
+  result: Result,
 ): string {
+  const { measured } = result;
   const shown = Object.keys(queues).filter((contender) =>
     rows.some(({ what, figure }) => roundsOf(measured, what, contender, figure).length > 0),
   );
@@ -53,7 +55,9 @@ export function comparison(
     );
     return [[label, ...texts.map((text, index) => (index === winner ? `**${text}**` : text))]];
   });
-  return table([title, ...shown.map((contender) => queues[contender]!)], cells);
+  const [ourHeading, ...otherHeadings] = shown.map((contender) => queues[contender]!);
+  const versions = versionsOf(result, ...rows.map(({ what }) => what));
+  return table([title, `${ourHeading} ${versions}`, ...otherHeadings], cells);
 }
 
 /** Two columns in the form of {@link comparison}, without a winner. A row whose first figure wasn't measured is left out. */

@@ -4,7 +4,8 @@ import { judge, othersOf, ratiosToRelease, type Result } from './result';
 import { ratioWithRange } from './tables';
 
 /** The result for a terminal: medians with their spread, then the ratios with their goals. */
-export function textReport({ measured, ratios, seconds }: Result): string {
+export function textReport({ measured, ratios, runs }: Result): string {
+  const seconds = runs.reduce((sum, run) => sum + run.seconds, 0);
   const named = measured.filter(({ unit }) => unit !== undefined);
   const blocks = [...new Set(named.map(({ what }) => what))].map((what) =>
     [what, ...named.filter((row) => row.what === what).map((row) => `  ${measurementLine(row, measured)}`)].join('\n'),
