@@ -9,8 +9,17 @@ import {
   Post,
   RequestMethod,
 } from '@nestjs/common';
-import { signStandard, StandardSecret, VerifyWebhook, WebhooksModule } from 'nest-deliveries/webhooks';
+import { DeliveryHandler } from 'nest-deliveries';
+import {
+  received,
+  signStandard,
+  StandardSecret,
+  VerifyWebhook,
+  WebhookKeyring,
+  WebhooksModule,
+} from 'nest-deliveries/webhooks';
 import { randomBytes } from 'node:crypto';
+import { buffer } from 'node:stream/consumers';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { useApp } from '../../support/fixture';
 import { createHttpApp, type Platform, platforms } from '../../support/http-platforms';
@@ -18,8 +27,11 @@ import { firstInCi } from '../../support/long-run';
 
 const fixture = useApp({ database: 'shared' });
 const secret = new StandardSecret(`whsec_${randomBytes(32).toString('base64')}`);
+const keyring = WebhookKeyring.from(`1:${randomBytes(32).toString('base64')}`);
 /** Above the 100 kB that Express parses by default. */
 const largeLength = 150_000;
+/** Above the default `limit` of a sender. */
+const oversizeLength = 1_500_000;
 
 @Controller('hooks')
 class Hooks {
@@ -37,11 +49,21 @@ class Hooks {
   }
 }
 
+class Payments {
+  @DeliveryHandler(received('bank'), { name: 'payments' })
+  book(): void {}
+}
+
+/** Answers with the number of bytes that it could read. Like a proxy, it has `next` for errors. */
+function countBytes(request: any, response: any, next: (error: unknown) => void): void {
+  buffer(request).then(({ length }) => response.send(`${length} bytes`), next);
+}
+
 type Routes = Parameters<ReturnType<MiddlewareConsumer['apply']>['forRoutes']>[0];
 
 async function start(platform: Platform, routes: Routes, addRoutes?: (instance: any) => void) {
   let passedCount = 0;
-  @Module({ controllers: [Hooks] })
+  @Module({ controllers: [Hooks], providers: [Payments] })
   class Shop implements NestModule {
     configure(consumer: MiddlewareConsumer): void {
       const count = (_request: unknown, _response: unknown, next: () => void): void => {
@@ -49,18 +71,20 @@ async function start(platform: Platform, routes: Routes, addRoutes?: (instance: 
         next();
       };
       consumer.apply(count).forRoutes(routes);
+      consumer.apply(countBytes).forRoutes({ path: 'hooks/proxied', method: RequestMethod.POST });
     }
   }
-  const imports = [WebhooksModule.forRoot({ receive: { partner: { standard: [secret] } } }), Shop];
+  const receive = { partner: { standard: [secret] }, bank: { standard: [secret], path: 'hooks/bank' } };
+  const imports = [WebhooksModule.forRoot({ keyring, receive }), Shop];
   const module = await compileDeliveriesApp(fixture.database.url, [], { run: [], imports });
   const app = fixture.keep(createHttpApp(module, platform, { logger: false, forceCloseConnections: true }));
   addRoutes?.(app.getHttpAdapter().getInstance());
   await app.listen(0, '127.0.0.1');
 
-  async function post(path: string, length: number): Promise<string> {
+  async function post(path: string, length: number, type = 'application/json'): Promise<string> {
     const body = Buffer.from(JSON.stringify({ note: 'x'.repeat(length) }));
     const message = { id: randomBytes(8).toString('hex'), timestamp: Math.floor(Date.now() / 1_000), body };
-    const headers = { 'content-type': 'application/json', ...signStandard([secret], message) };
+    const headers = { 'content-type': type, ...signStandard([secret], message) };
     const response = await fetch(`${await app.getUrl()}/hooks/${path}`, { method: 'POST', headers, body });
     return response.ok ? await response.text() : String(response.status);
   }
@@ -87,4 +111,30 @@ it("leaves earlier routes of the application to Express's parser", async () => {
 
   expect([await post('own', 5), await post('own', largeLength)]).toEqual(['own 5', '413']);
   expect(await post('plain', 5)).toBe('read early: false');
+});
+
+it("does not apply a sender's limit to a route or a middleware that answers instead of the controller", async () => {
+  const { post } = await start('express', Hooks, (express) => express.post('/hooks/upload', countBytes));
+
+  expect(await post('upload', oversizeLength, 'text/plain')).toBe('1500011 bytes');
+  expect(await post('proxied', oversizeLength, 'text/plain')).toBe('1500011 bytes');
+  expect(await post('partner', oversizeLength, 'text/plain')).toBe('413');
+});
+
+it("parses the body for a route of the application that passes it on to a sender's path", async () => {
+  const notes: unknown[] = [];
+  const { post } = await start('express', Hooks, (express) => {
+    express.use(
+      require('express').json({
+        verify: (request: object, _response: unknown, rawBody: Buffer) => Object.assign(request, { rawBody }),
+      }),
+    );
+    express.all('/hooks/:source', (request: any, _response: unknown, next: () => void) => {
+      notes.push(request.body.note);
+      next();
+    });
+  });
+
+  expect(await post('bank', 5)).toContain('stored');
+  expect(notes).toEqual(['xxxxx']);
 });

@@ -4,7 +4,7 @@ import { DeliveriesLogger } from '../../../../options/src';
 import { servedPath } from '../../../../pages/src';
 import { WebhookConfigurationError } from '../../core/errors';
 import { markRoute } from '../verify/early-bodies';
-import { ExpressRouter } from '../verify/express-router';
+import { ExpressRouter, stackOf } from '../verify/express-router';
 import { readFastifyBodies } from '../verify/fastify-bodies';
 import { MiddlewareBodies } from '../verify/middleware-bodies';
 import { PlatformNodeRouter } from '../verify/platform-node-router';
@@ -29,6 +29,8 @@ export class InboxRoutes {
   private adapter: AbstractHttpAdapter | undefined;
   /** The router, if the adapter is that of `@nestjs/platform-node`. */
   private nodeRouter: PlatformNodeRouter | undefined;
+  /** What the application has added to Express directly, as opposed to the middleware and routes of its modules. */
+  private expressLayers: ReadonlySet<unknown> = new Set();
 
   constructor(
     private readonly host: HttpAdapterHost,
@@ -52,7 +54,8 @@ export class InboxRoutes {
     const type = adapter.getType();
     if (type === 'fastify') readFastifyBodies(adapter.getInstance());
     else if (type === 'node') this.nodeRouter = new PlatformNodeRouter(adapter);
-    else if (type !== 'express') warnOfUnknownAdapter(type);
+    else if (type === 'express') this.expressLayers = new Set(stackOf(adapter.getInstance()));
+    else warnOfUnknownAdapter(type);
     requireDistinctPaths(senders);
     // Express takes the first route that matches, so `hooks/stripe` must come before `hooks/:tenant`.
     for (const sender of senders.toSorted((a, b) => (normalizedPath(a) < normalizedPath(b) ? -1 : 1))) {
@@ -76,7 +79,8 @@ export class InboxRoutes {
           `@DeliveryHandler(received('${unhandled.source}')), also to processes that only store.`,
       );
     }
-    const router = adapter.getType() === 'express' ? new ExpressRouter(adapter.getInstance()) : this.nodeRouter;
+    const router =
+      adapter.getType() === 'express' ? new ExpressRouter(adapter.getInstance(), this.expressLayers) : this.nodeRouter;
     if (router) new MiddlewareBodies(router, (source, refusal) => receivers.refuse(source, refusal)).install();
   }
 

@@ -14,20 +14,28 @@ export interface ExpressApp extends MiddlewareApp {
   readonly router: { readonly stack: Layer[] };
   /** The router of Express 4, where reading `router` throws. */
   readonly _router?: { readonly stack: Layer[] };
+  /** Only Express 4 has it. It creates `_router` for the first middleware or route. */
+  readonly lazyrouter?: unknown;
 }
+
+/** Returns the middleware and routes of an application, in the order in which they run. */
+export const stackOf = (app: ExpressApp): Layer[] => (app.lazyrouter ? app['_router']?.stack : app.router.stack) ?? [];
 
 /** The router of Express 4 and 5. Create it when all routes exist. */
 export class ExpressRouter implements MiddlewareRouter {
   /** The layers of the routes that are marked as webhook routes. */
   private readonly webhookLayers: readonly Layer[];
 
-  constructor(readonly app: ExpressApp) {
+  /** @param earlierLayers those that the application had added to Express before Nest added any route */
+  constructor(
+    readonly app: ExpressApp,
+    private readonly earlierLayers: ReadonlySet<unknown>,
+  ) {
     this.webhookLayers = this.stack.filter((layer) => layer.route && routeMarkFromHandler(lastRouteHandler(layer)));
   }
 
-  /** The middleware and routes of the application, in the order in which they run. */
   private get stack(): Layer[] {
-    return (this.app['_router'] ?? this.app.router).stack;
+    return stackOf(this.app);
   }
 
   useFirst(middleware: Handler): void {
@@ -50,8 +58,14 @@ export class ExpressRouter implements MiddlewareRouter {
       );
     };
     if (!this.webhookLayers.some(matchesRequest)) return undefined;
-    const first = this.stack.find((layer) => matchesRequest(layer) && answersRequests(layer));
-    return first && this.webhookLayers.includes(first) ? lastRouteHandler(first) : undefined;
+    const routes = this.stack.filter(matchesRequest);
+    const first = routes.find((layer) => this.earlierLayers.has(layer) || answersRequests(layer));
+    if (!first || !this.webhookLayers.includes(first)) return undefined;
+    const handler = lastRouteHandler(first);
+    // A middleware such as a proxy may answer instead. If it doesn't, a parser or the guard refuses the body.
+    const isBehindMiddleware = first !== routes[0];
+    const isTooLarge = Number(request.headers['content-length']) > routeMarkFromHandler(handler)!.limit;
+    return isBehindMiddleware && isTooLarge ? undefined : handler;
   }
 }
 
