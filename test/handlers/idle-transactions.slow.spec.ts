@@ -62,3 +62,10 @@ it('does not blame the setting if an administrator has ended the session', async
   expect(outcome).toMatchObject({ status: 'failed' });
   expect(fixture.warnings).toEqual([]);
 });
+
+it.each([
+  ['its cause has a message without a prototype', new RangeError('No.', { cause: { message: Object.create(null) } })],
+  ['it has no message', Object.assign(new RangeError(), { message: undefined })],
+])("stores the class of a handler's error if %s", async (_, error) => {
+  expect(await runOnce('pg', () => Promise.reject(error))).toMatchObject({ status: 'failed', error: 'RangeError' });
+});

@@ -41,5 +41,7 @@ export function reportServerTimeout(handler: string, thrown: unknown, connection
 const settingThatCaused = (error: unknown): string | undefined =>
   Object.entries(settingsByState).find(([state]) => hasSqlState(error, state))?.[1];
 
-const isOfClosedConnection = (error: unknown): boolean =>
-  closedConnectionPattern.test(String(propertyOf(error, 'message')));
+function isOfClosedConnection(error: unknown): boolean {
+  const message = propertyOf(error, 'message');
+  return typeof message === 'string' && closedConnectionPattern.test(message);
+}
