@@ -236,6 +236,22 @@ it('only during a catch-up, a refused job whose backoff would pass its maxAge ge
   expect(await fixture.rows(`last_error = '529' AND due_at < created_at + interval '11 min'`)).toHaveLength(1);
 });
 
+it('a backoff that would pass maxAge is also shortened if all early attempts have failed', async () => {
+  const app = await start({ maxAge: '1170s' });
+  await fail(app, range(3));
+  await recover(app, (number) => retry(number === 11 ? 529 : 503));
+  await until('an early attempt has failed', async () => {
+    return (await fixture.rows('attempts = 2 AND claim_token IS NULL')).length > 0;
+  });
+
+  // This makes each backoff almost 20 minutes.
+  jest.spyOn(Math, 'random').mockReturnValue(0.999);
+  await emit(app, [11]);
+  await until('the job is refused', async () => (await fixture.rows(`last_error = '529'`)).length === 1);
+
+  expect(await fixture.rows(`last_error = '529'`)).toMatchObject([{ status: 'pending' }]);
+});
+
 it('stops when the receiver fails again, and goes on after its next success', async () => {
   const app = await start();
   await fail(app, range(30));

@@ -140,9 +140,7 @@ export class Finisher {
     const decisions: Decision[] = [];
     // Retries that can share calls get the same jitter, so that they fall due together.
     let jitter: number | undefined;
-    for (const [index, claim] of claims.entries()) {
-      if (result.outcomes[index]!.type === 'succeeded') this.catchUps.addSuccess(claim);
-    }
+    for (const claim of claims) this.catchUps.add(claim);
     const isCatchingUp = this.catchUps.has(call.channel.name);
     for (const [index, claim] of claims.entries()) {
       const outcome = result.outcomes[index]!;

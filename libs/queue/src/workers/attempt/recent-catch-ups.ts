@@ -12,11 +12,8 @@ export class RecentCatchUps {
   /** The `performance.now()` until which each channel counts as catching up. */
   private readonly endsAt = new Map<string, number>();
 
-  /**
-   * Takes note of a success. Only a regular attempt counts that has come before the end of its random backoff. Early
-   * failures don't, or bad payloads would give each other further attempts before their `maxAge`.
-   */
-  addSuccess(claim: Claim): void {
+  /** Takes note of an attempt. Only a regular one counts that has come before the end of its random backoff. */
+  add(claim: Claim): void {
     if (claim.backoffDueAt === null || claim.plannedAt !== null || claim.backoffDueAt <= databaseNow(claim)) return;
     this.endsAt.set(claim.delivery.channel, performance.now() + catchingUpMs);
   }
