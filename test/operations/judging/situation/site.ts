@@ -125,6 +125,9 @@ export class Site {
   async awaitRun(name: string): Promise<void> {
     const sql = `SELECT FROM deliveries.deliveries WHERE lane = $1 AND run_started_at > now() - interval '1 minute'`;
     await until(`${name} has run`, async () => (await this.database.query(sql, [name])).length > 0);
+    // Until a worker has looked at the lane again, the jump of the clock makes that look minutes overdue.
+    const overdue = `SELECT FROM deliveries.delivery_lanes WHERE lane = $1 AND look_at < now() - interval '10 s'`;
+    await until(`${name} is looked at`, async () => (await this.database.query(overdue, [name])).length === 0);
   }
 
   async catchUp(): Promise<void> {
