@@ -220,7 +220,6 @@ function runsTable({ runs, measured }: Result): string {
     // The careful sender's table states its own load, and `life` counts only bytes.
     const timedParts = parts.filter((part) => part !== 'careful' && part !== 'life');
     const load = rounded(othersOf(measured.filter(({ part }) => timedParts.includes(part))).median);
-    if (!environment) return [version, date, load, 'Not recorded', '–'];
     const { machine, server, contenders } = environment;
     const hardware = `${machine.cores} cores of ${machine.cpu}, ${machine.memoryGiB} GiB, ${machine.system}`;
     return [version, date, load, hardware, list({ ...contenders, ...server })];

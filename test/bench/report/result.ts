@@ -20,8 +20,7 @@ export interface RunSummary {
   readonly command: string;
   readonly parts: readonly string[];
   readonly seconds: number;
-  /** Missing if the run hasn't recorded it. */
-  readonly environment?: Environment;
+  readonly environment: Environment;
 }
 
 export interface Environment {
