@@ -334,6 +334,7 @@ describe('recipes that change a part of the application', () => {
     };
 
     await expect(startWith('four')).rejects.toThrow(/invoice.*concurrency/);
+    await expect(startWith('')).rejects.toThrow(/invoice.concurrency must be a whole number.*got ""/);
     const { recorder, tester } = await startWith('4');
     await recorder.emit(orderPaid({ orderId: '1', accountId: 'ada' }));
     expect(await tester.recordedFor('invoice')).toHaveLength(1);
