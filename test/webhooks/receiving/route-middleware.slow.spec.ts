@@ -19,7 +19,9 @@ import {
   WebhooksModule,
 } from 'nest-deliveries/webhooks';
 import { randomBytes } from 'node:crypto';
+import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import { gzipSync } from 'node:zlib';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { useApp } from '../../support/fixture';
 import { createHttpApp, type Platform, platforms } from '../../support/http-platforms';
@@ -85,10 +87,15 @@ async function start(platform: Platform, routes: Routes, addRoutes?: (instance: 
     const body = Buffer.from(JSON.stringify({ note: 'x'.repeat(length) }));
     const message = { id: randomBytes(8).toString('hex'), timestamp: Math.floor(Date.now() / 1_000), body };
     const headers = { 'content-type': type, ...signStandard([secret], message) };
-    const response = await fetch(`${await app.getUrl()}/hooks/${path}`, { method: 'POST', headers, body });
+    return send(path, headers, body);
+  }
+
+  async function send(path: string, headers: Record<string, string>, body: any): Promise<string> {
+    const request = { method: 'POST', headers, body, duplex: 'half' as const };
+    const response = await fetch(`${await app.getUrl()}/hooks/${path}`, request);
     return response.ok ? await response.text() : String(response.status);
   }
-  return { post, passedCount: () => passedCount };
+  return { post, send, passedCount: () => passedCount };
 }
 
 describe.each(firstInCi(platforms))('on %s', (platform) => {
@@ -119,6 +126,34 @@ it("does not apply a sender's limit to a route or a middleware that answers inst
   expect(await post('upload', oversizeLength, 'text/plain')).toBe('1500011 bytes');
   expect(await post('proxied', oversizeLength, 'text/plain')).toBe('1500011 bytes');
   expect(await post('partner', oversizeLength, 'text/plain')).toBe('413');
+});
+
+describe('a body whose Content-Length shows no reason to refuse it', () => {
+  const oversize = randomBytes(oversizeLength);
+  const compressible = Buffer.alloc(oversizeLength);
+
+  describe.each([
+    { name: 'too large and chunked', wire: oversize, isChunked: true, status: '413' },
+    { name: 'too large when unpacked', wire: gzipSync(compressible), encoding: 'gzip', status: '413' },
+    {
+      name: 'too large when a part is unpacked',
+      wire: gzipSync(Buffer.concat([compressible, oversize])),
+      encoding: 'gzip',
+      isChunked: true,
+      status: '413',
+    },
+    { name: 'wrongly compressed', wire: Buffer.from('no gzip'), encoding: 'gzip', status: '400' },
+  ])('and that is $name', ({ wire, encoding = 'identity', isChunked, status }) => {
+    it('reaches a middleware that answers whole, and is refused behind one that passes it on', async () => {
+      const { send } = await start('express', Hooks);
+      const headers = { 'content-type': 'text/plain', 'content-encoding': encoding };
+      const body = () => (isChunked ? Readable.from([wire]) : wire);
+
+      expect(await send('proxied', headers, body())).toBe(`${wire.length} bytes`);
+      expect(await send('partner', headers, body())).toBe(status);
+      expect(await send('partner', { ...headers, 'content-type': 'application/json' }, body())).toBe(status);
+    });
+  });
 });
 
 it("parses the body for a route of the application that passes it on to a sender's path", async () => {

@@ -51,22 +51,22 @@ export class ExpressRouter implements MiddlewareRouter {
   }
 
   findWebhookHandler(request: RoutedRequest): Handler | undefined {
-    const matchesRequest = (layer: Layer): boolean => {
-      const { methods } = layer.route ?? {};
-      return Boolean(
-        methods && (methods['_all'] || methods[request.method.toLowerCase()]) && layer.match(request.path),
-      );
-    };
-    if (!this.webhookLayers.some(matchesRequest)) return undefined;
-    const routes = this.stack.filter(matchesRequest);
+    if (!this.webhookLayers.some((layer) => routeMatches(layer, request))) return undefined;
+    const routes = this.stack.filter((layer) => routeMatches(layer, request));
     const first = routes.find((layer) => this.earlierLayers.has(layer) || answersRequests(layer));
-    if (!first || !this.webhookLayers.includes(first)) return undefined;
-    const handler = lastRouteHandler(first);
-    // A middleware such as a proxy may answer instead. If it doesn't, a parser or the guard refuses the body.
-    const isBehindMiddleware = first !== routes[0];
-    const isTooLarge = Number(request.headers['content-length']) > routeMarkFromHandler(handler)!.limit;
-    return isBehindMiddleware && isTooLarge ? undefined : handler;
+    return first && this.webhookLayers.includes(first) ? lastRouteHandler(first) : undefined;
   }
+
+  isBehindRouteMiddleware(request: RoutedRequest): boolean {
+    const first = this.stack.find((layer) => routeMatches(layer, request));
+    return first !== undefined && !this.webhookLayers.includes(first);
+  }
+}
+
+/** Whether a layer is a route with a request's method and path. */
+function routeMatches(layer: Layer, request: RoutedRequest): boolean {
+  const { methods } = layer.route ?? {};
+  return Boolean(methods && (methods['_all'] || methods[request.method.toLowerCase()]) && layer.match(request.path));
 }
 
 /** Returns the last handler of an Express route, which is the one that responds. */

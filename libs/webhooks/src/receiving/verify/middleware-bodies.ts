@@ -30,6 +30,8 @@ export interface MiddlewareRouter {
   wrapMiddleware(namePattern: RegExp, wrap: (middleware: Handler) => Handler): void;
   /** Returns the handler of the route that will serve a request, if that is a webhook route. */
   findWebhookHandler(request: RoutedRequest, response: ServerResponse): Handler | undefined;
+  /** Whether a middleware that is registered as a route comes before a request's webhook route, and may answer instead. */
+  isBehindRouteMiddleware?(request: RoutedRequest): boolean;
 }
 
 /** Matches the `type` of the body-parser errors that must not reject a webhook with a valid signature. */
@@ -85,9 +87,12 @@ export class MiddlewareBodies {
   /** Reads the body of a webhook request, and then passes the request on or refuses it. */
   private async read(handler: Handler, route: EarlyRoute, ...[request, response, next]: Parameters<Handler>) {
     const isParsedByHost = request.readableEnded && 'body' in request;
-    const body = await readBodyEarly(request, response, route);
-    // A refused request skips the parsers, which would wait for the rest of the body.
+    const defersRefusal = this.router.isBehindRouteMiddleware?.(request) ?? false;
+    const body = await readBodyEarly(request, response, route, defersRefusal);
     if (body instanceof Refusal) {
+      // A middleware such as a proxy may answer instead. If it doesn't, a parser or the guard refuses the body.
+      if (defersRefusal) return next();
+      // A refused request skips the parsers, which would wait for the rest of the body.
       return route.isOwn ? handler(request, response, next) : next(this.refuse(route.source, body));
     }
     // The route reports that the bytes are gone.

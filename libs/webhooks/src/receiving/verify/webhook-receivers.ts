@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { setImmediate } from 'node:timers/promises';
 import { WebhookConfigurationError } from '../../core/errors';
 import { joinedHeaders } from './custom-scheme';
-import { earlyBodies } from './early-bodies';
+import { deferredRefusals, earlyBodies } from './early-bodies';
 import { findBody, getRawHeaders } from './host-request';
 import { Refusal } from './refusal';
 import { SenderLog } from './sender-log';
@@ -134,7 +134,10 @@ async function readRawBody(request: PlatformRequest, limit: number): Promise<Buf
   const hasRawBody = Buffer.isBuffer(request.rawBody) && request.rawBody.length > 0;
   const known =
     hasRawBody && (!earlyBody || earlyBody instanceof WebhookConfigurationError) ? request.rawBody : earlyBody;
-  const found = known ?? (await findBody(incoming, limit, request.rawBody).finally(() => incoming.resume()));
+  const found =
+    known ??
+    deferredRefusals.get(incoming) ??
+    (await findBody(incoming, limit, { rawBody: request.rawBody }).finally(() => incoming.resume()));
   if (found instanceof Error) throw found;
   const body = 'bytes' in found ? found.bytes : found;
   if (body.length > limit) throw Refusal.tooLarge(limit);
