@@ -240,11 +240,20 @@ it.each([CacheForVisitorsAndTenants, AsyncCacheForVisitorsAndTenants])(
 );
 
 // Another process with the same store would find such an entry for each of its routes.
-it('stores nothing under a key without the URL if trackBy answers at once', async () => {
-  const cache = new CacheForVisitorsAndTenants();
-  const { read } = await start(cache);
+it.each([CacheForVisitorsAndTenants, AsyncCacheForVisitorsAndTenants])(
+  'stores nothing under a key without the URL with %p',
+  async (Interceptor) => {
+    const cache = new Interceptor();
+    const { read } = await start(cache);
 
-  await read('/api/webhooks/endpoints');
+    await read('/api/webhooks/endpoints');
 
-  expect([...cache.entries.keys()]).toEqual(['ada:/api/webhooks/endpoints']);
+    expect([...cache.entries.keys()]).toEqual(['ada:/api/webhooks/endpoints']);
+  },
+);
+
+it('warns at the start of an asynchronous trackBy, whose key it cannot learn in time', async () => {
+  const { warnings } = await start(new AsyncCacheForVisitorsAndTenants());
+
+  expect(warnings).toEqual([expect.stringMatching(/AsyncCacheForVisitorsAndTenants.*synchronous/)]);
 });

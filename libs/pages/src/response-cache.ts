@@ -22,8 +22,12 @@ const cacheKeyMetadata = 'cache_module:cache_key';
 /** The interceptors of each request that has passed a guard, until they ask {@link noKey} for the first time. */
 const cachesByRequest = new WeakMap<object, readonly CacheInterceptor[]>();
 
-/** The interceptors that have made a key in spite of {@link noKey} after they had made none for a guard. */
+/**
+ * The interceptors that {@link noKey} can't turn off. They have made a key in spite of it after they had made none for a
+ * guard, or their `trackBy` is asynchronous, so that `noKey` would learn too late what becomes of its result.
+ */
 const persistentCaches = new WeakSet<CacheInterceptor>();
+const isPersistent = (cache: CacheInterceptor): boolean => persistentCaches.has(cache);
 
 /** The interceptors that a warning has named. */
 const reportedCaches = new WeakSet<CacheInterceptor>();
@@ -41,17 +45,21 @@ function noKey(context: ExecutionContext): string | undefined {
   const request = context.switchToHttp().getRequest<{ url: string; originalUrl?: string }>();
   const caches = cachesByRequest.get(request) ?? [];
   cachesByRequest.delete(request);
-  // An interceptor whose `trackBy` throws stores nothing.
-  for (const cache of caches) noteIfPersistent(cache, context).catch(() => undefined);
-  return caches.some((cache) => persistentCaches.has(cache)) ? (request.originalUrl ?? request.url) : undefined;
+  for (const cache of caches) noteIfPersistent(cache, context);
+  return caches.some(isPersistent) ? (request.originalUrl ?? request.url) : undefined;
 }
 
-/** Notes a key that isn't a promise at once. A promised key is only noted in time for the next request. */
-async function noteIfPersistent(cache: CacheInterceptor, context: ExecutionContext): Promise<void> {
-  const key = cache.trackBy(context);
-  if (!(typeof key === 'string' ? key : await key)) return;
-  persistentCaches.add(cache);
-  warnOnce(cache);
+/** Notes an interceptor that returns a key, or the promise of one. */
+function noteIfPersistent(cache: CacheInterceptor, context: ExecutionContext): void {
+  try {
+    const key = cache.trackBy(context);
+    if (!key) return;
+    Promise.resolve(key).catch(() => undefined);
+    persistentCaches.add(cache);
+    warnOnce(cache);
+  } catch {
+    // An interceptor whose `trackBy` throws stores nothing.
+  }
 }
 
 /**
@@ -91,10 +99,10 @@ abstract class CacheGuard implements CanActivate, OnModuleInit {
     const metadata: unknown = Reflect.getOwnMetadata(cacheKeyMetadata, route);
     const isSetByApplication = (metadata ?? noKey) !== noKey;
     if (isSetByApplication) return;
-    this.isWithdrawn ||= this.caches.some((cache) => persistentCaches.has(cache));
+    // A `trackBy` without a key may need an earlier interceptor, and could then make one key of `noKey`.
+    if (!this.isWithdrawn && metadata !== noKey && !(await this.findCacheWithKey(context, isErrorAKey))) return;
+    this.isWithdrawn ||= this.caches.some(isPersistent);
     if (!this.isWithdrawn) {
-      // A `trackBy` without a key may need an earlier interceptor, and could then make one key of `noKey`.
-      if (metadata !== noKey && !(await this.findCacheWithKey(context, isErrorAKey))) return;
       Reflect.defineMetadata(cacheKeyMetadata, noKey, route);
       if (!(await this.findCacheWithKey(context, isErrorAKey))) return;
       this.isWithdrawn = true;
@@ -110,7 +118,9 @@ abstract class CacheGuard implements CanActivate, OnModuleInit {
   ): Promise<CacheInterceptor | undefined> {
     for (const cache of this.caches) {
       try {
-        if (await cache.trackBy(context)) return cache;
+        const key = cache.trackBy(context);
+        if (key instanceof Promise) persistentCaches.add(cache);
+        if (await key) return cache;
       } catch {
         if (isErrorAKey) return cache;
       }
@@ -125,8 +135,8 @@ function warnOnce(cache: CacheInterceptor): void {
   new DeliveriesLogger().warn(
     `The global interceptor ${cache.constructor.name} caches the routes of nest-deliveries. Their answers are stale, and ` +
       "a customer or operator gets another's data unless the key names the caller. Use @nestjs/cache-manager 3.1 or " +
-      'later, and let your own trackBy return undefined when super.trackBy does. Or bind the interceptor to your own ' +
-      'controllers with @UseInterceptors.',
+      'later, as a singleton. Your own trackBy must be synchronous, and return undefined when super.trackBy does. Or ' +
+      'bind the interceptor to your own controllers with @UseInterceptors.',
   );
 }
 
