@@ -19,7 +19,9 @@ import {
   WebhooksModule,
 } from 'nest-deliveries/webhooks';
 import { randomBytes } from 'node:crypto';
-import { Readable } from 'node:stream';
+import { once } from 'node:events';
+import { request as httpRequest } from 'node:http';
+import { PassThrough, Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
@@ -61,9 +63,19 @@ function countBytes(request: any, response: any, next: (error: unknown) => void)
   buffer(request).then(({ length }) => response.send(`${length} bytes`), next);
 }
 
+const sign = (body: Buffer) =>
+  signStandard([secret], { id: randomBytes(8).toString('hex'), timestamp: Math.floor(Date.now() / 1_000), body });
+
 type Routes = Parameters<ReturnType<MiddlewareConsumer['apply']>['forRoutes']>[0];
 
-async function start(platform: Platform, routes: Routes, addRoutes?: (instance: any) => void) {
+type Middleware = (request: any, response: any, next: () => void) => unknown;
+
+async function start(
+  platform: Platform,
+  routes: Routes,
+  addRoutes?: (instance: any) => void,
+  middleware: Middleware = (_request, _response, next) => next(),
+) {
   let passedCount = 0;
   @Module({ controllers: [Hooks], providers: [Payments] })
   class Shop implements NestModule {
@@ -72,7 +84,7 @@ async function start(platform: Platform, routes: Routes, addRoutes?: (instance: 
         passedCount += 1;
         next();
       };
-      consumer.apply(count).forRoutes(routes);
+      consumer.apply(count, middleware).forRoutes(routes);
       consumer.apply(countBytes).forRoutes({ path: 'hooks/proxied', method: RequestMethod.POST });
     }
   }
@@ -85,9 +97,7 @@ async function start(platform: Platform, routes: Routes, addRoutes?: (instance: 
 
   async function post(path: string, length: number, type = 'application/json'): Promise<string> {
     const body = Buffer.from(JSON.stringify({ note: 'x'.repeat(length) }));
-    const message = { id: randomBytes(8).toString('hex'), timestamp: Math.floor(Date.now() / 1_000), body };
-    const headers = { 'content-type': type, ...signStandard([secret], message) };
-    return send(path, headers, body);
+    return send(path, { 'content-type': type, ...sign(body) }, body);
   }
 
   async function send(path: string, headers: Record<string, string>, body: any): Promise<string> {
@@ -95,7 +105,15 @@ async function start(platform: Platform, routes: Routes, addRoutes?: (instance: 
     const response = await fetch(`${await app.getUrl()}/hooks/${path}`, request);
     return response.ok ? await response.text() : String(response.status);
   }
-  return { post, send, passedCount: () => passedCount };
+
+  /** Sends half of a body, and leaves the request open. */
+  async function stall(type: string) {
+    const headers = { 'content-type': type, 'content-length': 10 };
+    const request = httpRequest(`${await app.getUrl()}/hooks/partner`, { method: 'POST', headers });
+    request.on('error', () => undefined).write('12345');
+    return request;
+  }
+  return { server: app.getHttpServer(), post, send, stall, passedCount: () => passedCount };
 }
 
 describe.each(firstInCi(platforms))('on %s', (platform) => {
@@ -153,6 +171,88 @@ describe('a body whose Content-Length shows no reason to refuse it', () => {
       expect(await send('partner', headers, body())).toBe(status);
       expect(await send('partner', { ...headers, 'content-type': 'application/json' }, body())).toBe(status);
     });
+  });
+});
+
+describe('a middleware in front of a route on Express', () => {
+  const json = { 'content-type': 'application/json' };
+  const note = Buffer.from(JSON.stringify({ note: 'x'.repeat(largeLength) }));
+
+  it('can answer before a body has arrived that no parser wants', async () => {
+    const { stall } = await start('express', Hooks, undefined, (_request, response) => response.sendStatus(403));
+
+    const request = await stall('text/plain');
+
+    const [response] = await once(request, 'response');
+    request.destroy();
+    expect(response.statusCode).toBe(403);
+  });
+
+  it.each(['text/plain', 'application/json'])('hears that an aborted upload of %s has closed', async (type) => {
+    const open = new Set<unknown>();
+    const { server, send, stall } = await start('express', Hooks, undefined, (request, response, next) => {
+      if (request.headers['content-length'] === '10') open.add(response);
+      response.once('close', () => open.delete(response));
+      next();
+    });
+    const arrived = once(server, 'request');
+    const request = await stall(type);
+    const [, response] = await arrived;
+
+    request.destroy();
+    await once(response, 'close');
+
+    expect(await send('partner', {}, 'unsigned')).toBe('401');
+    expect(open.size).toBe(0);
+  });
+
+  it('decides with request.rawBody which bytes are verified', async () => {
+    const { send } = await start('express', Hooks, undefined, (request, _response, next) => {
+      request.rawBody = Buffer.from(request.body.note, 'base64');
+      next();
+    });
+    const envelope = JSON.stringify({ note: btoa('inner') });
+
+    expect(await send('partner', { ...json, ...sign(Buffer.from('inner')) }, envelope)).toBe('verified 8');
+    expect(await send('partner', { ...json, ...sign(Buffer.from(envelope)) }, envelope)).toBe('401');
+  });
+
+  it('can read later what the parser has skipped, and gets no second copy of what it has read', async () => {
+    const { post } = await start('express', Hooks, undefined, async (request, response) => {
+      await new Promise(setImmediate);
+      const piped = await buffer(request.pipe(new PassThrough()));
+      response.send(`${piped.length} bytes`);
+    });
+
+    expect([await post('partner', 5, 'text/plain'), await post('partner', 5)]).toEqual(['16 bytes', '0 bytes']);
+  });
+
+  it('runs before a parsed request has closed', async () => {
+    const { post } = await start('express', Hooks, undefined, (request, response) => response.json(request.closed));
+
+    expect(await post('partner', 5)).toBe('false');
+  });
+
+  it.each<[string, Record<string, string>, () => unknown]>([
+    ['chunked', json, () => Readable.from([note])],
+    ['compressed', { ...json, 'content-encoding': 'gzip' }, () => gzipSync(note)],
+    ["of a charset that Express's parser refuses", { 'content-type': 'application/json; charset=latin1' }, () => note],
+  ])('passes on a large webhook that is %s', async (_, headers, body) => {
+    const { send } = await start('express', Hooks);
+
+    expect(await send('partner', { ...headers, ...sign(note) }, body())).toBe('verified 150000');
+    expect(await send('partner', { ...headers, ...sign(Buffer.from('other')) }, body())).toBe('401');
+  });
+
+  it("keeps the sender's limit behind a parser with a higher one", async () => {
+    const { post } = await start('express', Hooks, (express) =>
+      express.use(require('express').json({ limit: '10mb' })),
+    );
+
+    expect([await post('partner', largeLength), await post('partner', oversizeLength)]).toEqual([
+      'verified 150000',
+      '413',
+    ]);
   });
 });
 

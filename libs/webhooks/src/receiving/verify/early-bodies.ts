@@ -1,7 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { parse } from 'node:querystring';
 import { findBody } from './host-request';
-import { Refusal } from './refusal';
 import { replayBody } from './replay-body';
 
 /** A route whose bodies are read before the application's parsers get them. */
@@ -43,28 +42,16 @@ export const routeMarkFromHandler = (handler: object): EarlyRoute | undefined =>
 /** The body of each request that was read before the application's parsers, or the error that prevented it. */
 export const earlyBodies = new WeakMap<IncomingMessage, Buffer | Error>();
 
-/** The refusal of each request that went on with its whole body, because a middleware may answer instead of the route. */
-export const deferredRefusals = new WeakMap<IncomingMessage, Refusal>();
-
-/**
- * Reads the body once, and leaves it readable for the application's middleware.
- *
- * @param defersRefusal whether a refused body stays readable too, and its refusal goes to {@link deferredRefusals}
- */
+/** Reads the body once, and leaves it readable for the application's middleware. */
 export async function readBodyEarly(
   request: IncomingMessage,
   response: ServerResponse,
   { limit }: EarlyRoute,
-  defersRefusal = false,
 ): Promise<Buffer | Error> {
   const cached = earlyBodies.get(request);
   if (cached) return cached;
   response.once('close', () => request.resume());
-  const found = await findBody(request, limit, { keepsRefused: defersRefusal });
-  if (defersRefusal && found instanceof Refusal) {
-    deferredRefusals.set(request, found);
-    return found;
-  }
+  const found = await findBody(request, limit);
   const body = found instanceof Error ? found : found.bytes;
   earlyBodies.set(request, body);
   replayBody(request, response, found instanceof Error ? undefined : found.wire);

@@ -22,15 +22,14 @@ export function getRawHeaders({ rawHeaders, headers }: IncomingMessage): string[
  *
  * @param limit the maximum size, in bytes
  * @param rawBody the copy that Nest's option of that name and some hosts provide
- * @param keepsRefused whether a refused body stays in the stream
  * @returns the body, a refusal, or an error that says what is left if the bytes are gone
  */
 export async function findBody(
   request: IncomingMessage,
   limit: number,
-  { rawBody = propertyOf(request, 'rawBody'), keepsRefused = false }: { rawBody?: unknown; keepsRefused?: boolean },
+  rawBody = propertyOf(request, 'rawBody'),
 ): Promise<Body | Refusal | WebhookConfigurationError> {
-  if (!request.readableDidRead) return readBody(request, limit, keepsRefused);
+  if (!request.readableDidRead) return readBody(request, limit);
   const wire = await readReplayedBody(request);
   if (wire) {
     const stream = Readable.from([wire], { objectMode: false });

@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { finished } from 'node:stream';
+import { startCopy } from './copied-bodies';
 import { earlyBodies, type EarlyRoute, parseBodyFallback, readBodyEarly, routeMarkFromHandler } from './early-bodies';
 import { Refusal } from './refusal';
 
@@ -30,7 +31,7 @@ export interface MiddlewareRouter {
   wrapMiddleware(namePattern: RegExp, wrap: (middleware: Handler) => Handler): void;
   /** Returns the handler of the route that will serve a request, if that is a webhook route. */
   findWebhookHandler(request: RoutedRequest, response: ServerResponse): Handler | undefined;
-  /** Whether a middleware that is registered as a route comes before a request's webhook route, and may answer instead. */
+  /** Whether a middleware that is registered as a route comes before a request's webhook route. */
   isBehindRouteMiddleware?(request: RoutedRequest): boolean;
 }
 
@@ -47,6 +48,11 @@ export class MiddlewareBodies {
   private readonly awaitingParsers = new WeakSet<IncomingMessage>();
   /** Requests for the module's own routes, which need no parser. */
   private readonly moduleRouteRequests = new WeakSet<IncomingMessage>();
+  /**
+   * The route of each request that passes a route's middleware first. Such a middleware may answer instead, time the
+   * upload, or set `rawBody`. So the body isn't read early, but copied if a parser reads it.
+   */
+  private readonly routesBehindMiddleware = new WeakMap<IncomingMessage, EarlyRoute>();
 
   /** @param refuse records the refusal of a controller's request, and returns the error for it */
   constructor(
@@ -65,6 +71,10 @@ export class MiddlewareBodies {
       const handler = earlyBodies.has(request) ? undefined : router.findWebhookHandler(request, response);
       const route = handler && routeMarkFromHandler(handler);
       if (!handler || !route) return next();
+      if (router.isBehindRouteMiddleware?.(request)) {
+        this.routesBehindMiddleware.set(request, route);
+        return next();
+      }
       // Express 4 doesn't pass a rejection to its error handlers.
       // oxlint-disable-next-line promise/no-callback-in-promise
       return this.read(handler, route, request, response, next).catch(next);
@@ -79,6 +89,8 @@ export class MiddlewareBodies {
     return new Proxy(parser, {
       apply: (parse, _, [request, response, next]: Parameters<Handler>) => {
         if (request.readableEnded && earlyBodies.has(request)) markAsRead(request);
+        const route = this.routesBehindMiddleware.get(request);
+        if (route && !request.readableDidRead) return parseWithCopy(parse, route, request, response, next);
         return this.moduleRouteRequests.has(request) ? next() : parse(request, response, next);
       },
     });
@@ -87,12 +99,9 @@ export class MiddlewareBodies {
   /** Reads the body of a webhook request, and then passes the request on or refuses it. */
   private async read(handler: Handler, route: EarlyRoute, ...[request, response, next]: Parameters<Handler>) {
     const isParsedByHost = request.readableEnded && 'body' in request;
-    const defersRefusal = this.router.isBehindRouteMiddleware?.(request) ?? false;
-    const body = await readBodyEarly(request, response, route, defersRefusal);
+    const body = await readBodyEarly(request, response, route);
+    // A refused request skips the parsers, which would wait for the rest of the body.
     if (body instanceof Refusal) {
-      // A middleware such as a proxy may answer instead. If it doesn't, a parser or the guard refuses the body.
-      if (defersRefusal) return next();
-      // A refused request skips the parsers, which would wait for the rest of the body.
       return route.isOwn ? handler(request, response, next) : next(this.refuse(route.source, body));
     }
     // The route reports that the bytes are gone.
@@ -100,7 +109,7 @@ export class MiddlewareBodies {
     request.rawBody = body;
     if (route.isOwn) this.moduleRouteRequests.add(markAsRead(request));
     if (!request.readableEnded) this.awaitingParsers.add(request);
-    else if (!route.isOwn && !isParsedByHost) parseWithoutMiddleware(request);
+    else if (!route.isOwn && !isParsedByHost) parseWithoutMiddleware(request, body);
     next();
   }
 
@@ -113,14 +122,35 @@ export class MiddlewareBodies {
     const isParserError =
       tolerableParserErrors.test(type) || (type === 'entity.verify.failed' && this.moduleRouteRequests.has(request));
     if (!isParserError || !this.awaitingParsers.delete(request)) return next(error);
-    parseWithoutMiddleware(request);
+    parseWithoutMiddleware(request, earlyBodies.get(request) as Buffer);
     finished(request.resume(), () => this.router.app(request, response, next));
   }
 }
 
-/** Sets `request.body` from the bytes that were read early, so that the application's parsers skip the request. */
-function parseWithoutMiddleware(request: RoutedRequest): void {
-  request.body = parseBodyFallback(request, earlyBodies.get(request) as Buffer);
+/** Runs a parser, and keeps a copy of what it reads. A body within the sender's limit gets past its tolerable errors. */
+function parseWithCopy(parser: Handler, route: EarlyRoute, ...[request, response, next]: Parameters<Handler>): void {
+  const endCopy = startCopy(request, route.limit);
+  /** Parses the copy instead, and returns the parser's error if that is impossible. */
+  const recoverFrom = async (error: unknown): Promise<unknown> => {
+    // A parser that refuses the charset or the encoding has read nothing.
+    const isAborted = await new Promise((resolve) => finished(request.resume(), resolve));
+    const body = await endCopy();
+    if (isAborted || body instanceof Refusal) return error;
+    parseWithoutMiddleware(request, body.bytes);
+    return undefined;
+  };
+  parser(request, response, (error) => {
+    // oxlint-disable-next-line promise/no-callback-in-promise, promise/no-promise-in-callback
+    if (tolerableParserErrors.test(String(Object(error).type))) return void recoverFrom(error).then(next, next);
+    // The next middleware may listen to the request's events, so it runs in the same tick.
+    void endCopy();
+    next(error);
+  });
+}
+
+/** Sets `request.body` from the bytes of its body, so that the application's parsers skip the request. */
+function parseWithoutMiddleware(request: RoutedRequest, body: Buffer): void {
+  request.body = parseBodyFallback(request, body);
   markAsRead(request);
 }
 

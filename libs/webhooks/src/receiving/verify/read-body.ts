@@ -39,9 +39,8 @@ export const isCompressed = (request: IncomingMessage): boolean => findDecompres
  * stream.
  *
  * @param limit in bytes
- * @param keepsRefused whether a refused body is put back too. The caller must then discard it
  */
-export function readBody(request: BodyStream, limit: number, keepsRefused = false): Promise<Body | Refusal> {
+export function readBody(request: BodyStream, limit: number): Promise<Body | Refusal> {
   return new Promise((resolve) => {
     const contentLength = Number(request.headers['content-length']);
     const decoder = findDecompressor(request)?.();
@@ -49,20 +48,13 @@ export function readBody(request: BodyStream, limit: number, keepsRefused = fals
     const wireLimit = decoder ? limit * 1.01 + 1_024 : limit;
     const wire = new ChunkBuffer();
     const decoded = new ChunkBuffer();
-    let isPutBack = false;
 
-    // Call this in the same tick as the last read, so that the stream doesn't end.
-    const putBack = (): void => {
-      if (!isPutBack && wire.length > 0) request.unshift(wire.joined());
-      isPutBack = true;
-    };
     const stopReading = (): unknown => request.off('readable', read).off('end', finish).off('close', cutOff);
     const refuse = (refusal: Refusal): void => {
       stopReading();
       decoder?.destroy();
-      if (keepsRefused && request.readable) putBack();
       // Until the next tick, the stream still counts the listener of `readable`, and wouldn't flow.
-      else process.nextTick(() => request.resume());
+      process.nextTick(() => request.resume());
       resolve(refusal);
     };
     const accept = (bytes: ChunkBuffer): void => resolve({ bytes: bytes.joined(), wire: wire.joined() });
@@ -84,7 +76,8 @@ export function readBody(request: BodyStream, limit: number, keepsRefused = fals
       const isWhole = Number.isNaN(contentLength) ? request.complete : wire.length >= contentLength;
       if (!isWhole || wire.length === 0) return;
       finish();
-      putBack();
+      // Put the body back in the same tick as the last read, so that the stream doesn't end.
+      request.unshift(wire.joined());
     };
 
     if (contentLength > wireLimit) return refuse(Refusal.tooLarge(limit));

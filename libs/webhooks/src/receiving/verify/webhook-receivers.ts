@@ -1,8 +1,9 @@
 import type { IncomingMessage } from 'node:http';
 import { setImmediate } from 'node:timers/promises';
 import { WebhookConfigurationError } from '../../core/errors';
+import { findCopy } from './copied-bodies';
 import { joinedHeaders } from './custom-scheme';
-import { deferredRefusals, earlyBodies } from './early-bodies';
+import { earlyBodies } from './early-bodies';
 import { findBody, getRawHeaders } from './host-request';
 import { Refusal } from './refusal';
 import { SenderLog } from './sender-log';
@@ -123,7 +124,8 @@ export class WebhookReceivers {
 }
 
 /**
- * Returns the raw body of a request: the one that was read early, `rawBody`, or the stream's content.
+ * Returns the raw body of a request: the one that was read early, `rawBody`, a copy of what a parser read, or the
+ * stream's content.
  *
  * @throws Refusal, WebhookConfigurationError
  */
@@ -136,8 +138,8 @@ async function readRawBody(request: PlatformRequest, limit: number): Promise<Buf
     hasRawBody && (!earlyBody || earlyBody instanceof WebhookConfigurationError) ? request.rawBody : earlyBody;
   const found =
     known ??
-    deferredRefusals.get(incoming) ??
-    (await findBody(incoming, limit, { rawBody: request.rawBody }).finally(() => incoming.resume()));
+    (await findCopy(incoming)) ??
+    (await findBody(incoming, limit, request.rawBody).finally(() => incoming.resume()));
   if (found instanceof Error) throw found;
   const body = 'bytes' in found ? found.bytes : found;
   if (body.length > limit) throw Refusal.tooLarge(limit);
