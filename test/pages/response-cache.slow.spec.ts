@@ -257,3 +257,20 @@ it('warns at the start of an asynchronous trackBy, whose key it cannot learn in 
 
   expect(warnings).toEqual([expect.stringMatching(/AsyncCacheForVisitorsAndTenants.*synchronous/)]);
 });
+
+it('starts while an asynchronous trackBy waits for something that is ready only after the start', async () => {
+  let becomeReady!: () => void;
+  const ready = new Promise<void>((resolve) => (becomeReady = resolve));
+  class WaitingCache extends CacheForEachUser {
+    override async trackBy(context: ExecutionContext): Promise<unknown> {
+      await ready;
+      return super.trackBy(context);
+    }
+  }
+
+  const started = await start(new WaitingCache());
+  becomeReady();
+
+  await expectOwnAnswers(started);
+  expect(started.warnings).toEqual([expect.stringContaining('WaitingCache')]);
+});

@@ -49,16 +49,28 @@ function noKey(context: ExecutionContext): string | undefined {
   return caches.some(isPersistent) ? (request.originalUrl ?? request.url) : undefined;
 }
 
-/** Notes an interceptor that returns a key, or the promise of one. */
+/** Notes an interceptor that makes a key in spite of {@link noKey}. One whose `trackBy` throws stores nothing. */
 function noteIfPersistent(cache: CacheInterceptor, context: ExecutionContext): void {
+  if (!makesKey(cache, context, false)) return;
+  persistentCaches.add(cache);
+  warnOnce(cache);
+}
+
+/**
+ * Whether `trackBy` returns a key at once. A promise is never awaited, because it may wait for the application's start.
+ * It makes the interceptor persistent, and causes a warning if it turns out to be a key.
+ */
+function makesKey(cache: CacheInterceptor, context: ExecutionContext, isErrorAKey: boolean): boolean {
+  // There is nothing left to learn, and `trackBy` may be expensive.
+  if (isPersistent(cache) && reportedCaches.has(cache)) return false;
   try {
     const key = cache.trackBy(context);
-    if (!key) return;
-    Promise.resolve(key).catch(() => undefined);
+    if (!(key instanceof Promise)) return Boolean(key);
     persistentCaches.add(cache);
-    warnOnce(cache);
+    key.then((promised) => promised && warnOnce(cache)).catch(() => undefined);
+    return false;
   } catch {
-    // An interceptor whose `trackBy` throws stores nothing.
+    return isErrorAKey;
   }
 }
 
@@ -78,54 +90,42 @@ abstract class CacheGuard implements CanActivate, OnModuleInit {
   constructor(@Inject(ApplicationConfig) private readonly config: ApplicationConfig) {}
 
   /** Finds the interceptors, and warns if one of them would cache an anonymous request. */
-  async onModuleInit(): Promise<void> {
+  onModuleInit(): void {
     const ofRequests = this.config.getGlobalRequestInterceptors().map(({ metatype }): unknown => metatype?.prototype);
     this.caches = [...this.config.getGlobalInterceptors(), ...ofRequests].filter(isCache);
     if (this.caches.length === 0) return;
     // A `trackBy` that throws needs a signed-in user, so only a real request can show what it does.
-    await this.optOut(anonymousRead(this.controller), false);
+    this.optOut(anonymousRead(this.controller), false);
   }
 
-  async canActivate(context: ExecutionContext): Promise<boolean> {
+  canActivate(context: ExecutionContext): boolean {
     if (this.caches.length === 0) return true;
-    await this.optOut(context, true);
+    this.optOut(context, true);
     cachesByRequest.set(context.switchToHttp().getRequest<object>(), this.caches);
     return true;
   }
 
   /** Turns the cache off for a request's route, or else leaves the route as it was, and warns. */
-  private async optOut(context: ExecutionContext, isErrorAKey: boolean): Promise<void> {
+  private optOut(context: ExecutionContext, isErrorAKey: boolean): void {
     const route = context.getHandler();
     const metadata: unknown = Reflect.getOwnMetadata(cacheKeyMetadata, route);
     const isSetByApplication = (metadata ?? noKey) !== noKey;
     if (isSetByApplication) return;
     // A `trackBy` without a key may need an earlier interceptor, and could then make one key of `noKey`.
-    if (!this.isWithdrawn && metadata !== noKey && !(await this.findCacheWithKey(context, isErrorAKey))) return;
+    if (!this.isWithdrawn && metadata !== noKey && !this.findCacheWithKey(context, isErrorAKey)) return;
     this.isWithdrawn ||= this.caches.some(isPersistent);
     if (!this.isWithdrawn) {
       Reflect.defineMetadata(cacheKeyMetadata, noKey, route);
-      if (!(await this.findCacheWithKey(context, isErrorAKey))) return;
+      if (!this.findCacheWithKey(context, isErrorAKey)) return;
       this.isWithdrawn = true;
     }
     Reflect.deleteMetadata(cacheKeyMetadata, route);
-    const cache = await this.findCacheWithKey(context, isErrorAKey);
+    const cache = this.findCacheWithKey(context, isErrorAKey);
     if (cache) warnOnce(cache);
   }
 
-  private async findCacheWithKey(
-    context: ExecutionContext,
-    isErrorAKey: boolean,
-  ): Promise<CacheInterceptor | undefined> {
-    for (const cache of this.caches) {
-      try {
-        const key = cache.trackBy(context);
-        if (key instanceof Promise) persistentCaches.add(cache);
-        if (await key) return cache;
-      } catch {
-        if (isErrorAKey) return cache;
-      }
-    }
-    return undefined;
+  private findCacheWithKey(context: ExecutionContext, isErrorAKey: boolean): CacheInterceptor | undefined {
+    return this.caches.find((cache) => makesKey(cache, context, isErrorAKey));
   }
 }
 
