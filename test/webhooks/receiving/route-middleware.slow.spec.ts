@@ -244,6 +244,36 @@ describe('a middleware in front of a route on Express', () => {
     expect(await send('partner', { ...headers, ...sign(Buffer.from('other')) }, body())).toBe('401');
   });
 
+  it('can watch a body that no parser wants', async () => {
+    const { send } = await start('express', Hooks, undefined, (request, _response, next) => {
+      request.body = { note: 'watched' };
+      request.on('data', () => undefined);
+      next();
+    });
+
+    expect(await send('partner', sign(Buffer.from('text')), 'text')).toBe('verified 7');
+  });
+
+  it('decides with the bytes in request.body which are verified, and never gets an object from a raw parser', async () => {
+    const useRawParser = (express: any) => express.use(require('express').raw({ type: '*/*' }));
+    const { send } = await start('express', Hooks, useRawParser, (request, _response, next) => {
+      request.body = Object.assign(Buffer.from(request.body.toString('latin1'), 'base64'), { note: 'decoded' });
+      next();
+    });
+
+    expect(await send('partner', sign(Buffer.from('inner')), btoa('inner'))).toBe('verified 7');
+    expect(await send('partner', { ...json, ...sign(note) }, note)).toBe('413');
+  });
+
+  it('finds request.rawBody and request.body for a large webhook, and gets no malformed one', async () => {
+    const { send } = await start('express', Hooks, undefined, (request, response) =>
+      response.send(`${request.body.note.length} in ${request.rawBody.length} bytes`),
+    );
+
+    expect(await send('partner', json, note)).toBe('150000 in 150011 bytes');
+    expect([await send('partner', json, '{'), await send('partner', json, 'null')]).toEqual(['400', '400']);
+  });
+
   it("keeps the sender's limit behind a parser with a higher one", async () => {
     const { post } = await start('express', Hooks, (express) =>
       express.use(require('express').json({ limit: '10mb' })),

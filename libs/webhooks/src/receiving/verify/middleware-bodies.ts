@@ -41,6 +41,8 @@ const tolerableParserErrors =
 
 /** Matches the names of body-parser's middleware functions. Nest recognises them by these names too. */
 const parserNamePattern = /^(json|urlencoded|raw|text)Parser$/;
+/** Matches the names of the parsers whose result is an object, and not the bytes or their text. */
+const objectParserNamePattern = /^(json|urlencoded)Parser$/;
 
 /** Reads the bodies of webhook routes on Express and `@nestjs/platform-node`, before any other middleware runs. */
 export class MiddlewareBodies {
@@ -109,7 +111,7 @@ export class MiddlewareBodies {
     request.rawBody = body;
     if (route.isOwn) this.moduleRouteRequests.add(markAsRead(request));
     if (!request.readableEnded) this.awaitingParsers.add(request);
-    else if (!route.isOwn && !isParsedByHost) parseWithoutMiddleware(request, body);
+    else if (!route.isOwn && !isParsedByHost) parseWithoutMiddleware(request);
     next();
   }
 
@@ -122,12 +124,15 @@ export class MiddlewareBodies {
     const isParserError =
       tolerableParserErrors.test(type) || (type === 'entity.verify.failed' && this.moduleRouteRequests.has(request));
     if (!isParserError || !this.awaitingParsers.delete(request)) return next(error);
-    parseWithoutMiddleware(request, earlyBodies.get(request) as Buffer);
+    parseWithoutMiddleware(request);
     finished(request.resume(), () => this.router.app(request, response, next));
   }
 }
 
-/** Runs a parser, and keeps a copy of what it reads. A body within the sender's limit gets past its tolerable errors. */
+/**
+ * Runs a parser, and keeps a copy of what it reads. Well-formed JSON and forms within the sender's limit get past the
+ * parser's tolerable errors. The next middleware relies on the type of `request.body`, so other bodies don't.
+ */
 function parseWithCopy(parser: Handler, route: EarlyRoute, ...[request, response, next]: Parameters<Handler>): void {
   const endCopy = startCopy(request, route.limit);
   /** Parses the copy instead, and returns the parser's error if that is impossible. */
@@ -136,21 +141,25 @@ function parseWithCopy(parser: Handler, route: EarlyRoute, ...[request, response
     const isAborted = await new Promise((resolve) => finished(request.resume(), resolve));
     const body = await endCopy();
     if (isAborted || body instanceof Refusal) return error;
-    parseWithoutMiddleware(request, body.bytes);
+    const fields = parseBodyFallback(request, body.bytes);
+    if (typeof fields !== 'object' || fields === null) return error;
+    Object.assign(markAsRead(request), { body: fields, rawBody: body.bytes });
     return undefined;
   };
   parser(request, response, (error) => {
+    const isTolerable =
+      objectParserNamePattern.test(parser.name) && tolerableParserErrors.test(String(Object(error).type));
     // oxlint-disable-next-line promise/no-callback-in-promise, promise/no-promise-in-callback
-    if (tolerableParserErrors.test(String(Object(error).type))) return void recoverFrom(error).then(next, next);
+    if (isTolerable) return void recoverFrom(error).then(next, next);
     // The next middleware may listen to the request's events, so it runs in the same tick.
     void endCopy();
     next(error);
   });
 }
 
-/** Sets `request.body` from the bytes of its body, so that the application's parsers skip the request. */
-function parseWithoutMiddleware(request: RoutedRequest, body: Buffer): void {
-  request.body = parseBodyFallback(request, body);
+/** Sets `request.body` from the bytes that were read early, so that the application's parsers skip the request. */
+function parseWithoutMiddleware(request: RoutedRequest): void {
+  request.body = parseBodyFallback(request, earlyBodies.get(request) as Buffer);
   markAsRead(request);
 }
 

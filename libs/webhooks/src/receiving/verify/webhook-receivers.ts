@@ -124,8 +124,8 @@ export class WebhookReceivers {
 }
 
 /**
- * Returns the raw body of a request: the one that was read early, `rawBody`, a copy of what a parser read, or the
- * stream's content.
+ * Returns the raw body of a request: the one that was read early, `rawBody`, the stream's content, or a copy of what a
+ * parser read.
  *
  * @throws Refusal, WebhookConfigurationError
  */
@@ -136,10 +136,9 @@ async function readRawBody(request: PlatformRequest, limit: number): Promise<Buf
   const hasRawBody = Buffer.isBuffer(request.rawBody) && request.rawBody.length > 0;
   const known =
     hasRawBody && (!earlyBody || earlyBody instanceof WebhookConfigurationError) ? request.rawBody : earlyBody;
-  const found =
-    known ??
-    (await findCopy(incoming)) ??
-    (await findBody(incoming, limit, request.rawBody).finally(() => incoming.resume()));
+  const left = known ?? (await findBody(incoming, limit, request.rawBody).finally(() => incoming.resume()));
+  // What the application has left of the bytes comes before the copy, because a middleware may have decoded them.
+  const found = left instanceof WebhookConfigurationError ? ((await findCopy(incoming)) ?? left) : left;
   if (found instanceof Error) throw found;
   const body = 'bytes' in found ? found.bytes : found;
   if (body.length > limit) throw Refusal.tooLarge(limit);
