@@ -11,6 +11,7 @@ import {
 import { APP_INTERCEPTOR } from '@nestjs/core';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { eventType, Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
+import { runInNewContext } from 'node:vm';
 import { map, type Observable, of, tap } from 'rxjs';
 import { compileDeliveriesApp } from '../support/deliveries-app';
 import { record, useApp } from '../support/fixture';
@@ -252,10 +253,58 @@ it.each([CacheForVisitorsAndTenants, AsyncCacheForVisitorsAndTenants])(
   },
 );
 
-it('warns at the start of an asynchronous trackBy, whose key it cannot learn in time', async () => {
-  const { warnings } = await start(new AsyncCacheForVisitorsAndTenants());
+it.each(['trackBy', 'isRequestCacheable'] as const)(
+  "calls the application's own %s only after the start, because it may load a setting once",
+  async (method) => {
+    let isStarted = false;
+    let wasStarted: boolean | undefined;
+    class LazyCache extends Cache {}
+    LazyCache.prototype[method] = function (context) {
+      wasStarted ??= isStarted;
+      return Cache.prototype[method].call(this, context);
+    };
 
-  expect(warnings).toEqual([expect.stringMatching(/AsyncCacheForVisitorsAndTenants.*synchronous/)]);
+    const started = await start(new LazyCache());
+    isStarted = true;
+
+    await expectOwnAnswers(started);
+    expect(wasStarted).toBe(true);
+  },
+);
+
+// With zone.js or Bluebird as the global `Promise`, an async function returns such a promise.
+it('handles the rejection of a promise that is no instance of the global Promise', async () => {
+  const OtherPromise: PromiseConstructor = runInNewContext('Promise');
+  class CacheWithOtherPromise extends Cache {
+    override trackBy(context: ExecutionContext): Promise<string> {
+      const { tenant } = context.getArgByIndex(0);
+      return OtherPromise.resolve().then(() => `${tenant.toUpperCase()}:${super.trackBy(context)}`);
+    }
+  }
+  const cache = new CacheWithOtherPromise();
+  const { read } = await start(cache);
+
+  expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
+
+  expect([...cache.entries.keys()]).toEqual(['ADA:/api/webhooks/endpoints']);
+});
+
+describe.each(['user', 'tenant'])('a trackBy that needs the usual key for a %s, and not for a visitor', (field) => {
+  it.each([
+    ['at once', (makeKey: () => string) => makeKey()],
+    ['in a promise', (makeKey: () => string) => Promise.resolve().then(makeKey)],
+  ])('gets it %s', async (_, run) => {
+    class CacheWithUpperCaseKeys extends Cache {
+      override trackBy(context: ExecutionContext): unknown {
+        const caller = context.getArgByIndex(0)[field];
+        return caller ? run(() => `${caller}:${super.trackBy(context).toUpperCase()}`) : super.trackBy(context);
+      }
+    }
+    const { read } = await start(new CacheWithUpperCaseKeys());
+    await read('/api/webhooks/endpoints', '');
+
+    expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
+  });
 });
 
 it('starts while an asynchronous trackBy waits for something that is ready only after the start', async () => {

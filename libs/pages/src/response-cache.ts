@@ -32,8 +32,18 @@ const isPersistent = (cache: CacheInterceptor): boolean => persistentCaches.has(
 /** The interceptors that a warning has named. */
 const reportedCaches = new WeakSet<CacheInterceptor>();
 
+/** The methods with which an interceptor decides whether it caches a request. */
+const cacheMethods = ['trackBy', 'isRequestCacheable'];
+
 const isCache = (interceptor: unknown): interceptor is CacheInterceptor =>
-  ['trackBy', 'isRequestCacheable'].every((method) => typeof Object(interceptor)[method] === 'function');
+  cacheMethods.every((method) => typeof Object(interceptor)[method] === 'function');
+
+/** Whether an object, or one of its classes, replaces one of the {@link cacheMethods} that it inherits. */
+function overridesCacheMethod(object: object): boolean {
+  const parent: object = Object.getPrototypeOf(object);
+  if (!isCache(parent)) return false;
+  return cacheMethods.some((method) => Object.hasOwn(object, method)) || overridesCacheMethod(parent);
+}
 
 /**
  * As the value of `@CacheKey`, this turns the cache off from `@nestjs/cache-manager` 3.1 on.
@@ -49,28 +59,31 @@ function noKey(context: ExecutionContext): string | undefined {
   return caches.some(isPersistent) ? (request.originalUrl ?? request.url) : undefined;
 }
 
-/** Notes an interceptor that makes a key in spite of {@link noKey}. One whose `trackBy` throws stores nothing. */
+/** Notes an interceptor that makes a key in spite of {@link noKey}. */
 function noteIfPersistent(cache: CacheInterceptor, context: ExecutionContext): void {
-  if (!makesKey(cache, context, false)) return;
+  if (!makesKey(cache, context)) return;
   persistentCaches.add(cache);
   warnOnce(cache);
 }
 
 /**
- * Whether `trackBy` returns a key at once. A promise is never awaited, because it may wait for the application's start.
- * It makes the interceptor persistent, and causes a warning if it turns out to be a key.
+ * Whether `trackBy` returns a key at once. An error counts as a key, because `trackBy` may fail without the usual one.
+ * A promise isn't awaited. It makes the interceptor persistent, and causes a warning if it turns out to be a key.
  */
-function makesKey(cache: CacheInterceptor, context: ExecutionContext, isErrorAKey: boolean): boolean {
+function makesKey(cache: CacheInterceptor, context: ExecutionContext): boolean {
   // There is nothing left to learn, and `trackBy` may be expensive.
   if (isPersistent(cache) && reportedCaches.has(cache)) return false;
   try {
     const key = cache.trackBy(context);
-    if (!(key instanceof Promise)) return Boolean(key);
+    // `instanceof` would miss a native promise where zone.js has replaced the global `Promise`.
+    if (typeof Object(key).then !== 'function') return Boolean(key);
     persistentCaches.add(cache);
-    key.then((promised) => promised && warnOnce(cache)).catch(() => undefined);
+    Promise.resolve(key)
+      .then((promised) => promised && warnOnce(cache))
+      .catch(() => undefined);
     return false;
   } catch {
-    return isErrorAKey;
+    return true;
   }
 }
 
@@ -93,39 +106,39 @@ abstract class CacheGuard implements CanActivate, OnModuleInit {
   onModuleInit(): void {
     const ofRequests = this.config.getGlobalRequestInterceptors().map(({ metatype }): unknown => metatype?.prototype);
     this.caches = [...this.config.getGlobalInterceptors(), ...ofRequests].filter(isCache);
-    if (this.caches.length === 0) return;
-    // A `trackBy` that throws needs a signed-in user, so only a real request can show what it does.
-    this.optOut(anonymousRead(this.controller), false);
+    // The application's own methods may need a signed-in user or a finished start, so they wait for a real request.
+    if (this.caches.length === 0 || this.caches.some(overridesCacheMethod)) return;
+    this.optOut(anonymousRead(this.controller));
   }
 
   canActivate(context: ExecutionContext): boolean {
     if (this.caches.length === 0) return true;
-    this.optOut(context, true);
+    this.optOut(context);
     cachesByRequest.set(context.switchToHttp().getRequest<object>(), this.caches);
     return true;
   }
 
   /** Turns the cache off for a request's route, or else leaves the route as it was, and warns. */
-  private optOut(context: ExecutionContext, isErrorAKey: boolean): void {
+  private optOut(context: ExecutionContext): void {
     const route = context.getHandler();
     const metadata: unknown = Reflect.getOwnMetadata(cacheKeyMetadata, route);
     const isSetByApplication = (metadata ?? noKey) !== noKey;
     if (isSetByApplication) return;
     // A `trackBy` without a key may need an earlier interceptor, and could then make one key of `noKey`.
-    if (!this.isWithdrawn && metadata !== noKey && !this.findCacheWithKey(context, isErrorAKey)) return;
+    if (!this.isWithdrawn && metadata !== noKey && !this.findCacheWithKey(context)) return;
     this.isWithdrawn ||= this.caches.some(isPersistent);
     if (!this.isWithdrawn) {
       Reflect.defineMetadata(cacheKeyMetadata, noKey, route);
-      if (!this.findCacheWithKey(context, isErrorAKey)) return;
+      if (!this.findCacheWithKey(context) && !this.caches.some(isPersistent)) return;
       this.isWithdrawn = true;
     }
     Reflect.deleteMetadata(cacheKeyMetadata, route);
-    const cache = this.findCacheWithKey(context, isErrorAKey);
+    const cache = this.findCacheWithKey(context);
     if (cache) warnOnce(cache);
   }
 
-  private findCacheWithKey(context: ExecutionContext, isErrorAKey: boolean): CacheInterceptor | undefined {
-    return this.caches.find((cache) => makesKey(cache, context, isErrorAKey));
+  private findCacheWithKey(context: ExecutionContext): CacheInterceptor | undefined {
+    return this.caches.find((cache) => makesKey(cache, context));
   }
 }
 
