@@ -236,12 +236,33 @@ describe('a middleware in front of a route on Express', () => {
   it.each<[string, Record<string, string>, () => unknown]>([
     ['chunked', json, () => Readable.from([note])],
     ['compressed', { ...json, 'content-encoding': 'gzip' }, () => gzipSync(note)],
-    ["of a charset that Express's parser refuses", { 'content-type': 'application/json; charset=latin1' }, () => note],
   ])('passes on a large webhook that is %s', async (_, headers, body) => {
     const { send } = await start('express', Hooks);
 
     expect(await send('partner', { ...headers, ...sign(note) }, body())).toBe('verified 150000');
     expect(await send('partner', { ...headers, ...sign(Buffer.from('other')) }, body())).toBe('401');
+  });
+
+  it("can decode a charset itself, if the application lets the parser's refusal pass", async () => {
+    const useLenientParser = (express: any) =>
+      express.use(require('express').json(), (_error: unknown, _request: unknown, _response: unknown, next: any) =>
+        next(),
+      );
+    const { send } = await start('express', Hooks, useLenientParser, async (request, response) =>
+      response.send((await buffer(request)).toString('latin1')),
+    );
+    const body = Buffer.from('{"note":"Müller"}', 'latin1');
+
+    expect(await send('partner', { 'content-type': 'application/json; charset=latin1' }, body)).toContain('Müller');
+  });
+
+  it("gets no body that the parser's reviver has refused", async () => {
+    const reviver = (): never => {
+      throw new SyntaxError('A key is forbidden.');
+    };
+    const { post } = await start('express', Hooks, (express) => express.use(require('express').json({ reviver })));
+
+    expect(await post('partner', 5)).toBe('400');
   });
 
   it('can watch a body that no parser wants', async () => {

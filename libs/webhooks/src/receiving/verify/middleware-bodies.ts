@@ -39,6 +39,9 @@ export interface MiddlewareRouter {
 const tolerableParserErrors =
   /^(entity\.(too\.large|parse\.failed)|parameters\.too\.many|(charset|encoding)\.unsupported|querystring\.|stream\.not\.readable)/;
 
+/** Matches the `type` of the body-parser errors for a body that is only too large for the parser. */
+const sizeErrors = /^(entity\.too\.large|parameters\.too\.many)$/;
+
 /** Matches the names of body-parser's middleware functions. Nest recognises them by these names too. */
 const parserNamePattern = /^(json|urlencoded|raw|text)Parser$/;
 /** Matches the names of the parsers whose result is an object, and not the bytes or their text. */
@@ -131,13 +134,13 @@ export class MiddlewareBodies {
 
 /**
  * Runs a parser, and keeps a copy of what it reads. Well-formed JSON and forms within the sender's limit get past the
- * parser's tolerable errors. The next middleware relies on the type of `request.body`, so other bodies don't.
+ * parser's limits. The next middleware relies on the type of `request.body`, so other bodies don't. The parser's other
+ * errors stand, because the application may handle them itself.
  */
 function parseWithCopy(parser: Handler, route: EarlyRoute, ...[request, response, next]: Parameters<Handler>): void {
   const endCopy = startCopy(request, route.limit);
   /** Parses the copy instead, and returns the parser's error if that is impossible. */
   const recoverFrom = async (error: unknown): Promise<unknown> => {
-    // A parser that refuses the charset or the encoding has read nothing.
     const isAborted = await new Promise((resolve) => finished(request.resume(), resolve));
     const body = await endCopy();
     if (isAborted || body instanceof Refusal) return error;
@@ -147,10 +150,9 @@ function parseWithCopy(parser: Handler, route: EarlyRoute, ...[request, response
     return undefined;
   };
   parser(request, response, (error) => {
-    const isTolerable =
-      objectParserNamePattern.test(parser.name) && tolerableParserErrors.test(String(Object(error).type));
+    const isTooLarge = objectParserNamePattern.test(parser.name) && sizeErrors.test(String(Object(error).type));
     // oxlint-disable-next-line promise/no-callback-in-promise, promise/no-promise-in-callback
-    if (isTolerable) return void recoverFrom(error).then(next, next);
+    if (isTooLarge) return void recoverFrom(error).then(next, next);
     // The next middleware may listen to the request's events, so it runs in the same tick.
     void endCopy();
     next(error);
