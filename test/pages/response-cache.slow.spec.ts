@@ -23,7 +23,7 @@ const fixture = useApp({ database: 'shared' });
 afterEach(() => fixture.database.truncate('deliveries.deliveries, deliveries.webhook_endpoints'));
 
 /** Models the interceptor of `@nestjs/cache-manager` up to 3.0, for which a route's metadata is the key itself. */
-class OldCache implements NestInterceptor {
+class CacheInterceptor implements NestInterceptor {
   readonly entries = new Map<string, unknown>();
 
   async intercept(context: ExecutionContext, next: CallHandler): Promise<Observable<unknown>> {
@@ -47,6 +47,8 @@ class OldCache implements NestInterceptor {
     return metadata;
   }
 }
+
+class OldCache extends CacheInterceptor {}
 
 /** From 3.1 on, the metadata may be a function that returns the key. */
 class Cache extends OldCache {
@@ -196,9 +198,9 @@ it.each([Cache, CacheWithoutReports, OldCacheForShop])(
 );
 
 it('warns at the start of a version that cannot skip a route, and keeps the routes apart', async () => {
-  const cache = new OldCache();
+  const cache = new CacheInterceptor();
   const { read, warnings } = await start(cache);
-  expect(warnings).toEqual([expect.stringMatching(/OldCache.*@nestjs\/cache-manager 3\.1/)]);
+  expect(warnings).toEqual([expect.stringMatching(/CacheInterceptor.*@nestjs\/cache-manager 3\.1/)]);
 
   await read('/api/webhooks/endpoints');
   await read('/api/webhooks/messages');
@@ -253,24 +255,60 @@ it.each([CacheForVisitorsAndTenants, AsyncCacheForVisitorsAndTenants])(
   },
 );
 
-it.each(['trackBy', 'isRequestCacheable'] as const)(
-  "calls the application's own %s only after the start, because it may load a setting once",
-  async (method) => {
-    let isStarted = false;
-    let wasStarted: boolean | undefined;
-    class LazyCache extends Cache {}
-    LazyCache.prototype[method] = function (context) {
-      wasStarted ??= isStarted;
-      return Cache.prototype[method].call(this, context);
-    };
+it.each([
+  // oxlint-disable-next-line no-shadow
+  ['a subclass with the same name', class CacheInterceptor extends Cache {}],
+  [
+    'a class that extends none',
+    class OwnCache {
+      intercept = (_context: unknown, next: CallHandler) => next.handle();
+      isRequestCacheable = () => false;
+    },
+  ],
+])('calls the trackBy of %s only after the start, because it may load a setting once', async (_, Interceptor: any) => {
+  let isStarted = false;
+  let wasStarted: boolean | undefined;
+  Interceptor.prototype.trackBy = () => void (wasStarted ??= isStarted);
 
-    const started = await start(new LazyCache());
-    isStarted = true;
+  const { read } = await start(new Interceptor());
+  isStarted = true;
+
+  expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
+  expect(wasStarted).toBe(true);
+});
+
+describe.each(['before', 'after'])('a trackBy that throws for one caller %s it has the usual key', (when) => {
+  it.each([[['eve']], [['ada', 'eve']]])('caches nothing for the others after the requests of %j', async (users) => {
+    class StrictCache extends Cache {
+      override trackBy(context: ExecutionContext): unknown {
+        const key = when === 'after' && super.trackBy(context);
+        if (context.getArgByIndex(0).user === 'eve') throw new Error('A header is missing.');
+        return key || super.trackBy(context);
+      }
+    }
+    const cache = new StrictCache();
+    const started = await start(cache);
+    for (const user of users) await started.read('/api/webhooks/endpoints', user);
 
     await expectOwnAnswers(started);
-    expect(wasStarted).toBe(true);
-  },
-);
+
+    expect(cache.entries.size).toBe(0);
+  });
+});
+
+it('turns off a trackBy that needs an earlier interceptor only if there is a usual key', async () => {
+  class CacheWithTenantPrefix extends Cache {
+    override trackBy(context: ExecutionContext): unknown {
+      const key = super.trackBy(context);
+      return key && `${context.getArgByIndex(0).tenant.toUpperCase()}:${key}`;
+    }
+  }
+  const cache = new CacheWithTenantPrefix();
+
+  await expectOwnAnswers(await start(cache));
+
+  expect(cache.entries.size).toBe(0);
+});
 
 // With zone.js or Bluebird as the global `Promise`, an async function returns such a promise.
 it('handles the rejection of a promise that is no instance of the global Promise', async () => {

@@ -16,6 +16,9 @@ interface CacheInterceptor {
   trackBy(context: ExecutionContext): unknown;
 }
 
+/** What a call of `trackBy` has led to. */
+type Outcome = 'key' | 'none' | 'error';
+
 /** The metadata key of `@CacheKey`. */
 const cacheKeyMetadata = 'cache_module:cache_key';
 
@@ -32,18 +35,12 @@ const isPersistent = (cache: CacheInterceptor): boolean => persistentCaches.has(
 /** The interceptors that a warning has named. */
 const reportedCaches = new WeakSet<CacheInterceptor>();
 
-/** The methods with which an interceptor decides whether it caches a request. */
-const cacheMethods = ['trackBy', 'isRequestCacheable'];
-
 const isCache = (interceptor: unknown): interceptor is CacheInterceptor =>
-  cacheMethods.every((method) => typeof Object(interceptor)[method] === 'function');
+  ['trackBy', 'isRequestCacheable'].every((method) => typeof Object(interceptor)[method] === 'function');
 
-/** Whether an object, or one of its classes, replaces one of the {@link cacheMethods} that it inherits. */
-function overridesCacheMethod(object: object): boolean {
-  const parent: object = Object.getPrototypeOf(object);
-  if (!isCache(parent)) return false;
-  return cacheMethods.some((method) => Object.hasOwn(object, method)) || overridesCacheMethod(parent);
-}
+/** Whether an interceptor is of the package's own class, and so runs no code of the application. */
+const isUnchanged = ({ constructor }: CacheInterceptor): boolean =>
+  constructor.name === 'CacheInterceptor' && !isCache(Object.getPrototypeOf(constructor.prototype));
 
 /**
  * As the value of `@CacheKey`, this turns the cache off from `@nestjs/cache-manager` 3.1 on.
@@ -55,35 +52,38 @@ function noKey(context: ExecutionContext): string | undefined {
   const request = context.switchToHttp().getRequest<{ url: string; originalUrl?: string }>();
   const caches = cachesByRequest.get(request) ?? [];
   cachesByRequest.delete(request);
-  for (const cache of caches) noteIfPersistent(cache, context);
-  return caches.some(isPersistent) ? (request.originalUrl ?? request.url) : undefined;
-}
-
-/** Notes an interceptor that makes a key in spite of {@link noKey}. */
-function noteIfPersistent(cache: CacheInterceptor, context: ExecutionContext): void {
-  if (!makesKey(cache, context)) return;
-  persistentCaches.add(cache);
-  warnOnce(cache);
+  return caches.some((cache) => needsUsualKey(cache, context)) ? (request.originalUrl ?? request.url) : undefined;
 }
 
 /**
- * Whether `trackBy` returns a key at once. An error counts as a key, because `trackBy` may fail without the usual one.
- * A promise isn't awaited. It makes the interceptor persistent, and causes a warning if it turns out to be a key.
+ * Whether an interceptor makes a key in spite of {@link noKey}, or fails with it. A failure counts only for its own
+ * request, so that one caller can't turn the cache on for all.
  */
-function makesKey(cache: CacheInterceptor, context: ExecutionContext): boolean {
+function needsUsualKey(cache: CacheInterceptor, context: ExecutionContext): boolean {
+  const outcome = askForKey(cache, context);
+  if (outcome === 'key') persistentCaches.add(cache);
+  if (outcome !== 'none') warnOnce(cache);
+  return outcome === 'error' || isPersistent(cache);
+}
+
+/**
+ * Returns what `trackBy` does at once. A promise isn't awaited. It makes the interceptor persistent, and causes a
+ * warning if it turns out to be a key.
+ */
+function askForKey(cache: CacheInterceptor, context: ExecutionContext): Outcome {
   // There is nothing left to learn, and `trackBy` may be expensive.
-  if (isPersistent(cache) && reportedCaches.has(cache)) return false;
+  if (isPersistent(cache) && reportedCaches.has(cache)) return 'none';
   try {
     const key = cache.trackBy(context);
     // `instanceof` would miss a native promise where zone.js has replaced the global `Promise`.
-    if (typeof Object(key).then !== 'function') return Boolean(key);
+    if (typeof Object(key).then !== 'function') return key ? 'key' : 'none';
     persistentCaches.add(cache);
     Promise.resolve(key)
       .then((promised) => promised && warnOnce(cache))
       .catch(() => undefined);
-    return false;
+    return 'none';
   } catch {
-    return true;
+    return 'error';
   }
 }
 
@@ -106,8 +106,8 @@ abstract class CacheGuard implements CanActivate, OnModuleInit {
   onModuleInit(): void {
     const ofRequests = this.config.getGlobalRequestInterceptors().map(({ metatype }): unknown => metatype?.prototype);
     this.caches = [...this.config.getGlobalInterceptors(), ...ofRequests].filter(isCache);
-    // The application's own methods may need a signed-in user or a finished start, so they wait for a real request.
-    if (this.caches.length === 0 || this.caches.some(overridesCacheMethod)) return;
+    // The application's own code may need a signed-in user or a finished start, so it waits for a real request.
+    if (this.caches.length === 0 || !this.caches.every(isUnchanged)) return;
     this.optOut(anonymousRead(this.controller));
   }
 
@@ -124,21 +124,24 @@ abstract class CacheGuard implements CanActivate, OnModuleInit {
     const metadata: unknown = Reflect.getOwnMetadata(cacheKeyMetadata, route);
     const isSetByApplication = (metadata ?? noKey) !== noKey;
     if (isSetByApplication) return;
+    const isNew = metadata !== noKey;
     // A `trackBy` without a key may need an earlier interceptor, and could then make one key of `noKey`.
-    if (!this.isWithdrawn && metadata !== noKey && !this.findCacheWithKey(context)) return;
+    if (isNew && !this.isWithdrawn && !this.findCache(context, ['key', 'error'])) return;
     this.isWithdrawn ||= this.caches.some(isPersistent);
     if (!this.isWithdrawn) {
       Reflect.defineMetadata(cacheKeyMetadata, noKey, route);
-      if (!this.findCacheWithKey(context) && !this.caches.some(isPersistent)) return;
-      this.isWithdrawn = true;
+      this.isWithdrawn = this.findCache(context, ['key']) !== undefined || this.caches.some(isPersistent);
+      // An error may be one caller's fault, so it leaves the route as it was, and the next request asks again.
+      const hasFailed = isNew && this.findCache(context, ['error']) !== undefined;
+      if (!this.isWithdrawn && !hasFailed) return;
     }
     Reflect.deleteMetadata(cacheKeyMetadata, route);
-    const cache = this.findCacheWithKey(context);
+    const cache = this.findCache(context, ['key', 'error']);
     if (cache) warnOnce(cache);
   }
 
-  private findCacheWithKey(context: ExecutionContext): CacheInterceptor | undefined {
-    return this.caches.find((cache) => makesKey(cache, context));
+  private findCache(context: ExecutionContext, outcomes: readonly Outcome[]): CacheInterceptor | undefined {
+    return this.caches.find((cache) => outcomes.includes(askForKey(cache, context)));
   }
 }
 
