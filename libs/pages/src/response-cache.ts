@@ -27,7 +27,7 @@ const cachesByRequest = new WeakMap<object, readonly CacheInterceptor[]>();
 
 /**
  * The interceptors that {@link noKey} can't turn off. They have made a key in spite of it after they had made none for a
- * guard, or their `trackBy` is asynchronous, so that `noKey` would learn too late what becomes of its result.
+ * guard, or their `trackBy` is asynchronous, so that `noKey` would learn too late whether it makes a key.
  */
 const persistentCaches = new WeakSet<CacheInterceptor>();
 const isPersistent = (cache: CacheInterceptor): boolean => persistentCaches.has(cache);
