@@ -361,3 +361,53 @@ it('starts while an asynchronous trackBy waits for something that is ready only 
   await expectOwnAnswers(started);
   expect(started.warnings).toEqual([expect.stringContaining('WaitingCache')]);
 });
+
+it('leaves its keys to a subclass with its own intercept, which may not expect that there is none', async () => {
+  class CacheWithOwnIntercept extends Cache {
+    override async intercept(context: ExecutionContext, next: CallHandler): Promise<Observable<unknown>> {
+      if (!this.isRequestCacheable(context)) return next.handle();
+      const key = `${context.getArgByIndex(0).user}:${this.trackBy(context)}`;
+      const entry = this.entries.get(key);
+      return entry ? of(entry) : next.handle().pipe(tap((result) => this.entries.set(key, result)));
+    }
+  }
+  const { read, warnings } = await start(new CacheWithOwnIntercept());
+  const warningsAtStart = [...warnings];
+
+  expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
+
+  expect(await read('/api/webhooks/messages')).not.toContain('hooks-of-ada');
+  expect(warningsAtStart).toEqual([expect.stringMatching(/CacheWithOwnIntercept.*intercept/)]);
+});
+
+describe('a trackBy that takes @CacheKey for a text, except for visitors', () => {
+  const cacheKeyOf = (context: ExecutionContext) => Reflect.getMetadata('cache_module:cache_key', context.getHandler());
+
+  it('answers a user after a visitor', async () => {
+    class CacheWithKeyTemplates extends Cache {
+      override trackBy(context: ExecutionContext): unknown {
+        const { user } = context.getArgByIndex(0);
+        return user ? cacheKeyOf(context)?.replace('{user}', user) : super.trackBy(context);
+      }
+    }
+    const { read } = await start(new CacheWithKeyTemplates());
+    await read('/api/webhooks/endpoints', '');
+
+    expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
+    expect(await read('/api/webhooks/endpoints', 'bob')).toContain('hooks-of-bob');
+  });
+
+  it('keeps the routes apart if it needs an earlier interceptor', async () => {
+    class CacheWithTenantKeys extends Cache {
+      override trackBy(context: ExecutionContext): unknown {
+        const { tenant, originalUrl } = context.getArgByIndex(0);
+        return tenant ? `${tenant}:${cacheKeyOf(context) ?? originalUrl}` : super.trackBy(context);
+      }
+    }
+    const { read } = await start(new CacheWithTenantKeys());
+
+    expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
+
+    expect(await read('/api/webhooks/messages')).not.toContain('hooks-of-ada');
+  });
+});

@@ -9,6 +9,7 @@ import {
   UseGuards,
 } from '@nestjs/common';
 import { ApplicationConfig, MetadataScanner } from '@nestjs/core';
+import { randomUUID } from 'node:crypto';
 import { DeliveriesLogger } from '../../options/src';
 
 /** A `CacheInterceptor` of `@nestjs/cache-manager`, or a subclass. It caches an answer if `trackBy` returns a key. */
@@ -42,6 +43,12 @@ const isCache = (interceptor: unknown): interceptor is CacheInterceptor =>
 const isUnchanged = ({ constructor }: CacheInterceptor): boolean =>
   constructor.name === 'CacheInterceptor' && !isCache(Object.getPrototypeOf(constructor.prototype));
 
+/** Whether an interceptor, or one of its classes, replaces the `intercept` that it inherits. */
+function overridesIntercept(object: object): boolean {
+  const parent: object = Object.getPrototypeOf(object);
+  return isCache(parent) && (Object.hasOwn(object, 'intercept') || overridesIntercept(parent));
+}
+
 /**
  * As the value of `@CacheKey`, this turns the cache off from `@nestjs/cache-manager` 3.1 on.
  *
@@ -54,6 +61,8 @@ function noKey(context: ExecutionContext): string | undefined {
   cachesByRequest.delete(request);
   return caches.some((cache) => needsUsualKey(cache, context)) ? (request.originalUrl ?? request.url) : undefined;
 }
+// A `trackBy` that puts the metadata itself into its key must not get the same text for all routes.
+noKey.toString = (): string => randomUUID();
 
 /**
  * Whether an interceptor makes a key in spite of {@link noKey}, or fails with it. A failure counts only for its own
@@ -97,7 +106,7 @@ function askForKey(cache: CacheInterceptor, context: ExecutionContext): Outcome 
 abstract class CacheGuard implements CanActivate, OnModuleInit {
   protected abstract readonly controller: Type;
   private caches: readonly CacheInterceptor[] = [];
-  /** Whether an interceptor has made a key in spite of {@link noKey}. Requests share the metadata, so this is final. */
+  /** Whether {@link noKey} has led to a key or caused an error. Requests share the metadata, so this is final. */
   private isWithdrawn = false;
 
   constructor(@Inject(ApplicationConfig) private readonly config: ApplicationConfig) {}
@@ -105,7 +114,11 @@ abstract class CacheGuard implements CanActivate, OnModuleInit {
   /** Finds the interceptors, and warns if one of them would cache an anonymous request. */
   onModuleInit(): void {
     const ofRequests = this.config.getGlobalRequestInterceptors().map(({ metatype }): unknown => metatype?.prototype);
-    this.caches = [...this.config.getGlobalInterceptors(), ...ofRequests].filter(isCache);
+    const caches = [...this.config.getGlobalInterceptors(), ...ofRequests].filter(isCache);
+    // The application's own `intercept` may expect a key for each GET request, and the guard can't ask it.
+    const withOwnIntercept = caches.find(overridesIntercept);
+    if (withOwnIntercept) return warnOnce(withOwnIntercept);
+    this.caches = caches;
     // The application's own code may need a signed-in user or a finished start, so it waits for a real request.
     if (this.caches.length === 0 || !this.caches.every(isUnchanged)) return;
     this.optOut(anonymousRead(this.controller));
@@ -131,11 +144,12 @@ abstract class CacheGuard implements CanActivate, OnModuleInit {
     if (!this.isWithdrawn) {
       Reflect.defineMetadata(cacheKeyMetadata, noKey, route);
       this.isWithdrawn = this.findCache(context, ['key']) !== undefined || this.caches.some(isPersistent);
-      // An error may be one caller's fault, so it leaves the route as it was, and the next request asks again.
-      const hasFailed = isNew && this.findCache(context, ['error']) !== undefined;
-      if (!this.isWithdrawn && !hasFailed) return;
+      if (!this.isWithdrawn && !this.findCache(context, ['error'])) return;
     }
     Reflect.deleteMetadata(cacheKeyMetadata, route);
+    // An error that remains without `noKey` may be one caller's fault, so it leaves the route as it was.
+    this.isWithdrawn ||= !this.findCache(context, ['error']);
+    if (!this.isWithdrawn && !isNew) return Reflect.defineMetadata(cacheKeyMetadata, noKey, route);
     const cache = this.findCache(context, ['key', 'error']);
     if (cache) warnOnce(cache);
   }
@@ -151,8 +165,8 @@ function warnOnce(cache: CacheInterceptor): void {
   new DeliveriesLogger().warn(
     `The global interceptor ${cache.constructor.name} caches the routes of nest-deliveries. Their answers are stale, and ` +
       "a customer or operator gets another's data unless the key names the caller. Use @nestjs/cache-manager 3.1 or " +
-      'later, as a singleton. Your own trackBy must be synchronous, and return undefined when super.trackBy does. Or ' +
-      'bind the interceptor to your own controllers with @UseInterceptors.',
+      "later, as a singleton, and don't override intercept. Your own trackBy must be synchronous, and return undefined " +
+      'when super.trackBy does. Or bind the interceptor to your own controllers with @UseInterceptors.',
   );
 }
 
