@@ -6,6 +6,9 @@ import type { Endpoint, Exchange } from '../model/endpoint';
 import { day, minute } from '../time';
 import { blur, counted, mustCountFailed, waitingOf, wasAccepted } from './truth';
 
+/** How long after its last attempt the clean-up forgets a receiver's health. */
+const idleReceiverKeepMs = 30 * day;
+
 interface Known {
   readonly endpoint: Endpoint;
   /** Without failures that a person caused, and without what a crash has lost. */
@@ -79,6 +82,8 @@ async function checkReceiver(endpoint: Endpoint, operations: DeliveryOperations,
   mustCountFailed(`The failed messages of ${name} in the dashboard`, shown.failed, copies, now);
   const lastAccepted = counted(endpoint).findLast(wasAccepted)?.endedAt ?? -Infinity;
   const last = counted(endpoint).at(-1);
+  const mayBeForgotten = last !== undefined && last.endedAt < now - idleReceiverKeepMs + blur;
+  if (mayBeForgotten && shown.lastFailureAt === null && shown.failingSince === null) return;
   if (shown.failingSince) {
     must(lastAccepted < shown.failingSince.getTime() + blur, `The dashboard says that ${name} fails.`);
   } else must(!last || last.endedAt < lastAccepted + blur, `The dashboard says that ${name} works.`);
