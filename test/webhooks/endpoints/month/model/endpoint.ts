@@ -86,9 +86,12 @@ export class Endpoint {
 
   /** A new URL, new headers, enabling, or an accepted test. */
   repair(now: number): void {
+    const { heldUntil } = this;
     this.version += 1;
     this.recover();
-    if (!this.disabled) for (const copy of this.copies) copy.endBackoff(now);
+    // The messages of a disabled endpoint would only fail sooner, so it keeps its hold, and they keep their backoff.
+    if (this.disabled) this.heldUntil = heldUntil;
+    else for (const copy of this.copies) copy.endBackoff(now);
   }
 
   requested(now: number): void {
