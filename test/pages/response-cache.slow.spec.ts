@@ -362,7 +362,7 @@ it('starts while an asynchronous trackBy waits for something that is ready only 
   expect(started.warnings).toEqual([expect.stringContaining('WaitingCache')]);
 });
 
-it('leaves its keys to a subclass with its own intercept, which may not expect that there is none', async () => {
+it('keeps the routes apart if a subclass has its own intercept that expects a key for each GET', async () => {
   class CacheWithOwnIntercept extends Cache {
     override async intercept(context: ExecutionContext, next: CallHandler): Promise<Observable<unknown>> {
       if (!this.isRequestCacheable(context)) return next.handle();
