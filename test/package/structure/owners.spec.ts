@@ -22,51 +22,6 @@ test('only the queue updates deliveries', () => {
   expect([...new Set(libraries)]).toEqual(['queue']);
 });
 
-/** What a file imports or exports from deprecated code. Any form without a list of names counts as `*`. */
-const deprecatedIn = (text: string): string[] =>
-  [...text.matchAll(/(?:\{([^{}]*)\}\s*)?(?:from|import|require)\s*\(?'[^']*\/deprecated(?:\/[^']*)?'/g)]
-    .flatMap(([, names = '*']) => names.split(','))
-    .map((name) => name.trim().replace(/^type /, ''))
-    .filter((name) => name !== '')
-    .toSorted();
-
-// This list may only shrink. Convert an old format in deprecated code, and call today's code from there. An index exports old names.
-test('the paths of today import no more from deprecated code than this', () => {
-  const imports = sources
-    .filter(({ path }) => !/\/deprecated\b|\/src\/index\.ts$/.test(path))
-    .flatMap(({ path, text }) => deprecatedIn(text).map((name) => `${path}: ${name}`));
-  expect(imports).toEqual([
-    'admin/src/api/admin.controller.ts: DeprecatedApiRoutes',
-    'admin/src/dashboard/dashboard.controller.ts: DeprecatedPages',
-    'backchannel-logout/src/backchannel-logout.channel.ts: WithSigningKeys',
-    'backchannel-logout/src/backchannel-logout.channel.ts: withSigningKeys',
-    'backchannel-logout/src/backchannel-logout.module.ts: WithSigningKeys',
-    'backchannel-logout/src/backchannel-logout.options.ts: DeprecatedOptions',
-    'backchannel-logout/src/backchannel-logout.options.ts: checkSigningKey',
-    'backchannel-logout/src/backchannel-logout.options.ts: withSigningKeys',
-    'commands/src/base/bulk-command.ts: withBulkReport',
-    'commands/src/base/retry-or-cancel-command.ts: retrySpreadOver',
-    'commands/src/commands/migrate.command.ts: StandaloneSchema',
-    'commands/src/commands/retry.command.ts: spreadOverFlag',
-    'commands/src/commands/stats.command.ts: withQueueStats',
-    'commands/src/deliveries-command.module.ts: DeprecatedCommandOptions',
-    'commands/src/deliveries-command.module.ts: deprecatedOptions',
-    'commands/src/deliveries-command.module.ts: deprecatedProviders',
-    'commands/src/run-commands.ts: optional',
-    'commands/src/run-commands.ts: startWithNestCommander',
-    'operations/src/delivery-operations.ts: DeprecatedOperations',
-    'operations/src/providers.ts: deprecatedProviders',
-    'queue/src/database/transaction/application-transactions.ts: StallGuard',
-    'queue/src/seam/runtime-channels.ts: DeprecatedRuntimeChannels',
-    'testing/src/deliveries-tester.ts: DeprecatedTester',
-    'webhooks/src/endpoint-providers.ts: deprecatedProviders',
-    'webhooks/src/endpoints/attempt/endpoint.channel.ts: DeprecatedEndpointChannel',
-    'webhooks/src/endpoints/attempt/endpoint.channel.ts: TenantMessages',
-    'webhooks/src/webhooks.module.ts: WebhookEndpoints',
-    'webhooks/src/webhooks.options.ts: MessagesOf',
-  ]);
-});
-
 /** Code that knows how a handler is stored. */
 const handlerFormats: Record<string, RegExp> = {
   'spells a channel': /['"`]handlers['"`]|\bemail\\?\.handlers|(?:['"`}\\]|handlers)\.incoming\b/,

@@ -1,18 +1,13 @@
 // `npm run surface` updates the report. `--out <folder>` writes it elsewhere, and `--release <version>` reads a release from git.
-// `--freeze <version>` writes the list of what that release offered.
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { checkout, type Release, releases } from '../../support/releases/checkout';
 import { readSurface } from './read-surface';
-import { namesFile, offeredIn, releasedFolder, reportFolder, root } from './report';
+import { reportFolder, root } from './report';
 
 const text = { type: 'string' } as const;
-const {
-  out = reportFolder,
-  release,
-  freeze,
-} = parseArgs({ options: { out: text, release: text, freeze: text } }).values;
+const { out = reportFolder, release } = parseArgs({ options: { out: text, release: text } }).values;
 
 function sourceOf(version: string | undefined): string {
   if (version === undefined) return root;
@@ -20,11 +15,5 @@ function sourceOf(version: string | undefined): string {
   throw new Error(`There is no release ${version}. Add its commit to test/support/releases/checkout.ts.`);
 }
 
-if (freeze === undefined) {
-  mkdirSync(out, { recursive: true });
-  for (const [name, content] of readSurface(sourceOf(release))) writeFileSync(join(out, name), content);
-} else {
-  const file = join(releasedFolder, `${freeze}.txt`);
-  if (existsSync(file)) throw new Error(`The list of ${freeze} is frozen already.`);
-  writeFileSync(file, `${offeredIn(readSurface(sourceOf(freeze)).get(namesFile)!).join('\n')}\n`);
-}
+mkdirSync(out, { recursive: true });
+for (const [name, content] of readSurface(sourceOf(release))) writeFileSync(join(out, name), content);
