@@ -40,8 +40,6 @@ describe('templates as editors save them', () => {
     ['a byte order mark', (text) => `\uFEFF${text}`],
     ['CRLF', (text) => text.replaceAll('\n', '\r\n')],
     ['CR', (text) => text.replaceAll('\n', '\r')],
-    ['UTF-16LE', utf16],
-    ['UTF-16BE', (text) => utf16(text).swap16()],
     [
       'another spelling of the subject line',
       (text) => text.replace('Subject: ', 'subject:\t').replace('\n\n', ' \n \n'),
@@ -50,12 +48,14 @@ describe('templates as editors save them', () => {
     expect(compose(saved(save))).toEqual(compose(folderWith(clean)));
   });
 
-  it.each([
-    ['latin1', /hello\.html\.hbs:1: .* line 2 .*Windows-1252: save it as UTF-8/],
-    ['utf16le', /hello\.text\.hbs:1: .*UTF-16 without a byte order mark.*: save it as UTF-8/],
-  ] as const)('in %s are refused at the start, with the encoding', (encoding, message) => {
-    const folder = saved((text) => Buffer.from(text, encoding));
-    expect(() => compose(folder)).toThrow(message);
+  it.each<[string, (text: string) => Buffer]>([
+    ['Windows-1252', (text) => Buffer.from(text, 'latin1')],
+    ['UTF-16LE', utf16],
+    ['UTF-16BE', (text) => utf16(text).swap16()],
+    ['UTF-16 without a byte order mark', (text) => Buffer.from(text.replaceAll('Grüße', 'Hello'), 'utf16le')],
+  ])('in %s are refused at the start', (_encoding, save) => {
+    const folder = saved(save);
+    expect(() => compose(folder)).toThrow(/hello\.html\.hbs:1: is not UTF-8 text: save it as UTF-8/);
     expect(checkTemplateFolder(folder, [hello])).toHaveLength(2);
   });
 
@@ -66,7 +66,7 @@ describe('templates as editors save them', () => {
       'parts/button.html.hbs': Buffer.from('ü', 'latin1'),
     });
     expect(checkTemplateFolder(folder, [hello])).toEqual([
-      expect.stringMatching(/button\.html\.hbs:1: .*Windows-1252/),
+      expect.stringMatching(/button\.html\.hbs:1: .*save it as UTF-8/),
     ]);
   });
 });

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { EmailTemplateError } from '../errors';
@@ -58,24 +59,15 @@ function readTemplateFolder(folder: string, role: TemplateFile['role']): Templat
   return files;
 }
 
-/** Reads UTF-8, and UTF-16 with a byte order mark. Other encodings can't be told apart, so they are refused. */
-function decodeTemplate(bytes: Buffer): Pick<TemplateFile, 'source' | 'unreadable'> {
-  const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)] ?? 'utf-8';
-  const text = new TextDecoder(encoding).decode(bytes);
-  if (text.includes('\0')) return unreadableSource('is encoded in UTF-16 without a byte order mark, or in UTF-32');
-  const damaged = text.indexOf('\uFFFD');
-  if (damaged < 0) return { source: text.replace(/^\uFEFF+/, '').replaceAll(/\r*\n|\r/g, '\n') };
-  const line = text.slice(0, damaged).split('\n').length;
-  return unreadableSource(
-    `has a character in line ${line} that is not valid ${encoding.toUpperCase()}, probably from Windows-1252`,
-  );
-}
+/** The content of a template file in another encoding than UTF-8. */
+const notUtf8 = { source: '', unreadable: 'is not UTF-8 text: save it as UTF-8' };
 
-/** Returns the content of a template file whose encoding isn't supported. */
-const unreadableSource = (cause: string): Pick<TemplateFile, 'source' | 'unreadable'> => ({
-  source: '',
-  unreadable: `${cause}: save it as UTF-8`,
-});
+/** Decodes a template file, and normalizes its line endings. */
+function decodeTemplate(bytes: Buffer): Pick<TemplateFile, 'source' | 'unreadable'> {
+  // English text in UTF-16 without a byte order mark is valid UTF-8, with a NUL beside each letter.
+  if (!isUtf8(bytes) || bytes.includes(0)) return notUtf8;
+  return { source: new TextDecoder().decode(bytes).replaceAll(/\r*\n|\r/g, '\n') };
+}
 
 /** Returns a path as error messages show it: relative to the working directory. */
 export const displayPath = (path: string): string => relative(process.cwd(), path) || '.';
