@@ -200,15 +200,6 @@ describe.each(platforms)('the routes on %s', (platform) => {
     expect((await ask('GET', 'now/', { cookie: 'operator=anna' })).status).toBe(platform === 'fastify' ? 404 : 200);
   });
 
-  it.each([
-    ['overview?window=6h', 'now?window=1d'],
-    ['overview?window=24h', 'now?window=1d'],
-    ['deliveries?after=1&operation=retry&done=1&changed=1&busy=1&lane=&id=a&id=b', 'messages?ids=a%2Cb'],
-    ['deliveries?createdAfter=2026-03-01', 'messages?createdAfter=2026-03-01T00%3A00Z'],
-  ])('redirects the address %s of 0.1.0', async (old, current) => {
-    expect((await ask('GET', old, mine)).headers.get('location')).toBe(`./${current}`);
-  });
-
   it('shows payloads and recipients only to users who may see them', async () => {
     const seen = async (operator: string): Promise<boolean[]> => {
       const text = await (await ask('GET', 'messages/{id}', { cookie: `operator=${operator}` })).text();

@@ -5,7 +5,6 @@ import { conditionNames, conditionTexts } from '../../libs/operations/src';
 
 interface Route {
   readonly summary: string;
-  readonly deprecated?: boolean;
   readonly parameters: readonly { readonly name: string; readonly in: string }[];
   readonly requestBody?: { readonly content: { readonly 'application/json': { readonly schema: { $ref: string } } } };
 }
@@ -29,8 +28,8 @@ export async function adminRouteCells(): Promise<string[][]> {
   const rows = Object.entries(paths).flatMap(([path, methods]) =>
     Object.entries(methods as Record<string, Route>).map(([method, route]) => [
       code(`${method.toUpperCase()} ${path.slice(1).replaceAll(/{(\w+)}/g, ':$1')}`),
-      route.deprecated ? `Deprecated. ${route.summary.replace(/(GET|POST) \S+/, code)}` : route.summary,
-      route.deprecated ? '' : listOfFields(fieldsOf(route)),
+      route.summary,
+      listOfFields(fieldsOf(route)),
     ]),
   );
   return [['Route', 'What it does', 'Query or body'], ...rows];

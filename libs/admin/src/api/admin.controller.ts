@@ -9,7 +9,6 @@ import {
   refuseUnknownKeys,
   withoutPayload,
 } from '../../../operations/src';
-import { DeprecatedApiRoutes } from '../deprecated';
 import { Operators, requireRightToFilter } from '../operators';
 import * as model from './api-model';
 import { conditionQueries, documented, limitQuery, pageQueries } from './documented';
@@ -20,14 +19,12 @@ import { ExtraRunModel, RunNowBody, ScheduleModel } from './schedule-model';
 
 /** The JSON API for operators. The logic is in `DeliveryOperations`. `admin-parts.ts` adds the guards. */
 @Controller()
-export class DeliveriesAdminController extends DeprecatedApiRoutes {
+export class DeliveriesAdminController {
   constructor(
-    @Inject(DeliveryOperations) protected readonly operations: DeliveryOperations,
-    @Inject(Operators) protected readonly operators: Operators,
+    @Inject(DeliveryOperations) private readonly operations: DeliveryOperations,
+    @Inject(Operators) private readonly operators: Operators,
     @Inject(EmailRecipientReader) private readonly emailRecipients: EmailRecipientReader,
-  ) {
-    super();
-  }
+  ) {}
 
   @Get('deliveries')
   @documented('Lists matching deliveries, newest first, or by id if they include more than 5,000 pending ones', {

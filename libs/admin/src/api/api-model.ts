@@ -674,7 +674,7 @@ export class ErrorModel {
 }
 
 /** The conditions that select deliveries. The loop below adds those that have a single value. */
-export class ConditionsModel {
+class ConditionsModel {
   @ApiProperty({ type: [String], required: false }) ids?: readonly string[];
 }
 

@@ -33,7 +33,7 @@ export const pageQueries: readonly QueryDescription[] = [
 ];
 
 /** The request and the response of a route. */
-export interface RouteDescription {
+interface RouteDescription {
   readonly type: Type | [Type];
   /**
    * Every POST route needs a body, or else clients leave out the content type that `EntranceGuard` requires. Without an
@@ -41,16 +41,12 @@ export interface RouteDescription {
    */
   readonly body?: Type & { readonly example: object };
   readonly queries?: readonly QueryDescription[];
-  readonly deprecated?: boolean;
 }
 
 /** Documents a route in OpenAPI. */
-export function documented(
-  summary: string,
-  { type, body, queries = [], deprecated }: RouteDescription,
-): MethodDecorator {
+export function documented(summary: string, { type, body, queries = [] }: RouteDescription): MethodDecorator {
   return applyDecorators(
-    ApiOperation({ summary, ...(deprecated && { deprecated }) }),
+    ApiOperation({ summary }),
     ApiOkResponse({ type }),
     ...(body ? [ApiBody({ type: body, examples: { example: { value: body.example } } })] : []),
     ...queries.map((query) =>

@@ -12,7 +12,6 @@ import {
 } from '@nestjs/common';
 import { ApiExcludeController, HostGuards, type IncomingRequest, GetPage, PostForm } from '../../../pages/src';
 import type { ResolvedAdminOptions } from '../admin-options';
-import { DeprecatedPages } from '../deprecated';
 import { DashboardActions } from './dashboard-actions';
 import { DashboardPages } from './dashboard-pages';
 import { DashboardResponder } from './dashboard-responder';
@@ -23,16 +22,14 @@ import { SignInFilter } from './sign-in';
 import { handlersPath } from './view/links';
 
 /** The routes of the dashboard. They use `@Res()`, so that the application's interceptors can't wrap the pages. */
-abstract class DashboardRoutes extends DeprecatedPages {
+abstract class DashboardRoutes {
   constructor(
     @Inject(DashboardPages) private readonly pages: DashboardPages,
     @Inject(ReceiverPages) private readonly receiverPages: ReceiverPages,
     @Inject(HandlerPages) private readonly handlerPages: HandlerPages,
     @Inject(DashboardActions) private readonly actions: DashboardActions,
-    @Inject(DashboardResponder) protected readonly responder: DashboardResponder,
-  ) {
-    super();
-  }
+    @Inject(DashboardResponder) private readonly responder: DashboardResponder,
+  ) {}
 
   @Get()
   start(@Req() request: IncomingRequest, @Res() response: unknown): void {
