@@ -8,7 +8,7 @@ import { spawnTs } from '../support/ts-child';
 import { until } from '../support/until';
 import { invoicePaid, post, startInboxApp } from '../support/webhooks/inbox-app';
 import { handlerOf, increment, orderPaid, orders, useHandlers } from '../support/handlers/handlers';
-import { firstInCi, isLongRun, longOnly } from '../support/long-run';
+import { firstInCi, isLongRun } from '../support/long-run';
 
 const fixture = useHandlers();
 const clients = ['typeorm', 'prisma', 'drizzle'];
@@ -48,7 +48,7 @@ it.each(firstInCi(clients))(`${count} increments add up to ${count} despite SIGK
   expect(await fixture.counter()).toBe(count);
 });
 
-it.each([lastRelease, ...longOnly('1.1.0')])(
+it.each([lastRelease])(
   'a process of %s takes over from killed ones that recorded with leases, and nothing counts twice',
   async (release) => {
     const old = startIn((...given) => spawnRelease(release, ...given), ['typeorm']);

@@ -1,10 +1,11 @@
 import { keys } from '../support/channels/email-queue';
 import { useApp } from '../support/fixture';
+import { lastRelease } from '../support/releases/checkout';
 import { useRelease } from '../support/releases/release-process';
 import { start } from './support/expiring.hosted';
 
 const fixture = useApp();
-const startInOld = useRelease('1.8.0');
+const startInOld = useRelease(lastRelease);
 const emails = [
   { subject: 'expired', expiresInMs: -1_000 },
   { subject: 'plain' },
@@ -20,21 +21,15 @@ async function startBoth(sender: 'old' | 'today') {
   return { old, today };
 }
 
-it('a worker of 1.8.0 ignores expiresAt, so a rollback loses no email', async () => {
-  const { old, today } = await startBoth('old');
-  for (const email of emails) expect(await today.answer(email)).toBeNull();
+it.each(['old', 'today'] as const)(
+  'the worker of %s skips only the expired email of the other release',
+  async (sender) => {
+    const { old, today } = await startBoth(sender);
+    const ask = { old: old.ask, today: today.answer };
+    for (const email of emails) expect(await ask[sender === 'old' ? 'today' : 'old'](email)).toBeNull();
 
-  expect(await fixture.ended()).toMatchObject(emails.map(() => ({ status: 'succeeded', error: null })));
-  expect(await old.ask('sent')).toEqual(['expired', 'plain', 'valid']);
-  expect(await fixture.database.query('SELECT FROM deliveries.queued_emails')).toEqual([]);
-});
-
-it('sendMail of 1.8.0 refuses expiresAt, and today’s worker sends its other emails', async () => {
-  const { old, today } = await startBoth('today');
-  expect(await old.ask(emails[2])).toContain('the option expiresAt is unknown');
-  expect(await old.ask(emails[1])).toBeNull();
-  await today.answer(emails[0]!);
-
-  expect(await fixture.ended()).toMatchObject([{ error: null }, { error: 'email_expired' }]);
-  expect(await today.answer('sent')).toEqual(['plain']);
-});
+    expect(await fixture.ended()).toMatchObject([{ error: 'email_expired' }, { error: null }, { error: null }]);
+    expect(await ask[sender]('sent')).toEqual(['plain', 'valid']);
+    expect(await fixture.database.query('SELECT FROM deliveries.queued_emails')).toEqual([]);
+  },
+);

@@ -1,4 +1,4 @@
-// Roles that worked with 1.7.0, and that get no further grants when its tables are upgraded.
+// Roles that worked with the last release, and that get no further grants when its tables are upgraded.
 import { DeliveryOperations } from 'nest-deliveries';
 import { Client } from 'pg';
 import { handlerOf, orderPaid } from '../support/handlers/handlers';
@@ -6,16 +6,17 @@ import { grantsOf } from '../support/documented-grants';
 import { useApp } from '../support/fixture';
 import { SenderApp } from '../support/webhooks/sender-app';
 import { newKeyring } from '../support/webhooks/webhooks-app';
-import { checkout } from '../support/releases/checkout';
+import { checkout, lastRelease } from '../support/releases/checkout';
 import { migrateTo } from './support/neighbours';
 
 const fixture = useApp({ empty: true });
 const { database } = fixture;
 
 const revokeByDefault = 'ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC';
-const documentedGrants = (role: string): string => grantsOf('rights', 'application', role, checkout('1.7.0')).join(';');
+const documentedGrants = (role: string): string =>
+  grantsOf('rights', 'application', role, checkout(lastRelease)).join(';');
 
-/** Creates the tables of 1.7.0, lets `setUp` give a role its rights, and upgrades. Returns the role's URL. */
+/** Creates the tables of the last release, lets `setUp` give a role its rights, and upgrades. Returns the role's URL. */
 async function upgradeWith(setUp: (role: string) => string, { roleOwnsTables = false } = {}): Promise<string> {
   const role = `narrow_${database.name}`;
   await database.query(
@@ -27,7 +28,7 @@ async function upgradeWith(setUp: (role: string) => string, { roleOwnsTables = f
   fixture.onCleanup(() => migrator.end());
 
   if (roleOwnsTables) await migrator.query(`SET ROLE ${role}`);
-  await migrateTo(migrator, 56);
+  await migrateTo(migrator, 65);
   await migrator.query(`RESET ROLE; ${setUp(role)}`);
   await migrateTo(migrator);
   return Object.assign(new URL(database.url), { username: role, password: 'test' }).href;

@@ -7,12 +7,13 @@ import { startTcpProxy } from '../support/tcp-proxy';
 import { endOf, spawnTs } from '../support/ts-child';
 import { until } from '../support/until';
 import { start } from './support/links.hosted';
+import { lastRelease } from '../support/releases/checkout';
 import { useRelease } from '../support/releases/release-process';
 import { isLongRun } from '../support/long-run';
 
 const fixture = useApp();
 const { database } = fixture;
-const startInOld = isLongRun ? useRelease('1.4.0') : undefined;
+const startInOld = isLongRun ? useRelease(lastRelease) : undefined;
 const accounts = (first: number, count: number) => Array.from({ length: count }, (_, n) => first + n);
 const queued = async (where: string) => (await fixture.rows(`lane = 'email-queue' AND ${where}`)).length;
 
@@ -48,7 +49,7 @@ it('sends 100 links across an outage, a SIGKILL, a change of keys and a lost ans
     'UPDATE deliveries.deliveries SET due_at = now(), lease_expires_at = now() WHERE claim_token IS NOT NULL',
   );
 
-  // In the long run, a process of 1.4.0 sends its own emails, leaves the queued ones waiting, and keeps running.
+  // In the long run, a process of the last release without the queue sends its own emails, and leaves the others.
   if (startInOld) {
     const old = await startInOld('links.hosted.ts', settings);
     fixture.onCleanup(() => old.stop());

@@ -1,23 +1,20 @@
 import { keys } from '../support/channels/email-queue';
 import { grantsOf } from '../support/documented-grants';
 import { useApp } from '../support/fixture';
-import { firstInCi, longOnly } from '../support/long-run';
 import { until } from '../support/until';
-import { checkout, lastRelease, type Release, releases, withCampaign } from '../support/releases/checkout';
+import { checkout, lastRelease } from '../support/releases/checkout';
 import { type StartOld, useRelease } from '../support/releases/release-process';
 import { start as startEmailApp } from './support/expiring.hosted';
 
 const fixture = useApp();
 const { database } = fixture;
-const allReleases = Object.keys(releases) as Release[];
-const sinceFirstStable = allReleases.slice(allReleases.indexOf('1.0.0'));
 
 const urlOf = (username: string) => Object.assign(new URL(database.url), { username, password: 'test' }).href;
 
-/** Creates the two roles that a release documents, and returns their names. */
-async function createRoles(documentedBy: Release) {
+/** Creates the two roles that the last release documents, and returns their names. */
+async function createRoles() {
   const [application, web] = [`application_${database.name}`, `web_${database.name}`];
-  const root = checkout(documentedBy);
+  const root = checkout(lastRelease);
   await database.query(
     [
       ...[application, web].map((role) => `CREATE ROLE ${role} LOGIN PASSWORD 'test'`),
@@ -29,9 +26,9 @@ async function createRoles(documentedBy: Release) {
   return { application, web };
 }
 
-/** Records with the roles that a release documents, by login and behind `SET ROLE`, and sends everything. */
-async function recordAndSend(start: StartOld, documentedBy: Release) {
-  const { application, web } = await createRoles(documentedBy);
+/** Records with the roles that the last release documents, by login and behind `SET ROLE`, and sends everything. */
+async function recordAndSend(start: StartOld) {
+  const { application, web } = await createRoles();
   const owner = await start('roles.hosted.ts', [database.url, 'records']);
   await owner.ask({ orderId: '1', role: web });
   await owner.ask({ orderId: '2', role: application });
@@ -54,13 +51,12 @@ const everything = { subjects: 8, causes: 4, maySend: [true, false, true] };
 describe('today’s processes', () => {
   const start = useRelease('today');
 
-  it.each(sinceFirstStable)('record, send and report with the rights of %s', async (release) => {
-    expect(await recordAndSend(start, release)).toEqual(everything);
+  it('record, send and report with the rights of the last release', async () => {
+    expect(await recordAndSend(start)).toEqual(everything);
   });
 
-  // The roles of earlier releases have no rights on the table of queued emails.
-  it.each(firstInCi(withCampaign))('queue and skip an expired email with the rights of %s', async (release) => {
-    const { application, web } = await createRoles(release);
+  it('queue and skip an expired email with the rights of the last release', async () => {
+    const { application, web } = await createRoles();
     const recorder = await startEmailApp(['today', urlOf(web), keys('a'), '0']);
     fixture.onCleanup(() => recorder.stop());
     expect(await recorder.answer({ subject: 'expired', expiresInMs: -1_000 })).toBeNull();
@@ -77,11 +73,10 @@ describe('today’s processes', () => {
   });
 });
 
-describe.each([lastRelease, ...longOnly(...sinceFirstStable.slice(0, -1))])('processes of %s', (release) => {
-  const start = useRelease(release);
+describe(`processes of ${lastRelease}`, () => {
+  const start = useRelease(lastRelease);
 
   it('record, send and report with their documented rights, through today’s functions', async () => {
-    // Processes report themselves since 1.1.0.
-    expect(await recordAndSend(start, release)).toEqual({ ...everything, ...(release === '1.0.0' && { maySend: [] }) });
+    expect(await recordAndSend(start)).toEqual(everything);
   });
 });

@@ -1,10 +1,11 @@
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { until } from '../support/until';
 import { startTestReceiver, type TestReceiver } from '../support/receiver';
+import { lastRelease } from '../support/releases/checkout';
 import { useRelease } from '../support/releases/release-process';
 import { type Order, start } from './support/woken.hosted';
 
-const startOld = useRelease('1.2.0');
+const startOld = useRelease(lastRelease);
 const closing: (() => unknown)[] = [];
 let receiver: TestReceiver;
 let database: TestDatabase;
@@ -20,7 +21,7 @@ afterEach(async () => {
 async function startApp(release: string, workers: number) {
   const args = [database.url, String(workers)];
   const app =
-    release === '1.2.0'
+    release === lastRelease
       ? await startOld('woken.hosted.ts', args)
       : await start(['', ...args]).then((own) => ({
           ask: <T>(order: unknown) => own.answer(order) as Promise<T>,
@@ -39,8 +40,8 @@ async function startApp(release: string, workers: number) {
 }
 
 it.each([
-  ['1.2.0', 'this release'],
-  ['this release', '1.2.0'],
+  [lastRelease, 'this release'],
+  ['this release', lastRelease],
 ])('a worker of %s claims by id what a recorder of %s announces', async (ofWorker, ofRecorder) => {
   const [worker, recorder] = [await startApp(ofWorker, 2), await startApp(ofRecorder, 0)];
   await recorder.send({ of: 'handler', count: 1 });
@@ -48,10 +49,10 @@ it.each([
   await recorder.send({ of: 'handler', count: 100 });
 });
 
-it('one process needs no more claims and notifications than on 1.2.0', async () => {
+it('one process needs no more claims and notifications than on the last release', async () => {
   async function countsOn(release: string) {
     const app = await startApp(release, 2);
-    if (release === '1.2.0') await app.send({ endpoint: receiver.url });
+    if (release === lastRelease) await app.send({ endpoint: receiver.url });
     const countFor = async (order: Order, times: number) => {
       for (let n = 0; n < times; n += 1) await app.send(order);
       return (await app.statements()).length;
@@ -64,7 +65,7 @@ it('one process needs no more claims and notifications than on 1.2.0', async () 
     await app.stop();
     return counts;
   }
-  const [before, now] = [await countsOn('1.2.0'), await countsOn('this release')];
+  const [before, now] = [await countsOn(lastRelease), await countsOn('this release')];
   expect(now.events).toBeLessThanOrEqual(before.events);
   expect(now.burst).toBeLessThanOrEqual(before.burst);
   expect(now.webhooks).toBeLessThanOrEqual(before.webhooks);

@@ -5,7 +5,7 @@ import { Client } from 'pg';
 import { ServedPage } from '../../support/operators/served-page';
 import { runCommand } from '../../support/operators/commands';
 import { handlerOf } from '../../support/handlers/handlers';
-import { checkout } from '../../support/releases/checkout';
+import { checkout, lastRelease } from '../../support/releases/checkout';
 import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
 import { ada, queueImports, refusal, reset, useQueue } from '../../support/channels/email-queue';
@@ -178,11 +178,11 @@ it('takes one statement with about, and the same statement as ever with an empty
   expect(keys).toEqual([...Array.from({ length: 4 }, () => 'data,group,toHash'), 'about,data,group,toHash']);
 });
 
-it('needs no more than the rights of 1.7.0', async () => {
+it('needs no more than the rights of the last release', async () => {
   const role = `application_${randomBytes(4).toString('hex')}`;
   await database.query(`CREATE ROLE ${role} LOGIN PASSWORD 'test'`);
   fixture.onCleanup(() => database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
-  await database.query(grantsOf('rights', 'application', role, checkout('1.7.0')).join(';'));
+  await database.query(grantsOf('rights', 'application', role, checkout(lastRelease)).join(';'));
   const url = Object.assign(new URL(database.url), { username: role, password: 'test' }).href;
   const { module, operations } = await fixture.startAt(url, [], { migrate: false, imports: queueImports() });
 

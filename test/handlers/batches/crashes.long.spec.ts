@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { startPgBouncer, testWithPgBouncer } from '../../support/servers/pgbouncer';
-import { spawnRelease } from '../../support/releases/checkout';
+import { lastRelease, spawnRelease } from '../../support/releases/checkout';
 import { record, useApp } from '../../support/fixture';
 import { spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
@@ -28,7 +28,7 @@ async function expectEachRowOnce(url: string, client: string): Promise<void> {
   await database.query(createViewsTable);
   const web = await fixture.start([batchHandler({ batchSize }).provider], { run: [] });
   for (let from = 0; from < count; from += 1_000) await record(web, ...views(1_000, from));
-  const old = startChild((...given) => spawnRelease('1.4.0', ...given), url, client, 0);
+  const old = startChild((...given) => spawnRelease(lastRelease, ...given), url, client, 0);
   await once(old.child, 'message');
 
   // One process dies before its commit, and the other one around it.
@@ -62,7 +62,7 @@ async function expectEachRowOnce(url: string, client: string): Promise<void> {
   expect(totals.byOldRelease).toBeGreaterThan(0);
 }
 
-const title = `batches write each of ${count} rows once despite kills, cancels and a process of 1.4.0`;
+const title = `batches write each of ${count} rows once despite kills, cancels and a process of ${lastRelease}`;
 
 for (const client of ['typeorm', 'prisma']) {
   it(`${title}, with ${client}`, async () => {

@@ -6,7 +6,7 @@ import { Logger } from '@nestjs/common';
 import { type DeliveriesOptions, deliveryEvent } from 'nest-deliveries';
 import { type Postgres, startPostgres } from '../../../scripts/postgres/start-postgres';
 import { startPgBouncer, testWithPgBouncer } from '../../support/servers/pgbouncer';
-import { spawnRelease } from '../../support/releases/checkout';
+import { lastRelease, type Release, spawnRelease } from '../../support/releases/checkout';
 import { type DeliveriesApp, startDeliveriesApp } from '../../support/deliveries-app';
 import { grantsOf } from '../../support/documented-grants';
 import { record } from '../../support/fixture';
@@ -68,7 +68,7 @@ afterAll(async () => {
 });
 
 /** It has the role of the guide, and runs at most two of the three attempts. */
-async function startWorker(options: DeliveriesOptions & { isHeld?: boolean } = {}, release?: '1.2.0') {
+async function startWorker(options: DeliveriesOptions & { isHeld?: boolean } = {}, release?: Release) {
   const usual = {
     connection: urlOf('application'),
     migrate: false,
@@ -76,7 +76,7 @@ async function startWorker(options: DeliveriesOptions & { isHeld?: boolean } = {
     sendTimeout: '3s',
     lease: '12s',
   };
-  const args = [JSON.stringify({ ...usual, limit: release ? {} : { globalConcurrency: 3 }, ...options })];
+  const args = [JSON.stringify({ ...usual, limit: { globalConcurrency: 3 }, ...options })];
   const child = release ? spawnRelease(release, file, { args }) : spawnTs(file, { args });
   const open = new Map<string, (typeof runs)[number]>();
   const ended = endOf(child);
@@ -160,12 +160,12 @@ async function behindPgBouncer(): Promise<void> {
 
 testWithPgBouncer('keeps it behind PgBouncer, also with a drain', behindPgBouncer);
 
-longTest('runs every waiting delivery after a rollback to 1.2.0', async () => {
+longTest(`runs every waiting delivery after a rollback to ${lastRelease}`, async () => {
   const workers = await Promise.all([startWorker(), startWorker()]);
   await fillSeats(workers);
   await Promise.all(workers.map((worker) => worker.kill()));
   await query('UPDATE deliveries.deliveries SET lease_expires_at = now() WHERE claim_token IS NOT NULL');
-  await startWorker({}, '1.2.0');
+  await startWorker({}, lastRelease);
   await allSucceed();
   expect(runs).toHaveLength(23);
 });

@@ -1,6 +1,7 @@
 // Events share a recent check of pauses, without weakening what it guarantees.
 import { deliveryEvent, type DeliveryEvent, retry } from 'nest-deliveries';
 import { RecordedLeases } from '../../../libs/queue/src/recording/lease/recorded-leases';
+import { lastRelease } from '../../support/releases/checkout';
 import { useRelease } from '../../support/releases/release-process';
 import { isLongRun, longOnly } from '../../support/long-run';
 import { until } from '../../support/until';
@@ -79,11 +80,11 @@ it('shares a check only if each handler of the event has one, and takes the age 
 });
 
 describe('an event that has shared a check does not start after a pause', () => {
-  const startInRelease = isLongRun ? useRelease('1.5.0') : undefined;
+  const startInRelease = isLongRun ? useRelease(lastRelease) : undefined;
 
-  it.each(['is being written', ...longOnly('of a process of 1.5.0 follows')])('that %s', async (when) => {
+  it.each(['is being written', ...longOnly(`of a process of ${lastRelease} follows`)])('that %s', async (when) => {
     const operator = await connect();
-    const released = when.includes('1.5.0')
+    const released = when.includes(lastRelease)
       ? await startInRelease!('operator.hosted.ts', [fixture.database.url])
       : undefined;
     const { record, commit, end } = await startStopped();

@@ -25,12 +25,11 @@ class Exporter {
 
   @DeliveryHandler(exportAsked, { name: 'export', sendTimeout: '1h', recipient: (payload) => payload })
   async run({ steps }: { steps: number }, { delivery, signal }: Handling) {
-    // Releases up to 1.2.0 have neither, so they do all steps and report none.
     const { output } = await this.operations.show(delivery.id);
     for (let step = Number(output ?? 0) + 1; step <= steps; step += 1) {
       while (done.length >= allowed) await delay(10, undefined, { signal });
       done.push(step);
-      void this.operations.setOutput?.(delivery, step);
+      void this.operations.setOutput(delivery, step);
     }
   }
 }

@@ -2,12 +2,11 @@ import type { ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import type { DeliveriesOptions } from 'nest-deliveries';
 import { startPgBouncer, testWithPgBouncer } from '../../support/servers/pgbouncer';
-import { spawnRelease } from '../../support/releases/checkout';
 import { grantsOf } from '../../support/documented-grants';
 import { useApp } from '../../support/fixture';
 import { endOf, spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
-import { isLongRun, longTest } from '../../support/long-run';
+import { isLongRun } from '../../support/long-run';
 
 const file = 'test/handlers/output/process.child.ts';
 /** Roles are shared by all databases of the server. */
@@ -41,7 +40,7 @@ afterEach(async () => {
 const urlOf = (username: string): string => Object.assign(new URL(database.url), { username, password: 'test' }).href;
 
 /** No process polls during a test, so a job runs only after a notification or a start. */
-async function start(options: DeliveriesOptions = {}, release?: '1.2.0') {
+async function start(options: DeliveriesOptions = {}) {
   const usual = {
     connection: urlOf(role),
     migrate: false,
@@ -50,7 +49,7 @@ async function start(options: DeliveriesOptions = {}, release?: '1.2.0') {
     cleanUpInterval: false,
   };
   const args = [JSON.stringify({ ...usual, ...options })];
-  const child: ChildProcess = release ? spawnRelease(release, file, { args }) : spawnTs(file, { args });
+  const child: ChildProcess = spawnTs(file, { args });
   const ended = endOf(child);
   const answerTo = (id: number) =>
     new Promise<any>((resolve, reject) => {
@@ -127,28 +126,3 @@ it('lets a role that only records start a job, but not wait for it', async () =>
   const web = await start({ connection: urlOf(webRole), workers: 0, metrics: false });
   await expect(web.call('wait', await web.call('ask', 1), 0)).rejects.toThrow('permission denied');
 }, 240_000);
-
-longTest(
-  'works beside 1.2.0, which keeps an output and deletes it with its delivery',
-  async () => {
-    const worker = await startWorker();
-    const api = await start(onlyRecords);
-    await worker.call('allow', 1);
-    const begun = await api.call('ask', 2);
-    await reaches(api, begun, 1);
-    await worker.stop('SIGTERM');
-
-    const old = await startWorker({ retention: { succeeded: 0 } }, '1.2.0');
-    await old.call('allow', 100);
-    expect(await api.call('wait', begun, '1m')).toMatchObject({ status: 'succeeded', attempts: 2, output: 1 });
-    expect(await api.call('wait', await api.call('ask', 3), '1m')).toMatchObject({ status: 'succeeded', output: null });
-    expect(await api.call('wait', await old.call('ask', 4), '1m')).toMatchObject({ status: 'succeeded', output: null });
-
-    expect(await old.call('purge', 2)).toBe(1);
-    await expect(api.call('wait', begun, 0)).rejects.toThrow('There is no delivery');
-    await database.query(`UPDATE deliveries.deliveries SET output = '1'`);
-    await old.call('cleanUp');
-    expect(await database.query('SELECT output FROM deliveries.deliveries')).toEqual([]);
-  },
-  240_000,
-);

@@ -2,12 +2,10 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DeliveryDrainer, scheduled } from 'nest-deliveries';
 import { startPgBouncer, testWithPgBouncer } from '../../support/servers/pgbouncer';
-import { spawnRelease } from '../../support/releases/checkout';
-import { releaseProcess } from '../../support/releases/release-process';
+import { lastRelease, spawnRelease } from '../../support/releases/checkout';
 import { grantsOf } from '../../support/documented-grants';
 import { endOf, spawnTs } from '../../support/ts-child';
 import { until } from '../../support/until';
-import { reminderSet } from '../subscriptions/reminders';
 import { useApplications } from '../../support/handlers/named-applications';
 import { handlerOf } from '../../support/handlers/handlers';
 import { isLongRun } from '../../support/long-run';
@@ -53,10 +51,7 @@ async function playKills(): Promise<void> {
   const direct = await restrictedUrl();
   const pooler = await startPgBouncer(direct, { serverConnections: 6 });
   fixture.onCleanup(() => pooler.close());
-  const old = isLongRun ? releaseProcess('1.1.0', 'reminders.child.ts', [fixture.database.url]) : undefined;
-  fixture.onCleanup(() => old?.stop());
-  const [, last, ...replicas] = await Promise.all([
-    old?.started(),
+  const [last, ...replicas] = await Promise.all([
     load(pooler.url, -90_000),
     load(direct, 0),
     load(pooler.url, -90_000),
@@ -77,14 +72,13 @@ async function playKills(): Promise<void> {
   await replicas[0].kill();
   await query('COMMIT');
   for (const [nth, { kill }] of replicas.slice(1).entries()) {
-    await Promise.all([twoMoreTicks(), old?.ask('drain')]);
+    await twoMoreTicks();
     await sleep(1_003 + nth * 10 - (Date.now() % 1_000));
     await kill();
   }
 
   const downFrom = Date.now() / 1_000;
-  await old?.ask([reminderSet({ id: 'own work', at: 0 })]);
-  expect((await Promise.all([old?.ask('drain'), sleep(3_000)]))[0]).toEqual(old && ['own work']);
+  await sleep(3_000);
   // Instead of waiting for the leases of the killed processes.
   await query(
     `UPDATE deliveries.deliveries SET lease_expires_at = now(), due_at = now() WHERE status = 'pending' AND claim_token IS NOT NULL`,
@@ -111,10 +105,7 @@ async function playKills(): Promise<void> {
   expect(await fixture.rows(`status IN ('failed', 'cancelled')`)).toEqual([]);
 }
 
-testWithPgBouncer(
-  `replicas with skewed clocks record each tick once through kills${isLongRun ? ', beside a process of 1.1.0' : ''}`,
-  playKills,
-);
+testWithPgBouncer('replicas with skewed clocks record each tick once through kills', playKills);
 
 async function playSwitches(): Promise<void> {
   const pooler = await startPgBouncer(await restrictedUrl(), { serverConnections: 6 });
@@ -123,7 +114,7 @@ async function playSwitches(): Promise<void> {
   const options = { handlers: { schedules: false }, migrate: false, listen: false };
   const [web, old] = await Promise.all([
     fixture.start('web', [every], options, pooler.url),
-    load(pooler.url, 0, (file, given) => spawnRelease('1.2.0', file, given)),
+    load(pooler.url, 0, (file, given) => spawnRelease(lastRelease, file, given)),
   ]);
   const schedule = async () => (await web.operations.schedules()).find(({ handler }) => handler === 'every');
   expect(await schedule()).toMatchObject({ off: true, lastAt: null });
@@ -144,5 +135,8 @@ async function playSwitches(): Promise<void> {
 }
 
 if (isLongRun) {
-  testWithPgBouncer('a process with schedules off neither stops a worker of 1.2.0, nor hides its crash', playSwitches);
+  testWithPgBouncer(
+    'a process with schedules off neither stops a worker of the last release, nor hides its crash',
+    playSwitches,
+  );
 }

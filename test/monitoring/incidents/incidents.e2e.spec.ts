@@ -47,9 +47,8 @@ function expectAlerts(alerts: NonNullable<Truth['alerts']>): void {
   expect(stage.prometheus.differenceOfSeries(promtool!, firing, series)).toBe('');
   expect(stage.prometheus.differenceTo(promtool!, Object.keys(alerts), todaysRules)).toBe('');
   if (!isLongRun) return;
-  // Teams upgrade the library without importing the rules again. Those of 1.2.0 have no label for the handler.
-  const olderSeries = [...new Set(series.map((labels) => labels.replace(/,handler="\w+"/, '')))];
-  expect(stage.prometheus.differenceOfSeries(promtool!, firing, olderSeries, rulesOfRelease())).toBe('');
+  // Teams upgrade the library without importing the rules again.
+  expect(stage.prometheus.differenceOfSeries(promtool!, firing, series, rulesOfRelease())).toBe('');
   expect(stage.prometheus.differenceTo(promtool!, Object.keys(alerts), rulesOfRelease())).toBe('');
 }
 

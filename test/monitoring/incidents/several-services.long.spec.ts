@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Logger } from '@nestjs/common';
-import { spawnRelease } from '../../support/releases/checkout';
+import { lastRelease, spawnRelease } from '../../support/releases/checkout';
 import { findProgram, isMissing } from '../../support/find-program';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { spawnTs } from '../../support/ts-child';
@@ -13,7 +13,8 @@ import { PrometheusServer } from './prometheus-server';
 import { bugs, orderShipped } from './shop';
 import { Stage } from './stage';
 
-// Three services report to one Prometheus: the shop, and billing on today's code and on 1.2.0. Billing's worker is down.
+// Three services report to one Prometheus: the shop, and billing on today's code and on the last release.
+// Billing's worker is down.
 
 interface Billing {
   readonly database: TestDatabase;
@@ -61,7 +62,7 @@ async function metricsOf({ child }: Billing): Promise<string> {
       jest.spyOn(Logger.prototype, 'error').mockImplementation();
       [billing, old] = await Promise.all([
         startBilling(spawnTs),
-        startBilling((...given) => spawnRelease('1.2.0', ...given)),
+        startBilling((...given) => spawnRelease(lastRelease, ...given)),
         stage.open(),
       ]);
       await stage.reset();
@@ -71,7 +72,7 @@ async function metricsOf({ child }: Billing): Promise<string> {
       await Promise.all([server.stop(), stage.close(), ...services.map(({ database }) => database.drop())]);
     });
 
-    it('raise the same alerts as alone, each with its name, also for a process of 1.2.0', async () => {
+    it('raise the same alerts as alone, each with its name, also for a process of the last release', async () => {
       const [together, alone] = [new Prometheus(2), new Prometheus(2)];
       for (let step = 0; step < 5; step += 1) {
         await stage.sell();
@@ -81,14 +82,12 @@ async function metricsOf({ child }: Billing): Promise<string> {
         alone.add({ billing: texts.billing });
       }
       const firing = 'group by (alertname, queue) (ALERTS{alertstate="firing"})';
-      const alerts = (queue?: string): string[] =>
-        ['DeliveriesNothingAttempted', 'DeliveriesOverdue'].map(
-          (name) => `{alertname="${name}"${queue ? `,queue="${queue}"` : ''}}`,
-        );
+      const alerts = (queue: string): string[] =>
+        ['DeliveriesNothingAttempted', 'DeliveriesOverdue'].map((name) => `{alertname="${name}",queue="${queue}"}`);
       const named = alerts(billing.database.name);
-      expect(together.differenceOfSeries(promtool!, firing, [...named, ...alerts()])).toBe('');
+      expect(together.differenceOfSeries(promtool!, firing, [...named, ...alerts(old.database.name)])).toBe('');
       expect(alone.differenceOfSeries(promtool!, firing, named, todaysRules)).toBe('');
-      expect(alone.differenceOfSeries(promtool!, firing, alerts(), rulesOfRelease())).toBe('');
+      expect(alone.differenceOfSeries(promtool!, firing, named, rulesOfRelease())).toBe('');
     });
 
     describe('in a real Prometheus', () => {
@@ -207,7 +206,7 @@ async function metricsOf({ child }: Billing): Promise<string> {
       it('says which queue has no metrics any more, and shows no number for it', async () => {
         const [shop, { name }] = [stage.database.name, billing.database];
         const { expr } = targets.find(({ legendFormat }) => legendFormat.includes('metrics are missing')) ?? {};
-        const missing = async (queue?: string): Promise<(string | undefined)[]> =>
+        const missing = async (queue: string): Promise<(string | undefined)[]> =>
           (await server.query(filled(expr ?? 'vector(0)', queue))).map(({ metric }) => metric.queue);
         expect(await shown('Failed in the last hour', name)).toEqual({ [name]: [0] });
         expect(await missing()).toEqual([]);

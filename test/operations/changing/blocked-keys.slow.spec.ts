@@ -130,13 +130,6 @@ describe('the dashboard', () => {
     expect(await stepsAfter(4)).toEqual([0, 1, 2, 3]);
   });
 
-  it('retries all with the fields that a process of 1.6.0 accepts', async () => {
-    const [form] = /<form method="post" action="[^"]*begin.*?<\/form>/s.exec((await failedList()).html)!;
-    const names = new Set([...form.matchAll(/name="(\w+)"/g)].map(([, name]) => name));
-
-    expect(names).toEqual(new Set(['token', 'once', 'back', 'status', 'asOf', 'kind', 'over']));
-  });
-
   it('keeps their age if the operator declines', async () => {
     const question = await (await failedList()).click('As fast as possible');
     await question.click('As fast as possible', { restartAgeBehind: '' });

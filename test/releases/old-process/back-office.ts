@@ -9,20 +9,20 @@ import {
   ofEvents,
   ofInbox,
   senders,
-  type Submission,
+  type Note,
   submit,
   unordered,
 } from '../support/back-office';
-import type { Release } from '../../support/releases/checkout';
+import { lastRelease } from '../../support/releases/checkout';
 import { startReceiver } from '../support/receiver';
 import { apiOf } from '../support/release-api';
 import type { StartOld } from '../../support/releases/release-process';
 import { keyringOf, patient, startShop } from '../support/shop';
 import { verifiedWebhook } from '../support/verify';
 
-type Submit = (note: Submission) => Promise<string[]>;
+type Submit = (note: Note) => Promise<string[]>;
 
-export function testBackOffice(release: Release, start: StartOld): void {
+export function testBackOffice(start: StartOld): void {
   const cleanUps: (() => unknown)[] = [];
   afterEach(async () => {
     for (const cleanUp of cleanUps.splice(0).toReversed()) await cleanUp();
@@ -42,7 +42,7 @@ export function testBackOffice(release: Release, start: StartOld): void {
       const args = [database.url, String(receiver.port), mail.url, String(workers)];
       const { pid, ask, stop } = await start('back-office.hosted', args);
       cleanUps.push(stop);
-      return { pid, stop, submit: (note: Submission) => ask<string[]>(note) };
+      return { pid, stop, submit: (note: Note) => ask<string[]>(note) };
     }
 
     async function startNew(workers: number) {
@@ -50,13 +50,13 @@ export function testBackOffice(release: Release, start: StartOld): void {
         smtpUrl: mail.url,
         keyring: keyringOf('newer'),
         receive: senders,
-        ...apiOf(release).options(),
+        ...apiOf(lastRelease).options(),
       };
       const shop = await startShop(database.url, { migrate: true, workers, ...patient }, backOffice(), features);
       let closed: Promise<void> | undefined;
       const stop = () => (closed ??= shop.module.close());
       cleanUps.push(stop);
-      return { shop, stop, submit: (note: Submission) => submit(shop, note) };
+      return { shop, stop, submit: (note: Note) => submit(shop, note) };
     }
 
     /**
@@ -68,9 +68,7 @@ export function testBackOffice(release: Release, start: StartOld): void {
       for (const [nth, text] of texts.entries()) {
         const [first, second] = nth % 2 === 0 ? [older, newer] : [newer, older];
         expect(await first({ key, text })).toEqual(['stored', 'stored', 'stored']);
-        // d05b1c9e knows a message of GitHub only by its digest, so it doesn't find the receipts of later releases.
-        const except = second === older && release === 'd05b1c9e' ? 'github' : undefined;
-        expect(await second({ key, text, ...(except && { except }) })).toEqual(Array(except ? 2 : 3).fill('duplicate'));
+        expect(await second({ key, text })).toEqual(['duplicate', 'duplicate', 'duplicate']);
       }
       const open = `SELECT FROM deliveries.deliveries WHERE status <> 'succeeded'`;
       await until('all have succeeded', async () => (await database.query(open)).length === 0);

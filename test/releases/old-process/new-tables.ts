@@ -1,34 +1,19 @@
 /* oxlint-disable jest/no-standalone-expect -- testWithPgBouncer declares a test */
 import { succeeded } from 'nest-deliveries';
-import { applyMigrations, currentVersion, migrationScript } from 'nest-deliveries/migrations';
+import { currentVersion, migrationScript } from 'nest-deliveries/migrations';
 import { gate } from '../../../src/demo/gate';
 import { startPgBouncer, testWithPgBouncer } from '../../support/servers/pgbouncer';
 import { startMailSink } from '../../support/mail-sink';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
-import type { Release } from '../../support/releases/checkout';
 import type { Message, Secrets } from '../support/fixture';
-import { installationOf } from '../support/installation';
 import { startReceiver } from '../support/receiver';
 import type { StartOld } from '../../support/releases/release-process';
 import { channelOf, namespaceSecrets, startShop } from '../support/shop';
 import { verifiedWebhook } from '../support/verify';
-import { isLongRun, longOnly } from '../../support/long-run';
+import { longOnly } from '../../support/long-run';
 
-/** The releases whose workers call functions behind a pooler. */
-const withWorkerFunctions: Release[] = ['1.1.0', '1.2.0', '1.3.0', '1.4.0'];
-
-/** The first migration that drops worker functions. */
-const firstDropVersion = 45;
-
-/** Stops the claims of lanes while the test holds the advisory lock 1. Their functions have changed in most releases. */
-const claimGate = `
-CREATE FUNCTION wait_for_test() RETURNS trigger LANGUAGE plpgsql AS
-  'BEGIN PERFORM pg_advisory_xact_lock_shared(1); RETURN NEW; END';
-CREATE TRIGGER wait_for_test BEFORE UPDATE ON deliveries.deliveries FOR EACH ROW
-  WHEN (NEW.lane = 'north' AND NEW.attempts > OLD.attempts) EXECUTE FUNCTION wait_for_test()`;
-
-export function testNewTables(release: Release, start: StartOld): void {
+export function testNewTables(start: StartOld): void {
   const cleanUps: (() => unknown)[] = [];
   afterEach(async () => {
     for (const cleanUp of cleanUps.splice(0).toReversed()) await cleanUp();
@@ -115,52 +100,4 @@ export function testNewTables(release: Release, start: StartOld): void {
       await expectWorking('beside');
     });
   }
-
-  // The remaining tests concern older releases.
-  if (!isLongRun) return;
-
-  testWithPgBouncer('goes on behind PgBouncer when functions are dropped in the middle of its claims', async () => {
-    const database = await createTestDatabase({ empty: true });
-    const expectWorking = await startOn(database, { isPooled: true });
-    await expectWorking('before');
-    // Earlier and later steps may lock the deliveries, so they would wait for the claims.
-    await database.query('BEGIN');
-    await applyMigrations((sql, values) => database.query(sql, values), 'deliveries', firstDropVersion - 1);
-    await database.query(`${claimGate}; COMMIT; SELECT pg_advisory_lock(1)`);
-
-    const working = expectWorking('during');
-    const claimsAtGate = `SELECT query FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'`;
-    const { query } = await until(
-      'a claim waits',
-      async () => (await database.query<{ query: string }>(claimsAtGate))[0],
-    );
-    await database.query('BEGIN');
-    await applyMigrations((sql, values) => database.query(sql, values), 'deliveries', firstDropVersion);
-    await database.query('COMMIT');
-    const callee = /worker_\w+/.exec(query)?.[0];
-    const isDropped = (await database.query('SELECT FROM pg_proc WHERE proname = $1', [callee])).length === 0;
-    expect(callee !== undefined).toBe(withWorkerFunctions.includes(release));
-    expect(isDropped || !['1.1.0', '1.2.0'].includes(release)).toBe(true);
-    await database.query('SELECT pg_advisory_unlock(1)');
-    await working;
-    await database.query(migrationScript('deliveries'));
-    await expectWorking('after');
-  });
-
-  if (release !== '1.0.0-rc.1') return;
-
-  it('retries the messages of 0.1.0 that are not converted yet, and fails none', async () => {
-    const old = await installationOf('0.1.0');
-    cleanUps.push(() => old.close());
-    await old.database.query(migrationScript('deliveries', 2));
-    const { stop } = await startProcess(old.database.url, old.receiver.port);
-    const due = old.fixture.due.filter(({ to }) => to.startsWith('/hooks/'));
-    const tried = () =>
-      old.database.query(
-        `SELECT status FROM deliveries.deliveries WHERE last_error = 'storage_key_missing' AND channel = 'webhooks'`,
-      );
-    await until('it has tried them', async () => (await tried()).length === due.length);
-    await stop();
-    expect(await tried()).toEqual(due.map(() => ({ status: 'pending' })));
-  });
 }

@@ -1,6 +1,5 @@
 import { handlerOf, orderPaid } from '../../support/handlers/handlers';
 import { subscribe, useApplications } from '../../support/handlers/named-applications';
-import { type Release, withBookings } from '../../support/releases/checkout';
 import type { StartOld } from '../../support/releases/release-process';
 import { record } from '../../support/fixture';
 
@@ -12,7 +11,7 @@ const crm = handlerOf(
   },
 );
 
-export function testSubscriptions(release: Release, start: StartOld): void {
+export function testSubscriptions(start: StartOld): void {
   const fixture = useApplications();
   const handledBy = async (handler: string) =>
     (
@@ -34,8 +33,8 @@ export function testSubscriptions(release: Release, start: StartOld): void {
     fixture.onCleanup(old.stop);
     await old.ask(['1', '2']);
     await record(await fixture.start('api'), orderPaid({ orderId: '3' }));
-    // A release that knows subscriptions runs the subscriber's deliveries if it has the code.
-    await fixture.reach(withBookings.includes(release) && handler === 'crm' ? 0 : 3, 'pending');
+    // The old process runs the subscriber's deliveries if it has the code.
+    await fixture.reach(handler === 'crm' ? 0 : 3, 'pending');
     await fixture.advance('40d');
     expect(await old.ask(['4'])).toMatchObject({ complete: true, failed: 0 });
 

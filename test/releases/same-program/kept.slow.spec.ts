@@ -1,6 +1,7 @@
 import { useApp } from '../../support/fixture';
+import { isLongRun } from '../../support/long-run';
 import type { Hosted } from '../../support/releases/host.child';
-import { shortPrograms, start } from './kept.hosted';
+import { programs, shortPrograms, start } from './kept.hosted';
 
 const fixture = useApp({ database: 'shared' });
 let hosted: Hosted;
@@ -10,6 +11,9 @@ beforeAll(async () => {
   fixture.onCleanup(() => hosted.stop());
 });
 
-it.each(Object.entries(shortPrograms))('gives the result of 1.6.0 for %s', async (name, { kept }) => {
-  expect(await hosted.answer(name)).toEqual(kept);
-});
+it.each(Object.entries(isLongRun ? programs : shortPrograms))(
+  'gives the right result for %s',
+  async (name, { kept }) => {
+    expect(await hosted.answer(name)).toEqual(kept);
+  },
+);

@@ -1,9 +1,10 @@
 import { longOnly } from '../../support/long-run';
+import { lastRelease } from '../../support/releases/checkout';
 import { type StartOld, useRelease } from '../../support/releases/release-process';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { programs } from './set-ups.hosted';
 
-describe.each(['today', ...longOnly('1.7.0')] as const)('%s', (release) => {
+describe.each(['today', ...longOnly(lastRelease)] as const)('%s', (release) => {
   const start = useRelease(release);
   let database: TestDatabase;
   let hosted: Awaited<ReturnType<StartOld>>;
@@ -13,7 +14,7 @@ describe.each(['today', ...longOnly('1.7.0')] as const)('%s', (release) => {
   });
   afterAll(() => database.drop());
 
-  it.each(Object.entries(programs))('gives the result of 1.7.0 for %s', async (name, { kept }) => {
+  it.each(Object.entries(programs))('gives the right result for %s', async (name, { kept }) => {
     expect(await hosted.ask(name)).toEqual(kept);
   });
 });

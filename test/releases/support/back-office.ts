@@ -112,11 +112,8 @@ export function backOffice(
 export const record = ({ recorder }: Shop, note: Note): Promise<unknown> =>
   recorder.transaction((tx) => recorder.record(tx, orderPaid(note)));
 
-/**
- * Stores a note as a message of each sender but `except`, and returns their states. The same note makes the same
- * messages.
- */
-export async function store({ module }: Shop, note: Note, except?: string): Promise<string[]> {
+/** Stores a note as a message of each sender, and returns their states. The same note makes the same messages. */
+export async function store({ module }: Shop, note: Note): Promise<string[]> {
   const id = `${note.key}/${note.text}`;
   const body = Buffer.from(JSON.stringify({ id, type: 'invoice.paid', action: 'opened', ...note }));
   const hmac = (prefix: string): string => createHmac('sha256', secret).update(prefix).update(body).digest('hex');
@@ -134,7 +131,7 @@ export async function store({ module }: Shop, note: Note, except?: string): Prom
   ];
   const states: string[] = [];
   for (const message of messages) {
-    if (message.source !== except) states.push((await module.get(WebhookInbox).store(message)).state);
+    states.push((await module.get(WebhookInbox).store(message)).state);
   }
   return states;
 }
@@ -153,14 +150,12 @@ export async function publish({ module, recorder }: Shop, tenant: string, { key,
   return { to: `/hooks/${tenant}`, id: id!, content };
 }
 
-export type Submission = Note & { readonly except?: string };
-
 /**
  * Stores a note in the inbox. If it is new there, also records it, and publishes it to the tenant `ordered`. Returns
  * the inbox's states.
  */
-export async function submit(shop: Shop, { except, ...note }: Submission): Promise<string[]> {
-  const states = await store(shop, note, except);
+export async function submit(shop: Shop, note: Note): Promise<string[]> {
+  const states = await store(shop, note);
   if (states.includes('stored')) await Promise.all([record(shop, note), publish(shop, 'ordered', note)]);
   return states;
 }

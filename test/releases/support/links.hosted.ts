@@ -1,4 +1,4 @@
-// An application that sends password resets. On 1.4.0, which has no EmailQueue, it only has its email handler.
+// An application that sends password resets. Without keys, it only has its email handler.
 import { MailerModule } from '@nestjs-modules/mailer';
 import { Test } from '@nestjs/testing';
 import { DeliveriesModule, DeliveryHandler, deliveryEvent, DeliveryRecorder, type Handling } from 'nest-deliveries';
@@ -26,7 +26,6 @@ function markingSent() {
   return Marks;
 }
 
-/** @param encryptionKeys left out on 1.4.0 */
 export async function start([, connection, port, encryptionKeys]: string[]) {
   const imports = [
     DeliveriesModule.forRoot({ connection, pollInterval: 50, migrate: false, retry: { first: 100, max: 1_000 } }),

@@ -1,13 +1,6 @@
 // An application with a handler and a webhook, on the code of a release. It never polls, and answers with its claims and notifications.
 import { Test } from '@nestjs/testing';
-import {
-  DeliveriesModule,
-  deliveryEvent,
-  DeliveryHandler,
-  DeliveryRecorder,
-  DeliveryWorkers,
-  WakeUps,
-} from 'nest-deliveries';
+import { DeliveriesModule, deliveryEvent, DeliveryHandler, DeliveryRecorder, DeliveryWorkers } from 'nest-deliveries';
 import { eventType, WebhookKeyring, Webhooks, WebhooksModule, WebhookStorageKey } from 'nest-deliveries/webhooks';
 import type { PoolClient } from 'pg';
 import { until } from '../../support/until';
@@ -32,12 +25,10 @@ export async function start([, connection, workers]: string[]): Promise<Hosted> 
   const app = await (await Test.createTestingModule({ imports, providers: [Orders] }).compile()).init();
   const [recorder, webhooks, running] = [app.get(DeliveryRecorder), app.get(Webhooks), app.get(DeliveryWorkers)];
   const pool = running['workers'];
-  // Up to 1.3.0, this method was called `of`.
-  const listWorkers = (Reflect.has(pool, 'of') ? 'of' : 'forChannel') as 'forChannel';
-  const isIdle = () => pool[listWorkers]().every((worker) => worker.isIdle);
+  const isIdle = () => pool.forChannel().every((worker) => worker.isIdle);
   // Otherwise the count would depend on when the test gets to the handler.
   running['leases'].warmUp = Infinity;
-  await until('it listens', () => workers === '0' || app.get(WakeUps).state === 'listening');
+  await until('it listens', () => workers === '0' || running['wakeUps'].state === 'listening');
   await until('it is idle', isIdle);
 
   const statements: string[] = [];

@@ -3,7 +3,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { load } from 'js-yaml';
-import { checkout } from '../releases/checkout';
+import { checkout, lastRelease } from '../releases/checkout';
 import { namesIn, neededRules, type RuleGroup } from './needed-rules';
 
 const rulesIn = (root: string): string => join(root, 'docs/observability/alert-rules.yml');
@@ -44,5 +44,5 @@ function runTests(promtool: string, tests: readonly object[], groups: readonly R
   return status === 0 ? '' : `promtool: ${stdout}${stderr}`;
 }
 
-/** The last rules that knew nothing of queues. */
-export const rulesOfRelease = (): string => rulesIn(checkout('1.2.0'));
+/** The rules of the last release, which a team may keep after an upgrade. */
+export const rulesOfRelease = (): string => rulesIn(checkout(lastRelease));

@@ -18,6 +18,7 @@ export const releases = {
   '1.6.0': '0a9a352c7a550881ebcee71e432a5eda21b814e6',
   '1.7.0': '4603e0a03c43b70e8c706db2c6f7abf39c5d20c6',
   '1.8.0': 'b84d6abb8e4f7de843af9aecf4b209dbb604a9e9',
+  '1.9.0': 'eef31e3cf4ae1e001d2ab6a78c79128113cad0fb',
 } as const;
 
 export type Release = keyof typeof releases;

@@ -1,5 +1,6 @@
 import { useApp } from '../../../support/fixture';
 import { startTestReceiver } from '../../../support/receiver';
+import { lastRelease } from '../../../support/releases/checkout';
 import { useRelease } from '../../../support/releases/release-process';
 import { gate, until } from '../../../support/until';
 import { awaitFailing, urlWithRightsOf } from './support';
@@ -9,7 +10,7 @@ const fixture = useApp();
 const { database } = fixture;
 const program = require.resolve('./tenants.hosted');
 const startToday = useRelease('today');
-const startReleased = useRelease('1.8.0');
+const startReleased = useRelease(lastRelease);
 
 const count = async (where: string) => (await fixture.rows(where)).length;
 const laterJobs = (tenant: string): Job[] => Array.from({ length: 20 }, () => ({ tenant, isLater: true }));
@@ -30,7 +31,7 @@ it('the backlog of one tenant follows its first retry, and a rollback sends that
   const down = new Set(['acme', 'globex']);
   const receiver = fixture.keep(await startTestReceiver());
   receiver.answer(({ body }) => (down.has(body.toString()) ? 503 : 204));
-  const args = [await urlWithRightsOf('1.0.0', fixture), receiver.url];
+  const args = [await urlWithRightsOf(lastRelease, fixture), receiver.url];
   const child = await startToday(program, args);
   fixture.onCleanup(child.stop);
   const here = await startHere(args);
@@ -53,7 +54,7 @@ it('the backlog of one tenant follows its first retry, and a rollback sends that
   await fixture.reach(41);
 });
 
-it('the retries that a replica of 1.8.0 with a bug fails during a deployment get another round', async () => {
+it('the retries that a replica of the last release with a bug fails during a deployment get another round', async () => {
   const firstRetry = gate();
   const receiver = fixture.keep(await startTestReceiver());
   receiver.answer(({ body }) => (body.toString() === 'acme' ? firstRetry.passed.then(() => 204) : 204));

@@ -1,5 +1,6 @@
 import { reply, startRelay } from '../../../support/servers/relay';
 import { callers, emailHandlers, type Order, start } from './outage.hosted';
+import { lastRelease } from '../../../support/releases/checkout';
 import { useRelease } from '../../../support/releases/release-process';
 import { useApp } from '../../../support/fixture';
 import { startTestReceiver } from '../../../support/receiver';
@@ -10,9 +11,8 @@ const fixture = useApp();
 const { database } = fixture;
 const program = require.resolve('./outage.hosted');
 const startToday = useRelease('today');
-const startReleased = useRelease('1.7.0');
 
-/** A relay and an HTTP receiver, which are down at first. The applications get the rights that 1.7.0 has documented. */
+/** A relay and an HTTP receiver, which are down at first. The applications get the rights of the last release. */
 async function startReceivers() {
   const state = { isDown: true, calls: [] as Order[] };
   const onConnect = (_: unknown, done: (error?: Error) => void) => done(state.isDown ? reply(421) : undefined);
@@ -24,7 +24,7 @@ async function startReceivers() {
     return 204;
   });
 
-  const url = await urlWithRightsOf('1.7.0', fixture);
+  const url = await urlWithRightsOf(lastRelease, fixture);
   return { state, relay, args: [url, String(relay.port), receiver.url] };
 }
 
@@ -70,37 +70,4 @@ it('after an outage and one success, two processes send all waiting emails, jobs
   const byKey = (a: number, b: number) => (a % 25) - (b % 25);
   expect(numbersOf('ordered').toSorted(byKey)).toEqual(range(101, -1).toSorted(byKey));
   expect(callsOf('batch').length).toBeLessThan(101);
-});
-
-it('leaves the retries that 1.7.0 has stored, also if it has rewritten a newer one', async () => {
-  const { state, args } = await startReceivers();
-  const first = await startToday(program, args);
-  fixture.onCleanup(first.stop);
-  await first.ask({ name: 'plain', numbers: range(5) });
-  await awaitRetries(5);
-  await first.stop();
-
-  // The release retries those five, and gets five more.
-  await database.query('UPDATE deliveries.deliveries SET due_at = now()');
-  const released = await startReleased(program, args);
-  fixture.onCleanup(released.stop);
-  await released.ask({ name: 'plain', numbers: range(5, 5) });
-  await Promise.all([awaitRetries(5), awaitRetries(5, 2)]);
-  await released.stop();
-
-  const here = await startHere(args);
-  await here.answer({ name: 'plain', numbers: range(5, 10) });
-  await awaitRetries(10);
-  await awaitFailing(database, 1);
-  state.isDown = false;
-  await passMinutes(database, 2);
-  const storedByRelease = `payload::text::integer < 10 AND due_at > now() + interval '3 minutes'`;
-  const before = await fixture.rows(storedByRelease);
-  await here.answer({ name: 'plain', numbers: [15] });
-  const pending = `payload::text::integer >= 10 AND status = 'pending'`;
-  await until('the newer retries have followed', async () => (await fixture.rows(pending)).length === 0, 60_000);
-
-  // The catch-up goes from old to new, so it has passed the others.
-  expect(before.length).toBeGreaterThan(0);
-  expect(await fixture.rows()).toEqual(expect.arrayContaining(before));
 });

@@ -1,12 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { WebhookKeyring } from 'nest-deliveries/webhooks';
-import { spawnRelease } from '../../../support/releases/checkout';
 import { useApp } from '../../../support/fixture';
 import type { TestReceiver } from '../../../support/receiver';
 import { catalogOf, SenderApp } from '../../../support/webhooks/sender-app';
-import { longTest } from '../../../support/long-run';
 
 const keys = `k1:${randomBytes(32).toString('base64')}`;
 const types = ['order.paid', 'order.item.added', 'orders.listed', 'order', 'user.created'];
@@ -15,9 +12,9 @@ const many = Array.from({ length: 150 }, (_, n) => `kind.number${n}`);
 const { database, keep } = useApp({ database: 'shared' });
 let sender: SenderApp;
 
-const start = (...more: string[]) =>
+const start = () =>
   SenderApp.start(database.url, {
-    webhooks: { keyring: WebhookKeyring.from(keys), eventTypes: catalogOf(...types, ...many, ...more) },
+    webhooks: { keyring: WebhookKeyring.from(keys), eventTypes: catalogOf(...types, ...many) },
     deliveries: { imports: [WebhookPortalModule.forRoot({ name: 'Acme', baseUrl: 'http://localhost' })] },
   });
 
@@ -72,24 +69,6 @@ it.each([
     message: expect.stringContaining(cause),
   });
 });
-
-longTest(
-  'a process of 1.0.0-rc.1 publishes to patterns, also a type that the catalogue has gained since',
-  async () => {
-    const { tenant, own, id, receiver } = await sender.customer({ eventTypes: ['order.*'] });
-    await (await start('order.shipped')).close();
-    const publisher = spawnRelease('1.0.0-rc.1', 'test/webhooks/support/publish.child.ts', {
-      args: [tenant, 'order.paid', 'order.shipped', 'user.created'],
-      env: { DATABASE_URL: database.url, WEBHOOK_KEYS: keys },
-      stdio: 'inherit',
-    });
-    expect((await once(publisher, 'exit'))[0]).toBe(0);
-    await sender.tester.drain();
-    expect(typesAt(receiver)).toEqual(['order.paid', 'order.shipped']);
-    expect((await own.endpoint(id)).eventTypes).toEqual(['order.*']);
-  },
-  120_000,
-);
 
 describe('the portal', () => {
   async function pageOf(tenant: string, path: string) {

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { WebhookKeyring, Webhooks } from 'nest-deliveries/webhooks';
 import { Webhook } from 'standardwebhooks';
-import { spawnRelease } from '../../../support/releases/checkout';
+import { lastRelease, spawnRelease } from '../../../support/releases/checkout';
 import { createTestCa } from '../../../support/certificates';
 import { createTestDatabase } from '../../../support/test-database';
 import { spawnTs } from '../../../support/ts-child';
@@ -18,7 +18,7 @@ type Row = [release: string, spawn: Parameters<typeof startPublisher>[0]];
 
 it.each<Row>([
   ['this release', spawnTs],
-  ...longOnly<Row>(['1.0.0-rc.1', (...given) => spawnRelease('1.0.0-rc.1', ...given)]),
+  ...longOnly<Row>([lastRelease, (...given) => spawnRelease(lastRelease, ...given)]),
 ])(
   'with 100 subjects, 30 %% errors and a killed process of %s, each subject arrives in commit order',
   async (_, spawn) => {

@@ -1,29 +1,26 @@
 // Random programs with listeners that aren't awaited. What a release or the transaction package's own transaction stores, today's code stores too.
-import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { withPackage } from './support/clients';
 import { type Listener, type ListenerProgram, listenerPrograms, type Observed, rowsOfJob } from './support/listeners';
 import type { Run } from './support/listeners.child';
 import { firstSeed, useChild } from './support/searcher';
-import { isLongRun, longOnly, longTest } from '../../../../support/long-run';
+import { lastRelease } from '../../../../support/releases/checkout';
+import { isLongRun, longOnly } from '../../../../support/long-run';
 
 type Runner = (run: Run) => Promise<Observed[]>;
 const today: Runner = useChild('listeners');
 const released: Record<string, Runner> = Object.fromEntries(
-  longOnly('1.0.0', '1.1.0', '1.2.0').map((release) => [release, useChild('listeners', release)]),
+  longOnly(lastRelease).map((release) => [release, useChild('listeners', release)]),
 );
 const count = Number(process.env.TEST_PROGRAMS ?? (isLongRun ? 50 : 3));
 
 const failsInTransaction = ({ listeners }: ListenerProgram): boolean =>
   listeners.some(({ job, at }) => at === 'at once' && (job === 'caughtDuplicate' || job === 'failingMethod'));
 
-/**
- * Only these go to the oracles. The others must store nothing, and 1.0.0 can stall a handler whose listener aborts its
- * transaction.
- */
+/** Only these go to the oracles. The others must store nothing. */
 const mustCommit = (program: ListenerProgram): boolean => program.ending === 'commit' && !failsInTransaction(program);
 
-/** Where today's code stores less than an oracle may. The upgrade guide lists each under the same words. */
+/** Where today's code stores less than an oracle may. */
 const exceptions: Record<string, (listener: Listener, program: ListenerProgram) => boolean> = {
   // The transaction waits for running statements. It can't tell a harmless error from the failed half of a transfer.
   "A listener's statement fails before the commit": (_, program) => failsInTransaction(program),
@@ -84,30 +81,3 @@ it.each(withPackage.map((client, index) => ({ client, seed: firstSeed * 100 + in
     expect(judged.find(({ fault }) => fault)).toBeUndefined();
   },
 );
-
-longTest.each<[string, Run['client'], (listener: Listener) => boolean]>([
-  ['a write during the commit', 'nestjs-cls with TypeORM', ({ job, at }) => job === 'write' && at === 'committing'],
-  ['the end of a long chain', 'typeorm-transactional', ({ job }) => job === 'chain'],
-])('the same comparison finds that 1.1.0 loses %s', async (_, client, isSuspect) => {
-  const programs = sample(1, 300)
-    .filter((program) => mustCommit(program) && program.listeners.some(isSuspect))
-    .slice(0, 4);
-  const [seen, ...oracles] = await Promise.all([
-    released['1.1.0']!({ client, programs }),
-    released['1.0.0']!({ client, programs }),
-    today({ client, programs: inPackage(programs) }),
-  ]);
-  const lost = programs.flatMap((program, index) =>
-    lostIn(
-      program,
-      seen[index]!,
-      oracles.map((oracle) => oracle[index]!),
-    ),
-  );
-  expect(lost.filter(isSuspect)).not.toEqual([]);
-});
-
-it('the upgrade guide lists every exception', () => {
-  const guide = readFileSync('docs/operations/upgrading-older.md', 'utf8');
-  expect(Object.keys(exceptions).filter((words) => !guide.includes(words))).toEqual([]);
-});
