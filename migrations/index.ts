@@ -10,7 +10,7 @@ export { migrationScript } from './deliveries/script';
 export type { Execute } from './deliveries/step';
 export { currentVersion, migrationSteps } from './deliveries/steps';
 export type { MigrationStep } from './deliveries/step';
-export { MigrationNotRevertedError, SchemaNameError } from './errors';
+export { SchemaNameError } from './errors';
 
 /**
  * The libraries' migrations, for the application's `DataSource`: `migrations: [...deliveriesMigrations(), ...yours]`.

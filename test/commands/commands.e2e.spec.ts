@@ -72,7 +72,7 @@ it('supports all operations, prints one JSON document, records the actor, and st
   expect(await answerOf('delete-channel', 'fax')).toEqual({ deleted: 0 });
   const many = await answerOf<{ id: string }>('retry', '--channel', 'mail', '--error', '503');
   expect(many).toMatchObject({ kind: 'retry', status: 'done', expected: 3, done: 3, actor: userInfo().username });
-  expect(many).toEqual({ ...(await answerOf<object>('operations', many.id)), changed: 3, busy: 0 });
+  expect(many).toEqual(await answerOf<object>('operations', many.id));
   expect(await answerOf('situation')).toMatchObject({
     kind: 'failed',
     line: expect.stringMatching(/^\d+ deliveries of mail failed/),
@@ -122,11 +122,11 @@ it('has different exit codes for success, refusal and wrong usage', async () => 
   await insertDeliveries(database, { count: 1, status: 'pending' });
   const [{ id }] = (await database.query('SELECT id FROM deliveries.deliveries')) as [{ id: string }];
   await expectEnds(database.url, [
-    [1, /^deliveries: Delivery \S+ is pending: no retry/, ['retry', id]],
+    [1, /^nest-deliveries: Delivery \S+ is pending: no retry/, ['retry', id]],
     [2, /^error: unknown option '--statu'/, ['list', '--statu', 'failed']],
-    [2, /^deliveries: status must be failed or cancelled/, ['retry', '--status', 'pending']],
-    [2, /^deliveries: channel must name a channel/, ['resume']],
-    [2, /^deliveries: createdBefore must be a day that exists/, ['cancel', '--created-before', '2026-02-31']],
+    [2, /^nest-deliveries: status must be failed or cancelled/, ['retry', '--status', 'pending']],
+    [2, /^nest-deliveries: channel must name a channel/, ['resume']],
+    [2, /^nest-deliveries: createdBefore must be a day that exists/, ['cancel', '--created-before', '2026-02-31']],
   ]);
   expect(await countByStatus(database)).toEqual({ pending: 1 });
 });

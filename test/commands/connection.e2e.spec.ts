@@ -38,7 +38,7 @@ it('prefers --url to DATABASE_URL, and refuses an empty one', async () => {
   expect(await run(['list', '--url', database.url], { DATABASE_URL: `${database.url}_x` })).toMatchObject(connected);
   expect(await run(['list', '--url', ''], { DATABASE_URL: database.url })).toMatchObject({
     code: 2,
-    stderr: expect.stringMatching(/^deliveries: --url must be a URL.*\n$/),
+    stderr: expect.stringMatching(/^nest-deliveries: --url must be a URL.*\n$/),
   });
 });
 
@@ -52,7 +52,9 @@ it('says that it pauses the database of .env, and not that of PGDATABASE', async
   expect(await run(['pause', '--all'], { ...variables(), PGDATABASE: 'live' })).toMatchObject({
     code: 0,
     stdout: 'Paused until it is resumed.\n',
-    stderr: expect.stringMatching(`^deliveries: Using database "${database.name}" .* in .env. Ignored: PGDATABASE\\.`),
+    stderr: expect.stringMatching(
+      `^nest-deliveries: Using database "${database.name}" .* in .env. Ignored: PGDATABASE\\.`,
+    ),
   });
 });
 
@@ -98,7 +100,7 @@ it.each([
 });
 
 it('names all ways to give a database if none is given', async () => {
-  expect((await run(['list'])).stderr).toMatch(/^deliveries: DATABASE_URL is not set\..*--url.*PGHOST.*\n$/);
+  expect((await run(['list'])).stderr).toMatch(/^nest-deliveries: DATABASE_URL is not set\..*--url.*PGHOST.*\n$/);
 });
 
 it('uses TLS if the server offers it, and verifies it as PGSSLMODE says', async () => {
@@ -132,6 +134,8 @@ it('names the role that lacks a right, and the cure', async () => {
   const env = { DATABASE_URL: Object.assign(new URL(database.url), { username: role, password: 'secret' }).href };
   const [list, migrate] = [await run(['list'], env), await run(['migrate', '--schema', 'other'], env)];
   await database.query(`DROP ROLE ${role}`);
-  expect(list.stderr).toMatch(new RegExp(`^deliveries: Role "${role}" .*permission denied.*doctor.*GRANT.*\n$`));
-  expect(migrate.stderr).toMatch(new RegExp(`^deliveries: Role "${role}" .*permission denied.*owns the tables.*\n$`));
+  expect(list.stderr).toMatch(new RegExp(`^nest-deliveries: Role "${role}" .*permission denied.*doctor.*GRANT.*\n$`));
+  expect(migrate.stderr).toMatch(
+    new RegExp(`^nest-deliveries: Role "${role}" .*permission denied.*owns the tables.*\n$`),
+  );
 });

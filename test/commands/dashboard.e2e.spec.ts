@@ -294,14 +294,14 @@ describe('says in one line why it can’t start', () => {
 
     expect(await refusal(database.url, '--port', String(port))).toEqual([
       1,
-      `deliveries: Port ${port} is already in use: choose another with --port, or a free one with --port 0.\n`,
+      `nest-deliveries: Port ${port} is already in use: choose another with --port, or a free one with --port 0.\n`,
     ]);
   });
 
   it('without tables, which it doesn’t create', async () => {
     expect(await refusal(database.url, '--schema', 'other')).toEqual([
       1,
-      expect.stringMatching(/^deliveries: Schema "other" has no tables of nest-deliveries\. .*migrate"\.\n$/),
+      expect.stringMatching(/^nest-deliveries: Schema "other" has no tables of nest-deliveries\. .*migrate"\.\n$/),
     ]);
     expect(await database.query(`SELECT FROM pg_namespace WHERE nspname = 'other'`)).toEqual([]);
   });
@@ -312,7 +312,7 @@ describe('says in one line why it can’t start', () => {
 
     expect(await refusal(closed.url)).toEqual([
       1,
-      expect.stringMatching(/^deliveries: PostgreSQL cannot be reached: .*ECONNREFUSED.*\n$/),
+      expect.stringMatching(/^nest-deliveries: PostgreSQL cannot be reached: .*ECONNREFUSED.*\n$/),
     ]);
   });
 
@@ -322,6 +322,9 @@ describe('says in one line why it can’t start', () => {
     ['--port', '', 'port must be from 0 to 65535'],
     ['--actor', '', 'actor must be the name of the user'],
   ])('with %s "%s"', async (flag, value, rule) => {
-    expect(await refusal(database.url, flag, value)).toEqual([2, expect.stringMatching(`^deliveries: .*${rule}.*\n$`)]);
+    expect(await refusal(database.url, flag, value)).toEqual([
+      2,
+      expect.stringMatching(`^nest-deliveries: .*${rule}.*\n$`),
+    ]);
   });
 });

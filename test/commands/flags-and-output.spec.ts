@@ -53,7 +53,7 @@ async function run(line: string, given: Answers = {}) {
   const services = new Proxy({}, { get: (_, name: string) => (name in fields ? fields[name] : methodOf(name)) });
   const modules = { get: (token: unknown) => (token === commandModuleToken ? undefined : services) };
   const program = new Command().exitOverride();
-  for (const type of commands) new type(modules, { find: () => undefined }).addTo(program);
+  for (const type of commands) new type(modules).addTo(program);
   await program.parseAsync(line.split(' '), { from: 'user' });
   return { calls, code: process.exitCode ?? 0 };
 }
@@ -62,10 +62,7 @@ it.each([
   ['id', ['cancel', `retry ${id} --status failed`, 'operations --stop', 'operations --restore', 'replays --stop']],
   ['id', ['send-now', `send-now ${id} --channel mail`]],
   ['dry-run', [`cancel ${id} --dry-run`, 'send-now --channel mail --dry-run']],
-  [
-    'waiting',
-    [`retry ${id} --waiting`, 'retry --status failed --waiting', 'retry --lane a --waiting --spread-over 1m'],
-  ],
+  ['waiting', [`retry ${id} --waiting`, 'retry --status failed --waiting']],
   ['start-in', [`cancel ${id} --start-in 1m`]],
   ['state', ['retry --state due', 'send-now --channel mail --state due']],
   ['over', ['send-now --channel mail --over 1m']],
@@ -84,7 +81,7 @@ it.each([
   for (const line of lines) {
     printed.stderr = '';
     await run(line);
-    expect([line, printed.stderr]).toEqual([line, expect.stringMatching(`^(deliveries: )?${name} `)]);
+    expect([line, printed.stderr]).toEqual([line, expect.stringMatching(`^(nest-deliveries: )?${name} `)]);
   }
 });
 
@@ -210,5 +207,5 @@ it('quotes an argument for the shell only if necessary', () => {
 
 it('reports the errors of several addresses in one line', () => {
   reportFailure(new AggregateError([new Error(' one\n two '), 'three']));
-  expect(printed.stderr).toBe('deliveries: one two; three\n');
+  expect(printed.stderr).toBe('nest-deliveries: one two; three\n');
 });

@@ -96,7 +96,6 @@ it.each([
   ['replay --handler crm --over soon', 'over must be milliseconds or'],
   ['replay --handler crm --over 2d', 'over must be 24 hours at most'],
   ['retry --channel email --over soon', 'over must be milliseconds or'],
-  ['retry --channel email --spread-over soon', 'spreadOver must be milliseconds or'],
   ['send-now --all --channel email --over soon', 'over must be milliseconds or'],
   ['cancel --channel email --start-in soon', 'startIn must be milliseconds or'],
 ])('refuses "%s" also in a dry run', async (command, cause) => {

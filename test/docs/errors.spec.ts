@@ -107,10 +107,7 @@ const made: Record<string, Coded[]> = {
     new testing.NotReceivedError(2, 1, 100),
     new testing.ChannelContractError('delivers', words),
   ],
-  'nest-deliveries/migrations': [
-    new migrations.SchemaNameError(words),
-    new migrations.MigrationNotRevertedError('Deliveries1', 'deliveries'),
-  ],
+  'nest-deliveries/migrations': [new migrations.SchemaNameError(words)],
 };
 
 interface Row {

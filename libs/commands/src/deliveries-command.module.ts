@@ -2,7 +2,6 @@ import { type DynamicModule, Module, type Type } from '@nestjs/common';
 import { type Given, OptionPath } from '../../options/src';
 import { DeliveriesOptionsError, placeOptions } from '../../queue/src';
 import type { DeliveriesCommand } from './base/command';
-import { type DeprecatedCommandOptions, deprecatedOptions, deprecatedProviders } from './deprecated';
 import { DeleteChannelCommand } from './commands/delete-channel.command';
 import { CleanUpCommand } from './commands/clean-up.command';
 import { RetryCommand } from './commands/retry.command';
@@ -69,7 +68,7 @@ export const commands: readonly Type<DeliveriesCommand>[] = [
 const commandOptions = { name: placeOptions.name };
 
 /** Options of `DeliveriesCommandModule.forRoot`: the name of the `DeliveriesModule`, if it has one. */
-export interface DeliveriesCommandOptions extends Given<typeof commandOptions>, DeprecatedCommandOptions {}
+export interface DeliveriesCommandOptions extends Given<typeof commandOptions> {}
 
 /**
  * Provides the command line. Import it in a module together with `DeliveriesModule` and the channels, and run that
@@ -85,14 +84,10 @@ export class DeliveriesCommandModule {
    */
   static forRoot(options: DeliveriesCommandOptions = {}): DynamicModule {
     const place = new OptionPath('DeliveriesCommandModule', DeliveriesOptionsError);
-    const { name, ...deprecated } = place.read({ ...commandOptions, ...deprecatedOptions }, options);
+    const { name } = place.read(commandOptions, options);
     return {
       module: DeliveriesCommandModule,
-      providers: [
-        { provide: commandModuleToken, useValue: name },
-        ...commands,
-        ...deprecatedProviders({ ...deprecated, name, commands }),
-      ],
+      providers: [{ provide: commandModuleToken, useValue: name }, ...commands],
     };
   }
 }

@@ -1,4 +1,3 @@
 // A separate entry point, so that applications don't load the command line.
 export { DeliveriesCommandModule, type DeliveriesCommandOptions } from './deliveries-command.module';
-export { exitAfterUsage, reportFailure } from './deprecated';
 export { runCommands } from './run-commands';

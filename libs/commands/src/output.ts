@@ -59,7 +59,7 @@ export const printLines = (...lines: readonly string[]): void =>
 export const printStack = (stack: string): void => printLines(...stack.split('\n').map((line) => `  | ${line}`));
 
 /** Prints one line on standard error. */
-export const printNote = (text: string): void => void process.stderr.write(`deliveries: ${printable(text)}\n`);
+export const printNote = (text: string): void => void process.stderr.write(`nest-deliveries: ${printable(text)}\n`);
 
 /** Formats a value for a table cell or a field: `-` if it is missing, dates in ISO form, and objects as JSON. */
 export function formatValue(value: unknown): string {
@@ -89,7 +89,7 @@ export function exitAfterUsage(error: Error): never {
  * `process.exit()`, which would cut off output that a slow reader of a pipe has not read yet.
  */
 export function reportFailure(error: unknown): void {
-  process.stderr.write(`deliveries: ${describeFailure(error)}\n`);
+  process.stderr.write(`nest-deliveries: ${describeFailure(error)}\n`);
   process.exitCode = error instanceof InvalidRequestError ? exitCodes.usage : exitCodes.failed;
 }
 

@@ -1,10 +1,10 @@
 import type { INestApplicationContext, Type } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
+import { ModuleRef, NestFactory } from '@nestjs/core';
 import { Command } from 'commander';
-import { ChannelRegistry, markCommandProcess, wakeUpTimeMsOf } from '../../queue/src';
+import { ChannelRegistry, markCommandProcess, QueueSchema, wakeUpTimeMsOf } from '../../queue/src';
 import type { DeliveriesCommand } from './base/command';
+import { findProvider } from './base/operations-command';
 import { commands } from './deliveries-command.module';
-import { optional, startWithNestCommander } from './deprecated';
 import { endAfterOutput, exitAfterUsage, exitCodes, reportFailure } from './output';
 
 /**
@@ -49,7 +49,7 @@ export async function runCommandLine(
     endAfterOutput();
   }, startTimeoutMs);
   try {
-    const { app, program } = (await startWithNestCommander(module)) ?? (await startApplication(module, commandTypes));
+    const { app, program } = await startApplication(module, commandTypes);
     clearTimeout(startTimer);
     addOptions?.(program);
     await program.parseAsync();
@@ -63,14 +63,16 @@ export async function runCommandLine(
   }
 }
 
-/** Starts the application without nest-commander, and creates a commander program with the commands that it can run. */
+/** Starts the application, and creates a commander program with the commands that it can run. */
 async function startApplication(
   module: Type,
   commandTypes: readonly Type<DeliveriesCommand>[],
 ): Promise<{ app: INestApplicationContext; program: Command }> {
   const app = await NestFactory.createApplicationContext(module, { logger: false, abortOnError: false });
-  const hasChannels = (optional<ChannelRegistry>(app, ChannelRegistry)?.all().length ?? 0) > 0;
-  const program = new Command('deliveries').description(description).exitOverride(exitAfterUsage);
+  // This names the missing import if the application has no `DeliveriesModule`.
+  findProvider(app.get(ModuleRef), QueueSchema);
+  const hasChannels = app.get(ChannelRegistry).all().length > 0;
+  const program = new Command('nest-deliveries').description(description).exitOverride(exitAfterUsage);
   for (const type of commandTypes) {
     const command = app.get(type, { strict: false });
     if (hasChannels || !command.needsChannels) command.addTo(program);

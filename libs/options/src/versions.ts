@@ -25,7 +25,6 @@ export const lowestPeerVersions: Readonly<Record<string, string>> = {
   '@prometheus-io/client': '0.16.0',
   amqplib: '0.10.0',
   jose: '4.15.0',
-  'nest-commander': '3.9.0',
   nodemailer: '6.9.0',
   pg: '8.11.0',
   'prom-client': '14.0.0',

@@ -32,7 +32,4 @@ export type { ScriptedAnswer, ScriptedResolver } from './testing/scripted-resolv
 export { InvalidOptionsError, InvalidRequestError } from './errors';
 export type { InvalidRequestCode } from './errors';
 
-// Deprecated
-export type { RefusedDestination } from './deprecated';
-
 keepNames(module.exports as object);

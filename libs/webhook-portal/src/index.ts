@@ -3,5 +3,4 @@ export type { PortalSession, WebhookPortalOptions } from './webhook-portal.optio
 export { WebhookPortal, type PortalLink } from './webhook-portal';
 export { redactPortalToken, type PortalRights } from './link/portal-links';
 export type { PortalTheme } from './look/theme';
-export type { PortalTexts } from './texts/deprecated';
 export type { PortalTranslation, PluralTexts } from './texts/phrases';

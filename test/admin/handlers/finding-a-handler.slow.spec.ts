@@ -132,7 +132,7 @@ describe('a database that lacks resources is not called unreachable', () => {
       CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no space' USING ERRCODE = '53100'; END $$;
       CREATE TRIGGER refuse BEFORE INSERT ON deliveries.delivery_pauses EXECUTE FUNCTION refuse()`);
     const cause = 'PostgreSQL cannot store data: its disk is full (53100)';
-    expect(await command('pause', 'video')).toMatchObject({ code: 1, stderr: `deliveries: ${cause}: no space\n` });
+    expect(await command('pause', 'video')).toMatchObject({ code: 1, stderr: `nest-deliveries: ${cause}: no space\n` });
     const page = await (await open('handler?name=video')).click('For 2 hours');
     expect([page.status, page.headline]).toEqual([503, cause]);
     const answer = await fetch(`${url}api/pause`, {

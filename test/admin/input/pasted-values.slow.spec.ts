@@ -162,7 +162,7 @@ describe('times', () => {
     const begun = [
       await json(call('POST', `${stage.urls.adminApi}operations`, { kind: 'retry', conditions })),
       // The text begins with the warning about the unknown channel, from standard error.
-      JSON.parse(text.replace(/^deliveries: .*\n/, '')),
+      JSON.parse(text.replace(/^nest-deliveries: .*\n/, '')),
     ];
     return begun.map((each) => each.conditions.from);
   };

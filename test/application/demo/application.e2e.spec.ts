@@ -215,7 +215,7 @@ describe('the command migrate', () => {
     expect(silence.waited).toBeLessThan(10_000);
     for (const { code, stdout, stderr } of [refused, silence, unnamed]) {
       expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
-      expect(stderr).toMatch(/^deliveries: [^\n]+\n$/);
+      expect(stderr).toMatch(/^nest-deliveries: [^\n]+\n$/);
     }
     expect(refused.stderr).toMatch(/PostgreSQL cannot be reached: .*ECONNREFUSED 127\.0\.0\.1:1/);
     expect(unnamed.stderr).toContain('DATABASE_URL is not set');

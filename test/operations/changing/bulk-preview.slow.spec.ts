@@ -63,7 +63,7 @@ describe('a bulk action says which handlers and channels it will change', () => 
       'It would cancel 1 delivery. Nothing was changed.\n',
     );
     expect(await command('cancel', '--status', 'pending')).toBe(
-      `deliveries: About to cancel ${groups}.\nCancelled 6 deliveries.\n`,
+      `nest-deliveries: About to cancel ${groups}.\nCancelled 6 deliveries.\n`,
     );
   });
 

@@ -91,10 +91,10 @@ describeInBrowser('the command dashboard in a new application without admin', ()
       await once(taken, 'listening');
       const args = ['dashboard', '--port', String((taken.address() as AddressInfo).port)];
       const refusal = (): string => spawnSync(bin, args, { ...shell, encoding: 'utf8' }).stderr;
-      expect(refusal()).toMatch(/^deliveries: Port \d+ is already in use.*\n$/);
+      expect(refusal()).toMatch(/^nest-deliveries: Port \d+ is already in use.*\n$/);
       rmSync(join(cwd, 'node_modules', adapter), { recursive: true });
       expect(refusal()).toBe(
-        'deliveries: The dashboard needs an HTTP adapter: run "npm install @nestjs/platform-express@12".\n',
+        'nest-deliveries: The dashboard needs an HTTP adapter: run "npm install @nestjs/platform-express@12".\n',
       );
     },
     600_000,

@@ -27,14 +27,7 @@ const nestAt = (version: string): Record<string, string> =>
     ['common', 'core', 'platform-express', 'platform-fastify', 'testing'].map((name) => [`@nestjs/${name}`, version]),
   );
 
-const peers = [
-  '@nestjs-modules/mailer',
-  '@nestjs/schedule',
-  '@nestjs/swagger',
-  'nest-commander',
-  'nodemailer',
-  'pg',
-] as const;
+const peers = ['@nestjs-modules/mailer', '@nestjs/schedule', '@nestjs/swagger', 'nodemailer', 'pg'] as const;
 
 const first = {
   ...nest10,
@@ -60,7 +53,6 @@ const last = {
   '@nestjs/typeorm': '10',
   '@willsoto/nestjs-prometheus': '6',
   'class-transformer': '0.5',
-  'nest-commander': '3.15.0',
   'prom-client': '15',
   'reflect-metadata': '0.2',
   typeorm: '0.3.20',
@@ -87,13 +79,12 @@ const forLast = [
 ];
 
 const commandLine = `
-  const { CommandFactory } = require('nest-commander');
   const { DeliveriesModule } = require('nest-deliveries');
-  const { DeliveriesCommandModule } = require('nest-deliveries/commands');
+  const { DeliveriesCommandModule, runCommands } = require('nest-deliveries/commands');
   const imports = [DeliveriesModule.forRoot({ connection: process.env.DATABASE_URL }), DeliveriesCommandModule.forRoot()];
   class CliModule {}
   require('@nestjs/common').Module({ imports })(CliModule);
-  CommandFactory.run(CliModule);`;
+  runCommands(CliModule);`;
 
 describe.each([
   ['first', first, forAll],
@@ -106,7 +97,7 @@ describe.each([
     await expectNest10ToWork(cwd, platform);
   });
 
-  test('runs the commands in nest-commander', async () => {
+  test('runs the commands', async () => {
     const database = await createTestDatabase();
     writeFileSync(join(cwd, 'cli.js'), commandLine);
     const env = { DATABASE_URL: database.url };

@@ -315,9 +315,7 @@ export class AppModule {}
   const deliveries = (...args: string[]): string =>
     run(join(application, 'node_modules/.bin/nest-deliveries'), ...args);
   writeFileSync(join(application, '.env'), `DATABASE_URL=${database.url}\n`);
-  // By its path, because npx would fetch another package of this name if the command were missing.
-  const earlierName = join(application, 'node_modules/.bin/deliveries');
-  expect(run(earlierName, '--help')).toMatch(/^Usage: nest-deliveries [^]*migrate .*Create or update the tables/);
+  expect(deliveries('--help')).toMatch(/^Usage: nest-deliveries [^]*migrate .*Create or update the tables/);
   expect(run('npx', '--no', '--', 'nest-deliveries', 'migrate')).toMatch(/^Applied version 1/);
   expect(deliveries('migrate', '--status')).toContain('up to date');
   expect(JSON.parse(deliveries('list', '--json'))).toEqual({ deliveries: [] });

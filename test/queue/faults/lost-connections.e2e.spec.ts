@@ -142,5 +142,5 @@ it('a command that loses its connection prints one line and exits with 1 [BL-121
   await endAll();
   const { code, stdout, stderr } = await command;
   expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
-  expect(stderr).toMatch(/^deliveries: [^\n]+\n$/);
+  expect(stderr).toMatch(/^nest-deliveries: [^\n]+\n$/);
 }, 180_000);

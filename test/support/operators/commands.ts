@@ -114,6 +114,6 @@ export async function expectEnds(
 /** Expects one line on standard error, nothing on standard output, and exit code 1. */
 export function expectOneLine({ code, stdout, stderr }: TsChildEnd, line: RegExp): void {
   expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
-  expect(stderr).toMatch(/^deliveries: [^\n]+\n$/);
+  expect(stderr).toMatch(/^nest-deliveries: [^\n]+\n$/);
   expect(stderr).toMatch(line);
 }

@@ -5,7 +5,7 @@ import { faultIn, type Reply } from './replies';
 import type { Stage } from './stage';
 
 export function programOf({ app }: Stage): Command {
-  const program = new Command('deliveries').exitOverride();
+  const program = new Command('nest-deliveries').exitOverride();
   for (const type of commands) app.get(type, { strict: false }).addTo(program);
   return program;
 }

@@ -91,8 +91,8 @@ async function commands() {
   ];
   Module({ imports, providers: [Channel] })(Application);
   const programs = [await programOf(() => runCommands(Application))];
-  if (manifest.bin) programs.push(await programOf(() => load(resolve(manifest.bin.deliveries))));
-  return programs.flatMap((program) => commandsOf(program, 'deliveries'));
+  if (manifest.bin) programs.push(await programOf(() => load(resolve(Object.values(manifest.bin)[0]))));
+  return programs.flatMap((program) => commandsOf(program, 'nest-deliveries'));
 }
 
 function addedBy(addToMetric) {

@@ -1,7 +1,7 @@
-import type { PortalTexts } from 'nest-deliveries/webhook-portal';
+import type { PortalTranslation } from 'nest-deliveries/webhook-portal';
 
-/** All texts of 1.0.0-rc.1, and none of the later ones. Such a translation must keep compiling. */
-export const german: Required<PortalTexts> = {
+/** A translation of most texts. The others stay English. */
+export const german: PortalTranslation = {
   endpoints: 'Endpunkte',
   messages: 'Nachrichten',
   events: 'Ereignisse',

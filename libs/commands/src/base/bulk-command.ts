@@ -10,7 +10,6 @@ import {
   type OperationKind,
   type OperationPreview,
 } from '../../../operations/src';
-import { withBulkReport } from '../deprecated';
 import { cappedCountText, exitCodes, print, printJson, printLines, printNote } from '../output';
 import { printExpiryNote } from '../expiry-note';
 import { operationText } from '../operation-text';
@@ -60,7 +59,7 @@ export abstract class BulkOperationCommand extends OperationsCommand {
       if ('gaveUp' in result && result.gaveUp.length > 0) process.exitCode = exitCodes.failed;
       // Kinds without a match are not printed, except for the last one if nothing matches at all.
       const isSilent = isEmpty ? index < kinds.length - 1 : sizes[index] === 0;
-      if (flags.json) json.push('count' in result ? result : withBulkReport(result));
+      if (flags.json) json.push(result);
       else if (isSilent) continue;
       else if ('count' in result) printPreview(kind, result, namesGroups);
       else printLines(...operationText(result));

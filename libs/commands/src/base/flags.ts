@@ -1,12 +1,9 @@
 import type { Command } from 'commander';
 
-/** A flag that needs more than its help text. */
+/** A flag with a default value. */
 interface FlagSettings {
-  /** Without it, the help doesn't list the flag. */
-  readonly help?: string;
+  readonly help: string;
   readonly byDefault?: string;
-  /** The name of a flag that can't be combined with this one. */
-  readonly conflictsWith?: string;
 }
 
 /** The flags of a command, in the order of its help: `{ '--limit <number>': 'maximum number' }`. */
@@ -35,12 +32,8 @@ export type Flags<Table extends FlagTable> = {
 /** Declares the flags of a table to commander. */
 export function addFlags(command: Command, table: FlagTable): void {
   for (const [syntax, entry] of Object.entries(table)) {
-    const { help, byDefault, conflictsWith }: FlagSettings = typeof entry === 'string' ? { help: entry } : entry;
-    const option = command
-      .createOption(syntax, help)
-      .default(byDefault)
-      .hideHelp(help === undefined);
-    command.addOption(conflictsWith === undefined ? option : option.conflicts(conflictsWith));
+    const { help, byDefault }: FlagSettings = typeof entry === 'string' ? { help: entry } : entry;
+    command.option(syntax, help, byDefault);
   }
 }
 

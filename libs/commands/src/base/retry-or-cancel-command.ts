@@ -1,6 +1,5 @@
 import { InvalidRequestError } from '../../../queue/src';
 import { type BeginOptions, type DeliveryConditions, DeliveryOperations } from '../../../operations/src';
-import { retrySpreadOver } from '../deprecated';
 import { cappedCountText, printJson, printLines, printNote } from '../output';
 import { describeExpiryBehind } from '../expiry-note';
 import { actorName, readConditions, actorFlag, type BulkFlags, conditionFlags, dryRunFlag } from './shared-flags';
@@ -63,10 +62,6 @@ export abstract class RetryOrCancelCommand extends BulkOperationCommand {
   ): Promise<void> {
     if (this.operation === 'retry' && conditions.state) {
       throw new InvalidRequestError('state', 'selects pending deliveries, which need no retry. Use send-now --all');
-    }
-    if (flags.spreadOver !== undefined && !flags.dryRun) {
-      if (flags.waiting) throw new InvalidRequestError('waiting', 'needs --over instead of --spread-over');
-      return retrySpreadOver(operations, conditions, actorName(flags), flags);
     }
     const given = this.bulkOptions(flags);
     if (flags.waiting) {

@@ -6,7 +6,6 @@ import {
   readConditions as readFields,
   type BeginOptions,
   optionalDelay,
-  read,
 } from '../../../operations/src';
 import { type Flags, parsedByService } from './flags';
 
@@ -29,7 +28,6 @@ export const conditionFlags = Object.fromEntries(
 /** The flags that a bulk operation or a replay respects, if its command has them. */
 export interface BulkFlags extends Flags<typeof jsonFlag & typeof actorFlag & typeof dryRunFlag & typeof overFlag> {
   readonly startIn?: string;
-  readonly spreadOver?: string;
 }
 
 /**
@@ -61,11 +59,10 @@ function systemUser(): string {
  *
  * @throws InvalidRequestError
  */
-export function checkDryRun({ dryRun, over, startIn, spreadOver }: BulkFlags): void {
+export function checkDryRun({ dryRun, over, startIn }: BulkFlags): void {
   if (!dryRun) return;
   optionalDelay(over, 'over');
   optionalDelay(startIn, 'startIn');
-  if (spreadOver !== undefined) read.duration(spreadOver, 'spreadOver');
 }
 
 /** Returns `--over` as an option of a bulk operation, if it was passed. */

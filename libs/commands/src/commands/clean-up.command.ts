@@ -1,5 +1,5 @@
 import { cleanUpInWords } from '../../../queue/src';
-import { exitCodes, print, printJson } from '../output';
+import { exitCodes, print, printJson, printNote } from '../output';
 import { OperationsCommand } from '../base/operations-command';
 import type { Flags } from '../base/flags';
 import { jsonFlag } from '../base/shared-flags';
@@ -18,7 +18,7 @@ export class CleanUpCommand extends OperationsCommand {
     if (flags.json) printJson(report);
     else print(`${cleanUpInWords(report) || 'nothing to delete'}\n`);
     if (report.complete) return;
-    process.stderr.write('deliveries: another process is already cleaning up.\n');
+    printNote('another process is already cleaning up.');
     process.exitCode = exitCodes.failed;
   }
 }

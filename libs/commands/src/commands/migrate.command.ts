@@ -7,7 +7,6 @@ import { findProvider } from '../base/operations-command';
 import { parseNumber, printable } from '../../../options/src';
 import { dayMs } from '../../../utils/src';
 import { DeliveriesCommand } from '../base/command';
-import { StandaloneSchema } from '../deprecated';
 import { explainMissingRight } from '../missing-right';
 import { exitCodes, isTerminal, print, printLines } from '../output';
 import type { Flags } from '../base/flags';
@@ -42,10 +41,7 @@ export class MigrateCommand extends DeliveriesCommand {
   protected readonly flags = migrateFlags;
   protected readonly helpFooter = 'Several processes can run this at once: each migration is applied once.';
 
-  constructor(
-    private readonly modules: ModuleRef,
-    private readonly standalone: StandaloneSchema,
-  ) {
+  constructor(private readonly modules: ModuleRef) {
     super();
   }
 
@@ -67,9 +63,9 @@ export class MigrateCommand extends DeliveriesCommand {
     return explainMissingRight(error, () => this.schema(), advice);
   }
 
-  /** Returns the schema to migrate: that of the deprecated options, or else that of `DeliveriesModule`. */
+  /** Returns the schema of `DeliveriesModule`. */
   private schema(): QueueSchema {
-    return this.standalone.find() ?? findProvider(this.modules, QueueSchema);
+    return findProvider(this.modules, QueueSchema);
   }
 
   /** Validates `--from`, and returns it as a schema version. */

@@ -1,5 +1,4 @@
 import { type BeginOptions, DeliveryOperations } from '../../../operations/src';
-import { spreadOverFlag } from '../deprecated';
 import { readOverOption, jsonFlag, overFlag } from '../base/shared-flags';
 import { RetryOrCancelCommand, retryOrCancelFlags } from '../base/retry-or-cancel-command';
 import type { Flags } from '../base/flags';
@@ -8,7 +7,6 @@ const retryFlags = {
   ...retryOrCancelFlags,
   '--waiting': 'also send those that match and wait for their next attempt',
   ...overFlag,
-  ...spreadOverFlag,
   ...jsonFlag,
 };
 

@@ -1,5 +1,4 @@
 import type { PauseView } from '../../../operations/src';
-import { withQueueStats } from '../deprecated';
 import { OperationsCommand } from '../base/operations-command';
 import { print, printJson, printTable } from '../output';
 import type { Flags } from '../base/flags';
@@ -15,9 +14,7 @@ export class StatsCommand extends OperationsCommand {
     const operations = await this.operations();
     const channels = await this.withResponseTimeout(operations.channelStates());
     const pauses = await this.withResponseTimeout(operations.pauses());
-    if (flags.json) {
-      return printJson({ ...(await this.withResponseTimeout(withQueueStats(operations, channels))), pauses });
-    }
+    if (flags.json) return printJson({ at: new Date(), channels, pauses });
     if (channels.length === 0) return print('There are no channels or deliveries.\n');
     // `npx nest-deliveries` knows no channels.
     const unknown = channels.some(({ known }) => known) ? 'not known here' : null;

@@ -93,8 +93,8 @@ export class EmailSender {
    *
    * @throws InvalidEmailError, also for a kind that renders asynchronously
    */
-  compose(delivery: Pick<Delivery, 'id'> & Partial<Pick<Delivery, 'createdAt'>>, message: Email): Message {
-    return { ...this.composer.compose(message, delivery), ...(delivery.createdAt && { date: delivery.createdAt }) };
+  compose(delivery: Pick<Delivery, 'id'>, message: Email): Message {
+    return this.composer.compose(message, delivery);
   }
 
   /**

@@ -141,13 +141,6 @@ export interface Message {
   readonly attachments?: readonly LoadedAttachment[];
   /** The `Message-ID` header, including the angle brackets. */
   readonly messageId: string;
-  /**
-   * The `createdAt` of the delivery, a `Date`, if it was passed to `compose`. Optional and `any`, so that code of every
-   * release compiles.
-   *
-   * @deprecated The `Date` header is the time of the attempt. Use `delivery.createdAt`.
-   */
-  readonly date?: any;
   /** The MIME boundary between text and HTML. The same on every attempt, so that every attempt sends the same bytes. */
   readonly boundary: string;
   readonly headers: Readonly<Record<string, string>>;

@@ -47,7 +47,6 @@ export const testedPeers = {
   '@prometheus-io/client': '>=0.16.0',
   amqplib: '>=0.10.0',
   jose: '>=4.15.0',
-  'nest-commander': '>=3.9.0',
   nodemailer: '>=6.9.0',
   pg: '^8.11.0',
   'prom-client': '>=14.0.0',
@@ -67,7 +66,6 @@ export const lowestOf11: Readonly<Record<string, string>> = {
   '@nestjs/core': '11.0.1',
   '@nestjs/schedule': '5.0.0',
   '@nestjs/swagger': '11.0.0',
-  'nest-commander': '3.16.0',
   nodemailer: '6.10.0',
 };
 
