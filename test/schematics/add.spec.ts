@@ -191,41 +191,6 @@ describe('shutdown hooks', () => {
     expect(run(files).files).toEqual(files);
   });
 
-  it('are requested for every other entry point that lacks them', () => {
-    const worker = mainWith('const app = await NestFactory.createApplicationContext(WorkerModule);');
-    const others = { 'src/worker.ts': worker, 'src/cron.ts': worker, 'src/api.ts': mainWith(create, enable) };
-    for (const main of [mainWith(create), mainWith(create, enable)]) {
-      const { files, said } = run({ ...plain, ...others, 'src/main.ts': main });
-      expect(files).toMatchObject(others);
-      expect(said).toContainEqual(expect.stringMatching(/^Every entry point .* Check src\/worker.ts, src\/cron.ts\.$/));
-    }
-    expect(String(run({ ...plain, 'src/main.ts': mainWith(create) }).said)).not.toContain('Every entry point');
-  });
-
-  it('are not requested for a script whose module does not lead to DeliveriesModule', () => {
-    const script = (name: string) => mainWith(`const app = await NestFactory.createApplicationContext(${name});`);
-    const { said } = run({
-      ...plain,
-      'src/main.ts': mainWith(create),
-      'src/seed.ts': script('SeedModule'),
-      'src/seed.module.ts': '@Module({ imports: [TypeOrmModule.forRoot()] })\nexport class SeedModule {}',
-      'src/worker.ts': script('WorkerModule'),
-      'src/worker.module.ts': '@Module({ imports: [AppModule] })\nexport class WorkerModule {}',
-    });
-    expect(said).toContainEqual(expect.stringMatching(/^Every entry point .* Check src\/worker.ts\.$/));
-  });
-
-  it('are left alone if a helper enables them', () => {
-    const main = mainWith(create, 'setUp(app);');
-    const { files, said } = run({
-      ...plain,
-      'src/main.ts': main,
-      'src/set-up.ts': `app.enableShutdownHooks(['SIGTERM']);`,
-    });
-    expect(files['src/main.ts']).toBe(main);
-    expect(String(said)).not.toContain('enableShutdownHooks');
-  });
-
   it.each([
     [mainWith('const app = await createApp();'), 'Add app.enableShutdownHooks()'],
     [mainWith('const url = await NestFactory.create(AppModule)', '.then(listen);'), 'Add app.enableShutdownHooks()'],

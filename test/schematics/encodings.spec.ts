@@ -27,25 +27,28 @@ function run(rule: Rule, given: Record<string, string | Buffer>): Record<string,
   return files;
 }
 
+it('edits files with a byte order mark like any others', () => {
+  const usual = run(add({}), project);
+  expect(Object.values(usual).join()).toMatch(/"pg".*enableShutdownHooks.*DeliveriesModule.forRoot/s);
+
+  const marked = mapFiles(project, (text) => `\ufeff${text}`);
+
+  expect(run(add({}), marked)).toEqual({ ...usual, 'nest-cli.json': Buffer.from(marked['nest-cli.json']!) });
+});
+
 describe.each<[string, (text: string) => Buffer]>([
-  ['UTF-8 with a byte order mark', (text) => Buffer.from(`\ufeff${text}`)],
-  ['UTF-16 of PowerShell', (text) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`, 'utf16le')],
-  ['big-endian UTF-16', (text) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
-  ['Latin-1', (text) => Buffer.from(text, 'latin1')],
-])('with files in %s', (_, encode) => {
-  it('nest add makes the usual edits once, and keeps the encoding', () => {
-    const usual = mapFiles(run(add({}), project), String);
-    expect(Object.values(usual).join()).toMatch(/"pg".*enableShutdownHooks.*DeliveriesModule.forRoot/s);
-
-    const edited = run(add({}), mapFiles(project, encode));
-
-    expect(edited).toEqual(mapFiles(usual, encode));
-    expect(run(add({}), edited)).toEqual(edited);
+  ['UTF-16 of PowerShell', (text) => Buffer.from(`\ufeff${text}`, 'utf16le')],
+  ['UTF-16 without a byte order mark', (text) => Buffer.from(text.replaceAll(/[ëé]/g, 'e'), 'utf16le')],
+  ['Latin-1', (text) => Buffer.from(`${text}é`, 'latin1')],
+])('a file in %s', (_, encode) => {
+  it.each(Object.keys(project))('is refused by its name if it is %s', (path) => {
+    const files = { ...project, [path]: encode(project[path]!) };
+    expect(() => run(add({}), files)).toThrow(`${path} is not UTF-8 text. Save it as UTF-8`);
   });
 
-  it('nest generate sees that the project is an ES module', () => {
-    const files = run(handler({ name: 'crm' }), mapFiles(project, encode));
-    expect(String(files['/src/crm/crm.handler.spec.ts'])).toContain("from './crm.handler.js'");
+  it('is no obstacle if the command neither needs nor edits it', () => {
+    const files = run(add({}), { ...project, 'src/other.ts': encode('// Café') });
+    expect(String(files['src/shop.ts'])).toContain('DeliveriesModule.forRoot');
   });
 });
 

@@ -1,59 +1,20 @@
-import { type Context, editFile, findSource, findSources, readText, type Tree } from './project';
+import { type Context, editFile, readText, type Tree } from './project';
 
 /** Adds `enableShutdownHooks` to the entry file, or says what to add. Without it, every restart acts like a crash. */
-export function addShutdownHooks(tree: Tree, { logger }: Context, sourceRoot: string, entry: string): void {
+export function addShutdownHooks(tree: Tree, { logger }: Context, entry: string): void {
   const main = readText(tree, entry);
-  // Another file that creates an application is the entry of another process.
-  const findInThisProcess = (does: (text: string) => boolean): string | undefined =>
-    findSource(tree, sourceRoot, (text) => (text === main || !text.includes('NestFactory.create')) && does(text));
-  if (findInThisProcess(enablesShutdownHooks) !== undefined) return;
-
-  const listener = findInThisProcess(
-    (text) => /\bprocess\s*\.on(ce)?\(/.test(blankCommentsAndStrings(text)) && text.includes('SIGTERM'),
-  );
-  if (listener !== undefined) {
-    logger.warn(`${listener} handles SIGTERM. Check that it awaits app.close(), so that running handlers can finish.`);
-  } else if (tree.exists(entry) && editFile(tree, entry, insertShutdownHooks)) {
-    logger.info(`Enabled shutdown hooks in ${entry}, so that running handlers can finish before a restart.`);
+  if (enablesShutdownHooks(main)) return;
+  if (/\bprocess\s*\.on(ce)?\(/.test(blankCommentsAndStrings(main)) && main.includes('SIGTERM')) {
+    logger.warn(`${entry} handles SIGTERM. Check that it awaits app.close(), so that running handlers can finish.`);
+  } else if (editFile(tree, entry, insertShutdownHooks)) {
+    logger.info(
+      `Enabled shutdown hooks in ${entry}, so that running handlers can finish before a restart. Other entry points that run handlers need them too.`,
+    );
   } else {
     logger.warn(
       'Add app.enableShutdownHooks() where you create the application. Otherwise, every restart interrupts running handlers.',
     );
   }
-}
-
-/**
- * Warns about other files that create an application without shutdown hooks. They aren't edited, because some are
- * scripts that run no handlers.
- */
-export function warnOfOtherEntries(tree: Tree, { logger }: Context, sourceRoot: string, entry: string): void {
-  const main = readText(tree, entry);
-  const lacksHooks = (text: string): boolean =>
-    /\bNestFactory\s*\.create/.test(blankCommentsAndStrings(text)) && !enablesShutdownHooks(text);
-  const others = findSources(
-    tree,
-    sourceRoot,
-    (text) => text !== main && lacksHooks(text) && mayRunHandlers(tree, sourceRoot, text),
-  );
-  if (others.length > 0) {
-    logger.warn(`Every entry point that runs handlers needs app.enableShutdownHooks(). Check ${others.join(', ')}.`);
-  }
-}
-
-/** Whether a module that an entry file names leads to `DeliveriesModule`. A seed script's own module often doesn't. */
-function mayRunHandlers(tree: Tree, sourceRoot: string, entryText: string): boolean {
-  const [, root] =
-    /\bNestFactory\s*\.create\w*\s*(?:<[^(]*>)?\(\s*(\w+)/.exec(blankCommentsAndStrings(entryText)) ?? [];
-  const findModule = (name: string): string | undefined =>
-    findSource(tree, sourceRoot, (text) => new RegExp(`\\bclass\\s+${name}\\b`).test(text));
-  if (root === undefined || findModule(root) === undefined) return true;
-  const modules = new Set([root]);
-  for (const name of modules) {
-    const path = findModule(name);
-    const code = path === undefined ? '' : blankCommentsAndStrings(readText(tree, path));
-    for (const [imported] of code.matchAll(/\b\w+Module\b/g)) modules.add(imported);
-  }
-  return modules.has('DeliveriesModule');
 }
 
 /**

@@ -1,5 +1,5 @@
 import { addModule, configuresModule } from './add-module';
-import { addShutdownHooks, warnOfOtherEntries } from './add-shutdown-hooks';
+import { addShutdownHooks } from './add-shutdown-hooks';
 import { editFile, findSource, type Manifest, readManifest, type Rule, type Tree } from './project';
 import { entryPath, rootModulePath } from './root-module';
 
@@ -55,9 +55,7 @@ export function add({ sourceRoot = 'src', s, skipInstall = s }: AddOptions): Rul
         `No module found in ${path}. Add DeliveriesModule.forRoot(${options}) to the imports of your root module.`,
       );
     }
-    const entry = entryPath(tree, sourceRoot);
-    addShutdownHooks(tree, context, sourceRoot, entry);
-    warnOfOtherEntries(tree, context, sourceRoot, entry);
+    addShutdownHooks(tree, context, entryPath(tree, sourceRoot));
     if (options && configured === undefined) logger.info('Set DATABASE_URL to the URL of your PostgreSQL database.');
     logger.info(`Record events in your ${client} transactions with DeliveryRecorder.`);
     if (configured === undefined) logger.info(dashboardHint);

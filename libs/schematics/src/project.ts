@@ -1,6 +1,6 @@
+import { isUtf8 } from 'node:buffer';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { encodingOf } from './encodings';
 
 // The parts of `@angular-devkit/schematics` that are used here. The package itself belongs to the Nest CLI that runs
 // the schematics, and can't be imported from here with every package manager.
@@ -10,7 +10,7 @@ export interface Tree {
   exists(path: string): boolean;
   read(path: string): Buffer | null;
   create(path: string, content: string): void;
-  overwrite(path: string, content: Buffer | string): void;
+  overwrite(path: string, content: string): void;
   getDir(path: string): { visit(visitor: (path: string) => void): void };
 }
 
@@ -44,19 +44,26 @@ export interface Manifest {
   devDependencies?: Record<string, string>;
 }
 
-/** Reads the text of a file. A missing file counts as empty. */
+/**
+ * Reads the text of a file, without a byte order mark. A missing file counts as empty.
+ *
+ * @throws Error if the file is not UTF-8, because an edit would damage it
+ */
 export function readText(tree: Tree, path: string): string {
-  const bytes = tree.exists(path) ? tree.read(path) : null;
-  return bytes ? encodingOf(bytes).decode(bytes) : '';
+  const bytes = (tree.exists(path) && tree.read(path)) || Buffer.alloc(0);
+  // English text in UTF-16 without a byte order mark is valid UTF-8, with a NUL beside each letter.
+  if (isUtf8(bytes) && !bytes.includes(0)) return new TextDecoder().decode(bytes);
+  throw new Error(`${path} is not UTF-8 text. Save it as UTF-8, and run the command again.`);
 }
 
 /** Reads the application's package.json. A missing file counts as empty. */
 export function readManifest(tree: Tree): Manifest {
   if (!tree.exists('package.json')) return {};
   const advice = 'Correct the file, and run the command again.';
+  const text = readText(tree, 'package.json');
   let manifest: unknown;
   try {
-    manifest = JSON.parse(readText(tree, 'package.json'));
+    manifest = JSON.parse(text);
   } catch (error) {
     throw new Error(`package.json is not valid JSON: ${(error as Error).message}. ${advice}`, { cause: error });
   }
@@ -65,30 +72,24 @@ export function readManifest(tree: Tree): Manifest {
 }
 
 /**
- * Replaces a file's text with what `change` returns for it, and keeps its encoding and line endings.
+ * Replaces a file's text with what `change` returns for it, and keeps its line endings.
  *
  * @returns false if `change` returned nothing
  */
 export function editFile(tree: Tree, path: string, change: (text: string) => string | undefined): boolean {
-  const bytes = tree.read(path) ?? Buffer.alloc(0);
-  const encoding = encodingOf(bytes);
-  const text = encoding.decode(bytes);
+  const text = readText(tree, path);
   const changed = change(text.replaceAll('\r\n', '\n'));
   if (changed === undefined) return false;
-  tree.overwrite(path, encoding.encode(text.includes('\r\n') ? changed.replaceAll(/\r?\n/g, '\r\n') : changed));
+  tree.overwrite(path, text.includes('\r\n') ? changed.replaceAll(/\r?\n/g, '\r\n') : changed);
   return true;
 }
 
 /** Returns the path of the first TypeScript file, other than a test, whose text matches. */
 export function findSource(tree: Tree, sourceRoot: string, matches: (text: string) => boolean): string | undefined {
-  return findSources(tree, sourceRoot, matches)[0];
-}
-
-/** Returns the paths of all TypeScript files, other than tests, whose text matches. */
-export function findSources(tree: Tree, sourceRoot: string, matches: (text: string) => boolean): string[] {
-  const found: string[] = [];
+  let found: string | undefined;
   tree.getDir(sourceRoot).visit((path) => {
-    if (/(?<![.-]spec|\.test)\.ts$/.test(path) && matches(readText(tree, path))) found.push(path.replace(/^\//, ''));
+    if (found !== undefined || !/(?<![.-]spec|\.test)\.ts$/.test(path)) return;
+    if (matches(new TextDecoder().decode(tree.read(path)))) found = path.replace(/^\//, '');
   });
   return found;
 }

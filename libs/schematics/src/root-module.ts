@@ -21,8 +21,9 @@ export function entryPath(tree: Tree, sourceRoot: string): string {
 
 /** Reads the configuration of the Nest CLI. A missing file counts as empty, and the CLI itself refuses an invalid one. */
 function readCliConfig(tree: Tree): CliProject {
+  const text = readText(tree, 'nest-cli.json') || readText(tree, '.nest-cli.json');
   try {
-    return Object(JSON.parse(readText(tree, 'nest-cli.json') || readText(tree, '.nest-cli.json'))) as CliProject;
+    return Object(JSON.parse(text)) as CliProject;
   } catch {
     return {};
   }
