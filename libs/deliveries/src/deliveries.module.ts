@@ -10,7 +10,7 @@ import {
 } from '@nestjs/common';
 import { DiscoveryModule } from '@nestjs/core';
 import type { DataSource } from 'typeorm';
-import { warnOfOtherCopy, warnOfOutdatedPeers } from '../../options/src';
+import { warnOfOutdatedPeers } from '../../options/src';
 import type * as Admin from '../../admin/src';
 import { DeliveryHandlers } from '../../handlers/src';
 import { monitoringProviders } from '../../monitoring/src';
@@ -41,8 +41,6 @@ import {
 } from '../../queue/src';
 import { type DeliveriesOptions, resolveOptions } from './deliveries.options';
 import { startLogProviders } from './start-log';
-
-warnOfOtherCopy();
 
 /** Options of `DeliveriesModule.forRootAsync`. */
 export interface DeliveriesAsyncOptions extends Pick<ModuleMetadata, 'imports'>, Pick<FactoryProvider, 'inject'> {

@@ -1,5 +1,5 @@
 export { byDefault, either, group, listOf, nested, required } from './combinators';
-export { recognizeAcrossCopies, warnOfOtherCopy } from './copies';
+export { recognizeAcrossCopies } from './copies';
 export { DeliveriesLogger } from './deliveries-logger';
 export { excerpt } from './excerpt';
 export { healthResult, isOurHealthDetail } from './health-result';

@@ -1,16 +1,13 @@
 // @starts-first
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import {
-  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
   readFileSync,
   readdirSync,
-  realpathSync,
   rmSync,
   statSync,
-  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -130,16 +127,6 @@ describe('the tarball', () => {
       ...['add', 'generate'].map((name) => `build/libs/schematics/src/${name}.js`),
     ];
     expect(scripts).toEqual(expected.toSorted());
-  });
-
-  test('warns if a second copy is loaded', () => {
-    const copy = join(folder, 'copy');
-    for (const name of ['package.json', 'build']) {
-      cpSync(join(tarball.source, name), join(copy, name), { recursive: true });
-    }
-    symlinkSync(join(root, 'node_modules'), join(copy, 'node_modules'));
-    const { stderr } = spawnSync(process.execPath, ['-r', tarball.source, '-r', copy, '-e', ''], { encoding: 'utf8' });
-    expect(stderr).toContain(`nest-deliveries is installed twice, in ${tarball.source} and in ${realpathSync(copy)}.`);
   });
 
   test('exports the same names to require() and import', () => {

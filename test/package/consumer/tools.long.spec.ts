@@ -145,21 +145,18 @@ describe('a pnpm workspace whose library has another version of an optional peer
   });
 
   const compiledLibrary = (): string => readFileSync(join(installed, 'compiled/shared.js'), 'utf8');
-  const bothCopies = /installed twice.*\/nest-deliveries@[^ ]+.*\/nest-deliveries@[^ ]+.*deliveriesToken/;
 
   test("runs the library's handlers, schedules and reactions", async () => {
     write(join(library, 'index.js'), compiledLibrary());
     const result = await start(application, ['main.js']);
     expect(result.seen).toEqual({ ...seen, hasMetrics: true });
-    expect(result.stderr).toMatch(bothCopies);
   });
 
-  test('names both copies if the library injects by class', async () => {
+  test('does not start if the library injects by class', async () => {
     const byClass = compiledLibrary().replace('(0, nest_deliveries_1.deliveriesToken)', '');
     write(join(library, 'index.js'), byClass);
     const failure = String(await start(application, ['main.js']).catch((error: unknown) => error));
     expect(failure).toContain("Nest can't resolve dependencies of the Orders");
-    expect(failure).toMatch(bothCopies);
   });
 });
 
