@@ -1,30 +1,6 @@
+import { isUtf8 } from 'node:buffer';
 import { readFileSync, statSync } from 'node:fs';
-
-/** A pattern for a value in double quotes, single quotes or backticks. */
-const quotedValuePattern = ['"', "'", '`']
-  .map((quote) => String.raw`${quote}(?:\\${quote}|[^${quote}])*${quote}`)
-  .join('|');
-/** A pattern for white space other than a line break. */
-const blank = String.raw`[^\S\n]`;
-/** Matches one `NAME=value` of a `.env` file, and captures the name and the value. */
-const assignment = new RegExp(
-  String.raw`^${blank}*(?:export\s+)?([\w.-]+)(?:${blank}*=|:${blank})${blank}*(${quotedValuePattern}|[^#\n]*)${blank}*(?:#.*)?$`,
-  'gm',
-);
-
-/**
- * Parses the text of a `.env` file, in the format of dotenv. `parseEnv` of Node 20 loses the variable after a line of
- * spaces or an indented comment.
- */
-function parseEnvFile(text: string): Map<string, string> {
-  const variables = new Map<string, string>();
-  for (const [, name, written] of text.replaceAll(/\r\n?/g, '\n').matchAll(assignment)) {
-    if (name === undefined || written === undefined) continue;
-    const value = written.trim().replace(/^(["'`])(.*)\1$/s, '$2');
-    variables.set(name, written.startsWith('"') ? value.replaceAll('\\n', '\n').replaceAll('\\r', '\r') : value);
-  }
-  return variables;
-}
+import { parse } from 'dotenv';
 
 /** Returns the value of an environment variable, or undefined if it is not set. */
 type Lookup = (name: string) => string | undefined;
@@ -62,8 +38,25 @@ function resolveReference(reference: string, valueOf: Lookup): string {
   return value ?? (operator === '-' || operator === '=' ? word : reference);
 }
 
-/** The encodings of a `.env` file, by its byte order mark. Windows PowerShell writes UTF-16. */
-const encodings: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'utf-16be' };
+/** Matches a `DATABASE_URL` without quotes that has a `#` in its password. */
+const cutOffUrlPattern = /^\s*(?:export\s+)?DATABASE_URL\s*=\s*[^\s"'`#]+#\S*@/m;
+
+/**
+ * Reads the variables of a `.env` file with dotenv, as `@nestjs/config` does.
+ *
+ * @throws Error if the file is not UTF-8, or dotenv would cut off the URL of the database
+ */
+function readEnvFile(path: string): Map<string, string> {
+  const bytes = readFileSync(path);
+  // English text in UTF-16 without a byte order mark is valid UTF-8, with a NUL beside each letter.
+  if (!isUtf8(bytes) || bytes.includes(0)) throw new Error(`${path} is not UTF-8 text. Save it as UTF-8.`);
+  const text = new TextDecoder().decode(bytes);
+  // The start of the password would be taken for a host or a port, and appear in an error.
+  if (cutOffUrlPattern.test(text)) {
+    throw new Error(`DATABASE_URL in ${path} has a # in its password, which begins a comment. Write it as %23.`);
+  }
+  return new Map(Object.entries(parse(text)));
+}
 
 /**
  * Adds the variables of a `.env` file, if it exists, as tools such as Prisma do. Variables that are already set win.
@@ -73,12 +66,7 @@ const encodings: Readonly<Record<string, string>> = { fffe: 'utf-16le', feff: 'u
 export function loadEnvFile(path: string, env: NodeJS.ProcessEnv): Set<string> {
   // Python's virtual environments are often a folder of this name.
   if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return new Set();
-  const bytes = readFileSync(path);
-  // The decoder removes a byte order mark.
-  const text = new TextDecoder(encodings[bytes.toString('hex', 0, 2)] ?? 'utf-8').decode(bytes);
-  // Without quotes, a `#` in the password of a URL would begin a comment.
-  const quoted = text.replaceAll(/^([^#=\n]+=[ \t]*)([\w+]+:\/\/[^\s@']*#[^\s']*@[^\s']+)(?=\s|$)/gm, "$1'$2'");
-  const inFile = parseEnvFile(quoted);
+  const inFile = readEnvFile(path);
   const set = new Map(Object.entries(env));
   const valueOf = (name: string, within: readonly string[]): string | undefined => {
     const written = within.includes(name) ? undefined : inFile.get(name);
