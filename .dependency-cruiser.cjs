@@ -160,7 +160,7 @@ module.exports = {
       to: { path: '^libs/queue/src/database/(transaction|wake-up|clients/packages)/' },
     },
     ...layers('libs/monitoring/src', ['errors', 'backlog', 'receivers', 'counter', 'reports', 'metrics', 'health']),
-    ...layers('libs/operations/src', ['core', 'reading', 'judging', 'changing', 'deprecated']),
+    ...layers('libs/operations/src', ['core', 'reading', 'judging', 'changing']),
     ...layers('libs/operations/src/reading', [
       'channels',
       'processes',
@@ -176,7 +176,7 @@ module.exports = {
     ]),
     ...layers('libs/operations/src/judging', ['situation', 'overview', 'handlers', 'doctor']),
     ...layers('libs/operations/src/changing', ['replay', 'background', 'immediate']),
-    ...layers('libs/webhooks/src', ['core', 'endpoints', 'outbox', 'receiving', 'storage-keys', 'deprecated']),
+    ...layers('libs/webhooks/src', ['core', 'endpoints', 'outbox', 'receiving', 'storage-keys']),
     // The three products don't know each other.
     folders('outbox', ['core'], 'webhooks'),
     folders('receiving', ['core'], 'webhooks'),
@@ -191,7 +191,6 @@ module.exports = {
       'format',
       'endpoint',
       'order',
-      'deprecated',
       'attempt',
       'tenant',
       'api',

@@ -112,15 +112,15 @@ it('retries no other refusal than a 400', async () => {
   expect(await logOut({ on400: 'retry' }, 401)).toEqual({ status: 'failed', error: '401' });
 });
 
-describe('a channel with the deprecated signingKey', () => {
+describe('the channel', () => {
   const post = jest.fn(async (_url: string, _options: object) => ({ type: 'responded', status: 400, headers: {} }));
-  const options = { issuer, signingKey: () => keys[6], clientsOf: () => [{ clientId: 1, logoutUri: '' }] };
+  const options = { issuer, signingKeys: () => [keys[6]], clientsOf: () => [{ clientId: 1, logoutUri: '' }] };
   const channelAfter = (error: string) =>
     new BackchannelLogoutChannel({ post } as never, options, { show: () => ({ attemptRows: [{ error }] }) } as never);
 
-  it('leaves the algorithm to its key, and ignores other events', async () => {
+  it('stores RS256 for a client without an algorithm, and ignores other events', async () => {
     const draftsOf = (event: { type: string }) => channelAfter('').deliveries(event, {} as never);
-    expect(await draftsOf(sessionRevoked({ sub: 'a', sid: 'b' }))).toMatchObject([{ payload: { alg: undefined } }]);
+    expect(await draftsOf(sessionRevoked({ sub: 'a', sid: 'b' }))).toMatchObject([{ payload: { alg: 'RS256' } }]);
     expect(await draftsOf({ type: 'paid' })).toEqual([]);
   });
 
@@ -160,7 +160,6 @@ it.each([
 
 it.each([
   ['an http issuer outside test mode', { issuer }, 'only in the testMode'],
-  ['both options for keys', { signingKey: () => keys[6] }, "can't be combined"],
   ['an empty kid after a good key', { signingKeys: () => [...keys, { ...keys[6], kid: '' }] }, 'has no kid'],
   ['a public JWK', { signingKeys: () => [{ ...jwk(rsa.publicKey), kid: 'a' }] }, 'is a JWK without its private part'],
 ])('refuses to start with %s', async (_what, wrong, sentence) => {

@@ -1,6 +1,7 @@
 import { type INestApplication, Injectable, Logger, type OnModuleInit, type Type } from '@nestjs/common';
 import { RouterModule } from '@nestjs/core';
-import { DeliveriesModule, DeliveryChannel, RuntimeChannels, succeeded } from 'nest-deliveries';
+import { DeliveriesModule, DeliveryChannel, succeeded } from 'nest-deliveries';
+import { QueueSeam } from '../../libs/queue/src';
 import { runCommand } from '../support/operators/commands';
 import { queueImports } from '../support/channels/email-queue';
 import { handlerOf, orderPaid } from '../support/handlers/handlers';
@@ -41,7 +42,7 @@ async function serve(options: TestOptions, setUp?: (app: INestApplication) => un
 it('names the handlers and the channels, also those that a start-up hook has opened', async () => {
   @Injectable()
   class Opener implements OnModuleInit {
-    constructor(private readonly channels: RuntimeChannels) {}
+    constructor(private readonly channels: QueueSeam) {}
     onModuleInit(): void {
       this.channels.open({ name: 'billing', maxAge: '1h' }, { send: async () => succeeded() });
     }

@@ -19,7 +19,6 @@ import {
   DeliveryOperations,
   DeliveryRecorder,
   retry,
-  RuntimeChannels,
   succeeded,
   TransactionRequiredError,
   UnknownChannelError,
@@ -32,6 +31,7 @@ import { WebhookConfig, WebhookDestination, WebhookOutboxes, Webhooks, WebhooksM
 import { Registry } from 'prom-client';
 import supertest from 'supertest';
 import { DataSource } from 'typeorm';
+import { QueueSeam } from '../../libs/queue/src';
 import { StatsCommand } from '../../libs/commands/src/commands/stats.command';
 import { TransportBreakers } from '../../libs/email/src/breaker/transport-breakers';
 import { until } from '../support/until';
@@ -150,7 +150,7 @@ it('each rejects transactions and channels of the other one', async () => {
   await expect(bills.transaction((tx) => invoices.enqueue(tx, Letter, draft))).rejects.toThrow(
     'Letter is a channel of the DeliveriesModule without a name, and this recorder is that of the DeliveriesModule named "billing"',
   );
-  const opened = app!.get<RuntimeChannels>(deliveriesToken(RuntimeChannels));
+  const opened = app!.get<QueueSeam>(deliveriesToken(QueueSeam));
   expect(() => opened.open({ name: 'late', maxAge: '1d', module: 'billing' }, new Letter())).toThrow(
     'opens a channel of the DeliveriesModule named "billing" in the DeliveriesModule without a name',
   );

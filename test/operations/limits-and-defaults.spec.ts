@@ -41,11 +41,7 @@ it.each<Range>([
   ['one end of a pause', (end) => ops.pause(partners, { ...by, ...end }), [{}], [{ until: new Date(4e12), for: 1 }]],
   ['a lane only of one channel', (lane) => ops.resume({ channel: '*', lane }, by), [undefined], ['', 'acme']],
   ['a start in a day', (startIn) => ops.begin('cancel', partners, { ...by, startIn }), ['24h'], [86_400_001]],
-  ['a spread over a day', (spreadOver) => ops.retryMatching(partners, { ...by, spreadOver }), ['24h'], [86_400_001]],
-  ['10,000 changes in a call', (limit) => ops.cancelMatching(partners, { ...by, limit }), [10_000], [10_001]],
   ['a chart of 10 minutes to 7 days', (window) => ops.chart({ window }), ['10m', '7d'], [599_999, 604_800_001]],
-  ['throughput of a minute to 7 days', (window) => ops.throughput({ window }), ['1m', '7d'], [59_999, 604_800_001]],
-  ['1 to 120 buckets of throughput', (bucket) => ops.throughput({ bucket }), ['30s', '1h'], [29_999, 3_600_001]],
   ['a recipient of 200 levels', (depth) => purge(nested(depth)), [200], [201]],
   ['a concrete recipient', purge, [{ id: null }, { id: false }], [{}, { id: [] }, { id: NaN }, { id: undefined }]],
   ['to delete only a removed channel', (name) => ops.deleteChannel(name, by), ['old'], ['', 'partners', 'webhooks.a']],
@@ -76,7 +72,6 @@ it('charts an hour by default, in at most 72 buckets, and a lane in buckets of t
   expect(await minutesOf({ ...partners, lane: 'acme' })).toBe(10);
   const { from, until } = await ops.chart();
   expect(Math.floor((until.getTime() - from.getTime()) / 60_000)).toBe(59);
-  expect(await ops.throughput()).toMatchObject({ bucketMs: 60_000, buckets: { length: 60 } });
 });
 
 it.each([
@@ -172,10 +167,4 @@ describe('with 101 failing receivers', () => {
     const hits = await Promise.all(['customer 99', 'customer_99', '%'].map((input) => ops.search(input)));
     expect(hits.map(({ length }) => length)).toEqual([1, 0, 0]);
   });
-});
-
-it('counts up to 10,000 pending and 2,000 due deliveries in stats', async () => {
-  await insertDeliveries(database, { channel: 'large', status: 'pending', count: 10_001 });
-  const large = (await ops.stats()).channels.find(({ channel }) => channel === 'large');
-  expect(large).toMatchObject({ pending: { count: 10_000, capped: true }, due: 2_000 });
 });

@@ -13,12 +13,11 @@ import {
   type TransactionHandle,
 } from '../../deliveries/src';
 import { OutboundHttp, outcomeOf } from '../../outbound-http/src';
-import { withSigningKeys, type WithSigningKeys } from './deprecated';
 import { BackchannelLogoutOptionsError } from './errors';
 import type { BackchannelLogoutOptions, GivenClient } from './backchannel-logout.options';
 import { logoutClaims, type LogoutSubject, signLogoutToken } from './logout-token';
 import { type SessionRevoked } from './session-revoked';
-import { defaultAlgorithm, signingKeyFor } from './signing-keys';
+import { defaultAlgorithm, type SigningKey, signingKeyFor } from './signing-keys';
 
 /** Whether an event is one that `sessionRevoked` has created. */
 export const isSessionRevoked = (event: DeliveryEvent): event is SessionRevoked => event.type === 'session_revoked';
@@ -30,13 +29,12 @@ const lostResponsePattern =
 /** Where to send a token, and the client's settings. */
 export interface LogoutDestination {
   readonly logoutUri: string;
-  // These are optional and `any`, so that objects built without them compile, and so does code that relies on them.
-  /** The algorithm that signs the token, a `SigningKey['alg']`. */
-  readonly alg?: any;
-  /** The `sub` and `sid` for this client, a `LogoutSubject`. */
-  readonly claims?: any;
-  /** How to handle a 400 from the client: `'fail'`, `'retry'` or `'replay'`. */
-  readonly on400?: any;
+  /** The algorithm that signs the token. Without it, the first key signs. */
+  readonly alg?: SigningKey['alg'];
+  /** The `sub` and `sid` for this client. Default: those of the session. */
+  readonly claims?: LogoutSubject;
+  /** How to handle a 400 from the client. Default: `'fail'`. */
+  readonly on400?: 'fail' | 'retry' | 'replay';
 }
 
 /** The client and the subject of a token, as recorded when the session ended. A purge searches for them. */
@@ -54,15 +52,11 @@ export interface LogoutRecipient {
  */
 @DeliveryChannel({ name: 'backchannel_logout', maxAge: '1h' })
 export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestination, LogoutRecipient> {
-  private readonly options: WithSigningKeys<BackchannelLogoutOptions>;
-
   constructor(
     private readonly http: OutboundHttp,
-    options: BackchannelLogoutOptions,
+    private readonly options: BackchannelLogoutOptions,
     private readonly operations: DeliveryOperations,
-  ) {
-    this.options = withSigningKeys(options);
-  }
+  ) {}
 
   /** Creates one delivery for each client of a revoked session. */
   async deliveries(
@@ -77,8 +71,7 @@ export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestinatio
       recipient: { clientId: String(client.clientId), sub, sid },
       payload: {
         logoutUri: client.logoutUri,
-        // Without `alg`, the first key signs.
-        alg: client.alg ?? (this.options.signingKey ? undefined : defaultAlgorithm),
+        alg: client.alg ?? defaultAlgorithm,
         claims: claimsFor(client, { sub, sid }),
         on400: client.on400 ?? 'fail',
       },
@@ -93,10 +86,9 @@ export class BackchannelLogoutChannel implements ChannelHandler<LogoutDestinatio
     attempt: Attempt,
   ): Promise<Outcome> {
     const keys = await this.options.signingKeys();
-    // Release 0.1.0 stored only the URI, and signed with its only key.
-    const stored: Partial<LogoutDestination> = payload;
+    // Stored deliveries of 0.1.0 have only the URI, and some later ones have no `alg`. The first key signs those.
     const { clientId, sub, sid } = recipient!;
-    const { alg = keys[0]?.alg ?? defaultAlgorithm, claims = { sub, sid }, on400 = 'fail' } = stored;
+    const { alg = keys[0]?.alg ?? defaultAlgorithm, claims = { sub, sid }, on400 = 'fail' } = payload;
     const key = signingKeyFor(alg, keys);
     const occasion = { ...claims, issuer: this.options.issuer, clientId, deliveryId: id };
     const token = await signLogoutToken(logoutClaims({ ...occasion, now: Date.now() }), key);

@@ -9,7 +9,6 @@ import {
 import { channelIn, deliveriesToken, DeliveryOperations } from '../../deliveries/src';
 import { OutboundHttp } from '../../outbound-http/src';
 import { BackchannelLogoutChannel } from './backchannel-logout.channel';
-import type { WithSigningKeys } from './deprecated';
 import { BackchannelLogoutOptionsError } from './errors';
 import {
   type BackchannelLogoutOptions,
@@ -44,7 +43,7 @@ const optionsToken = Symbol('nest-deliveries back-channel logout options');
  */
 @Module({})
 export class BackchannelLogoutModule implements OnModuleInit {
-  constructor(@Inject(optionsToken) private readonly options: WithSigningKeys<BackchannelLogoutOptions>) {}
+  constructor(@Inject(optionsToken) private readonly options: BackchannelLogoutOptions) {}
 
   /**
    * Adds the channel with fixed options.
@@ -73,8 +72,7 @@ export class BackchannelLogoutModule implements OnModuleInit {
 
   /** Checks the signing keys at startup instead of when the first session ends. */
   async onModuleInit(): Promise<void> {
-    const keys = await this.options.signingKeys();
-    requireSigningKeys(keys, this.options.signingKey && keys[0]?.alg);
+    requireSigningKeys(await this.options.signingKeys());
   }
 }
 

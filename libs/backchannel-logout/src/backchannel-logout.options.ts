@@ -1,7 +1,6 @@
 import { deliveriesOption, type Given, like, OptionPath, required } from '../../options/src';
 import type { OutboundHttp } from '../../outbound-http/src';
 import type { CallbackTransaction } from '../../queue/src';
-import { checkSigningKey, type DeprecatedOptions, withSigningKeys } from './deprecated';
 import { BackchannelLogoutOptionsError } from './errors';
 import type { SessionRevoked } from './session-revoked';
 import type { LogoutSubject } from './logout-token';
@@ -80,8 +79,7 @@ export const backchannelLogoutOptions = {
 type Declared = Given<typeof backchannelLogoutOptions>;
 
 /** Options of `BackchannelLogoutModule`. None has a default. */
-export interface BackchannelLogoutOptions
-  extends Omit<Declared, 'signingKeys' | 'clientsOf'>, Partial<Pick<Declared, 'signingKeys'>>, DeprecatedOptions {
+export interface BackchannelLogoutOptions extends Omit<Declared, 'clientsOf'> {
   // Declared again, because the inferred type is published as a function type, which is stricter about `tx` than a
   // method.
   /**
@@ -95,18 +93,12 @@ export interface BackchannelLogoutOptions
 const optionPath = new OptionPath('BackchannelLogoutModule', BackchannelLogoutOptionsError);
 
 /**
- * Checks the module's options, and derives `signingKeys` from the deprecated `signingKey`.
+ * Checks the module's options.
  *
  * @throws BackchannelLogoutOptionsError
  */
-export function readOptions(rawOptions: BackchannelLogoutOptions): Declared & DeprecatedOptions {
-  const read = (options: unknown): Declared =>
-    optionPath.read(backchannelLogoutOptions, options, undefined, ['deliveries', 'imports']);
-  if (rawOptions?.signingKey === undefined) return read(rawOptions);
-  checkSigningKey(rawOptions);
-  const { signingKey, ...current } = withSigningKeys(rawOptions);
-  return { ...read(current), signingKey };
-}
+export const readOptions = (rawOptions: BackchannelLogoutOptions): Declared =>
+  optionPath.read(backchannelLogoutOptions, rawOptions, undefined, ['deliveries', 'imports']);
 
 /**
  * Checks the options that must be known when the module is defined. The others are checked at startup.

@@ -78,14 +78,14 @@ export function signingKeyFor(alg: string, keys: readonly GivenKey[]): SigningKe
 /**
  * Checks the result of `signingKeys`.
  *
- * @throws SigningKeyError unless every key is usable and at least one is for `alg`
+ * @throws SigningKeyError unless every key is usable and at least one is for the default algorithm
  */
-export function requireSigningKeys(keys: readonly GivenKey[], alg: string = defaultAlgorithm): void {
+export function requireSigningKeys(keys: readonly GivenKey[]): void {
   if (!Array.isArray(keys)) {
     throw new SigningKeyError('signingKeys must return a list of keys. Write [{ kid, alg, privateKey }].');
   }
   for (const key of keys) readKey(key);
-  signingKeyFor(alg, keys);
+  signingKeyFor(defaultAlgorithm, keys);
 }
 
 /**

@@ -60,8 +60,6 @@ export {
   channelIn,
   ChannelPauses,
   DeliveryChannel,
-  RuntimeChannel,
-  RuntimeChannels,
   type Attempt,
   type ChannelDescriber,
   type ChannelHandler,
@@ -228,20 +226,5 @@ export {
   type ListenState,
   type OpenTransaction,
 } from '../../queue/src';
-
-// Deprecated
-export { migrateSchema, schemaStatus, type SchemaStatus } from '../../queue/src';
-export type {
-  BulkCount,
-  BulkOperation,
-  BulkOptions,
-  BulkReport,
-  BulkRetryOptions,
-  ChannelStats,
-  ChannelThroughput,
-  QueueStats,
-  Throughput,
-  ThroughputOptions,
-} from '../../operations/src';
 
 keepNames(module.exports as object);

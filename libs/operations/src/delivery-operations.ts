@@ -36,7 +36,6 @@ import {
   type RetriedDelivery,
 } from './changing/immediate/one-delivery';
 import { Descriptions } from './reading/describe/descriptions';
-import { DeprecatedOperations } from './deprecated/deprecated-operations';
 import { type FailureFilter, type FailureGroup, Failures } from './reading/failures/failures';
 import type { HandlerFilter, HandlerView } from './judging/handlers/handler';
 import { HandlerTable } from './judging/handlers/handler-table';
@@ -86,7 +85,7 @@ type AnyChannel = ChannelHandler<any, any, any>;
  * recorded as an event with its actor, in the same transaction.
  */
 @Injectable()
-export class DeliveryOperations extends DeprecatedOperations {
+export class DeliveryOperations {
   private readonly purgeStatement: GuardedStatement;
 
   constructor(
@@ -117,7 +116,6 @@ export class DeliveryOperations extends DeprecatedOperations {
     private readonly handlerList: HandlerList,
     private readonly progress: ProgressReader,
   ) {
-    super();
     const { schema } = queue;
     this.purgeStatement = purge(schema);
   }

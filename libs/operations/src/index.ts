@@ -136,18 +136,6 @@ export {
 export type { Receiver } from './core/receiver';
 export { ReceiverNames } from './reading/describe/receiver-names';
 export { operationsProviders } from './providers';
-export type {
-  BulkCount,
-  BulkOperation,
-  BulkOptions,
-  BulkReport,
-  BulkRetryOptions,
-  ChannelStats,
-  ChannelThroughput,
-  QueueStats,
-  Throughput,
-  ThroughputOptions,
-} from './deprecated/types';
 export { DeliveryDrainer, type DrainerOptions, type DrainerReport } from './delivery-drainer';
 
 keepNames(module.exports as object);

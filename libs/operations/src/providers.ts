@@ -8,7 +8,6 @@ import { Charts } from './judging/overview/chart';
 import { RecentOutages } from './judging/overview/recent-outages';
 import { DeliveryDrainer } from './delivery-drainer';
 import { DeliveryOperations } from './delivery-operations';
-import { deprecatedProviders } from './deprecated/deprecated-operations';
 import { Descriptions } from './reading/describe/descriptions';
 import { EmailRecipientReader } from './reading/describe/email-recipients';
 import { ReceiverFinder } from './reading/describe/receiver-finder';
@@ -84,6 +83,5 @@ export const operationsProviders: { readonly exported: readonly Type[]; readonly
     QueueWatch,
     Waits,
     ProgressReader,
-    ...deprecatedProviders,
   ],
 };

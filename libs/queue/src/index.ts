@@ -397,7 +397,6 @@ export { markUnansweredSql } from './emails/late-answers.sql';
 
 // The seam and the providers
 export { queueProviders } from './providers';
-export { migrateSchema, schemaStatus, type SchemaStatus } from './seam/deprecated';
 export {
   type MessageSink,
   type MessageSource,
@@ -408,6 +407,5 @@ export {
 } from './seam/message-source';
 export { QueueSeam } from './seam/queue-seam';
 export { RuntimeChannel, type RuntimeHandler } from './seam/runtime-channel';
-export { RuntimeChannels } from './seam/runtime-channels';
 
 keepNames(module.exports as object);

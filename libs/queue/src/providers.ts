@@ -23,7 +23,6 @@ import { DeliveryRecorder } from './recording/record/delivery-recorder';
 import { QueryInserter } from './recording/record/query-inserter';
 import { Ticker } from './upkeep/schedule/ticker';
 import { QueueSeam } from './seam/queue-seam';
-import { RuntimeChannels } from './seam/runtime-channels';
 import { TransactionalSends } from './workers/send/transactional-sends';
 import { SurroundingTransaction } from './database/transaction/surrounding-transaction';
 import { WakeUps } from './database/wake-up/wake-ups';
@@ -37,7 +36,6 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
   exported: [
     DeliveryRecorder,
     DeliveryWorkers,
-    RuntimeChannels,
     QueueSeam,
     DeliveryCleaner,
     ChannelPauses,

@@ -9,13 +9,11 @@ import {
   type DeliveryWorkers,
   type DraftOf,
   type Duration,
-  type RuntimeChannels,
   UnknownChannelError,
 } from '../../deliveries/src';
 import { channelOptionsOf, handlersChannel, incomingOf, type QueueSeam, shownTenantOf } from '../../queue/src';
 import type { Type } from '@nestjs/common';
 import type { ModuleRef } from '@nestjs/core';
-import { DeprecatedTester } from './deprecated';
 import { emptyTables } from './empty-tables';
 import { EndlessDrainError, NotSettledError } from './errors';
 import { readPositiveMs, TestClock } from './test-clock';
@@ -167,7 +165,7 @@ export interface PlayedAttempt {
 }
 
 /** Sends and inspects the deliveries of an application in tests. */
-export class DeliveriesTester extends DeprecatedTester {
+export class DeliveriesTester {
   /** Simulates the passage of time for the queue, so that retries and delayed deliveries become due. */
   readonly clock: TestClock;
 
@@ -178,11 +176,9 @@ export class DeliveriesTester extends DeprecatedTester {
     private readonly seam: QueueSeam,
     private readonly moduleRef: ModuleRef,
     readonly mode: 'manual' | 'workers',
-    channels: RuntimeChannels,
     private readonly handlerNames: () => readonly string[] = () => [],
     private readonly isStarted: () => boolean = () => true,
   ) {
-    super(channels);
     this.clock = new TestClock(seam.database, seam.schema);
   }
 

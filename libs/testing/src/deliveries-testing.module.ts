@@ -1,12 +1,6 @@
 import { type DynamicModule, Inject, Injectable, Module, type OnModuleInit, type Provider } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
-import {
-  deliveriesToken,
-  DeliveryOperations,
-  DeliveryRecorder,
-  DeliveryWorkers,
-  RuntimeChannels,
-} from '../../deliveries/src';
+import { deliveriesToken, DeliveryOperations, DeliveryRecorder, DeliveryWorkers } from '../../deliveries/src';
 import { DeliveryHandlers } from '../../handlers/src';
 import { keepNames } from '../../options/src';
 import { QueueSeam } from '../../queue/src';
@@ -45,7 +39,6 @@ function testerModuleMetadata(
       @Inject(deliveriesToken(DeliveryRecorder, name)) readonly recorder: DeliveryRecorder,
       @Inject(deliveriesToken(DeliveryOperations, name)) readonly operations: DeliveryOperations,
       @Inject(deliveriesToken(QueueSeam, name)) readonly seam: QueueSeam,
-      @Inject(deliveriesToken(RuntimeChannels, name)) readonly channels: RuntimeChannels,
       @Inject(deliveriesToken(DeliveryHandlers, name)) readonly handlers: DeliveryHandlers,
     ) {}
   }
@@ -54,13 +47,13 @@ function testerModuleMetadata(
     provide: token,
     inject: [TesterParts, ModuleRef, Start],
     useFactory: (parts: TesterParts, ref: ModuleRef, start: Start) => {
-      const { workers, recorder, operations, seam, channels, handlers } = parts;
+      const { workers, recorder, operations, seam, handlers } = parts;
       // Providers are created before the workers start, which happens when the application is bootstrapped.
       if (mode === 'manual') workers.byHand();
       workers.inTests();
       const handlerNames = (): string[] => handlers.all().map((each) => each.name);
       const isStarted = (): boolean => start.isInitialized;
-      return new DeliveriesTester(workers, recorder, operations, seam, ref, mode, channels, handlerNames, isStarted);
+      return new DeliveriesTester(workers, recorder, operations, seam, ref, mode, handlerNames, isStarted);
     },
   };
   const byClass: Provider[] = name === undefined ? [{ provide: DeliveriesTester, useExisting: token }] : [];

@@ -3,7 +3,6 @@ import { channelIn, deliveriesToken } from '../../deliveries/src';
 import { DeliveriesLogger, undiciProblem } from '../../options/src';
 import type { OutboundHttp } from '../../outbound-http/src';
 import { LaneControl, QueueSeam, WakeUps, webhooksChannel } from '../../queue/src';
-import { deprecatedProviders } from './deprecated/webhook-endpoints';
 import { EndpointHealth } from './endpoints/endpoint/endpoint-health';
 import { EndpointChannel } from './endpoints/attempt/endpoint.channel';
 import { FilteredBacklog } from './endpoints/endpoint/filtered-backlog';
@@ -49,7 +48,6 @@ function createAttemptDetails(options: ResolvedWebhooksOptions, { userAgent }: O
 export function endpointProviders(deliveries: string | undefined): Provider[] {
   const channelClass = channelIn(EndpointChannel, deliveries);
   return [
-    ...deprecatedProviders(channelClass),
     UndiciCheck,
     AttemptLog,
     FormatExamples,

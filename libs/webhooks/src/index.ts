@@ -133,15 +133,4 @@ export {
   WebhookStateError,
 } from './core/errors';
 
-// Deprecated
-export type { MessagesOf, TenantMessage } from './endpoints/deprecated/tenant-messages';
-export {
-  testKind,
-  WebhookEndpoints,
-  type CountedRetryOptions,
-  type EndpointRegistration,
-  type FailedRange,
-  type RegisteredEndpoint,
-} from './deprecated/webhook-endpoints';
-
 keepNames(module.exports as object);

@@ -23,7 +23,6 @@ import { DeliveriesLifecycleModule, QueueSeam } from '../../queue/src';
 import type { OutboundHttp } from '../../outbound-http/src';
 import { endpointHttp } from './endpoints/attempt/endpoint-http';
 import { tenantApiMetadata } from './endpoints/api/api-parts';
-import { WebhookEndpoints } from './deprecated/webhook-endpoints';
 import { endpointProviders } from './endpoint-providers';
 import { WebhookConfigurationError } from './core/errors';
 import { InboxConsumers } from './receiving/inbox/inbox-consumers';
@@ -48,7 +47,6 @@ import { WebhookStorage } from './storage-keys/webhook-storage';
 import { Webhooks } from './endpoints/tenant/webhooks';
 import {
   type EarlyOptions,
-  type EndpointOptions,
   fromOptions,
   readEarlyOptions,
   readLateOptions,
@@ -61,8 +59,6 @@ import {
 export interface WebhooksAsyncOptions
   extends Pick<ModuleMetadata, 'imports'>, Pick<FactoryProvider, 'inject'>, EarlyOptions {
   readonly useFactory: (...injected: never[]) => LateOptions | Promise<LateOptions>;
-  /** @deprecated Put `eventTypes` here, and return `endpoints` from the factory. */
-  readonly endpoints?: EndpointOptions;
 }
 
 /** The options that the factory may return. */
@@ -91,12 +87,7 @@ export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnA
    * @throws WebhookConfigurationError at startup
    */
   static forRoot(options: WebhooksOptions = {}): DynamicModule {
-    // Without a keyring and messages, `endpoints` only holds settings that nothing uses.
-    const hasEndpoints = Boolean(options?.endpoints && options.keyring);
-    return buildModule([], options ?? {}, hasEndpoints, {
-      provide: optionsToken,
-      useFactory: () => readOptions(options),
-    });
+    return buildModule([], options ?? {}, { provide: optionsToken, useFactory: () => readOptions(options) });
   }
 
   /**
@@ -105,7 +96,7 @@ export class WebhooksModule implements OnModuleInit, OnApplicationBootstrap, OnA
    * @throws WebhookConfigurationError at startup
    */
   static forRootAsync({ imports, inject, useFactory, ...early }: WebhooksAsyncOptions): DynamicModule {
-    return buildModule(imports, early, Boolean(early.endpoints), {
+    return buildModule(imports, early, {
       provide: optionsToken,
       inject: inject ?? [],
       useFactory: async (...injected: never[]) => readLateOptions(await useFactory(...injected), early),
@@ -194,17 +185,8 @@ const commonProviders: Provider[] = [
   { provide: WebhookReceipts, inject: [QueueSeam], useFactory: (seam: QueueSeam) => new WebhookReceipts(seam) },
 ];
 
-/**
- * Builds the dynamic module for `forRoot` and `forRootAsync`.
- *
- * @param hasEndpoints adds the channel for endpoints even without `eventTypes`
- */
-function buildModule(
-  imports: ModuleMetadata['imports'],
-  earlyOptions: EarlyOptions,
-  hasEndpoints: boolean,
-  options: Provider,
-): DynamicModule {
+/** Builds the dynamic module for `forRoot` and `forRootAsync`. */
+function buildModule(imports: ModuleMetadata['imports'], earlyOptions: EarlyOptions, options: Provider): DynamicModule {
   const { deliveries, eventTypes, api } = readEarlyOptions(earlyOptions);
   const routes = api && tenantApiMetadata(api);
   const exportedProviders = [
@@ -225,9 +207,9 @@ function buildModule(
       options,
       ...queueAliases(deliveries),
       ...commonProviders,
-      ...(eventTypes || hasEndpoints ? endpointProviders(deliveries) : []),
+      ...(eventTypes ? endpointProviders(deliveries) : []),
       ...(routes?.providers ?? []),
     ],
-    exports: eventTypes || hasEndpoints ? [...exportedProviders, Webhooks, WebhookEndpoints] : exportedProviders,
+    exports: eventTypes ? [...exportedProviders, Webhooks] : exportedProviders,
   };
 }

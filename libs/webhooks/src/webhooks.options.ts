@@ -9,7 +9,6 @@ import {
   type Given,
   group,
   instanceOf,
-  isObject,
   like,
   listOf,
   nested,
@@ -21,7 +20,6 @@ import {
 } from '../../options/src';
 import { type ResolvedTenantApi, tenantApi, type TenantApiOptions } from './endpoints/api/api-options';
 import type { Catalog } from './endpoints/catalog/event-type';
-import type { MessagesOf } from './endpoints/deprecated/tenant-messages';
 import { WebhookConfigurationError } from './core/errors';
 import { formatsRule } from './endpoints/format/format-options';
 import { outboxOptions, type WebhookHttpOptions, webhookHttpOptions } from './outbox/webhook-outboxes';
@@ -89,12 +87,6 @@ const endpointOptionRules = {
     (value) => typeof value === 'function',
     'must be a function that returns headers',
     "Write legacyHeaders: ({ body, secrets }) => ({ 'X-Acme-Signature': … })",
-  ),
-  /** @deprecated Call `Webhooks.publish` where you record the event. */
-  messages: like<MessagesOf>(
-    (value) => typeof value === 'function',
-    'must be a function that returns the messages of an event',
-    'Write messages: (event, tx) => […], or leave it out',
   ),
 };
 
@@ -167,7 +159,7 @@ const optionPath = new OptionPath('WebhooksModule', WebhookConfigurationError);
 export function readOptions(given: WebhooksOptions): ResolvedWebhooksOptions {
   const read = optionPath.read(webhooksOptions, given);
   if (read.outboxes.length > 0) requireKeyring(read.keyring, 'outboxes');
-  if (read.eventTypes || read.endpoints.messages) requireKeyring(read.keyring, 'messages');
+  if (read.eventTypes) requireKeyring(read.keyring, 'messages');
   const { formats = {}, defaultFormat } = read.endpoints;
   if (defaultFormat !== undefined && !Object.hasOwn(formats, defaultFormat)) {
     const names = Object.keys(formats).map((name) => JSON.stringify(name));
@@ -178,6 +170,9 @@ export function readOptions(given: WebhooksOptions): ResolvedWebhooksOptions {
     throw new WebhookConfigurationError(
       'WebhooksModule: endpoints.responses must be off with http.allow, since customers could read the answers of the internal hosts that it allows. Remove one of the two.',
     );
+  }
+  if (given?.endpoints && !read.eventTypes) {
+    throw new WebhookConfigurationError('WebhooksModule: endpoints needs eventTypes. Declare them with eventType(…).');
   }
   return read;
 }
@@ -205,16 +200,10 @@ export function readEarlyOptions({
  *
  * @throws WebhookConfigurationError
  */
-export function readLateOptions(
-  given: WebhooksOptions,
-  beside: EarlyOptions & Pick<WebhooksOptions, 'endpoints'>,
-): ResolvedWebhooksOptions {
+export function readLateOptions(given: WebhooksOptions, beside: EarlyOptions): ResolvedWebhooksOptions {
   optionPath.refuseFromFactory(given, Object.keys(earlyOptionRules));
-  if (!beside.eventTypes && !beside.endpoints) {
-    optionPath.at('endpoints').refuseFromFactory(given?.endpoints ?? {}, ['messages']);
-  }
-  const mergedEndpoints = isObject(given?.endpoints) && { endpoints: { ...given.endpoints, ...beside.endpoints } };
-  return readOptions({ ...given, ...beside, ...mergedEndpoints });
+  optionPath.read(earlyOptionRules, beside);
+  return readOptions({ ...given, ...beside });
 }
 
 /**

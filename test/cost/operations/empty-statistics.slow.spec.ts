@@ -44,8 +44,6 @@ const actions = [
   ['send', 'pending', async () => (await ended(app.operations.begin('send', all, { actor, over: 0 }))).done],
   ['cancel', 'pending', async () => (await cancelAll()).done],
   ['restore', 'pending', async () => (await ended(app.operations.restore((await cancelAll()).id, { actor }))).done],
-  ['retryMatching', 'failed', async () => (await app.operations.retryMatching(failed, { actor })).changed],
-  ['cancelMatching', 'pending', async () => (await app.operations.cancelMatching(all, { actor })).changed],
 ] as const;
 
 describe('if the statistics call the tables empty', () => {

@@ -338,7 +338,6 @@ describe('a reminder for next week', () => {
     ['restore', async ({ id }) => ended((await app.operations.restore(id, { actor })).id)],
     ['a retry by status', async () => ended((await app.operations.begin('retry', cancelled, { actor })).id)],
     ['a retry of a selection', async (_, ids) => ended((await app.operations.begin('retry', { ids }, { actor })).id)],
-    ['retryMatching', () => app.operations.retryMatching(cancelled, { actor, spreadOver: '10ms' })],
   ])('keeps its time when %s undoes its cancellation', async (_, undo) => {
     // Too many to try one at a time.
     const ids = await reminders(600);

@@ -75,7 +75,10 @@ const options: OptionTable = {
     },
     http: { takes: [{ deny: [] }], sense: ['an empty object'], refuses: [[{ timeout: '1s' }, 'no option "timeout"']] },
   },
-  contradictions: [[{ keyring: undefined, outboxes: [{ config, signingKey }] }, 'there is no keyring']],
+  contradictions: [
+    [{ keyring: undefined, outboxes: [{ config, signingKey }] }, 'there is no keyring'],
+    [{ eventTypes: undefined, endpoints: {} }, 'endpoints needs eventTypes'],
+  ],
 };
 
 const configRows = {

@@ -9,9 +9,9 @@ import {
   DeliveryHandler,
   DeliveryOperations,
   DeliveryRecorder,
-  RuntimeChannels,
   succeeded,
 } from 'nest-deliveries';
+import { QueueSeam } from '../../../libs/queue/src';
 import { hostDatabase, startApp, testPace } from '../../support/deliveries-app';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { until } from '../../support/until';
@@ -131,7 +131,7 @@ it.each([
   ['reads the queue', factory(DeliveryOperations, (operations: DeliveryOperations) => operations.channelStates())],
   [
     'opens a channel',
-    factory(RuntimeChannels, (channels: RuntimeChannels) =>
+    factory(QueueSeam, (channels: QueueSeam) =>
       channels.open({ name: 'opened', maxAge: '1d' }, { send: async () => succeeded() }),
     ),
   ],

@@ -1,9 +1,10 @@
 import { DeliveryCleaner } from 'nest-deliveries';
-import { EndpointChannel, type NewEndpoint, WebhookEndpoints, WebhookKeyring } from 'nest-deliveries/webhooks';
+import { EndpointChannel, type NewEndpoint, WebhookKeyring } from 'nest-deliveries/webhooks';
 import { v7 } from 'uuid';
 import { readOptions } from '../../../libs/webhooks/src/webhooks.options';
 import { useApp } from '../../support/fixture';
 import { SenderApp } from '../../support/webhooks/sender-app';
+import { newKeyring } from '../../support/webhooks/webhooks-app';
 
 const { database, keep } = useApp({ database: 'shared' });
 const url = 'https://hooks.example.com/in';
@@ -146,7 +147,6 @@ it('endpoints are listed a hundred at a time', async () => {
   const first = await own.endpoints();
   const second = await own.endpoints(first.next);
   expect([first.items.length, second.items.length, second.next]).toEqual([100, 1, undefined]);
-  expect(await sender.app.get(WebhookEndpoints).list(own.tenant)).toHaveLength(100);
 });
 
 it('clean-up keeps messages for 30 days, and idempotency keys for one', async () => {
@@ -187,16 +187,6 @@ it('operators find an endpoint by its host, its URL or a parent domain, and by i
   expect(await describer.findReceivers!(`ada: ERP (${lane.slice(-6)})`, 5)).toEqual(exact);
 });
 
-it('the API of 0.1.0 takes any port and up to 100 kinds, and calls disabling an operator’s', async () => {
-  const endpoints = sender.app.get(WebhookEndpoints);
-  const register = (count: number) =>
-    endpoints.register({ tenant: 'old', url: 'https://example.com:8080/', kinds: Object.keys(fields(count)) });
-  const { id } = (await register(100)).endpoint;
-  await expect(register(101)).rejects.toMatchObject({ field: 'kinds' });
-  await endpoints.disable('old', id);
-  expect(await endpoints.get('old', id)).toMatchObject({ disabledReason: 'operator', schemes: ['standard'] });
-});
-
 it.each([
   ['maxPerTenant', [1, 1_000], [0, 1_001]],
   ['maxMessageSize', [1_024, 16_777_216], [1_023, 16_777_217]],
@@ -204,7 +194,7 @@ it.each([
   ['disableAfter', ['5d'], [5 * dayMs - 1]],
   ['ports', [[1, 65_535]], [[0], [65_536]]],
 ])('the option endpoints.%s takes %j, but not %j', (name, allowed, refused) => {
-  const read = (value: unknown) => readOptions({ endpoints: { [name]: value } });
+  const read = (value: unknown) => readOptions({ keyring: newKeyring(), eventTypes: {}, endpoints: { [name]: value } });
   for (const value of allowed) read(value);
   for (const value of refused) expect(() => read(value)).toThrow(name);
 });

@@ -198,7 +198,14 @@ export class QueueSeam {
     this.registry.describeAbsent(channel, hooks);
   }
 
-  /** Adds a channel to this process at run time, and starts its workers. See `RuntimeChannels.open`. */
+  /**
+   * Adds a channel to this process at run time, and starts its workers. Processes that haven't opened the channel leave
+   * its deliveries alone.
+   *
+   * @param options same as for `@DeliveryChannel`. If the module's `run` lists the channels of this process, the
+   *   workers of this channel start only if `options.workers` is given.
+   * @throws ChannelDefinitionError if the name is taken or malformed; DeliveriesOptionsError
+   */
   open<Payload, Recipient>(
     options: DeliveryChannelOptions,
     handler: RuntimeHandler<Payload, Recipient>,

@@ -2,10 +2,9 @@ import {
   type DeliveredByHand,
   type DeliveryOperations,
   DeliveryStateError,
-  type RuntimeChannel,
   type Transaction,
 } from '../../../deliveries/src';
-import type { CallerTransaction } from '../../../queue/src';
+import type { CallerTransaction, RuntimeChannel } from '../../../queue/src';
 import { v7 as uuidv7 } from 'uuid';
 import type { OutboundHttp } from '../../../outbound-http/src';
 import {

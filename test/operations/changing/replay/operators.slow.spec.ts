@@ -141,13 +141,6 @@ it('shows what waits for a stopped worker under its handler', async () => {
   await expect(operations.sendNow(lane, by)).rejects.toThrow('waits for a process that has its handler');
   await expect(operations.deleteChannel('handlers.incoming', by)).rejects.toThrow('unsubscribe');
   await operations.cancel(deliveries[2]!.id, by);
-  const ofHandlers = ({ channel }: { channel: string }) => channel.startsWith('handlers');
-  expect((await operations.stats()).channels.filter(ofHandlers)).toMatchObject([
-    { channel: 'handlers', pending: { count: 2 } },
-  ]);
-  expect((await operations.throughput()).channels).toMatchObject([
-    { channel: 'handlers', cancelled: expect.arrayContaining([1]) },
-  ]);
   for (const path of [
     'now',
     'messages',

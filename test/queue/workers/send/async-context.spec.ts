@@ -6,7 +6,6 @@ import {
   DeliveryOperations,
   DeliveryRecorder,
   DeliveryWorkers,
-  RuntimeChannels,
   failed,
   retry,
   succeeded,
@@ -20,6 +19,7 @@ import {
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { Socket } from 'node:net';
 import { DataSource } from 'typeorm';
+import { QueueSeam } from '../../../../libs/queue/src';
 import { compileDeliveriesApp } from '../../../support/deliveries-app';
 import { useApp } from '../../../support/fixture';
 import { until } from '../../../support/until';
@@ -141,7 +141,7 @@ it('sends outside of any request after a retry, a manual send, or in a channel o
     expect(here()).toBe('request of ada');
   });
   await inRequestOf('ben', async () => {
-    const late = app.get(RuntimeChannels).open({ name: 'late', maxAge: '1d', workers: 1 }, new OrdersChannel());
+    const late = app.get(QueueSeam).open({ name: 'late', maxAge: '1d', workers: 1 }, new OrdersChannel());
     await app
       .get(DataSource)
       .transaction((tx) => late.enqueue(tx, { destination: 'ben', payload: { user: 'ben', ends: 'failed' } }));

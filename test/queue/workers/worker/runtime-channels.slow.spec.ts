@@ -3,7 +3,6 @@ import {
   failed,
   QueueCounter,
   retry,
-  RuntimeChannels,
   succeeded,
   type Attempt,
   type Delivery,
@@ -11,6 +10,7 @@ import {
 } from 'nest-deliveries';
 import { Registry } from 'prom-client';
 import { v4, v7 } from 'uuid';
+import { QueueSeam } from '../../../../libs/queue/src';
 import type { DeliveriesApp } from '../../../support/deliveries-app';
 import { useApp } from '../../../support/fixture';
 import { letter, Letters } from '../../../support/channels/letters';
@@ -34,7 +34,7 @@ class Post {
   }
 }
 
-const channels = (): RuntimeChannels => app.module.get(RuntimeChannels);
+const channels = (): QueueSeam => app.module.get(QueueSeam);
 const statusOf = async (id: string): Promise<unknown> =>
   (await database.query('SELECT status FROM deliveries.deliveries WHERE id = $1', [id]))[0]?.['status'];
 

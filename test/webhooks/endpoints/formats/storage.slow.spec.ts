@@ -1,4 +1,4 @@
-import { WebhookEndpoints, WebhookKeyring, WebhookStorage } from 'nest-deliveries/webhooks';
+import { WebhookKeyring, WebhookStorage } from 'nest-deliveries/webhooks';
 import { foundIn } from '../../support/canaries';
 import { newKeyring, newStorageKey } from '../../../support/webhooks/webhooks-app';
 import { acme, bodiesAt, hmac, useFormats } from './support';
@@ -49,13 +49,4 @@ it('forget deletes the endpoint with its sent and filtered messages', async () =
   for (const table of ['webhook_endpoints', 'webhook_messages', 'deliveries']) {
     expect(await database.query(`SELECT * FROM deliveries.${table} WHERE tenant = $1`, [tenant])).toEqual([]);
   }
-});
-
-it('the API of 0.1.0 still registers endpoints with Standard Webhooks', async () => {
-  const sender = await start(endpoints);
-  const { url } = await sender.receiver();
-
-  const { endpoint } = await sender.app.get(WebhookEndpoints).register({ tenant: 'a', url, kinds: ['*'] });
-
-  expect(await sender.webhooks.of('a').endpoint(endpoint.id)).not.toHaveProperty('format');
 });

@@ -1,4 +1,3 @@
-import { v7 as uuidv7 } from 'uuid';
 import {
   cancelLocked,
   type Channel,
@@ -7,22 +6,17 @@ import {
   retryLocked,
   sendLocked,
 } from '../../../../queue/src';
-import { auditEntriesSql } from '../../core/sql/audit.sql';
 import { cancellable, Parameters, retryable } from '../../reading/list/selection';
 import type { OperationKind } from './operation';
 
 /** A batch of deliveries that one statement retries, sends, cancels or restores. */
-export interface BatchChange {
+interface BatchChange {
   readonly kind: OperationKind;
   /** The ids of at most 500 deliveries. Changing that many takes about 20 ms, while others wait for the locks. */
   readonly ids: readonly string[];
   /** The time when the operation began. Deliveries that were created or ended later are left out. */
   readonly asOf: Date;
   readonly restartAgeBehind: boolean;
-  /** The maximum of the random delay of each retried delivery, in ms. */
-  readonly spreadMs?: number;
-  /** The actor for an audit entry per delivery. Background operations omit it, because they have one entry for all. */
-  readonly actor?: string;
 }
 
 /** The row that `changeSql` returns: what happened to the deliveries of the batch. */
@@ -65,39 +59,18 @@ export const settingByChannelJson = (channels: readonly Channel[], setting: 'lea
  * with a new snapshot.
  */
 export function changeSql(schema: string, change: BatchChange, channels: readonly Channel[]): Statement {
-  const { kind, spreadMs, actor } = change;
+  const { kind } = change;
   const parameters = new Parameters();
   const ids = parameters.add(change.ids, 'uuid[]');
   const asOf = parameters.add(change.asOf, 'timestamptz');
   const matches = isChangeableSql(kind, asOf);
-  const setting = (name: 'lease' | 'maxAge'): string => parameters.add(settingByChannelJson(channels, name), 'jsonb');
   const steps = [lockByIds(schema, ids, matches, 'SKIP LOCKED')];
   if (kind === 'cancel') {
-    steps.push(cancelLocked(schema, setting('lease')));
+    steps.push(cancelLocked(schema, parameters.add(settingByChannelJson(channels, 'lease'), 'jsonb')));
     // Many batches may cancel deliveries of one key, and only the first needs to write the others.
     if (change.restartAgeBehind) steps.push(restartAgeBehindSql(schema, `d.waiting_since < ${asOf}`, 'SKIP LOCKED'));
   } else if (kind === 'send') steps.push(sendLocked(schema));
-  else {
-    // The delay is at most half of `maxAge`, so that no delivery expires before its turn.
-    const delay = spreadMs
-      ? `random() * least(${parameters.add(spreadMs, 'float8')}, (${setting('maxAge')}->>d.channel)::float8 / 2,
-                          extract(epoch FROM d.deadline - clock_timestamp()) * 1000)`
-      : '0';
-    steps.push(retryLocked(schema, { isNamed: false, behind: String(change.restartAgeBehind), delay }));
-  }
-  if (actor !== undefined) {
-    const events = change.ids.map(() => uuidv7());
-    const event = `(${parameters.add(events, 'uuid[]')})[array_position(${ids}, id)]`;
-    steps.push(
-      auditEntriesSql(
-        schema,
-        kind === 'cancel' ? kind : 'retry',
-        parameters.add(actor, 'text'),
-        event,
-        `, 'bulk', true`,
-      ),
-    );
-  }
+  else steps.push(retryLocked(schema, { isNamed: false, behind: String(change.restartAgeBehind) }));
   const text = `
 WITH ${steps.join(', ')}
 SELECT to_jsonb(ARRAY (SELECT id FROM changed)) AS changed,

@@ -12,18 +12,17 @@ const auditEntryFormats = {
 
 /**
  * Returns the CTE `remembered`, which inserts an audit entry for each delivery in the CTE `changed`. `actor` and
- * `event` (the entry's id) are SQL expressions, and `more` appends key-value pairs to the payload.
+ * `event` (the entry's id) are SQL expressions.
  */
 export const auditEntriesSql = (
   schema: string,
   kind: keyof typeof auditEntryFormats,
   actor: string,
   event: string,
-  more = '',
 ): string => `remembered AS (
   INSERT INTO ${schema}.events (id, type, payload, actor, delivery_id, audit, occurred_at)
   SELECT ${event}, '${auditEntryFormats[kind].type}',
-         jsonb_build_object('channel', ${shownChannelSql('channel')}, ${auditEntryFormats[kind].payloadPairs}${more}),
+         jsonb_build_object('channel', ${shownChannelSql('channel')}, ${auditEntryFormats[kind].payloadPairs}),
          ${actor}, id, true, clock_timestamp()
     FROM changed
 )`;

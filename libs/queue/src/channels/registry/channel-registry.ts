@@ -329,7 +329,7 @@ export class ChannelRegistry {
     const { workers, module: home } = declared;
     if (home !== undefined && home !== this.options.name) {
       throw new ChannelDefinitionError(
-        `${className} opens a channel of ${describeModule(home)} in ${describeModule(this.options.name)}. Open it with the RuntimeChannels of the other module.`,
+        `${className} opens a channel of ${describeModule(home)} in ${describeModule(this.options.name)}. Open it in the other module.`,
       );
     }
     // The option `run` can't name a channel that is opened later. Such a channel only runs here if it sets `workers`

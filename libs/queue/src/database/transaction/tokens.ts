@@ -5,8 +5,6 @@
 let tokenCount = 0;
 /** The tokens of the calls that have ended, by connection. Later calls remove them from the transaction's list. */
 const spentTokens = new WeakMap<object, string[]>();
-/** The transactions whose token must stay valid after their call has ended. */
-const keepingToken = new WeakSet<object>();
 
 /**
  * Creates the fencing token for one call in a transaction. Tokens are never reused, because the rollback of a savepoint
@@ -22,14 +20,7 @@ export const takeSpentToken = (connection: object): string => spentTokens.get(co
  * that no more tokens wait than calls have run at once.
  */
 export function spendToken(tx: { readonly connection: object; readonly token: string | null }): void {
-  if (keepingToken.has(tx)) return;
   const tokens = spentTokens.get(tx.connection) ?? [];
   tokens.push(tx.token!);
   spentTokens.set(tx.connection, tokens);
-}
-
-/** Keeps a call's token valid after the call, because application code gets its transaction and may use it later. */
-export function keepToken<Tx extends object>(tx: Tx): Tx {
-  keepingToken.add(tx);
-  return tx;
 }

@@ -89,8 +89,6 @@ interface RetryOptions {
   readonly isNamed: boolean;
   /** SQL condition: restart the age of the blocked deliveries too. The expression `behind` lists them. */
   readonly behind: string;
-  /** SQL for the time in ms until `d` is due. */
-  readonly delay?: string;
 }
 
 /**
@@ -98,12 +96,12 @@ interface RetryOptions {
  * deadlines. They restart `maxAge` (`waiting_since`) and the attempts that count for backoff and `maxAttempts`, and end
  * the holds of their lanes. No delivery is due before the lease of its last attempt ends.
  */
-export function retryLocked(schema: string, { isNamed, behind, delay = '0' }: RetryOptions): string {
+export function retryLocked(schema: string, { isNamed, behind }: RetryOptions): string {
   const start = isNamed ? 'clock_timestamp()' : 'greatest(clock_timestamp(), d.waiting_since)';
   return `changed AS (
   UPDATE ${schema}.deliveries d
      SET status = 'pending',
-         due_at = greatest(${start}, clock_timestamp() + ${delay} * interval '1 ms', d.lease_expires_at), ${keepLease},
+         due_at = greatest(${start}, d.lease_expires_at), ${keepLease},
          waiting_since = ${start}, retried_at = clock_timestamp(), settled_at = NULL,
          attempts_at_retry = d.attempts, crashes = 0, early_attempts = NULL, planned_at = NULL
     ${fromLockedSql}

@@ -160,7 +160,7 @@ export function requireFresh(timestamp: number, now: number, maxSkew: number): v
  */
 export const staleTimestampErrors = new WeakSet<WebhookSignatureError>();
 
-/** The maximum size in bytes of a body for an outbox or the deprecated API: 64 KiB. */
+/** The maximum size in bytes of a body for an outbox: 64 KiB. */
 export const maxBodyBytes = 65_536;
 
 // `ignoreBOM` keeps a byte order mark in the text, so that JSON parsing rejects it.

@@ -76,7 +76,6 @@ export class EndpointSender {
   private readonly requests: EndpointRequests;
 
   constructor(
-    private readonly oldMessages: { store(deliveryId: string): Promise<unknown> },
     private readonly seam: QueueSeam,
     private readonly keyring: WebhookKeyring,
     private readonly http: OutboundHttp,
@@ -115,8 +114,6 @@ export class EndpointSender {
   /** Finds the endpoint and the message. Ends the attempt if one is gone, or if the endpoint has unsubscribed. */
   private async load(delivery: Delivery<MessageReference>, attempt: Attempt): Promise<StageResult<LoadedAttempt>> {
     const trustedUntil = performance.now() + claimTrustedForMs;
-    // A delivery of the deprecated API has its message in the payload, from where it is copied to the message log.
-    if ('sealedBody' in Object(delivery.payload)) await this.oldMessages.store(delivery.id);
     const shipment = (readWithClaim(delivery, attempt) as Shipment | undefined) ?? (await this.loadShipment(delivery));
     // A failure would block its subject, and customers can't skip what no longer exists.
     const giveUp = isSubjectKey(delivery.orderingKey, delivery.lane) ? cancelled : failed;
@@ -125,7 +122,7 @@ export class EndpointSender {
     if (type === null) return endWith(giveUp(webhookErrors.messageDeleted));
     const trigger = classifyTrigger(delivery, attempt);
     const isAutomatic = trigger === 'schedule' || trigger === 'resent';
-    // Only deliveries of the deprecated API have a recipient, and their drafts can name any endpoint.
+    // Only stored deliveries in the format of 0.1.0 have a recipient. They could be addressed to any endpoint.
     const needsSubscription = delivery.recipient === null;
     if (isAutomatic && needsSubscription && !shipment.is_subscribed) return endWith(cancelled('unsubscribed'));
     const endpoint = { ...shipment, type, uuid: delivery.payload.message };

@@ -6,14 +6,21 @@ import {
   DeliveryChannel,
   type Outcome,
 } from '../../../../deliveries/src';
-import { QueueSeam, type Tuning, tuning, webhookErrors, webhooksChannel } from '../../../../queue/src';
+import {
+  type CallerTransaction,
+  purgeHook,
+  QueueSeam,
+  type Tuning,
+  tuning,
+  webhookErrors,
+  webhooksChannel,
+} from '../../../../queue/src';
 import type { OutboundHttp } from '../../../../outbound-http/src';
-import { DeprecatedEndpointChannel } from '../deprecated/deprecated-channel';
-import { TenantMessages } from '../deprecated/tenant-messages';
 import { failureEvents } from '../endpoint/failure-events';
 import { FilteredBacklog } from '../endpoint/filtered-backlog';
 import { Formats } from '../format/formats';
 import { AttemptLog, successBatchDelayMs } from '../log/attempt-log';
+import { purgeWebhooks } from '../message/purge';
 import type { MessageReference } from '../publish/publisher';
 import { type BodyInFormat, EndpointDescriber } from '../operators/endpoint-describer';
 import type { WebhookKeyring } from '../../core/seal/keyring';
@@ -40,7 +47,7 @@ import { EndpointSender, kindsWithoutCall } from './endpoint-sender';
   // An endpoint that doesn't answer occupies a slot for ten seconds.
   concurrency: 50,
 })
-export class EndpointChannel extends DeprecatedEndpointChannel {
+export class EndpointChannel {
   /** @internal */
   readonly [tuning]: Tuning = {
     reads: { name: 'shipments', sql: shipmentOfDeliverySql },
@@ -48,14 +55,14 @@ export class EndpointChannel extends DeprecatedEndpointChannel {
     filteredKind: webhookErrors.filtered,
     kindsWithoutCall,
     failureEvents,
+    ignoresEvents: true,
   };
   private readonly sender: EndpointSender;
   /** Describes and finds customers' webhooks for operators. */
   private readonly describer: EndpointDescriber;
 
   constructor(
-    tenantMessages: TenantMessages,
-    seam: QueueSeam,
+    private readonly seam: QueueSeam,
     @Inject(endpointKeyringToken) keyring: WebhookKeyring,
     @Inject(httpToken) http: OutboundHttp,
     health: EndpointHealth,
@@ -64,19 +71,7 @@ export class EndpointChannel extends DeprecatedEndpointChannel {
     formats: Formats,
     filteredBacklog: FilteredBacklog,
   ) {
-    super(tenantMessages);
-    Object.assign(this[tuning], { ignoresEvents: !tenantMessages.readsEvents });
-    this.sender = new EndpointSender(
-      tenantMessages,
-      seam,
-      keyring,
-      http,
-      health,
-      log,
-      legacyHeaders,
-      formats,
-      filteredBacklog,
-    );
+    this.sender = new EndpointSender(seam, keyring, http, health, log, legacyHeaders, formats, filteredBacklog);
     const bodyInFormat: BodyInFormat = (endpoint, message) =>
       formats.bodyFor({ ...endpoint, ...openContent(keyring, endpoint) }, message);
     this.describer = new EndpointDescriber(
@@ -85,6 +80,11 @@ export class EndpointChannel extends DeprecatedEndpointChannel {
       (text, limit) => findEndpointsByHost(seam, keyring, text, limit),
       formats.isEmpty ? undefined : bodyInFormat,
     );
+  }
+
+  /** Returns no deliveries for recorded events, because `Webhooks.publish` records the messages. */
+  deliveries(): [] {
+    return [];
   }
 
   /** Makes one attempt to send a message to its endpoint, and logs it for the tenant. */
@@ -100,5 +100,14 @@ export class EndpointChannel extends DeprecatedEndpointChannel {
   /** Describes and finds this channel's messages for the dashboard and the command line. */
   get forOperators(): ChannelDescriber {
     return this.describer;
+  }
+
+  /**
+   * Deletes the deliveries, messages and attempts of a purged recipient, and counts the deliveries.
+   *
+   * @internal
+   */
+  [purgeHook](tx: CallerTransaction, recipient: unknown): Promise<number> {
+    return purgeWebhooks(tx, this.seam.schema, recipient);
   }
 }

@@ -18,10 +18,10 @@ const deleteEndpointsSql = (schema: string): string => `
 DELETE FROM ${schema}.webhook_endpoints WHERE tenant = $1 RETURNING id::text AS lane`;
 
 /**
- * Deletes a batch of a tenant's deliveries from the deprecated `WebhookEndpoints`, which contain their message until
- * the first attempt. $1 tenant
+ * Deletes a batch of a tenant's deliveries in the stored format of 0.1.0. They contain their body, and may have no row
+ * in `webhook_messages`. $1 tenant
  */
-const deleteUnattemptedSql = (schema: string): string => `
+const deleteWithBodySql = (schema: string): string => `
 DELETE FROM ${schema}.deliveries WHERE id = ANY (ARRAY (
   SELECT d.id FROM ${schema}.deliveries d
    WHERE d.recipient @> jsonb_build_object('tenant', $1::text) AND d.channel = '${webhooksChannel}' LIMIT ${batchSize}))
@@ -134,7 +134,7 @@ export async function forgetTenant(
   await deleteByTenant(deleteEndpointsSql(schema));
   let deletedCount: number;
   do {
-    deletedCount = await deleteByTenant(deleteUnattemptedSql(schema));
+    deletedCount = await deleteByTenant(deleteWithBodySql(schema));
   } while (deletedCount === batchSize);
   for (let after: string | null = NIL; after !== null;) {
     const values: unknown[] = [tenant, after];

@@ -15,7 +15,7 @@ import { webhooksChannel } from '../../../../queue/src';
 /** Counts the failed messages of an endpoint, and sends them again with an operation of the queue. */
 export class FailedMessages {
   constructor(
-    readonly operations: DeliveryOperations,
+    private readonly operations: DeliveryOperations,
     private readonly store: EndpointStore,
   ) {}
 
