@@ -4,8 +4,7 @@ import { quoteSchema } from './deliveries/plan';
 import { migrationSteps } from './deliveries/steps';
 import type { MigrationStep } from './deliveries/step';
 
-export { applyMigrations, appliedVersion, defaultSchema, needsFirstUpgrade } from './deliveries/apply';
-export { quoteSchema } from './deliveries/plan';
+export { applyMigrations, appliedVersion } from './deliveries/apply';
 export { migrationScript } from './deliveries/script';
 export type { Execute } from './deliveries/step';
 export { currentVersion, migrationSteps } from './deliveries/steps';

@@ -1,5 +1,5 @@
 import 'reflect-metadata';
-import { AttemptTally } from 'nest-deliveries';
+import { AttemptTally } from '../../libs/queue/src';
 import { startApplication, type Application } from '../application';
 import type { Configuration } from '../configuration';
 import { runUntilSignal } from '../run-until-signal';

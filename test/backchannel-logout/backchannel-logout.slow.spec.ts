@@ -3,14 +3,13 @@ import { decodeProtectedHeader, SignJWT } from 'jose';
 import { DeliveryRecorder } from 'nest-deliveries';
 import {
   BackchannelLogoutModule,
-  logoutClaims,
   sessionRevoked,
   signingAlgorithms,
-  signLogoutToken,
   type BackchannelLogoutModuleOptions,
   type LoggedOutClient,
 } from 'nest-deliveries/backchannel-logout';
 import { OutboundHttpModule } from 'nest-deliveries/outbound-http';
+import { logoutClaims, signLogoutToken } from '../../libs/backchannel-logout/src/logout-token';
 import { createTestCa, type TestCa } from '../support/certificates';
 import { useApp } from '../support/fixture';
 import { startRelyingParty, verify, type LogoutAnswer, type RelyingParty } from '../support/relying-party';

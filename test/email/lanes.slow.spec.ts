@@ -1,17 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MailerModule } from '@nestjs-modules/mailer';
-import {
-  cancelled,
-  type Delivery,
-  deliveryEvent,
-  failed,
-  type Handling,
-  postponed,
-  QueueCounter,
-  retry,
-} from 'nest-deliveries';
+import { cancelled, type Delivery, deliveryEvent, failed, type Handling, postponed, retry } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { Registry } from 'prom-client';
+import { QueueCounter } from '../../libs/monitoring/src';
 import { clockOf } from '../support/handlers/jobs';
 import { useHandlers } from '../support/handlers/handlers';
 import { changeAll } from '../support/change-all';

@@ -1,14 +1,7 @@
 import { ConsoleLogger, Logger, type LoggerService } from '@nestjs/common';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import {
-  attemptChannel,
-  failed,
-  retry,
-  skipped,
-  succeeded,
-  type DeliveriesOptions,
-  type EndedAttempt,
-} from 'nest-deliveries';
+import { failed, retry, skipped, succeeded, type DeliveriesOptions, type EndedAttempt } from 'nest-deliveries';
+import { attemptChannel } from '../../libs/queue/src';
 import { enqueueOne } from '../support/channels/enqueue';
 import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';

@@ -2,21 +2,20 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { MailerModule } from '@nestjs-modules/mailer';
 import type { Type } from '@nestjs/common';
 import {
-  attemptChannel,
   DeliveriesMetrics,
   DeliveryDrainer,
   type EndedAttempt,
   type Handled,
   postponed,
-  QueueCounter,
   scheduled,
 } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { Gauge, Registry } from 'prom-client';
+import { QueueCounter } from '../../libs/monitoring/src';
 import { channelsWithHandlers } from '../../libs/monitoring/src/backlog/backlog.sql';
 import { handlerGaugesSql } from '../../libs/monitoring/src/counter/handler-gauges.sql';
 import { overdueSql } from '../../libs/monitoring/src/backlog/overdue.sql';
-import { OwnDatabase } from '../../libs/queue/src';
+import { attemptChannel, OwnDatabase } from '../../libs/queue/src';
 import { clockOf, edit, edited, gate, inHours, latestOnly, notBefore, sendAll } from '../support/handlers/jobs';
 import { handlerOf, orderPaid, orders, useHandlers } from '../support/handlers/handlers';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../support/deliveries-app';

@@ -1,5 +1,7 @@
-import { DeliveriesHealthIndicator, type DeliveriesOptions, QueueCounter, WakeUps } from 'nest-deliveries';
+import { DeliveriesHealthIndicator, type DeliveriesOptions } from 'nest-deliveries';
 import { currentVersion } from 'nest-deliveries/migrations';
+import { WakeUps } from '../../libs/queue/src';
+import { QueueCounter } from '../../libs/monitoring/src';
 import { DatabaseProbe } from '../../libs/monitoring/src/health/health';
 import { enqueue } from '../support/channels/enqueue';
 import { useApp } from '../support/fixture';

@@ -1,16 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  type DeliveriesOptions,
-  failed,
-  QueueCounter,
-  RequestTimeoutError,
-  retry,
-  skipped,
-  succeeded,
-} from 'nest-deliveries';
+import { type DeliveriesOptions, failed, RequestTimeoutError, retry, skipped, succeeded } from 'nest-deliveries';
 import { Registry } from 'prom-client';
+import { QueueCounter } from '../../libs/monitoring/src';
 import { handlerMetrics } from '../../libs/monitoring/src/metrics/handler-metrics';
 import { situationKinds } from '../../libs/operations/src/judging/situation/situation';
 import { OwnDatabase } from '../../libs/queue/src/database/connections/own-database';

@@ -1,7 +1,8 @@
 import { Global, Module } from '@nestjs/common';
 import { SchedulerRegistry, ScheduleModule } from '@nestjs/schedule';
-import { DeliveriesModule, DeliveriesOptionsError, QueueCounter } from 'nest-deliveries';
+import { DeliveriesModule, DeliveriesOptionsError } from 'nest-deliveries';
 import { collectDefaultMetrics, Gauge, register, Registry } from 'prom-client';
+import { QueueCounter } from '../../libs/monitoring/src';
 import { Letters, letter } from '../support/channels/letters';
 import { until } from '../support/until';
 import { samplesOf, type Samples } from '../support/monitoring/samples';

@@ -4,13 +4,13 @@ import { createServer, type Server } from 'node:net';
 import { join } from 'node:path';
 import {
   checkDestination,
-  classifyAddress,
   OutboundHttp,
   type OutboundResult,
   outcomeOf,
   type Profile,
   scriptedResolver,
 } from 'nest-deliveries/outbound-http';
+import { classifyAddress } from '../../libs/outbound-http/src/address-policy/classify-address';
 import { readDestination } from '../../libs/outbound-http/src/address-policy/read-destination';
 import { resolveDestination } from '../../libs/outbound-http/src/resolve';
 import { listenEverywhere } from '../support/servers/listen';

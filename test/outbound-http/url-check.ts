@@ -1,7 +1,8 @@
 import * as fc from 'fast-check';
 import { isIP } from 'node:net';
 import { domainToUnicode } from 'node:url';
-import { checkDestination, classifyAddress } from 'nest-deliveries/outbound-http';
+import { checkDestination } from 'nest-deliveries/outbound-http';
+import { classifyAddress } from '../../libs/outbound-http/src/address-policy/classify-address';
 
 /** Text that parsers interpret differently, mixed with valid text. */
 const pieces = fc.oneof(

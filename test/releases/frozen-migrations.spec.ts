@@ -1,6 +1,7 @@
-import { type MigrationStep, migrationSteps } from 'nest-deliveries/migrations';
+import type { MigrationStep } from 'nest-deliveries/migrations';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import { migrationSteps } from '../../migrations/deliveries/steps';
 import { type Release, releases } from '../support/releases/checkout';
 import { fixtureFile, readFixture } from './support/fixture';
 

@@ -1,6 +1,7 @@
 import { SchemaBehindError } from 'nest-deliveries';
-import { currentVersion, migrationScript, migrationSteps } from 'nest-deliveries/migrations';
+import { currentVersion, migrationScript } from 'nest-deliveries/migrations';
 import { Client } from 'pg';
+import { migrationSteps } from '../../migrations/deliveries/steps';
 import type { Release } from '../support/releases/checkout';
 import { type Installation, installationOf } from './support/installation';
 import { startShop } from './support/shop';

@@ -1,6 +1,5 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import {
-  channelOptionsOf,
   DeliveryChannel,
   failed,
   retry,
@@ -23,6 +22,7 @@ import {
 } from 'nest-deliveries/testing';
 import { DataSource } from 'typeorm';
 import type { Type } from '@nestjs/common';
+import { channelOptionsOf } from '../../libs/queue/src';
 import { createTestDatabase, type TestDatabase } from '../support/test-database';
 import { startTestedApp, type TestedApp } from './letters';
 

@@ -20,7 +20,7 @@ import { type SessionRevoked } from './session-revoked';
 import { defaultAlgorithm, type SigningKey, signingKeyFor } from './signing-keys';
 
 /** Whether an event is one that `sessionRevoked` has created. */
-export const isSessionRevoked = (event: DeliveryEvent): event is SessionRevoked => event.type === 'session_revoked';
+const isSessionRevoked = (event: DeliveryEvent): event is SessionRevoked => event.type === 'session_revoked';
 
 /** Matches the errors after which the client may have received the request although no response arrived. */
 const lostResponsePattern =

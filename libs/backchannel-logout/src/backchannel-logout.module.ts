@@ -6,7 +6,8 @@ import {
   type ModuleMetadata,
   type OnModuleInit,
 } from '@nestjs/common';
-import { channelIn, deliveriesToken, DeliveryOperations } from '../../deliveries/src';
+import { channelIn } from '../../queue/src';
+import { deliveriesToken, DeliveryOperations } from '../../deliveries/src';
 import { OutboundHttp } from '../../outbound-http/src';
 import { BackchannelLogoutChannel } from './backchannel-logout.channel';
 import { BackchannelLogoutOptionsError } from './errors';

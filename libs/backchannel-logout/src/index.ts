@@ -9,19 +9,11 @@ export {
 export type { BackchannelLogoutOptions, LoggedOutClient } from './backchannel-logout.options';
 
 // Record
-export { isSessionRevoked } from './backchannel-logout.channel';
 export { sessionRevoked, type SessionRevoked } from './session-revoked';
 export { BackchannelLogoutChannel, type LogoutDestination, type LogoutRecipient } from './backchannel-logout.channel';
 
 // Sign
-export {
-  logoutClaims,
-  tokenLifetime,
-  type LogoutClaims,
-  type LogoutOccasion,
-  type LogoutSubject,
-} from './logout-token';
-export { signLogoutToken } from './logout-token';
+export type { LogoutSubject } from './logout-token';
 export { signingAlgorithms, type SigningAlgorithm, type SigningKey } from './signing-keys';
 
 // Errors

@@ -2,7 +2,7 @@ import { SignJWT } from 'jose';
 import type { SigningKey } from './signing-keys';
 
 /** Lifetime of a logout token in seconds. OpenID Connect Back-Channel Logout 1.0, section 2.4, asks for a short one. */
-export const tokenLifetime = 120;
+const tokenLifetime = 120;
 
 /** The member of `events` that identifies a logout token (section 2.4). */
 const logoutEvent = 'http://schemas.openid.net/event/backchannel-logout';
@@ -17,7 +17,7 @@ export interface LogoutSubject {
 }
 
 /** The values from which the claims of one logout token are built. */
-export interface LogoutOccasion extends LogoutSubject {
+interface LogoutOccasion extends LogoutSubject {
   readonly issuer: string;
   readonly clientId: string;
   /** The delivery's id, the same on every attempt. It becomes `jti`, so that receivers can detect duplicates. */
@@ -30,7 +30,7 @@ export interface LogoutOccasion extends LogoutSubject {
  * The claims of a logout token (section 2.4). It must not have a `nonce`, so that an ID token can't be used as a logout
  * token.
  */
-export interface LogoutClaims extends LogoutSubject {
+interface LogoutClaims extends LogoutSubject {
   readonly iss: string;
   readonly aud: string;
   /** When the token was issued, in seconds since 1970, like `exp`. */

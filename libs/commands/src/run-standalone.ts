@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
 import { Module } from '@nestjs/common';
-import { defaultSchema } from '../../../migrations';
+import { defaultSchema } from '../../../migrations/deliveries/apply';
 import { DeliveriesModule } from '../../deliveries/src';
 import { DashboardCommand, type FoundDatabase, foundDatabaseToken } from './commands/dashboard.command';
 import { commands, DeliveriesCommandModule } from './deliveries-command.module';

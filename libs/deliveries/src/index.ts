@@ -2,7 +2,7 @@ import { keepNames } from '../../options/src';
 
 // Set up
 export { DeliveriesModule, type DeliveriesAsyncOptions } from './deliveries.module';
-export { optionDefaults, type DeliveriesOptions } from './deliveries.options';
+export type { DeliveriesOptions } from './deliveries.options';
 export { deliveriesToken, type HealthSettings, type LogAttempts, type MetricsOptions } from '../../queue/src';
 export { milliseconds, type Duration } from '../../options/src';
 export type { AdminOptions } from '../../admin/src';
@@ -57,7 +57,6 @@ export {
 // Channels
 export {
   AttemptAbortedError,
-  channelIn,
   ChannelPauses,
   DeliveryChannel,
   type Attempt,
@@ -74,7 +73,6 @@ export {
   type MessageQuery,
   type RetentionSettings,
   type RetrySettings,
-  type RuntimeHandler,
 } from '../../queue/src';
 
 // Operations
@@ -178,7 +176,6 @@ export {
 // Monitoring
 export { DeliveriesHealthIndicator, DeliveriesMetrics, type DeliveriesHealth } from '../../monitoring/src';
 export {
-  attemptChannel,
   Obstacles,
   type CountedOutcome,
   type CurrentObstacle,
@@ -208,23 +205,6 @@ export {
   UnknownChannelError,
 } from '../../queue/src';
 
-// Internals that earlier releases have exported. They are marked as internal, which keeps them out of the API
-// reference.
-export { QueueCounter, type PendingCount } from '../../monitoring/src';
-export {
-  AttemptTally,
-  channelOptionsOf,
-  countedOutcomes,
-  GuardedStatement,
-  isOpen,
-  kindPattern,
-  openTransaction,
-  unnamedKind,
-  WakeUps,
-  type CallerTransaction,
-  type CleanUpBatch,
-  type ListenState,
-  type OpenTransaction,
-} from '../../queue/src';
+export { openTransaction, WakeUps } from '../../queue/src';
 
 keepNames(module.exports as object);

@@ -257,23 +257,6 @@ export function DeliveryHandler<Payload>(
   event: Handled<Payload>,
   options: BatchHandlerOptions<NoInfer<Payload>>,
 ): BatchHandlerDecorator<Payload, undefined>;
-// The next three are for wrappers that take their options' type from the last signature, and name the payload or add
-// `transactional`.
-export function DeliveryHandler<Payload>(
-  event: Handled<Payload>,
-  options: DeliveryHandlerOptions<NoInfer<Payload>> & { readonly transactional: true; readonly batchSize?: number },
-): HandlerDecorator<Payload, any>;
-export function DeliveryHandler<Payload>(
-  event: Handled<Payload>,
-  options: DeliveryHandlerOptions<NoInfer<Payload>> & { readonly batchSize?: number },
-): HandlerDecorator<Payload, undefined>;
-export function DeliveryHandler<const Events extends Handled | readonly Handled[]>(
-  events: EventOrList<Events>,
-  options: DeliveryHandlerOptions<NoInfer<PayloadOfAny<Events>>> & {
-    readonly transactional: true;
-    readonly batchSize?: number;
-  },
-): HandlerDecorator<PayloadOfAny<Events>, any>;
 // If no signature fits, the compiler explains the last one. This one takes any events, so that the error names the
 // option.
 export function DeliveryHandler<const Events extends Handled | readonly Handled[]>(

@@ -1,3 +1,5 @@
+import { keepNames } from '../../options/src';
+
 // What the libraries above this one use. Applications import from `nest-deliveries`.
 export { type Backlog, Backlogs } from './backlog/backlog';
 export type { WaitingSample } from './reports/backlog-samples';
@@ -44,3 +46,5 @@ export { fromFailingKeys } from './backlog/streaks.sql';
 export { type StuckRow, stuckSql } from './backlog/stuck.sql';
 export { missingHandlerAdvice } from './health/missing-handler';
 export { monitoringProviders } from './providers';
+
+keepNames(module.exports as object);

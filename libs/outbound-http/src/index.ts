@@ -17,7 +17,6 @@ export { outcomeOf } from './request/outcome-of';
 export type { OutboundOutcome } from './request/outcome-of';
 
 // Check in advance
-export { classifyAddress } from './address-policy/classify-address';
 export type { Profile } from './address-policy/classify-address';
 export { checkDestination } from './address-policy/read-destination';
 export type { RefusalReason, SendReason, UrlReason, Verdict } from './address-policy/address-tables';

@@ -64,8 +64,7 @@ export interface TestedDelivery<Payload = unknown, Recipient = unknown> {
   readonly recipient: Recipient | null;
   readonly orderingKey: string | null;
   readonly lane: string | null;
-  /** Always a `string` or `null`. Optional and `any`, so that objects built without it compile. */
-  readonly tenant?: any;
+  readonly tenant: string | null;
   readonly dedupeKey: string | null;
   readonly status: DeliveryStatus;
   /** The number of started attempts. */

@@ -1,8 +1,8 @@
 import { Injectable, type Provider } from '@nestjs/common';
-import { channelIn, deliveriesToken } from '../../deliveries/src';
+import { deliveriesToken } from '../../deliveries/src';
 import { DeliveriesLogger, undiciProblem } from '../../options/src';
 import type { OutboundHttp } from '../../outbound-http/src';
-import { LaneControl, QueueSeam, WakeUps, webhooksChannel } from '../../queue/src';
+import { channelIn, LaneControl, QueueSeam, WakeUps, webhooksChannel } from '../../queue/src';
 import { EndpointHealth } from './endpoints/endpoint/endpoint-health';
 import { EndpointChannel } from './endpoints/attempt/endpoint.channel';
 import { FilteredBacklog } from './endpoints/endpoint/filtered-backlog';

@@ -2,12 +2,7 @@ import { keepNames } from '../../options/src';
 
 // Set up
 export { WebhooksModule, type WebhooksAsyncOptions } from './webhooks.module';
-export {
-  webhooksOptionDefaults,
-  type EndpointOptions,
-  type OutboxOptions,
-  type WebhooksOptions,
-} from './webhooks.options';
+export type { EndpointOptions, OutboxOptions, WebhooksOptions } from './webhooks.options';
 
 // Sign and verify
 export { WebhookSigningKey, type SignedMessage, WebhookSignature, type SignedHeaders } from './core/sign/signing-key';
@@ -89,7 +84,7 @@ export type { LegacyHeaders, LegacySignature } from './endpoints/attempt/endpoin
 export type { WebhookFormat } from './endpoints/format/webhook-format';
 
 // Receive
-export { Received, VerifyWebhook, WebhookGuard } from './receiving/verify/verify-webhook';
+export { Received, VerifyWebhook } from './receiving/verify/verify-webhook';
 export { WebhookReceivers } from './receiving/verify/webhook-receivers';
 export { WebhookReceipts } from './receiving/verify/webhook-receipts';
 export {

@@ -130,7 +130,6 @@ describe('the delivery time', () => {
     expect(await slowest(incident)).toMatchObject({ ...waits, medianDeliveryMs: 300_000, p95DeliveryMs: 300_000 });
     const { lastHour } = await incident.operations.situation();
     expect(lastHour!.medianDeliveryMs).toBe(300_000);
-    expect(lastHour!.halfWithinMs).toBeLessThan(300_000);
   });
 
   it('begins at the scheduled time', async () => {

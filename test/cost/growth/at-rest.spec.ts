@@ -1,5 +1,5 @@
-import { QueueCounter } from 'nest-deliveries';
 import { Registry } from 'prom-client';
+import { QueueCounter } from '../../../libs/monitoring/src';
 import { scriptedChannel } from '../../support/channels/scripted-channel';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase } from '../../support/test-database';

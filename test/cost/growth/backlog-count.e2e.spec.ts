@@ -1,5 +1,5 @@
-import { QueueCounter } from 'nest-deliveries';
 import { Registry } from 'prom-client';
+import { QueueCounter } from '../../../libs/monitoring/src';
 import { handlerOf, orderPaid } from '../../support/handlers/handlers';
 import { scriptedChannel } from '../../support/channels/scripted-channel';
 import { useApp } from '../../support/fixture';

@@ -1,6 +1,6 @@
-import { QueueCounter } from 'nest-deliveries';
 import { Client } from 'pg';
 import { Registry } from 'prom-client';
+import { QueueCounter } from '../../../libs/monitoring/src';
 import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { OwnDatabase, RequestTimeoutError } from '../../../libs/queue/src';
 import { ServedPage } from '../../support/operators/served-page';

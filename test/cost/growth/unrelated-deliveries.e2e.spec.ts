@@ -1,5 +1,6 @@
-import { deliveryEvent, QueueCounter } from 'nest-deliveries';
+import { deliveryEvent } from 'nest-deliveries';
 import { Registry } from 'prom-client';
+import { QueueCounter } from '../../../libs/monitoring/src';
 import { handlerOf, orderPaid } from '../../support/handlers/handlers';
 import { draft, receiver } from '../../queue/channels/order/support/parcels';
 import type { DeliveriesApp } from '../../support/deliveries-app';

@@ -1,6 +1,7 @@
 import { randomBytes, randomUUID } from 'node:crypto';
-import { migrationScript, migrationSteps } from 'nest-deliveries/migrations';
+import { migrationScript } from 'nest-deliveries/migrations';
 import { Client } from 'pg';
+import { migrationSteps } from '../../../migrations/deliveries/steps';
 import { OperationRunner } from '../../../libs/operations/src/changing/background/operation-runner';
 import { checkBacklogSql } from '../../../libs/queue/src/upkeep/incoming/backlog.sql';
 import { transactionSettingsSql } from '../../../libs/queue/src/database/connections/worker-settings';

@@ -1,6 +1,7 @@
 import { Logger } from '@nestjs/common';
-import { DeliveriesOptionsError, deliveryEvent, type Duration, failed, optionDefaults } from 'nest-deliveries';
+import { DeliveriesOptionsError, deliveryEvent, type Duration, failed } from 'nest-deliveries';
 import { Client } from 'pg';
+import { optionDefaults } from '../../../libs/deliveries/src/deliveries.options';
 import { queueSql } from '../../../libs/operations/src/changing/replay/replay.sql';
 import { Letters } from '../../support/channels/letters';
 import { handlerOf, orderPaid, orders } from '../../support/handlers/handlers';

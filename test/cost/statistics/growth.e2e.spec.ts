@@ -1,6 +1,7 @@
 // Finds statements that read unrelated rows. README.md explains how.
-import { DeliveryOperations, QueueCounter } from 'nest-deliveries';
+import { DeliveryOperations } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
+import { QueueCounter } from '../../../libs/monitoring/src';
 import { useApp } from '../../support/fixture';
 import { startTestReceiver } from '../../support/receiver';
 import { stopAutovacuum } from '../../support/test-database';

@@ -1,7 +1,8 @@
-import { type DeliveryConditions, DeliveriesHealthIndicator, QueueCounter } from 'nest-deliveries';
+import { type DeliveryConditions, DeliveriesHealthIndicator } from 'nest-deliveries';
 import { EmailQueue } from 'nest-deliveries/email';
 import { WebhookPortal } from 'nest-deliveries/webhook-portal';
 import { WebhookOutboxes } from 'nest-deliveries/webhooks';
+import { QueueCounter } from '../../../libs/monitoring/src';
 import type { Calls, Round } from './round';
 
 const byAda = { actor: 'ada' };

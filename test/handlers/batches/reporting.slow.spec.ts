@@ -1,7 +1,8 @@
 // Metrics, stories and the testing kit show each delivery of a batch as if it had run alone.
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { attemptChannel, type EndedAttempt, failed, gaveUp, postponed } from 'nest-deliveries';
+import { type EndedAttempt, failed, gaveUp, postponed } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
+import { attemptChannel } from '../../../libs/queue/src';
 import { record, useApp } from '../../support/fixture';
 import { noWorkers, sendAll } from '../../support/handlers/jobs';
 import { handlerOf } from '../../support/handlers/handlers';

@@ -1,7 +1,8 @@
-import { type DeliveryHandlerOptions, postponed, retry, scheduled, WakeUps } from 'nest-deliveries';
+import { type DeliveryHandlerOptions, postponed, retry, scheduled } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { received, WebhookInbox } from 'nest-deliveries/webhooks';
+import { WakeUps } from '../../../libs/queue/src';
 import { from, receipt, templates } from '../../support/channels/email-kinds';
 import { endHoldsIn, isHeld } from '../../support/database/holds';
 import { becomesIdle, noPolls } from '../../support/handlers/idle-replicas';

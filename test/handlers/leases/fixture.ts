@@ -1,6 +1,7 @@
 import type { Type } from '@nestjs/common';
-import { type DeliveryEvent, type DeliveryHandlerOptions, type Handling, openTransaction } from 'nest-deliveries';
+import type { DeliveryEvent, DeliveryHandlerOptions, Handling } from 'nest-deliveries';
 import { Client } from 'pg';
+import { openTransaction } from '../../../libs/queue/src';
 import type { TestOptions } from '../../support/deliveries-app';
 import { handlerOf, orderPaid, useHandlers } from '../../support/handlers/handlers';
 import { countStarts, leasesDecided } from '../../support/handlers/leases';

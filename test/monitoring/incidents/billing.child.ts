@@ -1,6 +1,7 @@
 import { Injectable, Logger } from '@nestjs/common';
-import { deliveryEvent, DeliveryHandler, QueueCounter } from 'nest-deliveries';
+import { deliveriesToken, deliveryEvent, DeliveryHandler } from 'nest-deliveries';
 import { Registry } from 'prom-client';
+import { QueueCounter } from '../../../libs/monitoring/src';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 
 // The web process of a second service, whose worker is down. It also runs on 1.2.0. It answers each message with its metrics.
@@ -24,7 +25,7 @@ async function main(): Promise<void> {
   await recorder.transaction((tx) => recorder.record(tx, events));
   const answer = async (): Promise<void> => {
     // The first call may join a pass that began earlier.
-    for (let nth = 0; nth < 2; nth += 1) await module.get(QueueCounter).runOnce();
+    for (let nth = 0; nth < 2; nth += 1) await module.get<QueueCounter>(deliveriesToken(QueueCounter)).runOnce();
     process.send!(await registry.metrics());
   };
   process.on('message', () => void answer()).send!('started');

@@ -1,9 +1,10 @@
 import { Controller, Get, Inject, Logger } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
-import { DeliveriesHealthIndicator, QueueCounter } from 'nest-deliveries';
+import { DeliveriesHealthIndicator } from 'nest-deliveries';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { WebhookInbox } from 'nest-deliveries/webhooks';
 import { Registry } from 'prom-client';
+import { QueueCounter } from '../../../libs/monitoring/src';
 import { QueueState } from '../../../libs/operations/src/judging/situation/queue-state';
 import { ProcessReports } from '../../../libs/queue/src/channels/applications/process-reports';
 import { compileDeliveriesApp } from '../../support/deliveries-app';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { QueueCounter } from 'nest-deliveries';
 import { DataSource } from 'typeorm';
+import { QueueCounter } from '../../../libs/monitoring/src';
 import { startApplication } from '../../../src/application';
 import { post } from '../../../src/demo/api';
 import { createTestCa } from '../../support/certificates';

@@ -1,7 +1,8 @@
 import { type CanActivate, Module } from '@nestjs/common';
-import { AttemptTally, DeliveriesModule, DeliveryCleaner, type MessageView, type SearchHit } from 'nest-deliveries';
+import { DeliveriesModule, DeliveryCleaner, type MessageView, type SearchHit } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { DataSource } from 'typeorm';
+import { AttemptTally } from '../../../libs/queue/src';
 import { describeWebhooks } from '../../../libs/commands/src/describe-webhooks';
 import { type CommandResult, runCommand, runBin } from '../../support/operators/commands';
 import { useApp } from '../../support/fixture';

@@ -1,11 +1,11 @@
 import { SetMetadata } from '@nestjs/common';
-import { DeliveriesModule, DeliveriesOptionsError, optionDefaults } from 'nest-deliveries';
+import { DeliveriesModule, DeliveriesOptionsError } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
 import { Registry } from 'prom-client';
 import { DataSource } from 'typeorm';
 import { adminOptions } from '../../../libs/admin/src/admin-options';
 import { HeadersGuard } from '../../../libs/admin/src/dashboard/headers.guard';
-import { resolveOptions } from '../../../libs/deliveries/src/deliveries.options';
+import { optionDefaults, resolveOptions } from '../../../libs/deliveries/src/deliveries.options';
 import { namesOf, type OptionRow, type OptionTable } from '../option-table';
 
 /** Reads the options as a start does. */

@@ -1,14 +1,7 @@
-import {
-  EmailModule,
-  EmailOptionsError,
-  emailKind,
-  emailOptionDefaults,
-  field,
-  type EmailOptions,
-} from 'nest-deliveries/email';
+import { EmailModule, EmailOptionsError, emailKind, field, type EmailOptions } from 'nest-deliveries/email';
 import { generateKeyPairSync } from 'node:crypto';
 import { rootCertificates } from 'node:tls';
-import { resolveEmailOptions } from '../../../libs/email/src/email.options';
+import { emailOptionDefaults, resolveEmailOptions } from '../../../libs/email/src/email.options';
 import type { OptionTable } from '../option-table';
 
 const from = { name: 'Example', address: 'hello@example.com' };

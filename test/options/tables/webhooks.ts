@@ -8,10 +8,10 @@ import {
   WebhookDestination,
   WebhookInputError,
   WebhooksModule,
-  webhooksOptionDefaults,
   WebhookVerifier,
   type WebhookVerifierOptions,
 } from 'nest-deliveries/webhooks';
+import { webhooksOptionDefaults } from '../../../libs/webhooks/src/webhooks.options';
 import { webhookHttpOptions } from '../../../libs/webhooks/src/outbox/webhook-outboxes';
 import { newKeyring, newSigningKey, oneEventType } from '../../support/webhooks/webhooks-app';
 import { namesOf, type OptionRow, type OptionTable, readOptionsOf } from '../option-table';

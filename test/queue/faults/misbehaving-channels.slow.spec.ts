@@ -1,3 +1,4 @@
+import { QueueCounter } from '../../../libs/monitoring/src';
 import { changeAll } from '../../support/change-all';
 import { Logger } from '@nestjs/common';
 import {
@@ -7,7 +8,6 @@ import {
   failed,
   InvalidDraftError,
   type Outcome,
-  QueueCounter,
   retry,
   succeeded,
 } from 'nest-deliveries';

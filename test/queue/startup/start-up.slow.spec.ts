@@ -16,8 +16,9 @@ import {
   type DeliveryDraft,
   type Outcome,
 } from 'nest-deliveries';
-import { currentVersion, deliveriesMigrations, migrationSteps } from 'nest-deliveries/migrations';
+import { currentVersion, deliveriesMigrations } from 'nest-deliveries/migrations';
 import { DataSource } from 'typeorm';
+import { migrationSteps } from '../../../migrations/deliveries/steps';
 import { hostDatabase, startApp, startDeliveriesApp, testPace, type DeliveriesApp } from '../../support/deliveries-app';
 import { useApp } from '../../support/fixture';
 import { Letters, letter } from '../../support/channels/letters';

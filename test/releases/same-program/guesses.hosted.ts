@@ -1,8 +1,9 @@
 // Programs whose results 1.6.0 changed, because it guessed what they meant. Each has the readings that are right.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TypeOrmModule } from '@nestjs/typeorm';
-import { type DeliveriesOptions, openTransaction, optionDefaults } from 'nest-deliveries';
+import type { DeliveriesOptions } from 'nest-deliveries';
 import { DataSource } from 'typeorm';
+import { openTransaction } from '../../../libs/queue/src';
 import { openPrisma } from '../../support/clients/prisma';
 import { captureLog } from '../../support/captured-log';
 import { gate } from '../../support/until';
@@ -110,7 +111,7 @@ export const programs = {
 
   "a rollback of 200 emails, with standaloneCalls: 'transaction' where it exists": {
     right: { 'some are stored': false, warnings: 0 },
-    run: () => rollBackBurst('standaloneCalls' in optionDefaults ? { standaloneCalls: 'transaction' } : {}),
+    run: () => rollBackBurst({ standaloneCalls: 'transaction' }),
   },
 
   'a rollback of 200 emails, without standaloneCalls': {

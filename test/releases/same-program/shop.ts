@@ -8,11 +8,11 @@ import { Command } from 'commander';
 import {
   DeliveriesHealthIndicator,
   DeliveriesModule,
+  deliveriesToken,
   deliveryEvent,
   DeliveryHandler,
   firstLine,
   type Outcome,
-  QueueCounter,
   retry,
 } from 'nest-deliveries';
 import { DeliveriesCommandModule } from 'nest-deliveries/commands';
@@ -21,6 +21,7 @@ import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testi
 import { eventType, WebhookKeyring, Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
 import type { PoolConfig } from 'pg';
 import { Registry } from 'prom-client';
+import { QueueCounter } from '../../../libs/monitoring/src';
 import { signatureOf } from '../support/moved';
 
 export const events = {
@@ -226,7 +227,7 @@ export async function readEverything(shop: Shop): Promise<Readings> {
   const { app, registry, tester } = shop;
   await storeReceiverReports(app);
   // The first call may join a pass that began earlier.
-  for (let nth = 0; nth < 2; nth += 1) await app.get(QueueCounter).runOnce();
+  for (let nth = 0; nth < 2; nth += 1) await app.get<QueueCounter>(deliveriesToken(QueueCounter)).runOnce();
   const readings = await readHealth(shop);
   for (const line of (await registry.metrics()).split('\n')) {
     if (line.startsWith('# TYPE')) readings[line] = true;

@@ -1,5 +1,6 @@
 import { ScheduleModule } from '@nestjs/schedule';
-import { DeliveriesModule, type DeliveriesOptions, openTransaction } from 'nest-deliveries';
+import { DeliveriesModule, type DeliveriesOptions } from 'nest-deliveries';
+import { openTransaction } from '../../../libs/queue/src';
 import { startApp, testPace } from '../deliveries-app';
 import type { Type } from '@nestjs/common';
 

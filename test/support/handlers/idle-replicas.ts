@@ -1,5 +1,6 @@
 import type { Type } from '@nestjs/common';
-import { DeliveryWorkers, WakeUps } from 'nest-deliveries';
+import { DeliveryWorkers } from 'nest-deliveries';
+import { WakeUps } from '../../../libs/queue/src';
 import { useApplications } from './named-applications';
 import type { DeliveriesApp, TestOptions } from '../deliveries-app';
 import { until } from '../until';

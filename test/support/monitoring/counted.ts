@@ -1,4 +1,4 @@
-import { QueueCounter } from 'nest-deliveries';
+import { QueueCounter } from '../../../libs/monitoring/src';
 import type { DeliveriesApp } from '../deliveries-app';
 import { flushReports } from '../reports';
 import type { TestDatabase } from '../test-database';

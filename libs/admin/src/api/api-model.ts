@@ -387,10 +387,8 @@ class CountOfModel {
 /** The deliveries that succeeded in the last hour. */
 class LastHourModel {
   @ApiProperty({ type: Number }) delivered: number;
-  /** The time in ms within which at least half of the last hour's deliveries succeeded. */
-  @ApiProperty({ type: Number, nullable: true }) halfWithinMs: number | null;
-  @ApiProperty({ type: Number, required: false, nullable: true, description: 'The same with retries and backoff' })
-  medianDeliveryMs?: number | null;
+  @ApiProperty({ type: Number, nullable: true, description: 'The median time to deliver, with retries and backoff' })
+  medianDeliveryMs: number | null;
 }
 
 /** The deliveries of one channel that are being retried. */

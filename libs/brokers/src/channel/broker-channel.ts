@@ -1,10 +1,10 @@
 import { Inject, type OnApplicationShutdown, type OnModuleInit, type Type } from '@nestjs/common';
 import { ModuleRef } from '@nestjs/core';
+import { channelOptionsOf } from '../../../queue/src';
 import {
   type Attempt,
   type ChannelDescriber,
   type ChannelHandler,
-  channelOptionsOf,
   ChannelPauses,
   DeliveriesMetrics,
   deliveriesToken,

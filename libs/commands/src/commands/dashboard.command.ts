@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { type INestApplication, Inject, Injectable, type LoggerService, Module } from '@nestjs/common';
 import { ModuleRef, NestFactory } from '@nestjs/core';
 import type { PoolConfig } from 'pg';
-import { defaultSchema } from '../../../../migrations';
+import { defaultSchema } from '../../../../migrations/deliveries/apply';
 import { type AdminOptions, DeliveriesModule } from '../../../deliveries/src';
 import { read, readActor } from '../../../operations/src';
 import { excerpt, parseNumber, printable } from '../../../options/src';

@@ -81,20 +81,14 @@ export interface PendingCount {
   readonly pending: number;
   /** Seconds since the oldest pending delivery was created or last retried by an operator; 0 if none is pending. */
   readonly oldest: number;
-  /**
-   * Seconds for which a delivery has been due without being claimed by a worker, or 0. Always a `number`. Optional and
-   * `any`, so that objects built without it compile.
-   */
-  readonly overdue?: any;
+  /** Seconds for which a delivery has been due without being claimed by a worker, or 0. */
+  readonly overdue: number;
   /** Whether the whole channel is paused. */
   readonly paused: boolean;
   /** Number of paused lanes. */
   readonly pausedLanes: number;
-  /**
-   * Deliveries whose time has come, also running and paused ones, without blocked ones and those of lanes on hold.
-   * Always a `number`. Optional and `any`, so that objects built without it compile.
-   */
-  readonly due?: any;
+  /** Deliveries whose time has come, also running and paused ones, without blocked ones and those of lanes on hold. */
+  readonly due: number;
 }
 
 /** The gauges of a channel's receivers, without paused ones and those that have failed for more than a day. */
@@ -349,7 +343,7 @@ export class QueueCounter implements BeforeApplicationShutdown {
    * overdue.
    */
   private async missingHandlers(): Promise<Troubles['missing']> {
-    if (!(this.counts.get(handlersChannel)?.overdue > 60)) return [];
+    if ((this.counts.get(handlersChannel)?.overdue ?? 0) <= 60) return [];
     const all = await this.database.read((run) => readMismatches(run, this.queue.schema)).catch(() => []);
     const known = this.channels.get(handlersChannel)?.lanes;
     return all

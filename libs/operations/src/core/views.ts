@@ -72,11 +72,8 @@ export interface DeliveryPage {
    * search was complete.
    */
   readonly searchedTo: Date | null;
-  /**
-   * When the page was read, by PostgreSQL's clock. Pass it to `begin` to leave out later deliveries. Always a `Date`.
-   * Optional and `any`, so that objects built without it compile.
-   */
-  readonly asOf?: any;
+  /** When the page was read, by PostgreSQL's clock. Pass it to `begin` to leave out later deliveries. */
+  readonly asOf: Date;
 }
 
 /** All details of a delivery. */

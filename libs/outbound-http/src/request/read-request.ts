@@ -121,22 +121,38 @@ export interface AttemptOptions {
   timeout?: Duration | undefined;
   /** Time limit for DNS, TCP and TLS. */
   connectTimeout?: Duration | undefined;
-  /** Time limit for DNS. `connectTimeout` then only covers TCP and TLS. Default: they share `connectTimeout`. */
+  /**
+   * Time limit for DNS. `connectTimeout` then only covers TCP and TLS. Default: they share `connectTimeout`.
+   *
+   * @internal
+   */
   resolveTimeout?: Duration | undefined;
   /**
    * Called after the addresses have been checked and before connecting. Return false to end the attempt as
    * `unreachable` with kind `withdrawn`. If it throws, `request` throws the same error.
+   *
+   * @internal
    */
   beforeConnect?: (() => Promise<boolean>) | undefined;
   /**
    * Awaited when the connection is open, just before the request is written, and again if it needs another connection.
    * Use it to keep to a rate limit however long connecting takes. The wait counts towards `timeout`. An error is
    * ignored.
+   *
+   * @internal
    */
   beforeSend?: (() => Promise<void>) | undefined;
-  /** Discard the response's body; `body` is then empty. Default false. */
+  /**
+   * Discard the response's body; `body` is then empty. Default false.
+   *
+   * @internal
+   */
   ignoreBody?: boolean | undefined;
-  /** Bytes of a non-2xx response to keep despite `ignoreBody`, as far as they arrive within a second. Default 0. */
+  /**
+   * Bytes of a non-2xx response to keep despite `ignoreBody`, as far as they arrive within a second. Default 0.
+   *
+   * @internal
+   */
   keepOfFailure?: number | undefined;
   /**
    * The receiver may get the request twice. If it closes a reused connection without a response, or with a 408, the

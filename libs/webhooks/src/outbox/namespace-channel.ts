@@ -1,19 +1,11 @@
-import {
-  type Attempt,
-  type Delivery,
-  failed,
-  type Outcome,
-  retry,
-  type RuntimeHandler,
-  skipped,
-} from '../../../deliveries/src';
+import { type Attempt, type Delivery, failed, type Outcome, retry, skipped } from '../../../deliveries/src';
 import { OutboundHttp } from '../../../outbound-http/src';
 import { type Message, openMessage, SealBrokenError, type WebhookKeyring } from '../core/seal/keyring';
 import { postWebhook, signedHeaders, type SigningKeys, webhookOutcome } from '../core/send/post-webhook';
 import { messageIdOf } from '../core/sign/values';
 import { WebhookConfig } from './webhook-config';
 import { continueWith, endWith, type StageResult } from '../core/send/stage';
-import { webhookErrors } from '../../../queue/src';
+import { type RuntimeHandler, webhookErrors } from '../../../queue/src';
 
 /** Sends the events of one namespace to its destination. */
 export class NamespaceChannel implements RuntimeHandler {

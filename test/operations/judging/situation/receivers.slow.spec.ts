@@ -1,5 +1,6 @@
 import { Client } from 'pg';
-import { DeliveryChannel, failed, Obstacles, QueueCounter, retry, type Situation, succeeded } from 'nest-deliveries';
+import { DeliveryChannel, failed, Obstacles, retry, type Situation, succeeded } from 'nest-deliveries';
+import { QueueCounter } from '../../../../libs/monitoring/src';
 import { firstLine, plainLine } from '../../../../libs/operations/src/judging/situation/text/first-line';
 import { QueueState } from '../../../../libs/operations/src/judging/situation/queue-state';
 import { type DeliveriesApp, startDeliveriesApp, type TestOptions } from '../../../support/deliveries-app';

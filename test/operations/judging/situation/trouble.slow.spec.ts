@@ -1,6 +1,7 @@
-import { ChannelPauses, deliveryEvent, failed, firstLine, Obstacles, QueueCounter } from 'nest-deliveries';
+import { ChannelPauses, deliveryEvent, failed, firstLine, Obstacles } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { Registry } from 'prom-client';
+import { QueueCounter } from '../../../../libs/monitoring/src';
 import { plainLine } from '../../../../libs/operations/src';
 import { QueueState } from '../../../../libs/operations/src/judging/situation/queue-state';
 import { QueueWatch } from '../../../../libs/operations/src/judging/situation/facts/queue-watch';

@@ -1,11 +1,15 @@
-// Uses each optional peer once: sends an email, counts it in prom-client, and signs a logout token. Prints the metrics and the token.
+// Uses each optional peer once: sends an email, counts it in prom-client, and sends a logout token.
+// Prints the metrics and the token.
 const { generateKeyPairSync } = require('node:crypto');
+const { once } = require('node:events');
+const { createServer } = require('node:http');
+const { text } = require('node:stream/consumers');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { Module } = require('@nestjs/common');
 const { NestFactory } = require('@nestjs/core');
 const { ScheduleModule } = require('@nestjs/schedule');
 const { DeliveriesModule, DeliveryChannel, DeliveryRecorder } = require('nest-deliveries');
-const { logoutClaims, signLogoutToken } = require('nest-deliveries/backchannel-logout');
+const { BackchannelLogoutModule, sessionRevoked } = require('nest-deliveries/backchannel-logout');
 const {
   email,
   emailAddress,
@@ -15,6 +19,7 @@ const {
   EmailModule,
   field,
 } = require('nest-deliveries/email');
+const { OutboundHttpModule } = require('nest-deliveries/outbound-http');
 const { Client } = require('pg');
 const { register } = require('prom-client');
 
@@ -22,7 +27,8 @@ const { DATABASE_URL, SMTP_URL, TEMPLATES } = process.env;
 const welcome = emailKind('welcome', { name: field.text, link: field.link, note: field.optional(field.prose) });
 
 class WelcomeChannel extends EmailChannel {
-  deliveries({ payload }) {
+  deliveries({ type, payload }) {
+    if (type !== 'account_created') return [];
     return [{ destination: 'an account', payload: { to: emailAddress(payload.address) } }];
   }
 
@@ -31,6 +37,9 @@ class WelcomeChannel extends EmailChannel {
   }
 }
 DeliveryChannel(emailChannel)(WelcomeChannel);
+
+const relyingParty = createServer().listen(0, '127.0.0.1');
+const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
 
 function AppModule() {}
 Module({
@@ -43,6 +52,12 @@ Module({
       kinds: [welcome],
       templates: TEMPLATES,
     }),
+    OutboundHttpModule.forRoot({ isGlobal: true, testMode: true }),
+    BackchannelLogoutModule.forRoot({
+      issuer: 'https://id.example',
+      signingKeys: () => [{ kid: '1', alg: 'RS256', privateKey }],
+      clientsOf: () => [{ clientId: 'shop', logoutUri: `http://127.0.0.1:${relyingParty.address().port}/logout` }],
+    }),
   ],
   providers: [WelcomeChannel],
 })(AppModule);
@@ -53,17 +68,20 @@ async function main() {
   await client.connect();
   await client.query('BEGIN');
   await app.get(DeliveryRecorder).record(client, { type: 'account_created', payload: { address: 'ada@example.com' } });
+  await app.get(DeliveryRecorder).record(client, sessionRevoked({ sub: 'ada', sid: '1' }));
+  const arrived = once(relyingParty, 'request');
   await client.query('COMMIT');
   await client.end();
+  const [request, response] = await arrived;
+  const token = new URLSearchParams(await text(request)).get('logout_token');
+  response.end();
   let metrics;
   do {
     await sleep(50);
     metrics = await register.metrics();
-  } while (!/^deliveries_attempts_total\{.*\} [1-9]/m.test(metrics));
+  } while (!/^deliveries_attempts_total\{channel="email".*\} [1-9]/m.test(metrics));
   await app.close();
-  const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
-  const occasion = { issuer: 'https://id.example', clientId: 'shop', sid: '1', deliveryId: '1', now: Date.now() };
-  const token = await signLogoutToken(logoutClaims(occasion), { kid: '1', alg: 'RS256', privateKey });
+  relyingParty.close();
   process.stdout.write(JSON.stringify({ metrics, token }));
 }
 

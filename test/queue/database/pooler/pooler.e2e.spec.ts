@@ -1,5 +1,6 @@
 import type { Client } from 'pg';
-import { succeeded, WakeUps } from 'nest-deliveries';
+import { succeeded } from 'nest-deliveries';
+import { WakeUps } from '../../../../libs/queue/src';
 import { startApplication } from '../../../../src/application';
 import { newSecrets } from '../../../../src/secrets';
 import { WorkerDatabase } from '../../../../libs/queue/src/database/connections/worker-database';

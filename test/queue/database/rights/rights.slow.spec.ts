@@ -1,3 +1,4 @@
+import { QueueCounter } from '../../../../libs/monitoring/src';
 import { changeAll } from '../../../support/change-all';
 import { randomBytes } from 'node:crypto';
 import {
@@ -7,7 +8,6 @@ import {
   draftsFrom,
   failed,
   InvalidDraftError,
-  QueueCounter,
   retry,
   type DraftQuery,
 } from 'nest-deliveries';

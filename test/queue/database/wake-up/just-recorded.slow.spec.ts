@@ -1,5 +1,6 @@
-import { DeliveryWorkers, type DeliveryChannelOptions, postponed, retry, succeeded, WakeUps } from 'nest-deliveries';
+import { DeliveryWorkers, type DeliveryChannelOptions, postponed, retry, succeeded } from 'nest-deliveries';
 import { Client } from 'pg';
+import { WakeUps } from '../../../../libs/queue/src';
 import { enqueue, enqueueOne } from '../../../support/channels/enqueue';
 import { type ScriptedChannel, scriptedChannel } from '../../../support/channels/scripted-channel';
 import { handlerOf, orderPaid, useHandlers } from '../../../support/handlers/handlers';

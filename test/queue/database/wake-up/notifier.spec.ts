@@ -1,4 +1,4 @@
-import { WakeUps } from 'nest-deliveries';
+import { WakeUps } from '../../../../libs/queue/src';
 
 beforeEach(() => jest.useFakeTimers());
 afterEach(() => jest.useRealTimers());

@@ -1,5 +1,6 @@
 import type { Type } from '@nestjs/common';
-import { type DeliveryEvent, deliveryEvent, DeliveryWorkers, WakeUps } from 'nest-deliveries';
+import { type DeliveryEvent, deliveryEvent, DeliveryWorkers } from 'nest-deliveries';
+import { WakeUps } from '../../../../libs/queue/src';
 import { notificationChannel } from '../../../../libs/queue/src/database/wake-up/notification';
 import { ChannelWorker } from '../../../../libs/queue/src/workers/worker/channel-worker';
 import { handlerOf, orderPaid, orders } from '../../../support/handlers/handlers';

@@ -1,6 +1,6 @@
 import { createHook } from 'node:async_hooks';
-import { WakeUps } from 'nest-deliveries';
 import { Client } from 'pg';
+import { WakeUps } from '../../../../libs/queue/src';
 import { Listener, listenerPace, type ListenerPace } from '../../../../libs/queue/src/database/wake-up/listener';
 import {
   decodeNotification,

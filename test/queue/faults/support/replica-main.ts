@@ -7,7 +7,6 @@ import { TypeOrmModule } from '@nestjs/typeorm';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
   type Attempt,
-  AttemptTally,
   type ChannelHandler,
   DeliveriesModule,
   DeliveryRecorder,
@@ -20,6 +19,7 @@ import {
   succeeded,
 } from 'nest-deliveries';
 import { DataSource } from 'typeorm';
+import { AttemptTally } from '../../../../libs/queue/src';
 import type { ReplicaOrder, ReplicaPayload } from './replica';
 
 const order = JSON.parse(process.argv[2]!) as ReplicaOrder;

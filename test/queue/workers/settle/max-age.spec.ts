@@ -1,4 +1,5 @@
-import { QueueCounter, retry, succeeded } from 'nest-deliveries';
+import { retry, succeeded } from 'nest-deliveries';
+import { QueueCounter } from '../../../../libs/monitoring/src';
 import { OwnDatabase } from '../../../../libs/queue/src/database/connections/own-database';
 import { TestClock } from '../../../../libs/testing/src/test-clock';
 import { enqueue, enqueueOne } from '../../../support/channels/enqueue';

@@ -1,7 +1,6 @@
 import {
   DeliveriesHealthIndicator,
   failed,
-  QueueCounter,
   retry,
   succeeded,
   type Attempt,
@@ -10,6 +9,7 @@ import {
 } from 'nest-deliveries';
 import { Registry } from 'prom-client';
 import { v4, v7 } from 'uuid';
+import { QueueCounter } from '../../../../libs/monitoring/src';
 import { QueueSeam } from '../../../../libs/queue/src';
 import type { DeliveriesApp } from '../../../support/deliveries-app';
 import { useApp } from '../../../support/fixture';

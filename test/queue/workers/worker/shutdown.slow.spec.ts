@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Module } from '@nestjs/common';
 import { ScheduleModule } from '@nestjs/schedule';
-import { AttemptTally, DeliveriesModule, DeliveryRecorder, retry, succeeded } from 'nest-deliveries';
+import { DeliveriesModule, DeliveryRecorder, retry, succeeded } from 'nest-deliveries';
+import { AttemptTally } from '../../../../libs/queue/src';
 import { captureLog } from '../../../support/captured-log';
 import { enqueue, enqueueOne } from '../../../support/channels/enqueue';
 import { useApp } from '../../../support/fixture';

@@ -1,4 +1,5 @@
-import { DeliveriesHealthIndicator, DeliveryDrainer, QueueCounter } from 'nest-deliveries';
+import { DeliveriesHealthIndicator, DeliveryDrainer } from 'nest-deliveries';
+import { QueueCounter } from '../../../../libs/monitoring/src';
 import { overdueSql } from '../../../../libs/monitoring/src/backlog/overdue.sql';
 import { Doctor } from '../../../../libs/operations/src';
 import { firstLine, plainLine } from '../../../../libs/operations/src/judging/situation/text/first-line';

@@ -80,10 +80,12 @@ it("erases nothing if a delivery has an ordering key that isn't a subject's", as
   const { tenant, paused } = await fill();
   const draft = { destination: `endpoint ${paused}`, lane: paused, tenant, recipient: { tenant }, orderingKey: tenant };
   const recorder = sender().app.get(DeliveryRecorder);
-  await sender().app.get(DataSource).transaction(async (tx) => {
-    await recorder.enqueue(tx, EndpointChannel, { ...draft, payload: { message: paused } });
-    const purged = sender().operations.purge(tx, EndpointChannel, { recipient: { tenant } });
-    await expect(purged).rejects.toBeInstanceOf(OrderedPurgeError);
-  });
+  await sender()
+    .app.get(DataSource)
+    .transaction(async (tx) => {
+      await recorder.enqueue(tx, EndpointChannel, { ...draft, payload: { message: paused } });
+      const purged = sender().operations.purge(tx, EndpointChannel, { recipient: { tenant } });
+      await expect(purged).rejects.toBeInstanceOf(OrderedPurgeError);
+    });
   expect(await storedOf(tenant)).toEqual({ ...everything, deliveries: 4 });
 });

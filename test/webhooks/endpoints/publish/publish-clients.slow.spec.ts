@@ -1,6 +1,7 @@
-import { DeliveryChannel, openTransaction, succeeded, TransactionRequiredError } from 'nest-deliveries';
+import { DeliveryChannel, succeeded, TransactionRequiredError } from 'nest-deliveries';
 import { Webhooks } from 'nest-deliveries/webhooks';
 import { Client } from 'pg';
+import { openTransaction } from '../../../../libs/queue/src';
 import { applyMigrations } from '../../../../migrations/deliveries/apply';
 import { openers, type Clients } from '../../../support/clients/clients';
 import type { OpenClient } from '../../../support/clients/table';

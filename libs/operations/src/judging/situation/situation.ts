@@ -144,10 +144,8 @@ export interface Situation {
   /** `fine`: the last hour. */
   readonly lastHour: {
     readonly delivered: number;
-    /** The median time from when a successful attempt was due until it ended. It leaves out backoff. */
-    readonly halfWithinMs: number | null;
     /** The median of the whole delivery time, as in `chart()`. */
-    readonly medianDeliveryMs?: number | null;
+    readonly medianDeliveryMs: number | null;
   } | null;
   /** `fine`: what is being retried in each channel, although that is no problem yet. Only set if there is any. */
   readonly retries?: readonly {

@@ -18,11 +18,8 @@ export interface Delivery<Payload = unknown, Recipient = unknown> {
   readonly orderingKey: string | null;
   /** The lane in which it shares the channel's slots with others; null for none. */
   readonly lane: string | null;
-  /**
-   * The tenant whose lane this is; the lane itself if none was given, and null without a lane. Always a `string` or
-   * `null`. Optional and `any`, so that objects built without it compile.
-   */
-  readonly tenant?: any;
+  /** The tenant whose lane this is; the lane itself if none was given, and null without a lane. */
+  readonly tenant: string | null;
   readonly createdAt: Date;
   /** When an operator last retried it. */
   readonly retriedAt: Date | null;

@@ -89,10 +89,7 @@ const moduleRetentionRules = {
   events: byDefault('30d', retentionPeriodRule),
 };
 
-/**
- * The rule for the module's option `retention`. Events belong to no channel, so `byDefault` leaves them out: programs
- * may pass `optionDefaults.retention` to a channel.
- */
+/** The rule for the module's option `retention`. Events belong to no channel, so `byDefault` leaves them out. */
 export const moduleRetention: Rule<
   typeof manual | Given<typeof moduleRetentionRules>,
   Resolved<typeof moduleRetentionRules>

@@ -1,6 +1,6 @@
 import type { OnApplicationShutdown } from '@nestjs/common';
 import type { PoolClient, PoolConfig, QueryConfig, QueryResult } from 'pg';
-import { defaultSchema } from '../../../../../migrations';
+import { defaultSchema } from '../../../../../migrations/deliveries/apply';
 import { DatabaseUnreachableError, RequestTimeoutError } from '../../core/errors';
 import { isError, propertyOf } from '../../core/thrown/thrown';
 import { type Sql, type SqlRunner, type SqlValues, toQuery } from './named-sql';

@@ -1,7 +1,7 @@
 import { Injectable } from '@nestjs/common';
-import { appliedVersion, currentVersion, type MigrationStep, needsFirstUpgrade } from '../../../../../migrations';
+import { appliedVersion, currentVersion, type MigrationStep } from '../../../../../migrations';
 import { DeliveriesLogger } from '../../../../options/src';
-import { applySteps, holds } from '../../../../../migrations/deliveries/apply';
+import { applySteps, holds, needsFirstUpgrade } from '../../../../../migrations/deliveries/apply';
 import { hasFirstTables, lostVersionsText } from '../../../../../migrations/deliveries/lost-versions';
 import { describeStalls } from '../../../../../migrations/deliveries/stalls';
 import { SchemaBehindError } from '../../core/errors';

@@ -1,6 +1,6 @@
 import type { OnApplicationShutdown } from '@nestjs/common';
 import type { ClientBase, PoolConfig, QueryConfig } from 'pg';
-import { defaultSchema } from '../../../../../migrations';
+import { defaultSchema } from '../../../../../migrations/deliveries/apply';
 import { DeliveriesLogger } from '../../../../options/src';
 import { Obstacles } from './obstacles';
 import { inOwnContext } from '../../core/process/own-context';

@@ -115,6 +115,7 @@ export class WebhookKeyring extends Redacted {
    * Encrypts a value under the primary key, in a form that can be stored as JSON.
    *
    * @param place the encryption context (associated data). The value can't be opened with another one
+   * @internal
    */
   seal(place: readonly string[], plain: Uint8Array): Sealed {
     const { nonce, data } = encrypt(this.primary, place, plain);
@@ -138,6 +139,8 @@ export class WebhookKeyring extends Redacted {
   /**
    * Encrypts a value like {@link seal}, but in a binary form that is a third smaller: the length and the text of the
    * key's id, the nonce, and the ciphertext with its tag.
+   *
+   * @internal
    */
   sealBytes(place: readonly string[], plain: Uint8Array): Buffer {
     return packEncrypted(encrypt(this.primary, place, plain));
@@ -147,12 +150,17 @@ export class WebhookKeyring extends Redacted {
    * Decrypts a result of {@link sealBytes}, with the same encryption context.
    *
    * @throws SealBrokenError
+   * @internal
    */
   openBytes(place: readonly string[], sealed: Buffer): Buffer {
     return decrypt(this.#keys, place, unpackEncrypted(sealed));
   }
 
-  /** Whether a value was sealed under the primary key. */
+  /**
+   * Whether a value was sealed under the primary key.
+   *
+   * @internal
+   */
   isCurrent(sealed: Sealed): boolean {
     return sealed.key === this.primary.id;
   }

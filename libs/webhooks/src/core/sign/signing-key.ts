@@ -192,7 +192,11 @@ export class WebhookSigningKey extends Redacted {
     return keyFingerprint(this.#bytes);
   }
 
-  /** Returns the HMAC of an event's idempotency key, which is stored instead of the key. */
+  /**
+   * Returns the HMAC of an event's idempotency key, which is stored instead of the key.
+   *
+   * @internal
+   */
   eventKeyTag(namespace: string, eventKey: string): string {
     return this.#hmac(concatLengthPrefixed(eventKeyDomain, namespace, eventKey)).toString('base64url');
   }
@@ -200,6 +204,8 @@ export class WebhookSigningKey extends Redacted {
   /**
    * Returns the HMAC of an event's kind and body, which is stored to recognise duplicates. A plain digest would allow
    * short bodies to be guessed.
+   *
+   * @internal
    */
   contentTag(namespace: string, kind: string, body: Uint8Array): string {
     return this.#hmac(concatLengthPrefixed(contentDomain, namespace, kind, body)).toString('base64url');

@@ -1,8 +1,8 @@
 import { builder, type Changes, channel, type Facts, line, minutesAgo, type Row } from './facts';
 
 /** Ten deliveries, of which these many took up to 10 ms, 20 ms and 50 ms. */
-const delivered = (...delays: number[]) => [
-  { at: minutesAgo(1), succeeded: 10, retried: 0, failed: 0, due: 0, delays, deliveryTimes: delays },
+const delivered = (...deliveryTimes: number[]) => [
+  { at: minutesAgo(1), succeeded: 10, retried: 0, failed: 0, due: 0, deliveryTimes },
 ];
 
 it.each<Row<Changes<typeof channel>, string>>([
@@ -17,7 +17,7 @@ it.each<Row<Changes<typeof channel>, string>>([
   ],
   ['was quick for less than half', { minutes: delivered(4, 0, 6) }, 'half of them within 50 ms.'],
   [
-    'has only counts of an earlier release',
+    'has counts without delivery times',
     { minutes: [{ ...delivered(10)[0]!, deliveryTimes: null }] },
     ': 10 deliveries in the last hour.',
   ],

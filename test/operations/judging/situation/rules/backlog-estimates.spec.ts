@@ -7,7 +7,6 @@ const minutes = [50, 40, 30, 20].map((due, index) => ({
   succeeded: 10,
   retried: 0,
   failed: 0,
-  delays: null,
   due,
 }));
 const slowRuns = { running: 1, averageMs: 30_000 };

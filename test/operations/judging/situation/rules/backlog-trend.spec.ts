@@ -6,7 +6,7 @@ const now = new Date('2026-03-01T12:00:50Z');
 function trendOf(samples: readonly number[], due: number): number | null {
   const minutes = samples.map((each, nth) => ({
     at: new Date(now.getTime() - 50_000 - (samples.length - 1 - nth) * 60_000),
-    ...{ succeeded: 120, retried: 0, failed: 0, delays: null, due: each },
+    ...{ succeeded: 120, retried: 0, failed: 0, due: each },
   }));
   return estimateBacklog(minutes, due, now).perMinute;
 }

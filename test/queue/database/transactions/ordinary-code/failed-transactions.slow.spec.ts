@@ -1,7 +1,7 @@
 // A mail service reaches `sendMail` after a statement has failed, and before the rollback. If that call rejected while
 // nothing awaits the service, Node would end the process. The request must fail all the same.
-import { openTransaction } from 'nest-deliveries';
 import { Client } from 'pg';
+import { openTransaction } from '../../../../../libs/queue/src';
 import { handlerOf, orderPaid } from '../../../../support/handlers/handlers';
 import { until } from '../../../../support/until';
 import { controlSendTimeout } from '../../../../support/waits';

@@ -332,8 +332,7 @@ SELECT t.*, f.failed
 
 /** Selects the counts of each minute of the last hour, by channel. $1 channels */
 export const lastHourSql = (schema: string): string => `
-SELECT c.channel, c.at, c.succeeded, c.retried, c.failed, to_jsonb(c.delays) AS delays,
-       to_jsonb(c.delivery_times) AS "deliveryTimes", c.due
+SELECT c.channel, c.at, c.succeeded, c.retried, c.failed, to_jsonb(c.delivery_times) AS "deliveryTimes", c.due
   FROM unnest($1::text[]) AS known (channel)
  CROSS JOIN LATERAL (
    SELECT *

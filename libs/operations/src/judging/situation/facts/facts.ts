@@ -10,9 +10,7 @@ export interface MinuteFacts {
   readonly succeeded: number;
   readonly retried: number;
   readonly failed: number;
-  /** A histogram of how long the successful deliveries had waited, with the buckets of `delayBounds`. */
-  readonly delays: readonly number[] | null;
-  /** A histogram of their whole delivery times, with the buckets of `deliveryTimeBounds`. */
+  /** A histogram of the whole delivery times of the successful deliveries, with the buckets of `deliveryTimeBounds`. */
   readonly deliveryTimes?: readonly number[] | null;
   /** Deliveries that were due in this minute, if they were counted. */
   readonly due: number | null;

@@ -1,4 +1,4 @@
-import { delayBounds, deliveryTimeBounds, percentileBoundMs } from '../../../../../monitoring/src';
+import { deliveryTimeBounds, percentileBoundMs } from '../../../../../monitoring/src';
 import { preparedOf } from '../../../../../queue/src';
 import type { Facts, MinuteFacts, RetryFacts } from '../facts/facts';
 import { sumBy } from '../lists';
@@ -20,8 +20,7 @@ export function allClearFinding({ channels, cancelledEmails, retries }: Facts): 
     failed,
     lastHour: {
       delivered,
-      halfWithinMs: medianMs(minutes, 'delays', delayBounds, delivered),
-      medianDeliveryMs: medianMs(minutes, 'deliveryTimes', deliveryTimeBounds, delivered),
+      medianDeliveryMs: medianDeliveryMs(minutes, delivered),
     },
     ...(retries.length > 0 && { retries: retries.map(describeRetries) }),
     ...(cancelledEmails.length > 0 && { advice: cancelledEmails.map(cancelledEmailsAdvice).join('; ') }),
@@ -36,16 +35,13 @@ const cancelledEmailsAdvice = ({ error, count }: Facts['cancelledEmails'][number
   `${countText(count, 'email was', 'emails were')} cancelled in the last 24 hours, because the application had no ${lackedByError[error]}. ` +
   `If email is meant to be on, set it up, and run: nest-deliveries retry --status cancelled --error ${error}`;
 
-/** Returns the upper bound of the bucket that holds the median of the `delivered` messages in one of the histograms. */
-function medianMs(
-  minutes: readonly MinuteFacts[],
-  name: 'delays' | 'deliveryTimes',
-  bounds: readonly number[],
-  delivered: number,
-): number | null {
+/** Returns the upper bound of the bucket that holds the median delivery time of the `delivered` messages. */
+function medianDeliveryMs(minutes: readonly MinuteFacts[], delivered: number): number | null {
   if (delivered === 0) return null;
-  const histogram = bounds.map((_, bucket) => sumBy(minutes, (minute) => minute[name]?.[bucket] ?? 0));
-  return percentileBoundMs(histogram, bounds, 50, delivered);
+  const histogram = deliveryTimeBounds.map((_, bucket) =>
+    sumBy(minutes, (minute) => minute.deliveryTimes?.[bucket] ?? 0),
+  );
+  return percentileBoundMs(histogram, deliveryTimeBounds, 50, delivered);
 }
 
 /** Describes the retries of a channel. `Situations` adds the receiver's real name later. */

@@ -29,9 +29,9 @@ export const phraseAllClear: Phrasing = (situation) => {
 
 const joinSentences = (...sentences: (string | false)[]): string => sentences.filter(Boolean).join(' ');
 
-/** Returns a text such as `, half of them within 5 min`. Situations of earlier releases have only `halfWithinMs`. */
+/** Returns a text such as `, half of them within 5 min`. */
 function speedText({ lastHour }: Situation): string {
-  const { delivered, halfWithinMs, medianDeliveryMs = halfWithinMs } = lastHour!;
+  const { delivered, medianDeliveryMs } = lastHour!;
   if (medianDeliveryMs === null) return '';
   const time = medianDeliveryMs > hourMs ? durationText(medianDeliveryMs) : formatDuration(medianDeliveryMs);
   return `, ${delivered > 1 ? 'half of them ' : ''}within ${time}`;

@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { INestApplicationContext } from '@nestjs/common';
 import fc from 'fast-check';
-import { openTransaction } from 'nest-deliveries';
+import { openTransaction } from '../../../../../../libs/queue/src';
 import type { OpenClient } from '../../../../../support/clients/table';
 import { sendMail } from './emails';
 
