@@ -237,8 +237,6 @@ CREATE TABLE delivery_lanes (
 ) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=500, autovacuum_analyze_scale_factor=0.002);
 -- For workers: the lanes to look at
 CREATE INDEX delivery_lanes_look_idx ON delivery_lanes USING btree (channel, look_at);
--- For forgetting a tenant of webhooks
-CREATE INDEX delivery_lanes_tenant_idx ON delivery_lanes USING btree (tenant) WHERE channel = 'webhooks'::text;
 
 -- Up to 500 deliveries of an operation each. The first `taken` ones were changed, except those in `skipped`
 CREATE TABLE delivery_operation_parts (
@@ -606,6 +604,8 @@ CREATE TABLE schema_migrations (
   version integer NOT NULL,
   name text NOT NULL,
   applied_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
+  -- The oldest release that can run on the tables from this version on. Null if this version has not changed that
+  oldest_release text,
   CONSTRAINT schema_migrations_pkey PRIMARY KEY (version)
 );
 
@@ -1396,44 +1396,6 @@ BEGIN
   -- A locked row is being deleted by clean-up or by another purge, and waiting for it could deadlock.
   DELETE FROM "deliveries".delivery_repeats WHERE ctid = ANY (ARRAY (
     SELECT r.ctid FROM "deliveries".delivery_repeats r WHERE r.channel = of_channel AND r.recipient @> hashed FOR UPDATE SKIP LOCKED));
-END $function$;
-
--- For the recorder: stores one event for handlers, and leases its deliveries if they may run
-CREATE OR REPLACE FUNCTION deliveries.record_leased(token text, event_id text, event_type text, event_payload text, actor text, id_list text, lane_list text, destination_list text, traceparent text, claim_token text, lease_ms text)
- RETURNS text
- LANGUAGE plpgsql
-AS $function$
-DECLARE
-  moment timestamptz := statement_timestamp();
-  event uuid := event_id::uuid;
-  claim uuid := claim_token::uuid;
-  lease_end timestamptz := moment + lease_ms::float8 * interval '1 ms';
-  body jsonb := event_payload::jsonb;
-  ids uuid[] := id_list::uuid[];
-  lanes text[] := lane_list::text[];
-  destinations text[] := destination_list::text[];
-BEGIN
-  IF strpos(coalesce(current_setting('deliveries.open', true), ''), token) = 0 THEN RETURN NULL; END IF;
-  -- First, because this insert decides whether a subscription's trigger runs at the commit.
-  INSERT INTO "deliveries".events (id, type, payload, actor, delivery_ids, occurred_at)
-  VALUES (event, event_type, body, actor, ids, moment);
-  body := coalesce(body, 'null');
-  -- An older snapshot may miss a pause. A role that only records may not write a lease.
-  IF current_setting('transaction_isolation') = 'read committed' AND has_table_privilege('"deliveries".deliveries'::regclass, 'INSERT') THEN
-    IF NOT "deliveries".closed_handlers(event_type) && array_append(lanes, '') THEN
-      -- For few handlers, a loop costs less than one INSERT from the arrays.
-      FOR n IN 1 .. cardinality(ids) LOOP
-        INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, payload, lane, tenant, traceparent, due_at, waiting_since, created_at, claim_token, lease_expires_at, attempts)
-        VALUES (ids[n], event, 'handlers', destinations[n], body, lanes[n], lanes[n], traceparent, moment, moment, moment, claim, lease_end, 1);
-      END LOOP;
-      RETURN concat(pg_current_xact_id(), ' ', (extract(epoch FROM moment) * 1000000)::bigint, ' ', body);
-    END IF;
-  END IF;
-  FOR n IN 1 .. cardinality(ids) LOOP
-    INSERT INTO "deliveries".deliveries (id, event_id, channel, destination, payload, lane, tenant, traceparent, due_at, waiting_since, created_at)
-    VALUES (ids[n], event, 'handlers', destinations[n], body, lanes[n], lanes[n], traceparent, moment, moment, moment);
-  END LOOP;
-  RETURN '[]';
 END $function$;
 
 -- For the recorder: stores one event for handlers, and leases its deliveries if they may run. Skips the check of pauses if checked_in names this database

@@ -55,6 +55,8 @@ import { existingRolesStep } from './0062-existing-roles';
 import { publicRepeatsStep } from './0063-public-repeats';
 import { earlyAttemptsStep } from './0064-early-attempts';
 import { deliveryTimesStep } from './0065-delivery-times';
+import { oldRowsStep } from './0066-old-rows';
+import { oldestReleaseStep } from './0067-oldest-release';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -134,6 +136,8 @@ export const migrationSteps: readonly MigrationStep[] = [
   publicRepeatsStep,
   earlyAttemptsStep,
   deliveryTimesStep,
+  oldRowsStep,
+  oldestReleaseStep,
 ];
 
 /** The schema version that this release requires. */

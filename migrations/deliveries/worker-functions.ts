@@ -1,6 +1,6 @@
 // Behind a pooler, workers of 1.1.0 to 1.4.0 call a function for each frequent statement, which these steps and step 42
-// created. Today's workers don't, so a new database gets none. Those in existing databases stay, because older
-// processes are slower without them.
+// created. Today's workers don't, so a new database gets none. Steps 45 and 67 drop those in existing
+// databases.
 import type { MigrationStep } from './step';
 
 const emptyStep = (version: number, name: string): MigrationStep => ({ version, name, up: () => [] });
@@ -52,11 +52,8 @@ const superseded: string[] = [
 /**
  * Drops those of the named functions that exist. Only a database that an earlier release has migrated has them, and `IF
  * EXISTS` would print a notice for each one in all others. Migrations depend on this text, so it must not change.
- *
- * The drop waits for no caller. A process that still calls one of them runs its statement in a transaction from then
- * on.
  */
-function dropWorkerFunctions(schema: string, names: readonly string[]): string {
+export function dropWorkerFunctions(schema: string, names: readonly string[]): string {
   return `DO $$
 DECLARE superseded regprocedure;
 BEGIN

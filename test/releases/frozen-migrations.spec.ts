@@ -77,6 +77,8 @@ const frozen: string[] = [
   '63 DeliveriesOpenRepeatsToReaders1770076800000 2684ddef084098292a82ff064a4b72ca',
   '64 DeliveriesCountEarlyAttempts1770163200000 2ce657b6aab03d3fb929f2bf0647be1c',
   '65 DeliveriesCountDeliveryTimes1770249600000 825578ee74abe5dcf0772c2c2950b7f4',
+  '66 DeliveriesConvertOldRows1770336000000 fb60a6d2e8217ee5271ceba944c0f6af',
+  '67 DeliveriesRequireRecentProcesses1770422400000 34ed5c9e44074fd7e81d07b1a0400db2',
 ];
 
 it('no migration has changed, and each is frozen', () => {

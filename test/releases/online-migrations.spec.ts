@@ -1,5 +1,5 @@
 import { applyMigrations, currentVersion, type MigrationStep, migrationSteps } from 'nest-deliveries/migrations';
-import { lastBlockingVersion, locksOf } from '../../migrations/deliveries/released-locks';
+import { locksOf } from '../../migrations/deliveries/released-locks';
 import type { TestDatabase } from '../support/test-database';
 import { restore } from './support/fixture';
 
@@ -12,6 +12,9 @@ const small = [
   'webhook_namespaces',
   'webhook_places',
 ];
+
+/** The steps that convert stored rows. They may read growing tables, and must lock none. */
+const conversions = [66];
 
 /** The modes that wait for writers or for a vacuum, weakest first. */
 const modes = {
@@ -84,7 +87,10 @@ it.each(migrationSteps.slice(4).map((step) => [step.version, step] as const))(
       { needed: boolean },
     ];
     const locks = needed ? declared : {};
-    expect(await effectsOf(step)).toEqual({ locks, reads: version > lastBlockingVersion ? [] : reads.toSorted() });
+    const expected = conversions.includes(version)
+      ? { locks: {}, reads: expect.any(Array) }
+      : { locks, reads: reads.toSorted() };
+    expect(await effectsOf(step)).toEqual(expected);
   },
 );
 

@@ -30,6 +30,7 @@ describe.each(startingPoints)('a database of $name', ({ name, release, prepare }
   async function expectDrainedOnce(): Promise<void> {
     const contents = await old.contents();
     if (drained.has(contents)) return;
+    await old.expectEachOpens();
     await old.start();
     await old.expectDrained();
     drained.add(contents);

@@ -23,7 +23,7 @@ import {
   withStudio,
 } from '../../support/releases/checkout';
 import { fixedOrigin } from './fixed-origin';
-import { type Expected, type Fixture, fixtureFile, type Message, readRows } from './fixture';
+import { type Expected, fixtureFile, type Message, readRows, writeFixture } from './fixture';
 import { startReceiver } from './receiver';
 import { apiOf } from './release-api';
 import { channelOf, keyringOf, namespaceSecrets, Notes, type Shop, startShop } from './shop';
@@ -291,17 +291,13 @@ async function main(): Promise<void> {
                 WHERE lane IN ('held', 'minibar') AND look_at < now() + interval '10 min'`);
 
   const rows = await readRows({ query });
-  // Keeps the machine's name out of the fixture.
-  for (const row of rows.delivery_processes ?? []) row.host = 'shop-1';
   assert.deepEqual(
     Object.keys(rows).filter((table) => rows[table]!.length === 0 && !alwaysEmpty.includes(table)),
     [],
     'Every table needs rows.',
   );
-  const fixture: Fixture = { madeAt: new Date().toISOString(), logoutAlg: api.logoutAlg, ...expected, rows };
   writeFileSync(fixtureFile(release, 'sql'), schema);
-  // One row per line.
-  writeFileSync(fixtureFile(release, 'json'), `${JSON.stringify(fixture).replaceAll(/(?<=\[|},){"/g, '\n{"')}\n`);
+  writeFixture(release, { logoutAlg: api.logoutAlg, ...expected, rows });
   process.exit(0);
 }
 

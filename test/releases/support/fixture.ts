@@ -1,6 +1,8 @@
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
+import { type SmallFixture, smallFixtures } from '../old-rows/fixtures';
 import type { Note } from './back-office';
 import type { Release } from '../../support/releases/checkout';
 
@@ -59,17 +61,29 @@ export interface Fixture extends Expected {
   readonly rows: Rows;
 }
 
-export const fixtureFile = (release: Release, extension: 'json' | 'sql'): string =>
-  join(__dirname, '..', 'fixtures', `${release}.${extension}`);
+export type FixtureName = Release | SmallFixture;
 
-export const readFixture = (release: Release): Fixture =>
-  JSON.parse(readFileSync(fixtureFile(release, 'json'), 'utf8'));
+/** The release that has written a fixture. */
+export const releaseOf = (name: FixtureName): Release => smallFixtures[name as SmallFixture] ?? name;
 
-/** Creates the database of a release, as if the release had filled it just now and on this server. */
-export async function restore(release: Release): Promise<TestDatabase> {
-  const { rows, madeAt } = readFixture(release);
+export const fixtureFile = (name: FixtureName, extension: 'json' | 'sql'): string =>
+  join(__dirname, '..', 'fixtures', `${name}.${extension}`);
+
+export const readFixture = (name: FixtureName): Fixture => JSON.parse(readFileSync(fixtureFile(name, 'json'), 'utf8'));
+
+export function writeFixture(name: FixtureName, contents: Omit<Fixture, 'madeAt'>): void {
+  const json = JSON.stringify({ madeAt: new Date().toISOString(), ...contents });
+  // Keeps the machine's name out of the fixture.
+  const anonymous = json.replaceAll(new RegExp(`(?<="(host|run_process)":")${hostname()}`, 'g'), 'shop-1');
+  // One row per line.
+  writeFileSync(fixtureFile(name, 'json'), `${anonymous.replaceAll(/(?<=\[|},){"/g, '\n{"')}\n`);
+}
+
+/** Creates the database of a fixture, as if its release had filled it just now and on this server. */
+export async function restore(name: FixtureName): Promise<TestDatabase> {
+  const { rows, madeAt } = readFixture(name);
   const database = await createTestDatabase({ empty: true });
-  await database.query(readFileSync(fixtureFile(release, 'sql'), 'utf8'));
+  await database.query(readFileSync(fixtureFile(releaseOf(name), 'sql'), 'utf8'));
   await database.query('TRUNCATE deliveries.schema_migrations');
   // They would write the streaks of failures a second time.
   await database.query('ALTER TABLE deliveries.delivery_attempts DISABLE TRIGGER USER');

@@ -1,4 +1,5 @@
 import { type DeliveriesOptions, succeeded } from 'nest-deliveries';
+import { Webhooks } from 'nest-deliveries/webhooks';
 import { generateKeyPairSync } from 'node:crypto';
 import { startMailSink } from '../../support/mail-sink';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
@@ -137,7 +138,7 @@ export async function installationOf(release: Release, template?: TestDatabase) 
     async expectWhole(): Promise<void> {
       expect(await describeSchema(database)).toEqual(await (newestSchema ??= describeNewest()));
       const rows = await readRows(database);
-      const { schema_migrations: _, ...tables } = release === '0.1.0' ? converted(rowsBefore) : rowsBefore;
+      const { schema_migrations: _, ...tables } = afterStep66(release === '0.1.0' ? converted(rowsBefore) : rowsBefore);
       for (const [table, before] of Object.entries(tables)) {
         // Later migrations may add columns.
         const columns = Object.keys(before[0] ?? {});
@@ -146,6 +147,23 @@ export async function installationOf(release: Release, template?: TestDatabase) 
         );
         expect({ [table]: sorted(after) }).toEqual({ [table]: sorted(before) });
       }
+    },
+
+    /** Operators can read each stored delivery, and a customer can read the message of each webhook. */
+    async expectEachOpens(): Promise<void> {
+      const { operations, module } = await start({ workers: 0 });
+      for (const { id } of fixture.rows.deliveries!) expect(await operations.show(id)).toMatchObject({ id });
+      const webhooks = await database.query<{ tenant: string; message: string }>(
+        `SELECT tenant, 'msg_' || replace(payload->>'message', '-', '') AS message
+         FROM deliveries.deliveries WHERE channel = 'webhooks'`,
+      );
+      expect(webhooks).not.toEqual([]);
+      for (const { tenant, message } of webhooks) {
+        const open = async () => (await module.get(Webhooks).of(tenant).message(message)).body;
+        // The messages of 0.1.0 are converted after the start.
+        expect(JSON.parse(await until(`${message} opens`, open))).toBeInstanceOf(Object);
+      }
+      await stop();
     },
 
     /**
@@ -203,6 +221,12 @@ export async function installationOf(release: Release, template?: TestDatabase) 
   };
 }
 
+/** Of the rows that this step converts, the large fixtures have only holds that name a tenant. */
+const afterStep66 = (rows: Rows): Rows => ({
+  ...rows,
+  delivery_lanes: rows.delivery_lanes!.map((row) => ({ ...row, tenant: '' })),
+});
+
 /** The rows of 0.1.0 as later tables hold them. */
 function converted({
   deliveries,
@@ -211,7 +235,6 @@ function converted({
   webhook_namespaces,
   ...same
 }: Rows): Rows {
-  const tenantOf = (lane: string): string => webhook_endpoints!.find(({ id }) => id === lane)?.tenant ?? lane;
   const toEndpoints = deliveries!.filter(({ channel }) => channel === 'webhooks');
   return {
     ...same,
@@ -227,7 +250,6 @@ function converted({
       .map(({ channel, lane, since, until: end }) => ({
         channel,
         lane,
-        tenant: tenantOf(lane),
         held_since: since,
         held_until: end,
       })),

@@ -18,15 +18,12 @@ const descriptions = [
   `SELECT concat_ws(' ', pg_get_triggerdef(t.oid), tgenabled)
      FROM pg_trigger t JOIN pg_class c ON c.oid = tgrelid WHERE relnamespace = $1::regnamespace AND NOT tgisinternal`,
   `SELECT concat_ws(' ', pg_get_functiondef(oid), obj_description(oid, 'pg_proc'))
-     FROM pg_proc WHERE pronamespace = $1::regnamespace AND proname !~ '^worker_.+_[0-9a-f]{8}$'`,
+     FROM pg_proc WHERE pronamespace = $1::regnamespace`,
   `SELECT pg_get_viewdef(oid) FROM pg_class WHERE relnamespace = $1::regnamespace AND relkind IN ('v', 'm')`,
   `SELECT concat_ws(' ', 'type', typname, typtype) FROM pg_type WHERE typnamespace = $1::regnamespace`,
 ];
 
-/**
- * Everything that is defined in a schema, apart from the order of columns, and from the worker functions that 1.1.0 to
- * 1.4.0 have left behind. `worker-functions.slow.spec.ts` checks those.
- */
+/** Everything that is defined in a schema, apart from the order of columns. */
 export async function describeSchema(database: Pick<TestDatabase, 'query'>, schema = 'deliveries'): Promise<string[]> {
   const text = `SELECT line FROM (${descriptions.join(' UNION ALL ')}) AS objects (line)`;
   return (await database.query<{ line: string }>(text, [schema])).map(({ line }) => line).toSorted();
