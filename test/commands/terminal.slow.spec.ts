@@ -93,12 +93,10 @@ describe('list and story', () => {
     expect(await shown(80, 'list --status failed --json')).toBe(await piped('list --status failed --json'));
   });
 
-  it('story names the built-in handler of emails only to a pipe', async () => {
-    expect(await shown(120, 'story ord_1')).toMatch(
-      / {2}Queued email \(reset\)\n +Email: To the mail server +failed .*\n.* Recorded Failure of a queued email\n/,
-    );
-    expect(await piped('story ord_1')).toMatch(
-      /Recorded Queued email \(reset\)\n +Email: email-queue +failed .*\n.* Failure of a queued email by email-queue\n/,
-    );
+  it('story has the same words for a terminal and a pipe', async () => {
+    const words =
+      / {2}Queued email \(reset\)\n +Email: To the mail server +failed .*\n.* Recorded Failure of a queued email\n/;
+    expect(await shown(120, 'story ord_1')).toMatch(words);
+    expect(await piped('story ord_1')).toMatch(words);
   });
 });

@@ -132,13 +132,13 @@ describe('handlers', () => {
     expect(await queriesOf(100)).toEqual(one);
   });
 
-  it('add no channel and no metric to an application that has none', async () => {
+  it('add no channel and no series to an application that has none', async () => {
     // It would export the backlog of other applications' handlers.
     await fixture.database.truncate('deliveries.delivery_handlers, deliveries.delivery_processes');
     const registry = new Registry();
     const app = await start([], { metrics: { registry } });
     expect(app.workers.pulses()).toEqual([]);
-    expect(await registry.metrics()).not.toContain('deliveries_handler');
+    expect(await registry.metrics()).not.toMatch(/^deliveries_handler/m);
   });
 });
 

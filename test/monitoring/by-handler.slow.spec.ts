@@ -302,11 +302,9 @@ it('counts the backlog of handlers from indexes alone', async () => {
   expect(byHandler(await scrape(app), 'due')).toEqual({ crm: 5_000, ledger: 5_000 });
 });
 
-it('leaves a name to the application if it has its own metric by handler', async () => {
+it("fails at startup if the application has a metric with the name of a handlers' metric", async () => {
   const registry = new Registry();
   const own = new Gauge({ name: 'deliveries_handler_due', help: 'Counted by hand', registers: [registry] });
-  const app = await start([handlerOf(orderPaid, { name: 'crm' })], { metrics: { registry } });
-  expect(byHandler(await scrape(app), 'pending')).toEqual({ crm: 0 });
-  await app.close();
+  await expect(start([], { metrics: { registry } })).rejects.toThrow('has a metric named "deliveries_handler_due"');
   expect(registry.getMetricsAsArray()).toEqual([own]);
 });

@@ -1,4 +1,3 @@
-import { Logger } from '@nestjs/common';
 import * as successor from '@prometheus-io/client';
 import { DeliveriesMetrics, type DeliveriesOptions } from 'nest-deliveries';
 import { handlerOf, orderPaid, useHandlers } from '../support/handlers/handlers';
@@ -49,24 +48,18 @@ it('beside prom-client, the metrics stay in the registry of prom-client', async 
   expect(successor.register.getMetricsAsArray()).toEqual([]);
 });
 
-describe('an application that never asked for metrics still starts', () => {
-  it('if it has a metric with one of our names, which it keeps', async () => {
-    uninstallPromClient();
-    const own = new successor.Gauge({ name: 'deliveries_pending', help: 'Parcels' });
-    await handleOneEvent();
-    expect(successor.register.getSingleMetric('deliveries_pending')).toBe(own);
-    expect(await successor.register.metrics()).toContain(succeededOnce);
-    expect(jest.spyOn(Logger.prototype, 'warn').mock.calls.flat()).toContainEqual(
-      expect.stringContaining('has a metric named "deliveries_pending" already'),
-    );
-  });
+it('fails at startup if the application has a metric with one of our names, which it keeps', async () => {
+  uninstallPromClient();
+  const own = new successor.Gauge({ name: 'deliveries_pending', help: 'Parcels' });
+  await expect(handleOneEvent()).rejects.toThrow('has a metric named "deliveries_pending" already');
+  expect(successor.register.getMetricsAsArray()).toEqual([own]);
+});
 
-  it('if the package fails to load', async () => {
-    const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => {});
-    fixture.onCleanup(() => emitWarning.mockRestore());
-    uninstallPromClient();
-    failToLoad('@prometheus-io/client', new SyntaxError('Unexpected token'));
-    expect((await handleOneEvent()).registry).toBeUndefined();
-    expect(emitWarning.mock.calls).toEqual([[expect.stringMatching(/@prometheus-io\/client.*Unexpected token/)]]);
-  });
+it('an application that never asked for metrics still starts if the package fails to load', async () => {
+  const emitWarning = jest.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  fixture.onCleanup(() => emitWarning.mockRestore());
+  uninstallPromClient();
+  failToLoad('@prometheus-io/client', new SyntaxError('Unexpected token'));
+  expect((await handleOneEvent()).registry).toBeUndefined();
+  expect(emitWarning.mock.calls).toEqual([[expect.stringMatching(/@prometheus-io\/client.*Unexpected token/)]]);
 });

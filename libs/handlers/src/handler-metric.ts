@@ -1,11 +1,5 @@
 import type { MetricDefinition } from '../../monitoring/src';
-import {
-  type EndedSend,
-  handlersChannel,
-  inboxSenderOf,
-  type LocalHandler,
-  type SendSubscriber,
-} from '../../queue/src';
+import { type EndedSend, inboxSenderOf, type LocalHandler, type SendSubscriber } from '../../queue/src';
 
 /** A handler's numbers of attempts, by outcome. */
 type OutcomeCounts = Record<EndedSend['outcome'], number>;
@@ -24,11 +18,6 @@ export class HandlerMetric implements SendSubscriber, MetricDefinition {
   readonly type = 'counter';
   readonly aggregator = 'sum';
   /**
-   * Whether a clash of names only leaves this metric out. An application with only email handlers may use the name,
-   * because it had no such metric up to 1.2.0.
-   */
-  readonly isOptional: boolean;
-  /**
    * The attempts of each handler, by channel and then by name, since a handler and an email handler may have the same
    * name.
    */
@@ -38,7 +27,6 @@ export class HandlerMetric implements SendSubscriber, MetricDefinition {
   private readonly entries: { readonly handler: LocalHandler; readonly counts: OutcomeCounts }[] = [];
 
   constructor(handlers: readonly LocalHandler[]) {
-    this.isOptional = handlers.every(({ channel }) => channel !== handlersChannel);
     for (const handler of handlers) {
       const { channel, name } = handler;
       const counts: OutcomeCounts = { succeeded: 0, retried: 0, failed: 0 };

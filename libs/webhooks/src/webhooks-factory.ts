@@ -27,7 +27,6 @@ import { IdempotentCalls } from './endpoints/tenant/repeats';
 import { cleanerToken, httpToken, operationsToken, optionsToken, recorderToken } from './core/tokens';
 import { Webhooks } from './endpoints/tenant/webhooks';
 import { requireKeyring, type ResolvedWebhooksOptions } from './webhooks.options';
-import { defaultDisableAfterMs } from './endpoints/endpoint/health';
 
 /** Creates `Webhooks`. Nest can't call that constructor itself, because the catalogue is checked asynchronously. */
 @Injectable()
@@ -56,7 +55,7 @@ export class WebhooksFactory {
     for (const step of messageCleanUpSteps(seam.schema, endpoints.keep)) this.cleaner.add(step);
 
     const keyring = requireKeyring(options.keyring, 'endpoints');
-    const disableAfterMs = endpoints.disableAfter ?? defaultDisableAfterMs;
+    const disableAfterMs = endpoints.disableAfter;
     const typeNames = new Set(Object.keys(eventTypes));
     const messageRules = { eventTypes: typeNames, maxSize: endpoints.maxMessageSize };
     const publisher = new Publisher(seam, this.recorder, channelClass, keyring, messageRules);

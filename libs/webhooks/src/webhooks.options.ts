@@ -66,8 +66,8 @@ const endpointOptionRules = {
   responses: byDefault(false, flag),
   /** Ports that endpoints may use. */
   ports: byDefault([443, 8443], listOf(count(1, 65_535), 100)),
-  /** How long an endpoint may fail without a success before it is disabled: 5 to 3,650 days. Default: five days. */
-  disableAfter: duration('5d', '3650d'),
+  /** How long an endpoint may fail without a success before it is disabled: 5 to 3,650 days. */
+  disableAfter: byDefault('5d', duration('5d', '3650d')),
   /**
    * Your own bodies, signatures and filters, by name: `{ acme: { filter, body, headers } }`. An endpoint can have one
    * of them.

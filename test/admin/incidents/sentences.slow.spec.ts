@@ -8,7 +8,6 @@ import { changeAll } from '../../support/change-all';
 import { countRoundTrips } from '../../support/database/round-trips';
 import { record, useApp } from '../../support/fixture';
 import { commandsOn } from '../../support/operators/commands-on';
-import { inTerminal } from '../../support/operators/in-terminal';
 import { ServedPage } from '../../support/operators/served-page';
 import { until } from '../../support/until';
 import { accountCreated, Incident } from './support/incident';
@@ -66,12 +65,10 @@ describe('the story of a delivery that has succeeded', () => {
 
     expect((await incident.open(`search?q=${late}`)).text).toMatch(words);
     expect((await incident.open(`search?q=${prompt}`)).text).toMatch(/ crm Handler Succeeded$/);
-    expect((await inTerminal(120, () => command('story', late!))).stdout).toMatch(words);
-    // Scripts parse the table.
     const { stdout, stderr } = await command('story', late!);
-    expect(stdout).toMatch(/^TIME .*\n.* Recorded account_created\n +Handler: crm +succeeded +[\w-]{36}\n$/);
-    expect(stderr).toMatch(words);
-    expect((await command('story', prompt!)).stderr).toBe('');
+    expect(stdout).toMatch(/^TIME .*\n.* Recorded account_created\n +Handler: crm +succeeded +[\w-]{36}\n/);
+    expect([stdout, stderr]).toEqual([expect.stringMatching(words), '']);
+    expect((await command('story', prompt!)).stdout).not.toContain('Succeeded at');
   });
 
   it('reads the errors of all its deliveries in one statement', async () => {
@@ -106,10 +103,10 @@ describe('the story of a delivery that has succeeded', () => {
     fixture.onCleanup(() => database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
     const url = Object.assign(new URL(database.url), { username: role, password: 'secret' }).href;
 
-    const { code, stderr } = await commandsOn({ database: { url } })('story', id!);
+    const { code, stdout } = await commandsOn({ database: { url } })('story', id!);
 
     expect(code).toBe(0);
-    expect(stderr).toMatch(/Succeeded at .*, after 2 failed attempts\. Delivery time: 4 min/);
+    expect(stdout).toMatch(/Succeeded at .*, after 2 failed attempts\. Delivery time: 4 min/);
   });
 });
 

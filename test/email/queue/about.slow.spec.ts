@@ -49,7 +49,9 @@ describe('an email with about', () => {
     expect(entries.slice(0, 2).map(({ subject }) => subject)).toEqual(['acc_1', 'acc_1']);
     const { deliveries } = await operations.list({ handler: 'email-queue' });
     expect(deliveries.map(({ subject }) => subject)).toEqual(['acc_2', 'acc_1']);
-    expect((await runCommand(['story', 'acc_1'], database.url)).stdout).toMatch(/Queued email[^]*email-queue.*failed/);
+    expect((await runCommand(['story', 'acc_1'], database.url)).stdout).toMatch(
+      /Queued email[^]*To the mail server.*failed/,
+    );
   });
 
   it('stays in the story of the event whose handler has queued it', async () => {

@@ -18,7 +18,7 @@ import {
 import { wasReplaced } from '../../../queue/src';
 import type { OneArgument } from '../base/command';
 import { OperationsCommand } from '../base/operations-command';
-import { isTerminal, print, printJson, printLines, printNote, printTable } from '../output';
+import { print, printJson, printLines, printTable } from '../output';
 import type { Flags } from '../base/flags';
 import { jsonFlag } from '../base/shared-flags';
 
@@ -53,8 +53,7 @@ export const addressLimitNote = (text: string): string =>
 export function printStory(story: Story): void {
   const rows = story.entries.flatMap((entry) => storyEntryRows(entry, story));
   printTable(['TIME', 'WHAT', 'STATUS', 'ERROR', 'ID'], rows, 80);
-  // Scripts parse what goes to a file or pipe, so they get these lines on standard error.
-  for (const line of story.entries.flatMap(lateSuccessLines)) (isTerminal() ? printLines : printNote)(line);
+  printLines(...story.entries.flatMap(lateSuccessLines));
   printLines(...new Set(storyDeliveries(story).flatMap(emailErrorLines)));
   for (const entry of story.entries.filter((each) => statusCountLabels(each).length > 0)) {
     print(`The rest with the command list and --event-id ${entry.id}\n`);
@@ -89,8 +88,7 @@ export function deliveryStatusLabel(delivery: MessageDelivery): string {
 
 /** Returns the table rows for one entry of a timeline: its heading, its deliveries, and the counts of further ones. */
 function storyEntryRows(entry: StoryEntry, story: Story): unknown[][] {
-  const audience = isTerminal() ? 'people' : 'scripts';
-  const { verb, title, origin, note } = entryHeading(entry, story, audience);
+  const { verb, title, origin, note } = entryHeading(entry, story);
   const unlisted = unlistedDeliveriesText(entry);
   const counts = statusCountLabels(entry).map(({ words }, index) => [
     '',
@@ -100,7 +98,7 @@ function storyEntryRows(entry: StoryEntry, story: Story): unknown[][] {
     '',
   ]);
   const deliveries = entry.deliveries.map((each) => {
-    const { name, channel } = recipientLabels(each, audience);
+    const { name, channel } = recipientLabels(each);
     const error = each.replacedBy ? '' : (each.lastError ?? '');
     return ['', `  ${channel}: ${name}`, deliveryStatusLabel(each), error, each.isDeleted ? '(deleted)' : each.id];
   });

@@ -160,8 +160,6 @@ export class QueueCounter implements BeforeApplicationShutdown {
    * @internal
    */
   handlers: readonly HandlerCount[] = [];
-  /** Called after each count that has found handlers. @internal */
-  onHandlers: (() => void) | undefined;
   /**
    * The queue's database name and id, for `deliveries_queue_info`. A failed read keeps the last value, so that alerts
    * about the database name their queue.
@@ -264,7 +262,6 @@ export class QueueCounter implements BeforeApplicationShutdown {
     this.oldestTransaction = server?.age;
     this.backlogs = backlogs;
     this.handlers = handlers;
-    if (handlers.length > 0) this.onHandlers?.();
     this.stuck = { channels: channelsWithPending(counts), rows: stuck };
     this.receivers = new Map(
       gauges?.channels.map(({ channel, failingLanes, ...count }) => {

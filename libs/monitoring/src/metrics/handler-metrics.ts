@@ -18,7 +18,6 @@ export const handlerMetrics: readonly MetricDefinition[] = [
     help: 'Duration of attempts, by handler.',
     type: 'histogram',
     aggregator: 'sum',
-    isOptional: true,
     read: ({ runs }) =>
       runs
         .all()
@@ -77,7 +76,6 @@ function handlerGauge(
     help: `${help} Use the maximum.`,
     type: 'gauge',
     aggregator: 'max',
-    isOptional: true,
     read: (source) =>
       source.counter.handlers.flatMap((count) => {
         const { channel, handler, isInUse, pending } = count;

@@ -44,11 +44,6 @@ export interface MetricDefinition {
   readonly read: (source: MetricsSource) => Sample[];
   /** Changes the samples after those of all applications with the same registry are merged. */
   readonly combine?: (samples: Sample[]) => Sample[];
-  /**
-   * Whether the metric is left out if the registry has another one with its name, instead of failing the startup. Set
-   * it for every new metric, since applications that work today may use its name.
-   */
-  readonly isOptional?: boolean;
 }
 
 /**

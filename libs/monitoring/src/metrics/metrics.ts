@@ -1,7 +1,6 @@
 import type * as PromClient from 'prom-client';
 import type { Metric, Registry } from 'prom-client';
 import { Injectable, type OnApplicationBootstrap, type OnApplicationShutdown, type OnModuleInit } from '@nestjs/common';
-import { DeliveriesLogger } from '../../../options/src';
 import {
   AttemptObserver,
   AttemptTally,
@@ -92,15 +91,9 @@ class SharedMetric {
 /**
  * Adds a source to a metric, and registers the metric if this is its first source.
  *
- * @throws DeliveriesOptionsError if the registry has another metric with the same name, unless this one is optional
+ * @throws DeliveriesOptionsError if the registry has another metric with the same name
  */
-function addSource(
-  registry: Registry,
-  definition: MetricDefinition,
-  prefix: string,
-  source: MetricsSource,
-  isOptional: boolean,
-): void {
+function addSource(registry: Registry, definition: MetricDefinition, prefix: string, source: MetricsSource): void {
   const name = prefix + definition.name;
   const metrics = metricsByRegistry.get(registry) ?? new Map<string, SharedMetric>();
   metricsByRegistry.set(registry, metrics);
@@ -108,10 +101,9 @@ function addSource(
   // `registry.clear()` may have removed the metric.
   if (!metric || registry.getSingleMetric(name) !== (metric as unknown)) {
     if (registry.getSingleMetric(name)) {
-      const problem = `DeliveriesModule: metrics.registry has a metric named "${name}" already, which does not belong to this module. Set metrics.prefix, or rename the other metric.`;
-      if (!isOptional) throw new DeliveriesOptionsError(problem);
-      new DeliveriesLogger().warn(`${problem} Until then, the module leaves out its own.`);
-      return;
+      throw new DeliveriesOptionsError(
+        `DeliveriesModule: metrics.registry has a metric named "${name}" already, which does not belong to this module. Set metrics.prefix, or rename the other metric.`,
+      );
     }
     metric = new SharedMetric(definition, name);
     metrics.set(name, metric);
@@ -139,8 +131,6 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
 
   /** The registry that holds the metrics, or `undefined` if metrics are off. */
   readonly registry: PromClient.Registry | undefined;
-  /** Whether a metric of the application with the same name causes a warning instead of an error. */
-  private readonly yieldsNames: boolean;
   private readonly prefix: string;
   /** This module's services, from which the metrics read their values. */
   private readonly source: MetricsSource;
@@ -157,9 +147,7 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
     private readonly handlers: KnownHandlers,
   ) {
     const { metrics } = queue.options;
-    const selected = selectRegistry(metrics);
-    this.registry = selected?.registry;
-    this.yieldsNames = selected?.yieldsNames ?? false;
+    this.registry = selectRegistry(metrics);
     this.prefix = metrics ? (metrics.prefix ?? '') : '';
     this.source = { queue, channels, tally, observer, counter, workers, cleaner, wakeUps, runs: new HandlerRuns() };
   }
@@ -172,23 +160,13 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
   onModuleInit(): void {
     if (!this.registry) return;
     try {
-      for (const definition of metricDefinitions) this.add(definition);
+      for (const definition of [...metricDefinitions, ...handlerMetrics]) this.add(definition);
     } catch (error) {
       // Remove the metrics added so far, so that the application can be started again.
       this.onApplicationShutdown();
       throw error;
     }
-    if (this.handlers.local.length > 0) this.addHandlerMetrics();
-    else this.counter.onHandlers = () => this.addHandlerMetrics();
-  }
-
-  /**
-   * Registers the metrics per handler. An application without handlers only gets them if another one on its queue has
-   * some.
-   */
-  private addHandlerMetrics(): void {
-    this.counter.onHandlers = undefined;
-    for (const definition of handlerMetrics) this.add(definition);
+    if (this.handlers.local.length === 0) return;
     const { observer, runs } = this.source;
     for (const handler of this.handlers.local) runs.track(handler);
     observer.subscribe(runs);
@@ -198,19 +176,14 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
    * Registers a metric of another library.
    *
    * @returns false if metrics are off
+   * @throws DeliveriesOptionsError if the registry has another metric with the same name
    * @internal
    */
   add(definition: MetricDefinition): boolean {
     const { registry } = this;
     if (!registry) return false;
-    const isOptional = this.yieldsNames || definition.isOptional === true;
-    const register = (): void => {
-      addSource(registry, definition, this.prefix, this.source, isOptional);
-      this.registered.push(definition);
-    };
-    // The application's startup hooks may still register a metric with that name.
-    if (isOptional) this.queue.start.afterwards(register);
-    else register();
+    addSource(registry, definition, this.prefix, this.source);
+    this.registered.push(definition);
     return true;
   }
 
@@ -222,7 +195,6 @@ export class DeliveriesMetrics implements OnModuleInit, OnApplicationBootstrap, 
   /** Removes this application's metrics from the registry. */
   onApplicationShutdown(): void {
     if (!this.registry) return;
-    this.counter.onHandlers = undefined;
     for (const definition of this.registered.splice(0)) {
       removeSource(this.registry, definition, this.prefix, this.source);
     }

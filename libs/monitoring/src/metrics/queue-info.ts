@@ -9,7 +9,6 @@ export const queueInfo: MetricDefinition = {
   help: 'Always 1. Its labels name the queue of this process, and are the same in all processes of that queue.',
   type: 'gauge',
   aggregator: 'max',
-  isOptional: true,
   read: ({ counter: { identity }, queue: { options } }) => {
     if (!identity) return [];
     const inSchema = options.schema === 'deliveries' ? '' : `.${options.schema}`;

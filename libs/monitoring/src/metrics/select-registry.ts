@@ -2,30 +2,22 @@ import type * as PromClient from 'prom-client';
 import { continueWithoutPackage, installAdvice } from '../../../options/src';
 import { DeliveriesOptionsError, type MetricsOptions } from '../../../queue/src';
 
-/** The registry that gets the metrics. */
-interface SelectedRegistry {
-  readonly registry: PromClient.Registry;
-  /** Whether the application's own metrics keep their names, so that a clash doesn't stop the start. */
-  readonly yieldsNames?: boolean;
-}
-
 /**
  * Returns the registry that the option `metrics` selects, or `undefined` if metrics are off.
  *
  * @param options `undefined` for the default: the global registry of prom-client, or else of its successor
  * @throws DeliveriesOptionsError if metrics are configured but neither package is installed
  */
-export function selectRegistry(options: MetricsOptions | false | undefined): SelectedRegistry | undefined {
+export function selectRegistry(options: MetricsOptions | false | undefined): PromClient.Registry | undefined {
   if (options === false) return undefined;
-  if (options?.registry) return { registry: options.registry };
+  if (options?.registry) return options.registry;
   try {
     // Not `import()`: in compiled code, Jest supports it only with `--experimental-vm-modules`.
-    return { registry: (require('prom-client') as typeof PromClient).register };
+    return (require('prom-client') as typeof PromClient).register;
   } catch (error) {
     const advice = installAdvice('prom-client', error);
     const registry = findRegistryOfSuccessor();
-    // Applications with only the successor have run without our metrics, and may have used their names.
-    if (registry) return { registry, yieldsNames: options === undefined };
+    if (registry) return registry;
     if (options === undefined) return continueWithoutPackage('prom-client', error);
     throw new DeliveriesOptionsError(
       `DeliveriesModule: metrics needs prom-client, which is not installed. ${advice}, or set metrics: false.`,

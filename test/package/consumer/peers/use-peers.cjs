@@ -1,7 +1,7 @@
 // Uses each optional peer once: sends an email, counts it in prom-client, and sends a logout token.
 // Prints the metrics and the token.
 const { generateKeyPairSync } = require('node:crypto');
-const { once } = require('node:events');
+const events = require('node:events');
 const { createServer } = require('node:http');
 const { text } = require('node:stream/consumers');
 const { setTimeout: sleep } = require('node:timers/promises');
@@ -69,7 +69,7 @@ async function main() {
   await client.query('BEGIN');
   await app.get(DeliveryRecorder).record(client, { type: 'account_created', payload: { address: 'ada@example.com' } });
   await app.get(DeliveryRecorder).record(client, sessionRevoked({ sub: 'ada', sid: '1' }));
-  const arrived = once(relyingParty, 'request');
+  const arrived = events.once(relyingParty, 'request');
   await client.query('COMMIT');
   await client.end();
   const [request, response] = await arrived;

@@ -26,9 +26,6 @@ const channelLabels = new Map([
 
 const uuidPattern = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/i;
 
-/** Who reads a story (timeline). Scripts get the words that every release has printed to a file or pipe. */
-type Audience = 'people' | 'scripts';
-
 /** Whether the built-in handler of `EmailQueue` sends this delivery. */
 const isQueuedEmail = ({ receiver, destination }: MessageDelivery): boolean =>
   receiver.channel === emailHandlersChannel && handlerNameOf(destination ?? '') === queuedEmailHandler;
@@ -37,14 +34,11 @@ const isQueuedEmail = ({ receiver, destination }: MessageDelivery): boolean =>
  * Returns the labels of a delivery in a story (timeline): who gets it, and through which channel. A handler is shown by
  * its name, without the event that it listens to.
  */
-export function recipientLabels(
-  delivery: MessageDelivery,
-  audience: Audience = 'people',
-): { name: string; channel: string } {
+export function recipientLabels(delivery: MessageDelivery): { name: string; channel: string } {
   const { receiver, destination } = delivery;
   const { channel, lane, name } = receiver;
   const channelLabel = channelLabels.get(channel) ?? channel;
-  if (audience === 'people' && isQueuedEmail(delivery)) return { name: 'To the mail server', channel: channelLabel };
+  if (isQueuedEmail(delivery)) return { name: 'To the mail server', channel: channelLabel };
   const handler = handlerChannels.includes(channel) ? (lane ?? (destination && handlerNameOf(destination))) : undefined;
   // A UUID tells the reader of a story nothing. The delivery's own page has it.
   const label = emailChannels.has(channel) && uuidPattern.test(destination ?? '') ? 'To an account' : destination;
@@ -67,13 +61,12 @@ const entryVerbs: Readonly<Record<StoryEntry['kind'], string>> = {
 export function entryHeading(
   { kind, title, label, sender, causedBy, key, subject }: StoryEntry,
   story: Story,
-  audience: Audience = 'people',
 ): { verb: string; title: string | null; origin: string | null; note: string | null } {
   const cause = causedBy === null ? undefined : storyDeliveries(story).find(({ id }) => id === causedBy);
-  const by = cause ? causeLabel(cause, audience) : causedBy && 'by a handler';
+  const by = cause ? causeLabel(cause) : causedBy && 'by a handler';
   const note = kind === 'received' ? key : subject;
   const action =
-    audience === 'people' && kind === 'recorded' && title === queuedEmailType
+    kind === 'recorded' && title === queuedEmailType
       ? { verb: 'Queued', title: label ? `email (${label})` : 'email' }
       : { verb: entryVerbs[kind], title: emailEventTitle(title, label) ?? title };
   return {
@@ -87,9 +80,8 @@ export function entryHeading(
  * Names the delivery that has caused a timeline entry. A webhook or a queued email records nothing itself: the entry
  * follows from its outcome, and the title of an email's reaction already names that outcome.
  */
-function causeLabel(cause: MessageDelivery, audience: Audience): string | null {
-  const { name } = recipientLabels(cause, audience);
-  if (audience === 'scripts') return `by ${name}`;
+function causeLabel(cause: MessageDelivery): string | null {
+  const { name } = recipientLabels(cause);
   if (isQueuedEmail(cause)) return null;
   return cause.receiver.channel === webhooksChannel ? `after the webhook to ${name}` : `by ${name}`;
 }

@@ -82,23 +82,11 @@ export function verifyStandard(
   let valid = false;
   // Check every pair, even after a match, so that the timing doesn't reveal which one matched.
   for (const { version, signature } of entries) {
-    for (const key of keys) if (signatureVersion(key) === version && key.verify(content, signature)) valid = true;
+    for (const key of keys) if (key.version === version && key.verify(content, signature)) valid = true;
   }
   if (!valid) throw new WebhookSignatureError();
   return { id, timestamp };
 }
-
-/**
- * The endpoint id of each key that verifies `v2a` signatures. It isn't a property, because an application may keep its
- * own `endpointId` on a key.
- */
-const endpointIds = new WeakMap<StandardVerifier, string>();
-
-/**
- * Returns the signature version that a key verifies. `StandardVerifier.version` can't name `v2a`, because programs rely
- * on its two values.
- */
-const signatureVersion = (key: StandardVerifier): string => (endpointIds.has(key) ? 'v2a' : key.version);
 
 /** The length in bytes of a signature of each known version. */
 const signatureLengths: ReadonlyMap<string, number> = new Map(Object.entries({ v1: 32, v1a: 64, v2a: 64 }));
@@ -117,7 +105,7 @@ function parseSignatureHeader(
     const [, version, encoded] = /^([A-Za-z0-9]{1,16}),([\x21-\x7e]+)$/.exec(entry) ?? [];
     if (version === undefined || encoded === undefined) throw new WebhookSignatureError();
     const length = signatureLengths.get(version);
-    if (length === undefined || (version === 'v2a' && !keys.some((key) => signatureVersion(key) === version))) {
+    if (length === undefined || (version === 'v2a' && !keys.some((key) => key.version === version))) {
       return [];
     }
     const signature = decodeBase64(encoded);
@@ -140,7 +128,7 @@ export interface StandardSigner {
 /** A key that verifies Standard Webhooks messages. */
 export interface StandardVerifier {
   /** The version of the signatures that this key verifies. */
-  readonly version: 'v1' | 'v1a';
+  readonly version: 'v1' | 'v1a' | 'v2a';
   verify(content: Uint8Array, signature: Uint8Array): boolean;
 }
 
@@ -154,7 +142,7 @@ export const isSigner = (key: unknown): key is StandardSigner => {
 /** Whether a value is a key that verifies Standard Webhooks messages. */
 export const isVerifier = (key: unknown): key is StandardVerifier =>
   typeof (Object(key) as Partial<StandardVerifier>).verify === 'function' &&
-  ['v1', 'v1a'].includes((key as StandardVerifier).version);
+  signatureLengths.has((key as StandardVerifier).version);
 
 /**
  * A symmetric secret (`v1`): `whsec_` and the canonical base64 of 24 to 75 bytes. The specification allows up to 64
@@ -257,7 +245,9 @@ export class StandardPrivateKey extends Redacted implements StandardSigner {
 /** A public Ed25519 key: `whpk_` and base64. It verifies `v1a` signatures, or with an `endpointId` those of `v2a`. */
 export class StandardPublicKey implements StandardVerifier {
   /** The prefix of Ed25519 signatures in the header `webhook-signature`. */
-  readonly version = 'v1a';
+  readonly version: 'v1a' | 'v2a';
+  /** The id that `v2a` signatures must cover. */
+  readonly #endpointId: string | undefined;
   /** The Ed25519 public key. */
   readonly #key: KeyObject;
 
@@ -278,13 +268,14 @@ export class StandardPublicKey implements StandardVerifier {
     if (Object.hasOwn(Object(options), 'endpointId')) {
       const id = trimAndUnquote(options.endpointId);
       if (typeof id !== 'string' || !idPattern.test(id)) throw new WebhookInputError('endpointId', idRule);
-      endpointIds.set(this, id);
+      this.#endpointId = id;
     }
+    this.version = this.#endpointId === undefined ? 'v1a' : 'v2a';
     this.#key = createPublicKey({ key: Buffer.concat([publicKeyDerPrefix, bytes]), format: 'der', type: 'spki' });
   }
 
   verify(content: Uint8Array, signature: Uint8Array): boolean {
-    const endpointId = endpointIds.get(this);
+    const endpointId = this.#endpointId;
     const signed =
       endpointId === undefined ? content : createHash('sha256').update(`${endpointId}.`).update(content).digest();
     return signature.length === 64 && verify(null, signed, this.#key, signature);

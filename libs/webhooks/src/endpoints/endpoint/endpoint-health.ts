@@ -23,7 +23,7 @@ import { KeyedMutex, withTimeout } from '../../../../utils/src';
 import { endpointByIdSql } from '../message/endpoint-by-id.sql';
 import { webhookEndpointDisabled, webhookEndpointFailing, webhookMessageFailed } from './endpoint-events';
 import { type EndpointIdentity } from './endpoint-store';
-import { type Health, isRepair, nextHealth, type RequestResult, defaultDisableAfterMs } from './health';
+import { type Health, isRepair, nextHealth, type RequestResult } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
 import { optionsToken, recorderToken } from '../../core/tokens';
 
@@ -91,9 +91,9 @@ export class EndpointHealth {
     private readonly seam: QueueSeam,
     @Inject(recorderToken) private readonly recorder: DeliveryRecorder,
     private readonly lanes: LaneControl,
-    @Inject(optionsToken) { endpoints }: { readonly endpoints: { readonly disableAfter?: number } },
+    @Inject(optionsToken) { endpoints }: { readonly endpoints: { readonly disableAfter: number } },
   ) {
-    this.disableAfterMs = endpoints.disableAfter ?? defaultDisableAfterMs;
+    this.disableAfterMs = endpoints.disableAfter;
   }
 
   /**

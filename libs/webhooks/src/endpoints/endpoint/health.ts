@@ -76,9 +76,3 @@ export function nextHealth(health: Health, event: CustomerAction | RequestResult
  */
 export const isRepair = (before: Health, after: Health): boolean =>
   after.version !== before.version && after.disabledFor === null;
-
-/**
- * How long an endpoint may fail before it is disabled, by default. It isn't part of `webhooksOptionDefaults.endpoints`,
- * whose value and type programs may rely on.
- */
-export const defaultDisableAfterMs = 5 * dayMs;

@@ -9,8 +9,8 @@ type Query = (
 ) => Promise<unknown>;
 
 /**
- * Adds the method `query` of a `pg` client to a transaction of Prisma or Drizzle. Earlier releases passed a `pg` client
- * where the application's `TransactionHost` now opens the transaction.
+ * Adds the method `query` of a `pg` client to a transaction of Prisma or Drizzle. So the manual's calls of `tx.query`
+ * also work where the application's `TransactionHost` opens the transaction.
  */
 export function withPgQuery(tx: TransactionHandle): TransactionHandle {
   return new Proxy(tx, {
