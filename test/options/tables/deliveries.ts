@@ -32,7 +32,7 @@ const options: OptionTable = {
   of: 'DeliveriesModule',
   names: Object.keys(optionDefaults),
   errors: [DeliveriesOptionsError],
-  enough: {},
+  enough: { standaloneCalls: 'direct' },
   start: startDeliveries,
   rows: {
     schema: {

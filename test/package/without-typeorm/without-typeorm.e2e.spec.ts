@@ -97,6 +97,7 @@ describe('the transaction of onFailed and recorder.transaction', () => {
   it('is opened by the option transaction', async () => {
     const pool = new Pool({ connectionString: database.url, application_name: 'the shop' });
     const recorder = await start({
+      standaloneCalls: 'direct',
       transaction: async (run) => {
         const client = await pool.connect();
         await client.query('BEGIN');
@@ -112,7 +113,7 @@ describe('the transaction of onFailed and recorder.transaction', () => {
   });
 
   it('must be run by the option transaction', async () => {
-    const recorder = await start({ transaction: () => Promise.resolve() });
+    const recorder = await start({ transaction: () => Promise.resolve(), standaloneCalls: 'direct' });
     await expect(recorder.transaction(() => Promise.resolve())).rejects.toThrow(/transaction must run the function/);
   });
 });

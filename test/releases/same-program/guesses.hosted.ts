@@ -1,11 +1,9 @@
 // Programs whose results 1.6.0 changed, because it guessed what they meant. Each has the readings that are right.
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TypeOrmModule } from '@nestjs/typeorm';
-import type { DeliveriesOptions } from 'nest-deliveries';
 import { DataSource } from 'typeorm';
 import { openTransaction } from '../../../libs/queue/src';
 import { openPrisma } from '../../support/clients/prisma';
-import { captureLog } from '../../support/captured-log';
 import { gate } from '../../support/until';
 import type { Hosted } from '../../support/releases/host.child';
 import { openWithHost } from './kept-transactions';
@@ -28,19 +26,17 @@ function openKnex(connection = stage.connection) {
 }
 
 /** Sends 200 emails at once through an option that joins a busy transaction, and rolls that back. */
-async function rollBackBurst(options: DeliveriesOptions) {
+async function rollBackBurst() {
   const { EntitySchema, MikroORM } = require('@mikro-orm/postgresql');
   const entity = new EntitySchema({ name: 'Thing', properties: { id: { type: 'number', primary: true } } });
   const { em } = keep(await MikroORM.init({ clientUrl: stage.connection, entities: [entity] }));
-  const { queue } = await openApp({ transaction: (run) => em.transactional(run), ...options });
-  const log = captureLog();
+  const { queue } = await openApp({ transaction: (run) => em.transactional(run), standaloneCalls: 'transaction' });
   const request = em.transactional(async (tx: any) => {
     await Promise.all([tx.execute('SELECT pg_sleep(0.4)'), times(200, () => outcomeOf(queue.sendMail(letter)))]);
     await refuse();
   });
   await outcomeOf(request);
-  const warnings = log.filter((line) => /standaloneCalls: 'transaction'.*standaloneCalls: 'direct'/.test(line));
-  return { 'some are stored': (await countStored()) > 0, warnings: warnings.length };
+  return { stored: await countStored() };
 }
 
 /** Sends 50 emails while a pool of five is busy, with a role that may open `limit` connections. */
@@ -51,7 +47,11 @@ async function burstWithLimit(limit: number) {
   keep({ close: () => client.query(`DROP ROLE "${role}"`) });
   const connection = Object.assign(new URL(stage.connection), { username: role, password: 'test' }).href;
   const knex = openKnex(connection);
-  const { queue } = await openApp({ connection, transaction: (run) => knex.transaction(run) });
+  const { queue } = await openApp({
+    connection,
+    transaction: (run) => knex.transaction(run),
+    standaloneCalls: 'direct',
+  });
   const busy = await times<any>(5, () => knex.transaction());
   await client.query(`ALTER ROLE "${role}" CONNECTION LIMIT ${limit}`);
   // The pools of workers and operations store no email, and background jobs add to them at any time.
@@ -109,14 +109,9 @@ export const programs = {
     },
   },
 
-  "a rollback of 200 emails, with standaloneCalls: 'transaction' where it exists": {
-    right: { 'some are stored': false, warnings: 0 },
-    run: () => rollBackBurst({ standaloneCalls: 'transaction' }),
-  },
-
-  'a rollback of 200 emails, without standaloneCalls': {
-    right: { 'some are stored': true, warnings: 1 },
-    run: () => rollBackBurst({}),
+  "a rollback of 200 emails, with standaloneCalls: 'transaction'": {
+    right: { stored: 0 },
+    run: rollBackBurst,
   },
 
   'an unawaited email in a transaction that ignores a duplicate key': {

@@ -189,7 +189,11 @@ export const transactionPrograms = {
     kept: { others: ['resolved', 'resolved', 'resolved'], waiting: ['resolved', 'resolved'], stored: 5 },
     async run() {
       const knex = openKnex(1);
-      const { queue, recorder } = await openApp({ transaction: (run) => knex.transaction(run), providers: [Ledger] });
+      const { queue, recorder } = await openApp({
+        transaction: (run) => knex.transaction(run),
+        standaloneCalls: 'direct',
+        providers: [Ledger],
+      });
       const emit = (account: string) => endOf(recorder.emit(orderPaid(account)));
       const waits = `SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`;
       const waiting: Promise<unknown>[] = [];
@@ -214,7 +218,11 @@ export const transactionPrograms = {
       const { role, url } = await createRole('GRANT pg_read_all_data, pg_write_all_data TO application');
       const knex = openKnex(1);
       const connection = { connectionString: url, max: 1 };
-      const { recorder } = await openApp({ connection, transaction: (run) => knex.transaction(run) });
+      const { recorder } = await openApp({
+        connection,
+        transaction: (run) => knex.transaction(run),
+        standaloneCalls: 'direct',
+      });
       const outcomes = await Promise.all(Array.from({ length: 10 }, () => endOf(recorder.emit({ type: 'noted' }))));
       const connections = await column(
         `SELECT pid FROM pg_stat_activity WHERE usename = '${role}' AND application_name LIKE '% transactions'`,

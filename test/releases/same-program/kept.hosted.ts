@@ -100,6 +100,7 @@ export const shortPrograms = {
       keep({ close: () => prisma.$disconnect() });
       const { queue, recorder } = await openApp({
         transaction: (run) => prisma.$transaction(run, { maxWait: 60_000, timeout: 60_000 }),
+        standaloneCalls: 'direct',
       });
       const order = async (tx: any): Promise<void> => {
         await tx.$executeRawUnsafe(`INSERT INTO orders VALUES ('Prisma')`);
@@ -169,7 +170,11 @@ export const shortPrograms = {
       );
       const client = keep(await openers(require).pg(stage.connection));
       const connection = { connectionString: stage.connection, connectionTimeoutMillis: 2_300 };
-      const { recorder } = await openApp({ connection, transaction: (run) => client.transaction(run) });
+      const { recorder } = await openApp({
+        connection,
+        transaction: (run) => client.transaction(run),
+        standaloneCalls: 'direct',
+      });
       const outcomes = await Promise.all(Array.from({ length: 10 }, () => endOf(recorder.emit({ type: 'noted' }))));
       return { outcomes: [...new Set(outcomes)] };
     },

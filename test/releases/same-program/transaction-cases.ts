@@ -63,7 +63,7 @@ const typeorm = () => TypeOrmModule.forRoot({ type: 'postgres', url: stage.conne
 export const transactionCases = {
   'an option transaction that joins a transaction, which is rolled back': async () => {
     const transaction = ownTransactions();
-    const app = await openApp({ transaction, providers: [Ledger] });
+    const app = await openApp({ transaction, standaloneCalls: 'transaction', providers: [Ledger] });
     return readLoneCalls(app, (call) => transaction(() => call().then(refuse)));
   },
 
@@ -74,24 +74,20 @@ export const transactionCases = {
     );
     keep({ close: () => client.query('ALTER TABLE deliveries.events DROP CONSTRAINT has_tenant') });
     const transaction = ownTransactions(`BEGIN; SET LOCAL app.tenant = 'acme'`);
-    return readLoneCalls(await openApp({ transaction, providers: [Ledger] }));
+    return readLoneCalls(await openApp({ transaction, standaloneCalls: 'transaction', providers: [Ledger] }));
   },
 
   'an option transaction with TypeORM, whose calls a test counts': async () => {
     let dataSource!: DataSource;
     const transaction = mock.fn((run: (tx: any) => Promise<any>) => dataSource.transaction(run));
-    const app = await openApp({ transaction, imports: [typeorm()], providers: [Ledger] });
+    const app = await openApp({
+      transaction,
+      standaloneCalls: 'transaction',
+      imports: [typeorm()],
+      providers: [Ledger],
+    });
     dataSource = app.app.get(DataSource);
     return { ...(await readLoneCalls(app)), calls: transaction.mock.callCount() };
-  },
-
-  'ten requests that fill the pool of Prisma, and send emails': async () => {
-    const prisma = openPrisma(stage.connection, require, undefined, 3);
-    keep({ close: () => prisma.$disconnect() });
-    const { queue } = await openApp({ transaction: (run) => prisma.$transaction(run) });
-    const request = () => prisma.$transaction(() => queue.sendMail(letter), { maxWait: 60_000, timeout: 60_000 });
-    const results = await Promise.allSettled(Array.from({ length: 10 }, request));
-    return { 'all finish': results.every(({ status }) => status === 'fulfilled') };
   },
 
   'an event right after a pause of its handler': async () => {

@@ -18,7 +18,7 @@ import {
   Transactional,
 } from 'typeorm-transactional';
 import { openPrisma } from './prisma';
-import { startApp, testPace } from '../deliveries-app';
+import { startApp, testPace, withStandaloneCalls } from '../deliveries-app';
 import { runIn } from './plain-app';
 import { increment } from '../handlers/handlers';
 
@@ -155,7 +155,12 @@ export async function startApplication(
     imports: [
       ...imports,
       ScheduleModule.forRoot(),
-      DeliveriesModule.forRoot({ ...testPace, sendTimeout: '20s', lease: '1m', ...options, ...own }),
+      DeliveriesModule.forRoot({
+        ...testPace,
+        sendTimeout: '20s',
+        lease: '1m',
+        ...withStandaloneCalls({ ...options, ...own }),
+      }),
     ],
     providers: [{ provide: Credits, useClass: credits }, ...providers],
   });

@@ -1,7 +1,7 @@
 import { ScheduleModule } from '@nestjs/schedule';
 import { DeliveriesModule, type DeliveriesOptions } from 'nest-deliveries';
 import { openTransaction } from '../../../libs/queue/src';
-import { startApp, testPace } from '../deliveries-app';
+import { startApp, testPace, withStandaloneCalls } from '../deliveries-app';
 import type { Type } from '@nestjs/common';
 
 /** Runs a statement through the client that opened the transaction. */
@@ -11,6 +11,9 @@ export const runIn = (tx: any, text: string, columns?: string[]) =>
 /** An application without TypeORM's module. */
 export const startWith = (url: string, providers: Type[], options: DeliveriesOptions) =>
   startApp({
-    imports: [ScheduleModule.forRoot(), DeliveriesModule.forRoot({ ...testPace, connection: url, ...options })],
+    imports: [
+      ScheduleModule.forRoot(),
+      DeliveriesModule.forRoot({ ...testPace, connection: url, ...withStandaloneCalls(options) }),
+    ],
     providers,
   });

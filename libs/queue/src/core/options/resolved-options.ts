@@ -38,6 +38,15 @@ export function resolveQueueOptions(
   name: string | undefined,
 ): ResolvedOptions {
   requireBoundsInOrder(moduleOptionPath, given, options);
+  if (options.transaction && !options.standaloneCalls) {
+    moduleOptionPath
+      .at('standaloneCalls')
+      .refuseSecret(
+        'is required with the option transaction',
+        "Set it to 'transaction' if your option joins the caller's transaction or sets a role or a tenant, and to 'direct' if " +
+          'it only opens a new transaction',
+      );
+  }
   const { workers, concurrency, sendTimeout, lease, retry, retention: kept, ...others } = options;
   const { events, ...retention } = kept;
   const { dataSource: _dataSource, ...moduleWide } = others;

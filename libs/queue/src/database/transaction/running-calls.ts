@@ -6,31 +6,27 @@ const shutdownWaitMs = 5_000;
 
 /** The running calls that commit by themselves. A shutdown waits for them, because their callers may not. */
 export class RunningCalls {
-  /** One promise per call, which resolves when the call has succeeded or failed, and whether giving it up is logged. */
-  private readonly calls = new Map<Promise<void>, { readonly isReported: boolean }>();
+  /** One promise per call, which resolves when the call has succeeded or failed. */
+  private readonly calls = new Set<Promise<void>>();
 
-  /**
-   * Counts a call as running until it ends, and returns it. The caller must handle its rejection.
-   *
-   * @param options with `isReported: false`, a shutdown gives the call up silently, because nothing is lost with it
-   */
-  track<T>(call: Promise<T>, options = { isReported: true }): Promise<T> {
+  /** Counts a call as running until it ends, and returns it. The caller must handle its rejection. */
+  track<T>(call: Promise<T>): Promise<T> {
     const forget = (): void => void this.calls.delete(ended);
     const ended = call.then(forget, forget);
-    this.calls.set(ended, options);
+    this.calls.add(ended);
     return call;
   }
 
   /** Waits for the calls that are running now. If none ends for five seconds, it logs that and stops waiting. */
   async waitForCurrent(): Promise<void> {
-    const calls = [...this.calls.keys()];
+    const calls = [...this.calls];
     if (calls.length === 0) return;
     let timer: NodeJS.Timeout | undefined;
     const stalled = new Promise((resolve) => (timer = setTimeout(resolve, shutdownWaitMs)));
     await Promise.race([stalled, Promise.all(calls.map((call) => call.then(() => timer?.refresh())))]);
     clearTimeout(timer);
     timer = undefined;
-    const stuck = calls.filter((call) => this.calls.get(call)?.isReported).length;
+    const stuck = calls.filter((call) => this.calls.has(call)).length;
     for (const call of calls) this.calls.delete(call);
     if (stuck === 0) return;
     new DeliveriesLogger().error(

@@ -27,17 +27,15 @@ beforeEach(async () => {
 });
 
 describe('a burst on a full pool finishes with two more connections', () => {
-  it.each([
-    ['dataSource.transaction', undefined],
-    ['$transaction', undefined],
-    ['$transaction', 'direct'],
-    ['$transaction beside nestjs-cls', undefined],
-  ] as const)('in %s, if standaloneCalls is %s', async (kind, standaloneCalls) => {
-    const { stack, open } = transactions[kind];
-    const shop = await fixture.start(stack, { ...quiet, standaloneCalls });
+  it.each(['dataSource.transaction', '$transaction', '$transaction beside nestjs-cls'] as const)(
+    'in %s',
+    async (kind) => {
+      const { stack, open } = transactions[kind];
+      const shop = await fixture.start(stack, quiet);
 
-    expect(await connectionsInBurst(shop, (work) => open(shop, work))).toBeLessThanOrEqual(max + 2);
-  });
+      expect(await connectionsInBurst(shop, (work) => open(shop, work))).toBeLessThanOrEqual(max + 2);
+    },
+  );
 
   it('with Knex', async () => {
     const knex = require('knex')({ client: 'pg', connection: fixture.database.url, pool: { min: 0, max } });

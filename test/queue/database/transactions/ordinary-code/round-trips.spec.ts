@@ -13,7 +13,7 @@ const calls = {
 
 it.each([
   ['TypeORM', { emit: 1, 'emit with a key': 3, sendMail: 1 }],
-  ['Prisma', { emit: 1, 'emit with a key': 4, sendMail: 4 }],
+  ['Prisma', { emit: 1, 'emit with a key': 5, sendMail: 4 }],
 ] as const)('counts the round trips of the calls that commit by themselves, on %s', async (stack, expected) => {
   const providers = [handlerOf(orderPaid, { name: 'crm', orderingKey: () => 'one' }, async () => undefined)];
   const shop = await fixture.start(stack, { run: [], max: 1, providers });

@@ -54,7 +54,7 @@ async function inOption(name: TableName, url: string, max: number): Promise<Setu
   const { run, insertAccount }: DatabaseClient = databaseClients[name];
   const { root, transaction, close } = await openAsApplication(name, url, max);
   const insert: Setup['insert'] = insertAccount ?? ((tx, handle) => run(tx, insertSql(handle)));
-  return { options: { connection: url, transaction }, insert, close, root };
+  return { options: { connection: url, transaction, standaloneCalls: 'direct' }, insert, close, root };
 }
 
 @Module({})
@@ -183,6 +183,7 @@ export const allClients = {
     const options: DeliveriesOptions = {
       connection: url,
       transaction: (run) => host.withTransaction(() => run(host.tx)),
+      standaloneCalls: 'transaction',
     };
     const setup = withOwnAdapter(await clients.Knex(url, max));
     return { ...setup, imports: [...setup.imports!, { module: ClientModule, providers }], options };
