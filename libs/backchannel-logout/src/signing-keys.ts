@@ -32,7 +32,6 @@ const algorithms = Object.keys(keyTypes) as Algorithm[];
 const jwkCurveNames: Readonly<Record<string, string>> = { prime256v1: 'P-256', secp384r1: 'P-384', secp521r1: 'P-521' };
 
 /** The most common algorithms. `SigningKey['alg']` has all. */
-// Programs have tables with an entry for each, so this list can't grow.
 export const signingAlgorithms = ['RS256', 'ES256', 'EdDSA'] as const;
 
 /** One of the most common algorithms. `SigningKey['alg']` has all. */
