@@ -135,7 +135,9 @@ export class DeliveryHandlers implements OnModuleInit {
         instance: channel,
         lanes: [...handlers.values()].map(({ lane }) => lane),
         onUnknown: (destination) => {
-          if (!handlers.get(handlerNameOf(destination))?.lane.isOff) channel.reportUnknown(destination);
+          const name = handlerNameOf(destination);
+          const isLeft = handlers.get(name)?.lane.isOff || this.known.standby.leavesHandler(handlersChannel, name);
+          if (!isLeft) channel.reportUnknown(destination);
         },
       };
     }, findMissing);

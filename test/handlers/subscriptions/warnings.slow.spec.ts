@@ -1,8 +1,6 @@
 import { hostname } from 'node:os';
-import { TypeOrmModule } from '@nestjs/typeorm';
-import { DeliveriesModule, DeliveryDrainer } from 'nest-deliveries';
+import { DeliveryDrainer } from 'nest-deliveries';
 import { handlerOf, orderPaid, orders } from '../../support/handlers/handlers';
-import { startApp, testPace } from '../../support/deliveries-app';
 import { record } from '../../support/fixture';
 import { until } from '../../support/until';
 import { emailHandlerOf, report, subscribe, useApplications } from '../../support/handlers/named-applications';
@@ -118,30 +116,6 @@ describe('events that are recorded without a handler of another process', () => 
     const [worker, api] = [await fixture.start('worker', [crm], subscribe), await fixture.start('api')];
     await record(api, ...orders(1));
     await report(api, worker);
-    expect(fixture.log).toEqual([]);
-  });
-});
-
-describe('applications with different schemas', () => {
-  async function start(schema: string, handler = crm, options = {}) {
-    const imports = [
-      TypeOrmModule.forRoot({ type: 'postgres', url: fixture.database.url, schema }),
-      DeliveriesModule.forRoot({ ...testPace, ...options }),
-    ];
-    const app = await startApp({ imports, providers: [handler] });
-    fixture.onCleanup(() => app.close());
-  }
-
-  it('are reported if they share a handler', async () => {
-    await start('production');
-    await start('staging');
-    expect(fixture.log).toEqual([expect.stringMatching(/"production".*"staging".*handler "crm".*option schema/)]);
-  });
-
-  it('are not reported with their own handlers or their own tables', async () => {
-    await start('production');
-    await start('billing', handlerOf(orderPaid, { name: 'invoices' }));
-    await start('staging', crm, { schema: 'staging_deliveries' });
     expect(fixture.log).toEqual([]);
   });
 });

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
-import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
+import { type BeforeApplicationShutdown, Injectable } from '@nestjs/common';
 import { DeliveriesLogger, libraryVersion } from '../../../../options/src';
 import { withTimeout } from '../../../../utils/src';
 import { type Channel, ChannelRegistry } from '../registry/channel-registry';
@@ -10,6 +10,7 @@ import { codeOf, isOutage } from '../../database/connections/connection-errors';
 import { OwnDatabase } from '../../database/connections/own-database';
 import type { DueWork } from '../../core/delivery/due-work';
 import { emailHandlersChannel } from '../../core/delivery/handler-rows';
+import { DeliveriesOptionsError } from '../../core/errors';
 import { thisApplication } from '../../core/process/application';
 import { Loop } from '../../core/process/loop';
 import { hasShutdownHooks } from '../../core/process/shutdown-hooks';
@@ -17,6 +18,8 @@ import { Queue } from '../../database/queue';
 import { NamedSql, type SqlRunner } from '../../database/connections/named-sql';
 import { describeInterruptedWork } from './interrupted-work';
 import { findMismatches, mayReadProcesses, type Mismatch } from './mismatches';
+import { type Entry, PeerCheck } from './peer-check';
+import type { Workload } from './workloads';
 
 /**
  * The time between two reports of a process in ms, unless `pollInterval` is longer. A process counts as live for three
@@ -44,17 +47,25 @@ const changeReportDelayMs = 1_000;
  */
 const maxTrackedEventTypes = 500;
 
+/** How many characters of a sender `delivery_processes` keeps. */
+const maxSenderLength = 400;
+
 /** What one report does besides storing the state of the process. */
 interface ReportOptions {
   /** Whether this is the report at startup, which also looks for attempts that a crash has interrupted. */
   readonly isStart?: boolean;
   /** Whether the process is draining its channels. */
   readonly drains?: boolean;
+  /** Whether this is the first drain of the process, at which a newcomer is refused. */
+  readonly isFirstDrain?: boolean;
   /** Whether to look for mismatches too. An idle process does so at every second report. */
   readonly findsMismatches?: boolean;
   /** Further work for the report's transaction. */
   readonly extraWork?: (run: SqlRunner) => Promise<unknown>;
 }
+
+/** Why a report was not accepted, if it was that of a newcomer. */
+type Refusal = DeliveriesOptionsError | undefined;
 
 /** Stores the report of a process, and returns the handlers of all applications. */
 const reportSql = new NamedSql(
@@ -71,10 +82,10 @@ SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may
 
 /**
  * Sends this process's heartbeat to `delivery_processes`, with what it runs and records, and logs mismatches with other
- * applications. A failed report stops nothing.
+ * applications. Only the refusal of a newcomer stops the process, and a failed report doesn't.
  */
 @Injectable()
-export class ProcessReports implements OnApplicationBootstrap, BeforeApplicationShutdown {
+export class ProcessReports implements BeforeApplicationShutdown {
   private readonly logger = new DeliveriesLogger();
   /**
    * Sends the reports that can't share a poll's transaction: after recording, during a long operation, and with a role
@@ -85,6 +96,14 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   readonly application = thisApplication();
   /** The id of this process in `delivery_processes`. */
   readonly id = randomUUID();
+  private readonly isProduction = process.env.NODE_ENV === 'production';
+  private readonly peers: PeerCheck;
+  /** Whether the testing kit keeps the emails of this process, so that its sender doesn't matter to others. */
+  inTests = false;
+  /** Whether a report of this process is stored. */
+  private hasReported = false;
+  /** Whether a drain of this process has passed the comparison with other processes. */
+  private hasDrained = false;
   /** The time between two regular reports, in ms. */
   private readonly intervalMs: number;
   /** When this process started, by `performance.now()`. */
@@ -98,7 +117,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   /** The channels that this process has drained. Reports list them as sent, even without workers. */
   private readonly drainedChannels = new Set<string>();
   /** The end of the chain of reports, which the next report waits for. */
-  private lastReport: Promise<unknown> = Promise.resolve();
+  private lastReport: Promise<Refusal> = Promise.resolve(undefined);
   /** The keys of the current mismatches that have been logged, so that each is logged once. */
   private loggedMismatchKeys = new Set<string>();
   /** How many reports have shared a poll's transaction. Every second one looks for mismatches. */
@@ -122,6 +141,12 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   ) {
     this.intervalMs = Math.max(reportIntervalMs, queue.options.pollInterval);
     handlers.onChange = () => this.reportWithin(changeReportDelayMs);
+    this.peers = new PeerCheck(queue.schema, channels, handlers);
+    // A command doesn't report, unless it drains.
+    if (queue.options.passive) return;
+    // This comes first, so that a newcomer is refused before anything is written.
+    queue.start.checks.unshift(() => database.read((run) => this.peers.compare(run, this.workload(), 'start')));
+    queue.start.beforeWork = () => this.reportStart();
   }
 
   /** Time since the start of this process, in ms. */
@@ -129,14 +154,16 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     return performance.now() - this.startedAt;
   }
 
-  /** Schedules the first report for the end of the application's start. A command doesn't report. */
-  onApplicationBootstrap(): void {
-    if (this.queue.options.passive) return;
-    this.queue.start.afterwards(async () => {
-      const sends = this.sentChannels().length > 0;
-      await this.queueReport({ findsMismatches: sends, isStart: true });
-      if (sends && this.isInBackground) this.loop.wake(hooksRecheckDelayMs);
-    });
+  /**
+   * Sends the report of the start, before the workers begin.
+   *
+   * @throws DeliveriesOptionsError for a newcomer that would share its work
+   */
+  private async reportStart(): Promise<void> {
+    const sends = this.sentChannels().length > 0;
+    const refusal = await this.queueReport({ findsMismatches: sends, isStart: true });
+    if (refusal) throw refusal;
+    if (sends && this.isInBackground) this.loop.wake(hooksRecheckDelayMs);
   }
 
   /** Sends a last report, which marks this process as stopped. */
@@ -164,10 +191,20 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   /**
    * Reports that this process drains these channels. It then counts as running them for an hour, even after it has
    * stopped.
+   *
+   * @throws DeliveriesOptionsError for a newcomer that would share its work; the driver's error
    */
   async reportDrain(channels: readonly string[]): Promise<void> {
+    const isFirstDrain = !this.hasDrained;
+    // A report may fail without an error, but a drain must not begin without the comparison.
+    if (isFirstDrain) await this.database.read((run) => this.peers.compare(run, this.workload(channels), 'drain'));
     for (const channel of channels) this.drainedChannels.add(channel);
-    await this.queueReport({ drains: true });
+    const refusal = await this.queueReport({ drains: true, isFirstDrain });
+    if (refusal) {
+      this.drainedChannels.clear();
+      throw refusal;
+    }
+    this.hasDrained = true;
   }
 
   /**
@@ -219,7 +256,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   }
 
   /** Queues a report behind the earlier ones, so that a late report can't overwrite that of the shutdown. */
-  private queueReport(reportOptions: ReportOptions = {}): Promise<unknown> {
+  private queueReport(reportOptions: ReportOptions = {}): Promise<Refusal> {
     this.lastReport = this.lastReport.then(() => this.unwanted.logAfter(() => this.sendReport(reportOptions)));
     return this.lastReport;
   }
@@ -228,26 +265,37 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
   private async sendReport({
     isStart = false,
     drains = false,
+    isFirstDrain = false,
     findsMismatches = true,
     extraWork,
-  }: ReportOptions): Promise<void> {
+  }: ReportOptions): Promise<Refusal> {
     const since = this.isFailing ? -Infinity : this.reportedAt;
     this.reportedAt = performance.now();
     this.overdueAt = Infinity;
     this.hadShutdownHooks = hasShutdownHooks();
     try {
       await this.database.transaction(async (run) => {
+        await this.peers.compare(run, this.workload(), isFirstDrain ? 'drain' : this.pendingStart());
         await this.storeReport(run, this.buildReport(since, drains), { findsMismatches, isStart });
         await extraWork?.(run);
       }, statementTimeoutMs);
       this.isFailing = false;
-      this.reportWithin(overdueFactor * this.intervalMs);
+      this.hasReported = true;
+      // A standby must end soon after production has, also with rare polls.
+      this.reportWithin(overdueFactor * (this.handlers.standby.isActive ? reportIntervalMs : this.intervalMs));
     } catch (error) {
+      if (error instanceof DeliveriesOptionsError) return error;
       // An outage needs no warning here, because claims report it.
       if (!this.isFailing && !isOutage(error) && !this.loop.isStopped) this.warnOfFailure(error);
       this.reportWithin(this.isFailing ? this.intervalMs : retryDelayMs);
       this.isFailing = true;
     }
+    return undefined;
+  }
+
+  /** Returns `start` while a newcomer can still be refused. A running process never is, even without a report. */
+  private pendingStart(): Entry | undefined {
+    return this.hasReported || this.queue.start.isComplete ? undefined : 'start';
   }
 
   /** Runs the statements of a report, updates the known handlers, and warns of mismatches if asked to. */
@@ -271,8 +319,8 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     if (offSchedules.length > 0) {
       await run(`SELECT ${schema}.report_off_schedules($1, $2::text::jsonb)`, [this.id, JSON.stringify(offSchedules)]);
     }
-    const sender = this.queue.queuedEmails?.defaultSender;
-    if (sender !== undefined) await run(`SELECT ${schema}.report_email_sender($1, $2)`, [this.id, sender]);
+    const sender = this.emailSender();
+    if (sender !== null) await run(`SELECT ${schema}.report_email_sender($1, $2)`, [this.id, sender]);
     const row = rows[0]!;
     this.hadShutdownHooks = row.has_hooks;
     this.handlers.updateStored(row.stored);
@@ -300,6 +348,25 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
       );
   }
 
+  /** Returns the default sender of this process's queued emails, as it is stored. */
+  private emailSender(): string | null {
+    const sender = this.inTests ? undefined : this.queue.queuedEmails?.defaultSender;
+    return sender === undefined ? null : Array.from(sender).slice(0, maxSenderLength).join('');
+  }
+
+  /** Returns what this process would run if it left nothing to production, and drained these channels too. */
+  private workload(drained: readonly string[] = []): Workload {
+    const channels = [...new Set([...this.sentChannels().map(({ name }) => name), ...drained])];
+    return {
+      application: this.application.name,
+      schema: getApplicationSchema(this.queue),
+      isProduction: this.isProduction,
+      emailSender: this.emailSender(),
+      channels,
+      handlers: this.handlers.local.filter(({ channel, isOff }) => channels.includes(channel) && !isOff),
+    };
+  }
+
   /**
    * Builds the report of this process, which is the argument of the database function `report_process`.
    *
@@ -309,7 +376,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
     const { application } = this;
     const { options } = this.queue;
     const now = performance.now();
-    const channels = this.sentChannels().map(({ name }) => name);
+    const channels = this.workload().channels.filter((name) => !this.handlers.standby.leavesChannel(name));
     const handlers = this.handlers.local.flatMap(({ channel, name, sources, ...handler }) => {
       const { transactional, latestOnly, timing, perSecond, globalConcurrency, lateAfter } = handler;
       const channelSettings = this.channels.get(channel)!;
@@ -321,7 +388,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
         name,
         type,
         subscribed: type !== null && options.handlers?.subscribe === true,
-        runs: channels.includes(channel) && !handler.isOff,
+        runs: channels.includes(channel) && this.handlers.mayRun(channel, name),
         settings: {
           retention,
           cleansUp: options.cleanUpInterval !== undefined,
@@ -348,7 +415,7 @@ export class ProcessReports implements OnApplicationBootstrap, BeforeApplication
       host: hostname(),
       pid: process.pid,
       schema: getApplicationSchema(this.queue),
-      isProduction: process.env.NODE_ENV === 'production',
+      isProduction: this.isProduction,
       channels,
       handlers,
       // Times are sent as ages, because the clocks of process and database may differ.

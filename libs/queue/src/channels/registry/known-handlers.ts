@@ -13,6 +13,7 @@ import {
 import { Queue } from '../../database/queue';
 import type { Schedule } from '../../core/calendar/schedule';
 import { type Channel, ChannelRegistry } from './channel-registry';
+import { Standby } from './standby';
 
 /** An event type, or a sender of the inbox, that a handler of this process listens to. */
 export interface LocalSource {
@@ -107,6 +108,9 @@ export interface StoredHandler {
   readonly isRun: boolean;
 }
 
+/** The members of `Channel.knownWork` that have an entry for each handler. */
+type KnownWork = Record<'lanes' | 'others', object>;
+
 /** The handlers of this process, and those of all applications as of its last report. */
 @Injectable()
 export class KnownHandlers {
@@ -122,6 +126,9 @@ export class KnownHandlers {
   private readonly foreignMaxAges = new Map<string, Map<string, number>>();
   /** The cached results of {@link knownWorkOf}, by channel. */
   private readonly knownWorkByChannel = new Map<string, string>();
+
+  /** The handlers and channels that this process leaves to production. */
+  readonly standby = new Standby();
 
   /** Called when a setting of a handler has changed while the process runs. */
   onChange: (() => void) | undefined;
@@ -170,7 +177,7 @@ export class KnownHandlers {
   /** Whether workers and drains of this process may run the handler. */
   mayRun(channel: string, name: string): boolean {
     const handler = this.find(channel, name);
-    return handler !== undefined && !handler.isOff;
+    return handler !== undefined && !handler.isOff && !this.standby.leavesHandler(channel, name);
   }
 
   /** Returns the handler, if this process has its code. */
@@ -204,10 +211,11 @@ export class KnownHandlers {
       this.foreignMaxAges.set(channel, ages);
     }
     for (const [channel, ages] of this.foreignMaxAges) {
-      const localWork = JSON.parse(this.channels.get(channel)?.knownWork ?? 'null') as { others: object } | null;
+      const localWork = JSON.parse(this.channels.get(channel)?.knownWork ?? 'null') as KnownWork | null;
       if (!localWork) continue;
+      const lanes = Object.fromEntries(Object.entries(localWork.lanes).filter(([name]) => !ages.has(name)));
       const others = { ...localWork.others, ...Object.fromEntries(ages) };
-      this.knownWorkByChannel.set(channel, JSON.stringify({ ...localWork, others }));
+      this.knownWorkByChannel.set(channel, JSON.stringify({ ...localWork, lanes, others }));
     }
   }
 

@@ -56,10 +56,11 @@ export class UnwantedEvents {
    * Logs the event types that have caused no delivery so far. It first lets `refresh` read the subscriptions, because
    * this process may not know the newest ones.
    */
-  async logAfter(refresh: () => Promise<void>): Promise<void> {
+  async logAfter<T>(refresh: () => Promise<T>): Promise<T> {
     const types = this.typesToLog.splice(0);
-    await refresh();
+    const result = await refresh();
     for (const type of types) if (this.handlers.incomingFor(type).length === 0) this.logUnwanted(type);
+    return result;
   }
 
   /** Logs that an event type caused no delivery: as a warning if that is probably a mistake, otherwise as `debug`. */

@@ -11,6 +11,8 @@ export class ApplicationStart {
    * application's own modules.
    */
   readonly checks: (() => Promise<void>)[] = [];
+  /** Runs at the end of the start, before all deferred work. Its error stops the start. */
+  beforeWork: (() => Promise<void>) | undefined;
 
   /** Whether the application has started, so that background work may run. */
   get isComplete(): boolean {
@@ -25,6 +27,7 @@ export class ApplicationStart {
 
   /** Marks the application as started, and runs all deferred work concurrently. */
   async complete(): Promise<void> {
+    await this.beforeWork?.();
     const { deferredWork = [] } = this;
     this.deferredWork = undefined;
     await Promise.all(deferredWork.map(async (work) => work()));

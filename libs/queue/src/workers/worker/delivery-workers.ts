@@ -1,4 +1,5 @@
 import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap, type Type } from '@nestjs/common';
+import { ProcessReports } from '../../channels/applications/process-reports';
 import { type Channel, ChannelRegistry } from '../../channels/registry/channel-registry';
 import { validateConcurrency } from '../../channels/registry/handler-concurrency';
 import { KnownHandlers } from '../../channels/registry/known-handlers';
@@ -78,6 +79,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     private readonly preparer: Preparer,
     private readonly ticker: Ticker,
     private readonly leases: RecordedLeases,
+    private readonly reports: ProcessReports,
   ) {
     this.parts = createWorkerParts({
       queue,
@@ -92,6 +94,10 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     });
     this.workers = new WorkerSet(this.parts, wakeUps);
     this.polls = new PollScheduler(queue, (channel) => void this.poll(channel));
+    handlers.standby.onTakeOver = () => {
+      this.wake();
+      inOwnContext(() => ticker.resume());
+    };
     observer.subscribe(ticker.skipped);
     observer.onFlush(() => ticker.skipped.clear());
     const claims = new ClaimByHand(this.parts.claimer, holds, database, queue.schema);
@@ -198,6 +204,8 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     this.ticker.refreshIfStale();
     const worker = this.workers.idlest(work.channel);
     worker?.wakeFor(work, isFromOtherProcess);
+    // Some may be for production.
+    if (this.parts.handlers.standby.isActive) return false;
     if (work.path !== 'plain' && worker?.lanes.isOverflowing(work.path, work.handlers)) return false;
     const freeSlots = this.workers.forChannel(work.channel).reduce((sum, sibling) => sum + sibling.freeSlots, 0);
     return freeSlots >= work.count;
@@ -260,6 +268,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   inTests(): void {
     this.parts.claimer.copyCheck.skip();
     this.ticker.inTests = true;
+    this.reports.inTests = true;
     // Never record with a lease, so that a test behaves the same however long it has run.
     this.leases.warmUp = Infinity;
   }
@@ -303,7 +312,8 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   ): Promise<{ tally: AttemptTally; isComplete: boolean }> {
     if (!this.areWorkersOff && !this.stopping) await this.parts.claimer.copyCheck.run();
     if (!this.stopping && !limits.signal.aborted) await this.recordTicks(channels);
-    const drain = new Drain(channels, this.parts, this.preparer, this.unfinishedDrainTurns);
+    const ownChannels = channels.filter(({ name }) => !this.parts.handlers.standby.leavesChannel(name));
+    const drain = new Drain(ownChannels, this.parts, this.preparer, this.unfinishedDrainTurns);
     if (this.stopping) return { tally: drain.tally, isComplete: false };
     this.drains.add(drain);
     const isComplete = await drain.run(limits).finally(() => this.drains.delete(drain));

@@ -1,10 +1,9 @@
 import type { Channel } from '../../channels/registry/channel-registry';
 import type { Claim } from '../../core/delivery/row';
-import type { Claimer } from '../claim/claimer';
 import type { HandlerSlots } from '../../recording/lease/handler-slots';
-import type { Settler } from '../settle/settler';
 import type { ChannelWorker } from './channel-worker';
 import type { LaneScheduler } from './lane-scheduler';
+import type { WorkerParts } from './worker-parts';
 
 /** Gives the workers of handlers the deliveries that were recorded with their lease. */
 export class LeaseSlots implements HandlerSlots {
@@ -15,7 +14,7 @@ export class LeaseSlots implements HandlerSlots {
   /** @param workers the workers of the handlers' channel, at least one */
   constructor(
     private readonly workers: readonly ChannelWorker[],
-    private readonly parts: { readonly claimer: Claimer; readonly settler: Settler },
+    private readonly parts: Pick<WorkerParts, 'claimer' | 'settler' | 'handlers'>,
     private readonly isDraining: () => boolean,
   ) {
     // All workers share the channel and its scheduler.
@@ -32,6 +31,7 @@ export class LeaseSlots implements HandlerSlots {
 
   roomFor(handler: string): number {
     if (this.channel.lanes?.get(handler)?.declared.isOff) return 0;
+    if (this.parts.handlers.standby.leavesHandler(this.channel.name, handler)) return 0;
     return this.idlest().freeSlots > 0 ? this.lanes.capacityWithoutScan(handler) : 0;
   }
 

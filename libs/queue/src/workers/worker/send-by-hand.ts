@@ -42,7 +42,7 @@ export class SendByHand {
    */
   private sendOne(channel: Channel, claimOne: () => Promise<Claim | undefined>): Promise<DeliveredByHand | undefined> {
     return inOwnContext(async () => {
-      if (this.isStopping()) return undefined;
+      if (this.isStopping() || this.parts.handlers.standby.leavesChannel(channel.name)) return undefined;
       await this.parts.claimer.copyCheck.run();
       const holder = this.parts.gate.enter();
       try {

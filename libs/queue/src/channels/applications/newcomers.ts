@@ -1,0 +1,76 @@
+import { queuedEmailHandler } from '../../core/delivery/email-rows';
+import { DeliveriesOptionsError } from '../../core/errors';
+import { NamedSql, type SqlRunner } from '../../database/connections/named-sql';
+import { describeWork, readWorkloads, type Workload } from './workloads';
+
+/** SQL condition: the report `p` is from the last day. Older ones stay until the next report deletes them. */
+const isRecent = `(p.seen_at > now() - interval '1 day' OR p.live_until > now())`;
+
+/**
+ * Returns a row if the process is a newcomer. A role that can't record is none, because it never leaves a report. For a
+ * drain, only a report with channels counts: a serverless process has reported at its start that it runs nothing.
+ */
+const newcomerSql = new NamedSql(
+  ['application', 'schema', 'drains'],
+  (schema) => `
+SELECT WHERE has_any_column_privilege('${schema}.deliveries', 'INSERT') AND NOT EXISTS (
+  SELECT FROM ${schema}.delivery_processes p
+   WHERE p.application = $application AND p.application_schema IS NOT DISTINCT FROM $schema
+     AND (p.channels <> '{}' OR NOT $drains) AND ${isRecent})`,
+);
+
+/**
+ * Refuses a newcomer that would share its work with another environment or application. A newcomer is an application
+ * and schema without a report in the last day, so a restart is never refused.
+ *
+ * Two newcomers take turns, so store the report in the same transaction.
+ *
+ * @throws DeliveriesOptionsError
+ */
+export async function refuseConflictingNewcomer(
+  run: SqlRunner,
+  schema: string,
+  own: Workload,
+  drains: boolean,
+): Promise<void> {
+  const newcomer = await run(newcomerSql, { application: own.application, schema: own.schema, drains });
+  if (newcomer.length === 0) return;
+  await run('SELECT pg_advisory_xact_lock(hashtextextended($1, 0))', [`nest-deliveries newcomers of ${schema}`]);
+  const others = await readWorkloads(run, schema, own.isProduction ? `p.is_production AND ${isRecent}` : isRecent);
+  const conflict = findSharedWork(own, others, schema) ?? findSharedEmails(own, others, schema);
+  if (conflict === undefined) return;
+  throw new DeliveriesOptionsError(
+    `${conflict} If the other one is gone, see docs/handlers/several-applications.md#when-a-start-is-refused.`,
+  );
+}
+
+/** Describes work that another schema runs. Work that the newcomer's schema runs already adds no conflict. */
+function findSharedWork(own: Workload, others: readonly Workload[], tables: string): string | undefined {
+  if (own.schema === null) return undefined;
+  const accepted = new Set(others.filter(({ schema }) => schema === own.schema).flatMap(describeWork));
+  const added = new Set(describeWork(own).filter((work) => !accepted.has(work)));
+  for (const other of others) {
+    const shared = other.schema === null ? undefined : describeWork(other).find((work) => added.has(work));
+    if (shared === undefined) continue;
+    return (
+      `"${other.application}" with the schema "${other.schema}" uses the tables in ${tables}. This process has the schema ` +
+      `"${own.schema}", and both run the ${shared}, so they would take each other's deliveries. Give each environment its ` +
+      'own tables with the option schema of DeliveriesModule. If they are services of one environment, let only one run it.'
+    );
+  }
+  return undefined;
+}
+
+/** Describes an application with another default sender. A sender that is in use already adds no conflict. */
+function findSharedEmails(own: Workload, others: readonly Workload[], tables: string): string | undefined {
+  if (own.emailSender === null || others.some(({ emailSender }) => emailSender === own.emailSender)) return undefined;
+  const sendsEmails = ({ handlers }: Workload): boolean => handlers.some(({ name }) => name === queuedEmailHandler);
+  const other = others.find((each) => each.emailSender !== null && (sendsEmails(each) || sendsEmails(own)));
+  return (
+    other &&
+    `"${other.application}" queues emails in ${tables} with the sender ${JSON.stringify(other.emailSender)}. This process ` +
+      `has the sender ${JSON.stringify(own.emailSender)}, so one would send the other's emails, with its own sender, ` +
+      'templates and relay. Give each application its own tables with the option schema of DeliveriesModule. If they are ' +
+      'services of one application, give them the same default sender.'
+  );
+}
