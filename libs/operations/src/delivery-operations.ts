@@ -25,7 +25,8 @@ import {
 } from '../../queue/src';
 import { type AuditFilter, type AuditPage, AuditTrail } from './reading/audit/audit';
 import type { CappedCount, DeliveryDetail, DeliveryPage } from './core/views';
-import { readActor, type DeliveryConditions, recipientJson } from './core/conditions';
+import { readActor, type DeliveryConditions } from './core/conditions';
+import { recipientSpellings } from './core/recipients';
 import { deleteChannelDeliveriesSql, forgetChannelSql } from './changing/immediate/delete-channel.sql';
 import { type DeliveryFilter, DeliveryFinder } from './reading/list/delivery-finder';
 import {
@@ -253,8 +254,8 @@ export class DeliveryOperations {
    * failures in a row, it leaves the rest as it is, and lists the receiver in `gaveUp`. A `cancel` starts after ten
    * seconds by default: until then, `stop` undoes it completely.
    *
-   * @param conditions at least one condition. Cancelled deliveries are retried only if they are selected by status or
-   *   id
+   * @param conditions at least one condition, and none that is `undefined`. Cancelled deliveries are retried only if
+   *   they are selected by status or id
    * @throws InvalidRequestError
    */
   async begin(kind: OperationKind, conditions: DeliveryConditions, options: BeginOptions): Promise<Operation> {
@@ -501,7 +502,8 @@ export class DeliveryOperations {
    *
    * @param tx what your database client hands you inside a transaction
    * @param channel its class, or its name, such as `'handlers'`
-   * @param options.recipient deletes deliveries whose recipient contains this value, for example `{ accountId: 42 }`
+   * @param options.recipient deletes deliveries whose recipient contains this value, for example `{ accountId: 42 }`. A
+   *   number also matches its text, and the other way round
    * @returns the number of deleted deliveries
    * @throws TransactionRequiredError, UnknownChannelError, InvalidRequestError, OrderedPurgeError; the transaction
    *   stays usable
@@ -513,10 +515,13 @@ export class DeliveryOperations {
   ): Promise<number> {
     return this.transactions.join(tx, async (joined) => {
       const { name, instance } = this.resolvePurgeChannel(channel);
-      const recipient = recipientJson((Object(options) as { recipient?: unknown }).recipient);
-      const values = { token: joined.token, channel: name, recipient };
+      const spellings = recipientSpellings((Object(options) as { recipient?: unknown }).recipient);
+      // An array literal quotes its elements as JSON does.
+      const recipients = `{${spellings.map((json) => JSON.stringify(json)).join()}}`;
+      const values = { token: joined.token, channel: name, recipients };
       await this.transactions.beforePurge(joined, name);
-      const erasedByChannel = (await instance?.[purgeHook]?.(joined, options.recipient)) ?? 0;
+      let erasedByChannel = 0;
+      for (const json of spellings) erasedByChannel += (await instance?.[purgeHook]?.(joined, JSON.parse(json))) ?? 0;
       if (handlerChannels.includes(name)) await joined.query(notePurge(this.queue.schema), notePurgeSql.values(values));
       const rows = await joined.query<{ erased: number; ordered: number }>(
         this.purgeStatement,

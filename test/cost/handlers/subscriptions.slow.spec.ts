@@ -64,7 +64,8 @@ describe.each([
   });
 });
 
-it('24 polls for operations and their two reports take 31 round trips', async () => {
+it('24 polls for operations and their two reports take 31 round trips in production', async () => {
+  jest.replaceProperty(process, 'env', { ...process.env, NODE_ENV: 'production' });
   const app = await fixture.start('worker', [crm], { ...subscribe, workers: 0 });
   const runner = app.module.get(OperationRunner);
   // The test polls instead of the timer.

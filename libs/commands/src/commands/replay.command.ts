@@ -48,8 +48,9 @@ export class ReplayCommand extends OperationsCommand {
 
   protected async perform(_args: string[], flags: Flags<typeof replayFlags>): Promise<void> {
     const { handler, channel, subject, eventId, again, from, until } = flags;
-    const period = read.fields({ from, until }, { from: 'time', until: 'time' }, { keepEmpty: true });
-    const request = { handler, channel, subject, eventId, again, ...period } as ReplayRequest;
+    const kinds = { subject: 'any', eventId: 'any', from: 'time', until: 'time' } as const;
+    const selection = read.fields({ subject, eventId, from, until }, kinds, { keepEmpty: true });
+    const request = { handler, channel, again, ...selection } as ReplayRequest;
     checkDryRun(flags);
     const operations = await this.operations();
     if (flags.dryRun) {

@@ -94,35 +94,15 @@ export function readActor(options: { readonly actor: string }): string {
 }
 
 /**
- * The recipient to purge, as JSON. Empty objects and lists are rejected, because the containment operator `@>` would
- * match everything. So are undefined properties, because `JSON.stringify` drops them and could leave an empty object.
+ * Refuses a condition of a change that is present, but `undefined`. Ignoring a missing id would turn the change of one
+ * customer's deliveries into a change of everyone's.
  *
  * @throws InvalidRequestError
  */
-export function recipientJson(recipient: unknown): string {
-  requireConcrete(recipient, 'recipient');
-  return JSON.stringify(recipient);
-}
-
-/** The maximum nesting of a recipient to purge. `record` accepts no recipient that is nested deeper. */
-const maxRecipientDepth = 200;
-
-/** Checks that a recipient to purge is plain JSON without empty objects, empty lists or undefined values. */
-function requireConcrete(value: unknown, path: string, depth = 1): void {
-  if (typeof value === 'string') return void read.text(value, path);
-  if (value === null || typeof value === 'boolean' || Number.isFinite(value)) return;
-  const isPlain =
-    typeof value === 'object' && (Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype);
-  if (!isPlain) throw new InvalidRequestError(path, 'must be JSON without undefined values');
-  if (depth > maxRecipientDepth) {
-    throw new InvalidRequestError('recipient', `must not nest deeper than ${maxRecipientDepth} levels`);
-  }
-  const entries = Object.entries(value as object);
-  if (entries.length === 0) throw new InvalidRequestError(path, 'must not be empty, because that would match everyone');
-  for (const [key, inner] of entries) {
-    read.text(key, path);
-    requireConcrete(inner, Array.isArray(value) ? `${path}[${key}]` : `${path}.${key}`, depth + 1);
-  }
+export function refuseUndefined(conditions: object, names: readonly string[]): void {
+  const name = names.find((each) => each in conditions && Reflect.get(conditions, each) === undefined);
+  if (name === undefined) return;
+  throw new InvalidRequestError(name, 'must not be undefined. Pass a value, or leave the key out to select more');
 }
 
 /**
@@ -356,6 +336,7 @@ const changeableStatuses = {
  */
 export function requireConditions(conditions: DeliveryConditions, kind: keyof typeof changeableStatuses): void {
   refuseUnknownKeys(conditions, conditionNames);
+  refuseUndefined(conditions, conditionNames);
   if (!Object.hasOwn(changeableStatuses, kind)) {
     throw new InvalidRequestError('operation', `must be one of ${Object.keys(changeableStatuses).join(', ')}`);
   }
@@ -379,11 +360,7 @@ export function requireConditions(conditions: DeliveryConditions, kind: keyof ty
       'must not be scheduled: those keep their time, unless you send one by its id',
     );
   }
-  // Ignoring a missing id would turn the call-off of one event into a cancel of everything that is pending.
-  if ('eventId' in conditions) {
-    read.id(conditions.eventId, 'eventId');
-  }
-  if (Object.values(conditions).some((value) => value !== undefined)) return;
+  if (Object.keys(conditions).length > 0) return;
   throw new InvalidRequestError('conditions', `must select deliveries by at least one of ${conditionNames.join(', ')}`);
 }
 

@@ -92,7 +92,7 @@ describe('the condition eventId', () => {
   it('refuses a bulk action whose eventId is undefined, because it would change all other events too', async () => {
     const { operations } = await fixture.startWith([Notices]);
     const conditions = { eventId: undefined, status: 'pending' } as const;
-    await expect(operations.begin('cancel', conditions, by)).rejects.toThrow(/eventId.* must be an id/);
+    await expect(operations.begin('cancel', conditions, by)).rejects.toThrow(/eventId.* must not be undefined/);
     await expect(operations.preview('cancel', conditions)).rejects.toThrow(InvalidRequestError);
     expect((await operations.list(conditions)).deliveries).toEqual([]);
   });

@@ -229,18 +229,18 @@ const isNoneOrdered = 'NOT EXISTS (SELECT FROM found WHERE found.is_ordered)';
  * The ids are sorted as text, which gives the same order. Otherwise, statistics that call the table empty make the
  * planner read the whole primary key to save the sort.
  *
- * `$recipient` is JSON that the recipient must contain.
+ * `$recipients` is an array of JSON values, one of which the recipient must contain.
  */
 export const purgeSql = new NamedSql(
-  ['token', 'channel', 'recipient'],
+  ['token', 'channel', 'recipients'],
   (schema) => `found AS MATERIALIZED (
   SELECT d.id, d.ordering_key IS NOT NULL AND NOT ${isLatestOnly('d')} AS is_ordered
     FROM ${schema}.deliveries d
-   WHERE d.channel = $channel::text AND d.recipient @> $recipient::text::jsonb AND ${isOpen('$token')}
+   WHERE d.channel = $channel::text AND d.recipient @> ANY ($recipients::text::jsonb[]) AND ${isOpen('$token')}
    ORDER BY d.id::text COLLATE "C"
      FOR UPDATE
 ), ${eraseSql(schema, `SELECT id FROM found WHERE ${isNoneOrdered}`)},
-${eraseRepeatsSql(schema, '$channel::text', '$recipient::text::jsonb', `${isOpen('$token')} AND ${isNoneOrdered}`)}`,
+${eraseRepeatsSql(schema, '$channel::text', '$recipients::text::jsonb[]', `${isOpen('$token')} AND ${isNoneOrdered}`)}`,
 );
 
 /** Builds the statement that runs {@link purgeSql} in the caller's transaction. */

@@ -1,6 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { KnownHandlers, onlyRow, OwnDatabase, Queue, RequestTimeoutError } from '../../../../queue/src';
-import { optionalFlag, optionalInstant, optionalText, refuseUnknownKeys } from '../../core/conditions';
+import { optionalFlag, optionalInstant, optionalText, refuseUndefined, refuseUnknownKeys } from '../../core/conditions';
 import { numberAsText, read } from '../../core/read';
 import { idsAround, idsBetween } from '../../core/id-range';
 import { type ListedHandler, HandlerList } from '../../reading/processes/handler-list';
@@ -51,6 +51,7 @@ export class ReplayPlanner {
     request: ReplayRequest,
   ): Promise<{ handler: string; eventId: string | null; range: EventRange; preview: ReplayPreview }> {
     refuseUnknownKeys(request, ['handler', 'channel', 'from', 'until', 'subject', 'eventId', 'again']);
+    refuseUndefined(request, ['from', 'until', 'subject', 'eventId']);
     const handler = await this.findReplayableHandler(request);
     const eventId = request.eventId === undefined ? null : read.id(request.eventId, 'eventId');
     const range = await (eventId === null

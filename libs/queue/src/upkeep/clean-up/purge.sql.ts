@@ -42,15 +42,17 @@ ${forgetEventsSql(schema)}`;
  * Clean-up may be deleting such an event, because it has no delivery. Waiting for that could deadlock, so a locked
  * event is only marked.
  *
+ * @param recipients SQL for an array of JSON values, one of which a recipient must contain
  * @param condition SQL without which nothing is purged
  */
 export const eraseRepeatsSql = (
   schema: string,
   channel: string,
-  recipient: string,
+  recipients: string,
   condition: string,
 ): string => `repeat AS MATERIALIZED (
-  SELECT ${schema}.purge_repeats(${channel}, ${recipient}) AS event_id WHERE ${condition}
+  SELECT ${schema}.purge_repeats(${channel}, recipient) AS event_id
+    FROM unnest(${recipients}) recipient WHERE ${condition}
 ), repeated AS MATERIALIZED (
   SELECT e.id FROM ${schema}.events e
    WHERE e.id = ANY (ARRAY (SELECT event_id FROM repeat EXCEPT SELECT event_id FROM erased))
@@ -70,13 +72,13 @@ export const eraseRepeatsSql = (
  * The statement that runs before the purge of a channel of handlers. It waits for a preparation of incoming deliveries
  * that is in progress, so that the purge sees them, and records the purge for later preparations.
  *
- * `$recipient` is JSON that the recipient must contain.
+ * `$recipients` is an array of JSON values, one of which the recipient must contain.
  */
 export const notePurgeSql = new NamedSql(
-  ['token', 'channel', 'recipient'],
+  ['token', 'channel', 'recipients'],
   (schema) =>
-    `noted AS (SELECT ${schema}.note_purge($channel::text, $recipient::text::jsonb) AS is_noted
-                WHERE ${isOpen('$token')})`,
+    `noted AS (SELECT ${schema}.note_purge($channel::text, recipient) AS is_noted
+                 FROM unnest($recipients::text::jsonb[]) recipient WHERE ${isOpen('$token')})`,
 );
 
 /** Builds the statement that runs {@link notePurgeSql} in the caller's transaction. */
