@@ -18,7 +18,7 @@ it('the replay of the guide repeats the events of one product, and none if its i
   });
   const catchUp = new CatchUp(operations);
 
-  await expect(catchUp.reindex(undefined as never, 'ada')).rejects.toThrow('productId is missing');
+  await expect(catchUp.reindex(undefined as never, 'ada')).rejects.toThrow(/subject.* must not be undefined/);
   expect(await catchUp.reindex('p2', 'ada')).toMatchObject({ expected: 1 });
 
   await until('it has run again', () => indexed.length === 3);

@@ -1,4 +1,4 @@
-import { BadRequestException, Injectable } from '@nestjs/common';
+import { Injectable } from '@nestjs/common';
 import { DeliveryOperations, type Replay } from 'nest-deliveries';
 
 @Injectable()
@@ -6,8 +6,6 @@ export class CatchUp {
   constructor(private readonly operations: DeliveryOperations) {}
 
   async reindex(productId: string, actor: string): Promise<Replay> {
-    // Without a subject, the handler would get all stored events again.
-    if (!productId) throw new BadRequestException('productId is missing');
     return this.operations.replay({ handler: 'search-index', subject: productId, again: true }, { actor });
   }
 }

@@ -83,6 +83,7 @@ describe('a new environment with its own schema', () => {
     await deploy([crm]);
     await (await deploy([], { ownSchema: 'billing' })).close();
     await deploy([crm], { ownSchema: 'billing' });
+    expect(await reports()).toHaveLength(3);
   });
 });
 

@@ -36,11 +36,14 @@ class Crm {
 })
 class ShopModule {}
 
-void NestFactory.createApplicationContext(ShopModule, { logger: ['warn', 'error'] }).then((app) => {
+async function main(): Promise<void> {
+  const app = await NestFactory.createApplicationContext(ShopModule, { logger: ['warn', 'error'] });
   app.enableShutdownHooks();
   process.on('message', () => {
     void app.get(DeliveryRecorder).emit(orderPaid({}));
     void app.get(EmailQueue).sendMail({ to: 'ada@example.com', subject: 'Paid', text: 'Thanks' });
   });
   process.send!('started');
-});
+}
+
+void main();
