@@ -148,6 +148,36 @@ describe('a leaked secret', () => {
     expect([count, verified(shown.value('secret'), arrival)]).toEqual([1, expect.anything()]);
   });
 
+  it.each<[string, (customer: Customer, tab: Seen) => Promise<unknown>]>([
+    ['a colleague has rotated it', async (customer) => (await pageOf(customer, '/rotate')).press('Rotate secret')],
+    ['the application has rotated it for 30 days', ({ own, id }) => own.rotateSecret(id, { overlap: '30d' })],
+    ['it was rotated twice', ({ own, id }) => own.rotateSecret(id).then(() => own.rotateSecret(id))],
+    ['the same tab has rotated it and kept it', (_, tab) => tab.press('Rotate secret')],
+  ])('ends in an older tab after %s', async (_, meanwhile) => {
+    const customer = await sender.customer();
+    const tab = await pageOf(customer, '/rotate');
+    await meanwhile(customer, tab);
+
+    const shown = await tab.press('Rotate secret', { old: 'end' });
+
+    const { arrival, count } = await signatures(customer);
+    expect(count).toBe(1);
+    expect(verified(shown.value('secret'), arrival)).toEqual(expect.anything());
+  });
+
+  it('is said to have ended if its form is sent again after a further rotation, which stays as it is', async () => {
+    const customer = await sender.customer();
+    const tab = await pageOf(customer, '/rotate');
+    await tab.press('Rotate secret', { old: 'end' });
+    await customer.own.rotateSecret(customer.id);
+    const before = await customer.own.update(customer.id, {});
+
+    const reloaded = await tab.press('Rotate secret', { old: 'end' });
+
+    expect(reloaded.text).toContain('That secret had ended already');
+    expect(await customer.own.update(customer.id, {})).toEqual(before);
+  });
+
   it('stays valid for a day after a rotation, and can be ended without the current one', async () => {
     const customer = await sender.customer();
     const shown = await (await pageOf(customer, '/rotate')).press('Rotate secret');

@@ -9,7 +9,7 @@ export interface SecretView {
   readonly endpoint: WebhookEndpoint;
   /** The new secrets. Empty if the form was sent again much later. */
   readonly secrets: ShownSecrets;
-  /** The state of the old secret after a rotation. */
+  /** The state of the old secret. */
   readonly aboutOld?: HtmlValue;
 }
 
@@ -26,7 +26,8 @@ export function secretPage(view: View, { endpoint, secrets, aboutOld }: SecretVi
   </div>`;
   const known = Object.entries(secrets) as [keyof ShownSecrets, string][];
   const fields = known.map(([secretName, value]) => secretField(view, secretName, value, known.length > 1));
-  const text = known.length > 0 ? html`<p id="once">${t('secretOnce')} ${aboutOld}</p>` : paragraph(t('secretShown'));
+  const text =
+    known.length > 0 ? html`<p id="once">${t('secretOnce')} ${aboutOld}</p>` : paragraph(aboutOld || t('secretShown'));
   const examples = Object.entries(verificationExamples).map(([language, code], at) =>
     verificationExample(language, code, at === 0),
   );

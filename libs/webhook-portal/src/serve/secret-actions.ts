@@ -15,7 +15,8 @@ export async function showRotatePage({ view, webhooks, query }: Visit, id: strin
 export async function rotateSecret({ view, webhooks, form }: Visit, id: string): Promise<Page> {
   const { t } = view;
   const replaces = form.get('replaces') ?? '';
-  const overlap = read.choice(form.get('old') ?? 'keep', 'old', ['keep', 'end']) === 'keep' ? '1d' : 0;
+  const hasLeaked = read.choice(form.get('old') ?? 'keep', 'old', ['keep', 'end']) === 'end';
+  const overlap = hasLeaked ? 0 : '1d';
   try {
     const options = { overlap, replaces, [dropsUnusedSecret]: true, ...idempotencyOption(form) } as const;
     const secrets = await webhooks.rotateSecret(id, options);
@@ -26,10 +27,10 @@ export async function rotateSecret({ view, webhooks, form }: Visit, id: string):
     return secretPage(view, { endpoint, secrets, aboutOld });
   } catch (error) {
     if (!(error instanceof WebhookStateError)) throw error;
-    // The page was reloaded much later, which sends the form again.
+    // The form was sent again much later, or from an old tab. Without an overlap, that fails only once its secret has ended.
     const endpoint = await webhooks.endpoint(id);
     if (endpoint.secretId === replaces) throw error;
-    return secretPage(view, { endpoint, secrets: {} });
+    return secretPage(view, { endpoint, secrets: {}, aboutOld: hasLeaked && t('secretEndedEarlier') });
   }
 }
 

@@ -148,6 +148,8 @@ export const english = {
   endOldSecret: 'End it now, because it has leaked',
   endOldSecretHint:
     'All earlier secrets end too. Requests that your application refuses until it has the new one are retried.',
+  secretEndedEarlier:
+    'That secret had ended already, and the endpoint has a newer one. If that has leaked too, rotate it.',
   secretEnded: 'The earlier secrets have ended. Requests are signed only with this one.',
   oldSecretsUntil: 'Requests are also signed with an earlier secret until {until}.',
   revokeOldSecrets: 'End earlier secrets now',

@@ -357,15 +357,12 @@ describe('the format of an endpoint', () => {
     expect(await formatOf({ format: null })).toBeUndefined();
   });
 
-  it('is ignored with a warning in an application without formats, whose rows may have such a field', async () => {
-    const warnings = logged('warn');
-    const sender = await start({});
+  it('is refused in an application without formats', async () => {
+    const own = (await start({})).webhooks.of('acme');
 
-    const { own, id } = await sender.customer({ format: 'json' });
+    await expect(own.create({ url: 'http://127.0.0.1/', format: 'json' })).rejects.toMatchObject({ field: 'format' });
 
-    const { format, schemes } = await own.endpoint(id);
-    expect([format, schemes]).toEqual([undefined, ['standard']]);
-    expect(warnings).toContainEqual(expect.stringContaining('create() ignores format'));
+    expect((await own.endpoints()).items).toEqual([]);
   });
 
   it('is refused if it is unknown, or has headers beside schemes', async () => {
@@ -397,20 +394,18 @@ describe('the format of an endpoint', () => {
     ['secret', 'another-secret', /rotateSecret/],
     ['format', null, /another endpoint/],
     ['schemes', ['ed25519'], /another endpoint/],
-  ])('stays when update is given %s, with one warning', async (name, value, advice) => {
-    const sender = await start({ formats: { acme } });
-    const { own, id } = await sender.customer({ format: 'acme' });
+    ['disabled', true, /disable\(id\)/],
+    ['status', 'disabled', /disable\(id\)/],
+  ])('is not changed at all by an update with another %s, which is refused', async (field, value, advice) => {
+    const { own, id } = await shared().customer({ format: 'acme' });
     const before = await own.update(id, {});
-    const warnings = logged('warn');
+    expect(await own.update(id, before as never)).toEqual(before);
 
-    await own.update(id, { format: before.format, schemes: before.schemes } as never);
-    expect(warnings).toEqual([]);
-    await own.update(id, { [name]: value });
-    const after = await own.update(id, { [name]: value });
+    const error = await own.update(id, { description: 'New', [field]: value }).catch((thrown: Error) => thrown);
 
-    expect(after).toEqual(before);
-    expect(warnings).toEqual([expect.stringMatching(advice)]);
-    expect(warnings[0]).not.toContain('another-secret');
+    expect(error).toMatchObject({ field, message: expect.stringMatching(advice) });
+    expect(JSON.stringify(error)).not.toContain('another-secret');
+    expect(await own.update(id, {})).toEqual(before);
   });
 });
 
@@ -428,13 +423,34 @@ it.each([
   await expect(published).rejects.toThrow(message);
 });
 
-it.each(['disabled', 'enabled', 'active', 'status'])('create warns once that it ignores the field %s', async (name) => {
-  const sender = await start({});
-  const warnings = logged('warn');
+describe('a new endpoint with a field that switches it on or off', () => {
+  const create = (tenant: string, fields: object) =>
+    shared()
+      .webhooks.of(tenant)
+      .create({ url: 'http://127.0.0.1/', ...fields });
 
-  for (let count = 0; count < 2; count += 1) await sender.customer({ [name]: true });
+  it.each([
+    ['disabled', true],
+    ['enabled', false],
+    ['active', 0],
+    ['isActive', 'false'],
+    ['status', 'paused'],
+  ])('is refused with %s: %j', async (field, value) => {
+    const tenant = randomUUID();
 
-  expect(warnings).toEqual([expect.stringMatching(`ignores ${name}.*disable\\(id\\)`)]);
+    await expect(create(tenant, { [field]: value })).rejects.toMatchObject({
+      field,
+      message: expect.stringContaining('disable(id)'),
+    });
+
+    expect((await shared().webhooks.of(tenant).endpoints()).items).toEqual([]);
+  });
+
+  it('is created if each such field says that it is on', async () => {
+    const { endpoint } = await create(randomUUID(), { disabled: false, enabled: true, active: 1, status: 'enabled' });
+
+    expect(endpoint.status).toBe('enabled');
+  });
 });
 
 describe('a secret that a format sends as a header', () => {

@@ -67,7 +67,9 @@ export const fieldSchemas: Readonly<Record<string, Schema>> = {
   before: text('The `next` of the previous page'),
   period: { ...text('Default: `24h`'), enum: Object.keys(bucketsByPeriod) },
   overlap: text('A duration such as `1h`, at most 30 days'),
-  replaces: text('The `secretId` of the endpoint. If it has changed, the request is refused'),
+  replaces: text(
+    'The `secretId` of the endpoint. If it has changed, the request is refused, unless `overlap` is 0 and that secret still signs',
+  ),
   type: text('An event type'),
   failed: { type: 'boolean', description: 'Lists only failed attempts' },
   from: time('The start of the period'),

@@ -120,6 +120,18 @@ function checkSecretText(given: unknown, isFromCustomer: boolean): string {
 const liveSecrets = (secrets: readonly StoredSecret[], now: number): StoredSecret[] =>
   secrets.filter(({ expiresAt }) => expiresAt === undefined || expiresAt > now);
 
+/**
+ * Whether a rotation may replace the secret with this id. That must be the current one. Without an overlap, it may be
+ * any that still signs, because another rotation must not keep a leaked secret alive.
+ *
+ * @param secrets newest first
+ * @param now in ms since 1970
+ */
+export function canReplace(secrets: readonly StoredSecret[], id: string, overlapMs: number, now: number): boolean {
+  const replaceable = overlapMs === 0 ? liveSecrets(secrets, now) : secrets.slice(0, 1);
+  return replaceable.some((secret) => secret.id === id);
+}
+
 /** Whether requests carry a signature that only one secret makes: that of a format, or of `rullst-v1`. */
 const hasSingleSignature = (schemes: readonly EndpointScheme[]): boolean =>
   schemes.length === 0 || schemes.includes('rullst-v1');

@@ -42,15 +42,14 @@ export class Formats {
   }
 
   /**
-   * Validates the `format` of a new endpoint, and returns the name to store. An application without formats may use
-   * that field for something else, so it is ignored there.
+   * Validates the `format` of a new endpoint, and returns the name to store.
    *
    * @returns undefined for no format
    * @throws WebhookInputError
    */
   choose(given: unknown): string | undefined {
     if (given === undefined) return this.defaultName;
-    if (given === null || this.isEmpty) return undefined;
+    if (given === null) return undefined;
     if (typeof given === 'string' && this.byName.has(given)) return given;
     const rule = `one of the option endpoints.formats, or null for none${didYouMean(given, this.names)}`;
     throw new WebhookInputError('format', rule, 'format');

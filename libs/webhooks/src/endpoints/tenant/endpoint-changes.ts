@@ -10,9 +10,11 @@ import type {
   Repeatable,
   WebhookEndpoint,
 } from '../endpoint/endpoint-views';
+import { refuseFixedChanges, refuseOtherStatus } from '../endpoint/fixed-fields';
 import { headersAfterUpdate } from '../endpoint/kept-headers';
 import { readHeaders } from '../endpoint/read-headers';
 import {
+  canReplace,
   type EndpointScheme,
   newSecret,
   type SecretOrigin,
@@ -39,6 +41,7 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
   const { parts, tenant } = scope;
   const settings = readSettings({ ...given, url: given?.url ?? '' }, parts.rules);
   const { url, eventTypes = '*', metadata = {}, description = null, perSecond = null, ordered = false } = settings;
+  refuseOtherStatus(given, 'enabled');
   const format = parts.formats.choose(given.format);
   const schemes = chooseSchemes(given, parts.formats.has(format, 'headers'));
   // A new endpoint has no stored header values that `true` could keep.
@@ -47,8 +50,6 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
   const origin = call === undefined ? undefined : { call, settings: hashValues(settings, schemes, given.secret) };
   const secret = { ...newSecret(schemes, given.secret, scope.limited), ...(origin && { origin }) };
   if (schemes.length > 0 && !scope.limited) parts.warnings.checkImportedSecret(given.secret);
-  parts.warnings.checkNewEndpoint(given);
-  if (parts.formats.isEmpty) parts.warnings.checkIgnoredFormat(given.format);
   const existing = given.id === undefined ? undefined : await findExistingEndpoint(scope, given.id, origin);
   if (existing) return existing;
   const withFormat = format === undefined ? {} : { format: { name: format, metadata } };
@@ -143,6 +144,7 @@ export async function updateEndpoint(
   const { url, eventTypes, metadata, description, perSecond, ordered } = settings;
   let newContent: StoredEndpoint['content'];
   const row = await scope.updateEndpoint(id, (old, content) => {
+    refuseFixedChanges(settings, toEndpointView(old, content, scope.parts.disableAfterMs));
     const format = content.format && { ...content.format, metadata: metadata ?? content.format.metadata };
     newContent = {
       ...content,
@@ -160,15 +162,13 @@ export async function updateEndpoint(
       content: newContent,
     };
   });
-  const endpoint = toEndpointView(row, newContent, scope.parts.disableAfterMs);
-  scope.parts.warnings.checkUpdate(settings as Partial<NewEndpoint>, endpoint);
-  return endpoint;
+  return toEndpointView(row, newContent, scope.parts.disableAfterMs);
 }
 
 /**
  * Gives an endpoint a new secret, and returns it. Old secrets keep signing for `overlap`.
  *
- * @param replaces the id that the current secret must have, if the caller wants that checked
+ * @param replaces the id of the secret that the caller has seen, if the caller wants that checked
  */
 export async function rotateSecret(
   scope: TenantScope,
@@ -197,7 +197,7 @@ export async function rotateSecret(
       revealedSecrets = revealSecret(repeatedSecret, row.schemes);
       return { ...row, content };
     }
-    if (replaces !== undefined && replaces !== content.secrets[0]?.id) {
+    if (replaces !== undefined && !canReplace(content.secrets, replaces, overlapMs, row.now)) {
       throw new WebhookStateError('The secret has been rotated in the meantime. Rotate again to get a new one.');
     }
     const next = newSecret(row.schemes, secret, scope.limited);

@@ -154,7 +154,8 @@ export class TenantWebhooks {
    *
    * - `secret`: the new secret, in the same form as for {@link create}. Default: generated
    * - `overlap`: at most 30 days. Default: one day. Use 0 for a leaked secret
-   * - `replaces`: the endpoint's `secretId`. If it has changed, the call throws, so a repeated request rotates once
+   * - `replaces`: the endpoint's `secretId`. If it has changed, the call throws, so a repeated request rotates once. With
+   *   an `overlap` of 0, the call rotates as long as that secret still signs
    * - `idempotencyKey`: a repeat within ten minutes returns the same secrets, also with `replaces`
    *
    * @returns the new secrets, which can't be read again
