@@ -3,13 +3,10 @@ import {
   applyDecorators,
   type CanActivate,
   type ExecutionContext,
-  forwardRef,
   type INestApplication,
   Inject,
   Injectable,
-  Logger,
   Module,
-  type Type,
   UseGuards,
   VersioningType,
 } from '@nestjs/common';
@@ -470,58 +467,6 @@ describe('guards that read decorators', () => {
     const url = await serve({ guards: [UserGuard], decorators: [Auth()] });
     expect(await statuses(url, 'member')).toEqual(paths.map(() => 403));
     expect(asked).toHaveBeenCalledTimes(paths.length);
-  });
-
-  const mixin = (role: string): Type<CanActivate> => {
-    @Injectable()
-    class RoleGuard extends RolesGuard {
-      readonly role = role;
-    }
-    return RoleGuard;
-  };
-  class ByToken extends UserGuard {
-    constructor(@Inject(Reflector) readonly metadata: object) {
-      super();
-    }
-  }
-  class ByName extends UserGuard {
-    constructor(@Inject('Reflector') readonly metadata: object) {
-      super();
-    }
-  }
-  class ByForwardRef extends UserGuard {
-    constructor(@Inject(forwardRef(() => Reflector)) readonly metadata: object) {
-      super();
-    }
-  }
-  const plain = { reflector: new Reflector(), canActivate: () => true };
-
-  it.each([
-    ['RolesGuard', RolesGuard],
-    ['HandlerRolesGuard', HandlerRolesGuard],
-    ['ClassRolesGuard', ClassRolesGuard],
-    ['RoleGuard', mixin('admin')],
-    ['ByToken', ByToken],
-    ['ByName', ByName],
-    ['ByForwardRef', ByForwardRef],
-    ['RolesGuard', new RolesGuard(new Reflector())],
-    ['a guard', plain],
-  ])('fail at startup without admin.decorators: %s', (name, guard) => {
-    const made = (guards: AdminOptions['guards']) => () => DeliveriesModule.forRoot({ admin: { guards } });
-    expect(made([UserGuard, guard])).toThrow(DeliveriesOptionsError);
-    expect(made([UserGuard, guard])).toThrow(`${name} injects Reflector`);
-    expect(made([UserGuard, guard])).toThrow('decorators: [Roles(Role.Admin)]');
-    expect(made([UserGuard])).not.toThrow();
-  });
-
-  it('cause a warning without admin.decorators if a minifier has renamed Reflector', () => {
-    const renamable: { name: string } = Object.defineProperty(Reflector, 'name', { writable: true });
-    const renamed = jest.replaceProperty(renamable, 'name', 'r');
-    const warn = jest.spyOn(Logger.prototype, 'warn').mockImplementation();
-    DeliveriesModule.forRoot({ admin: { guards: [UserGuard, RolesGuard] } });
-    renamed.restore();
-    expect(warn).toHaveBeenCalledWith(expect.stringMatching(/RolesGuard injects Reflector.*may allow everyone/));
-    warn.mockRestore();
   });
 });
 

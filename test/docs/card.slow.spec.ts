@@ -1,14 +1,12 @@
-import { Module, type Type } from '@nestjs/common';
-import { APP_INTERCEPTOR, NestFactory } from '@nestjs/core';
+import type { Type } from '@nestjs/common';
+import { NestFactory } from '@nestjs/core';
 import { register } from 'prom-client';
-import { hostDatabase } from '../support/deliveries-app';
 import { useApp } from '../support/fixture';
 import { startTestReceiver } from '../support/receiver';
 import { until } from '../support/until';
-import { EnvelopeInterceptor, withoutEnvelope } from './admin-api/envelope.interceptor';
 import { curlCommandsIn } from './curl-commands';
 
-// Runs the application and the `curl` commands of the README, and the interceptor of docs/operations/admin-api.md.
+// Runs the application and the `curl` commands of the README.
 
 const fixture = useApp({ empty: true });
 
@@ -46,17 +44,4 @@ it("runs the README's application: a channel, the admin controller and the healt
   expect((await get('api/deliveries', 'wrong')).status).toBe(403);
   delete process.env.ADMIN_TOKEN;
   expect((await get('api/deliveries', 'undefined')).status).toBe(403);
-});
-
-it('a global interceptor leaves the admin routes alone if they are marked as the page shows', async () => {
-  @Module({
-    imports: [hostDatabase(fixture.database.url), ...withoutEnvelope()],
-    providers: [{ provide: APP_INTERCEPTOR, useClass: EnvelopeInterceptor }],
-  })
-  class AppModule {}
-  setEnvironment({ OPERATORS_PASSWORD: 'secret' });
-  const { url } = await serve(AppModule);
-  const [list] = curlCommandsIn('docs/guide/operating.md', url);
-
-  expect(await list!()).toMatchObject({ deliveries: expect.any(Array) });
 });

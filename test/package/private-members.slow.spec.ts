@@ -10,6 +10,7 @@ import {
   Injectable,
   Module,
   type Type,
+  Req,
   UseInterceptors,
 } from '@nestjs/common';
 import {
@@ -415,7 +416,7 @@ describe('NestJS', () => {
   it.each([
     ['self:paramtypes', { param: Reflector }],
     ['self:properties_metadata', { type: Reflector }],
-  ])('the metadata %s has what a guard injects (host-decorators.ts)', (key, entry) => {
+  ])('the metadata %s has what a guard injects (injects-reflector.ts)', (key, entry) => {
     class Guard {
       @Inject(Reflector) readonly property: unknown;
       constructor(@Inject(Reflector) readonly parameter: unknown) {}
@@ -450,7 +451,14 @@ describe('NestJS', () => {
     expect(Reflect.getMetadata('__fastify_route_config__', Routes.prototype.receive)).toEqual({ isMarked: true });
   });
 
-  it('addGlobalInterceptor, in a constructor, puts a class outermost in its own module only (download.interceptor.ts)', async () => {
+  it('the metadata __routeArguments__ lists @Req() as 0:0 (route.interceptor.ts)', () => {
+    class Routes {
+      read(@Req() _request: unknown): void {}
+    }
+    expect(Object.keys(Reflect.getMetadata('__routeArguments__', Routes, 'read'))).toEqual(['0:0']);
+  });
+
+  it('addGlobalInterceptor, in a constructor, puts a class outermost in its own module only (route.interceptor.ts)', async () => {
     const wrapIn = (name: string) => (_: unknown, next: CallHandler) =>
       next.handle().pipe(map((text) => `${name}(${text})`));
     @Injectable()

@@ -1,4 +1,4 @@
-// Every route behind two global interceptors that many applications have.
+// Every route behind global interceptors that reshape answers.
 import { ClassSerializerInterceptor, type NestInterceptor } from '@nestjs/common';
 import { Reflector } from '@nestjs/core';
 import { DocumentBuilder, SwaggerModule } from '@nestjs/swagger';
@@ -14,7 +14,14 @@ import { differences, type Operation, operationsOf, tryOut } from '../support/op
 import { isLongRun } from '../support/long-run';
 import { platforms } from '../support/http-platforms';
 
-const envelope: NestInterceptor = { intercept: (_context, next) => next.handle().pipe(map((data) => ({ data }))) };
+const keepData = (answer: any): unknown => ({ success: true, data: answer?.data ?? null });
+/** What the application's envelope makes of an answer in the running test. */
+let reshape: (answer: any, response: any) => unknown;
+const envelope: NestInterceptor = {
+  intercept: (context, next) => next.handle().pipe(map((answer) => reshape(answer, context.getArgByIndex(1)))),
+};
+beforeEach(() => void (reshape = keepData));
+
 const orderPaid = deliveryEvent<object>('order_paid', { subject: () => 'ord_123' });
 
 const surface = readFileSync(join(__dirname, '../surface/report/names.txt'), 'utf8');
@@ -56,6 +63,32 @@ describe.each(platforms)('on %s', (platform) => {
     expect(await download(stage.urls.tenantApi)).toEqual(fromPortal);
   });
 
+  it.each<[string, typeof reshape]>([
+    ['keeps only `data`', keepData],
+    ['keeps only `payload`', (answer) => ({ payload: answer?.payload })],
+    ['wraps it', (data) => ({ data })],
+    ['drops it', () => undefined],
+    [
+      'sets the status 200, and lets proxies store it',
+      (answer, response) => {
+        response.status(200);
+        stage.app.getHttpAdapter().setHeader(response, 'Cache-Control', 'public');
+        return answer;
+      },
+    ],
+  ])('a new endpoint’s answer has its secret behind an interceptor that %s', async (_, change) => {
+    reshape = change;
+
+    const response = await fetch(`${stage.urls.tenantApi}endpoints`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify({ url: stage.receiver.url }),
+    });
+
+    expect([response.status, response.headers.get('cache-control')]).toEqual([201, 'no-store']);
+    expect(await response.json()).toMatchObject({ secrets: { secret: expect.stringMatching(/^whsec_/) } });
+  });
+
   async function idFor({ path }: Operation) {
     if (path.includes('/operations/')) return stage.ids.operation;
     if (!path.includes('/replays')) return stage.ids.failed;
@@ -66,7 +99,7 @@ describe.each(platforms)('on %s', (platform) => {
 
   // JSON routes don't touch the platform's response, so one platform is enough for CI.
   if (platform === 'express' || isLongRun) {
-    it('each JSON route gives its whole result to the interceptors', async () => {
+    it('each JSON route answers as OpenAPI says', async () => {
       const problems: string[] = [];
       for (const operation of operations) {
         const parameters = { id: await idFor(operation), endpoint: stage.ids.failing, message: stage.ids.message };
@@ -74,7 +107,7 @@ describe.each(platforms)('on %s', (platform) => {
         const text = await response.text();
         const schema = operation.responses[response.status]?.content?.['application/json']?.schema;
         if (!response.ok) problems.push(text);
-        else if (schema) problems.push(...differences(schema, JSON.parse(text).data, operation.path));
+        else if (schema) problems.push(...differences(schema, JSON.parse(text), operation.path));
         if (operation.method !== 'GET') await stage.restore();
       }
       expect(problems).toEqual([expect.stringContaining('has no subscription')]);
@@ -89,7 +122,7 @@ describe.each(platforms)('on %s', (platform) => {
       const body = method === 'POST' ? new URLSearchParams() : undefined;
       const response = await fetch(root + path!.replace(':id', id), { method, body });
       const text = await response.text();
-      if (response.status >= 500 || /^\{("data"|\})/.test(text)) problems.push(`${method} ${path}: ${text}`);
+      if (response.status >= 500 || /^\{("success"|"data"|\})/.test(text)) problems.push(`${method} ${path}: ${text}`);
     }
     expect(pageRoutes.length).toBeGreaterThan(40);
     expect(problems).toEqual([]);

@@ -1,6 +1,5 @@
 import { Readable } from 'node:stream';
 import type { HttpException } from '@nestjs/common';
-import { Reflector } from '@nestjs/core';
 import { of } from 'rxjs';
 import * as pages from '../../libs/pages/src';
 
@@ -96,20 +95,10 @@ it.each<[string | undefined, Record<string, string>[], string]>([
 
 it.each([false, Promise.resolve(false), of(true, false)])('a later guard refuses with %p', async (answer) => {
   const guards = [{ canActivate: () => true }, { canActivate: () => answer }];
-  const all = new pages.HostGuards({} as never, { guards, refuse: (advice) => new Error(advice) });
+  const configured = { guards, decorators: [], exampleDecorator: '', refuse: (advice: string) => new Error(advice) };
+  const all = new pages.HostGuards({} as never, configured, {} as never, {} as never);
   await all.onModuleInit();
   expect(await all.canActivate({} as never)).toBe(false);
-});
-
-it.each<[string, unknown[], boolean]>([
-  ['design:paramtypes', [Reflector], true],
-  ['self:paramtypes', [{ param: { forwardRef: () => Reflector } }], true],
-  ['self:properties_metadata', [{ type: 'Reflector' }], true],
-  ['design:paramtypes', [Date], false],
-])('finds out whether a guard reads decorators: %s %p', (key, injected, reads) => {
-  class Guard extends EntranceGuard {}
-  Reflect.defineMetadata(key, injected, Guard);
-  expect(pages.injectsReflector(Guard)).toBe(reads);
 });
 
 it('on Fastify, drops the content type only of an empty DELETE of its route', () => {

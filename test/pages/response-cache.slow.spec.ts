@@ -1,128 +1,62 @@
-// Our routes behind a global CacheInterceptor. `test/package/consumer/neighbours.long.spec.ts` uses the real package.
+// Our routes behind a global cache. `test/package/consumer/neighbours.long.spec.ts` uses the real package.
 import {
   type CallHandler,
   Controller,
   type ExecutionContext,
+  ForbiddenException,
   Get,
-  type INestApplication,
   Module,
   type NestInterceptor,
+  Query,
+  Scope,
+  UseInterceptors,
 } from '@nestjs/common';
 import { APP_INTERCEPTOR } from '@nestjs/core';
+import { DeliveryOperations, Uncached } from 'nest-deliveries';
 import { WebhookPortal, WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import { eventType, Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
-import { runInNewContext } from 'node:vm';
 import { map, type Observable, of, tap } from 'rxjs';
-import { compileDeliveriesApp } from '../support/deliveries-app';
+import { compileDeliveriesApp, rarePolls } from '../support/deliveries-app';
 import { record, useApp } from '../support/fixture';
 import { handlerOf, orderPaid } from '../support/handlers/handlers';
-import { createHttpApp } from '../support/http-platforms';
+import { createHttpApp, type Platform, platforms } from '../support/http-platforms';
+import { firstInCi } from '../support/long-run';
 import { newKeyring } from '../support/webhooks/webhooks-app';
 
 const fixture = useApp({ database: 'shared' });
-afterEach(() => fixture.database.truncate('deliveries.deliveries, deliveries.webhook_endpoints'));
+const keyring = newKeyring();
 
-/** Models the interceptor of `@nestjs/cache-manager` up to 3.0, for which a route's metadata is the key itself. */
-class CacheInterceptor implements NestInterceptor {
-  readonly entries = new Map<string, unknown>();
+/** Stores each answer as JSON, as Redis would. */
+const entries = new Map<string, string>();
 
-  async intercept(context: ExecutionContext, next: CallHandler): Promise<Observable<unknown>> {
-    const key = await this.trackBy(context);
-    if (!key) return next.handle();
-    const entry = this.entries.get(String(key));
-    return entry ? of(entry) : next.handle().pipe(tap((result) => this.entries.set(String(key), result)));
-  }
-
-  trackBy(context: ExecutionContext): any {
-    const metadata = Reflect.getMetadata('cache_module:cache_key', context.getHandler());
-    if (metadata) return this.keyOf(metadata, context);
-    return this.isRequestCacheable(context) ? context.getArgByIndex(0).originalUrl : undefined;
-  }
-
-  isRequestCacheable(context: ExecutionContext): boolean {
-    return context.getArgByIndex(0).method === 'GET';
-  }
-
-  protected keyOf(metadata: any, _context: ExecutionContext): unknown {
-    return metadata;
-  }
+function cacheBy(keyOf: (request: any) => unknown): NestInterceptor {
+  return {
+    async intercept(context, next) {
+      const key = (await keyOf(context.switchToHttp().getRequest())) as string | undefined;
+      if (!key) return next.handle();
+      const entry = entries.get(key);
+      if (entry) return of(JSON.parse(entry));
+      return next.handle().pipe(tap((answer) => entries.set(key, JSON.stringify(answer))));
+    },
+  };
 }
 
-class OldCache extends CacheInterceptor {}
+const reshape = (change: (answer: any) => unknown): NestInterceptor => ({
+  intercept: (_context, next) => next.handle().pipe(map(change)),
+});
 
-/** From 3.1 on, the metadata may be a function that returns the key. */
-class Cache extends OldCache {
-  protected override keyOf(metadata: any, context: ExecutionContext): unknown {
-    return typeof metadata === 'function' ? metadata(context) : metadata;
-  }
-}
+const cache = cacheBy(({ method, url }) => method === 'GET' && url);
+const envelope = reshape((data) => ({ data }));
+const keepData = reshape((answer) => ({ success: true, data: answer?.data ?? null }));
 
-/** Puts the signed-in user in front of the usual key, without expecting that there may be none. */
-class CacheForEachUser extends Cache {
-  override trackBy(context: ExecutionContext): any {
-    const { method, user } = context.getArgByIndex(0);
-    if (method !== 'GET') return undefined;
-    return user ? `${user}:${super.trackBy(context)}` : super.trackBy(context);
-  }
-}
+/** The interceptors of the running test, outermost first. */
+let chain: readonly NestInterceptor[] = [];
 
-class CacheWithoutReports extends Cache {
-  override trackBy(context: ExecutionContext): any {
-    return context.getArgByIndex(0).url.startsWith('/reports') ? undefined : super.trackBy(context);
-  }
-}
-
-/** Caches only the application's controller. */
-class OldCacheForShop extends OldCache {
-  override isRequestCacheable(context: ExecutionContext): boolean {
-    return context.getClass() === Shop;
-  }
-}
-
-/** Caches only for a tenant, which the interceptor {@link findTenant} sets after all guards have run. */
-const forEachTenant = (Base: typeof OldCache): OldCache =>
-  new (class extends Base {
-    override trackBy(context: ExecutionContext): any {
-      const { method, tenant } = context.getArgByIndex(0);
-      return method === 'GET' && tenant ? `${tenant}:${super.trackBy(context)}` : undefined;
-    }
-  })();
-
-/** Uses the usual key for visitors, and puts a tenant in front of it. */
-class CacheForVisitorsAndTenants extends Cache {
-  override trackBy(context: ExecutionContext): any {
-    const { tenant } = context.getArgByIndex(0);
-    return tenant ? `${tenant}:${super.trackBy(context)}` : super.trackBy(context);
-  }
-}
-
-class AsyncCacheForVisitorsAndTenants extends CacheForVisitorsAndTenants {
-  override async trackBy(context: ExecutionContext): Promise<unknown> {
-    await Promise.resolve();
-    return super.trackBy(context);
-  }
-}
-
-const findTenant: NestInterceptor = {
-  intercept(context, next) {
-    const request = context.switchToHttp().getRequest();
-    request.tenant = request.user;
-    return next.handle();
-  },
-};
-
-@Controller('visits')
-class Shop {
-  private visits = 0;
-
-  @Get()
-  count(): number {
-    return (this.visits += 1);
-  }
-}
-
-/** Inside the cache, it turns the empty result of a page into one that can be cached. */
-const envelope: NestInterceptor = { intercept: (_context, next) => next.handle().pipe(map((data) => ({ data }))) };
+/** Runs one place of the chain, so that tests with different interceptors share an application. */
+const placeInChain = (index: number): NestInterceptor => ({
+  intercept: (context: ExecutionContext, next: CallHandler): Observable<unknown> | Promise<Observable<unknown>> =>
+    chain[index]?.intercept(context, next) ?? next.handle(),
+});
 
 const signIn = {
   canActivate(context: ExecutionContext): boolean {
@@ -132,282 +66,253 @@ const signIn = {
   },
 };
 
-async function start(cache: OldCache) {
-  const providers = [findTenant, cache, envelope].map((useValue) => ({ provide: APP_INTERCEPTOR, useValue }));
-  @Module({ controllers: [Shop], providers })
+@Controller()
+class Shop {
+  private static count = 0;
+
+  @Get('visits')
+  visits(): object {
+    return { data: (Shop.count += 1) };
+  }
+
+  @Get('health')
+  @Uncached()
+  health(): object {
+    return { checks: (Shop.count += 1) };
+  }
+}
+
+type Binding = 'global' | 'request-scoped' | 'in decorators';
+
+async function start(platform: Platform, binding: Binding) {
+  const places = [0, 1].map(placeInChain);
+  const scope = binding === 'request-scoped' ? Scope.REQUEST : Scope.DEFAULT;
+  const providers = places.map((place) => ({ provide: APP_INTERCEPTOR, scope, useFactory: () => place }));
+  const decorators = binding === 'in decorators' ? [UseInterceptors(...places)] : [];
+  @Module({ controllers: [Shop], providers: binding === 'in decorators' ? [] : providers })
   class ShopModule {}
+  const access = { guards: [signIn], decorators, tenantOf: ({ user }: any) => user };
   const module = await compileDeliveriesApp(fixture.database.url, [handlerOf(orderPaid, { name: 'crm' })], {
+    ...rarePolls,
     run: [],
-    admin: { guards: [signIn], canSeePayload: ({ user }: any) => user === 'ada' },
+    admin: { guards: [signIn], decorators, canSeePayload: ({ user }: any) => user === 'ada' },
     imports: [
       ShopModule,
       WebhooksModule.forRoot({
-        keyring: newKeyring(),
+        keyring,
         http: { testMode: true },
         eventTypes: { 'order.paid': eventType<object>({ description: 'An order was paid.', example: {} }) },
-        api: { guards: [signIn], tenantOf: ({ user }: any) => user },
+        api: access,
       }),
-      WebhookPortalModule.forRoot({ name: 'Shop', baseUrl: 'http://localhost' }),
+      WebhookPortalModule.forRoot({ name: 'Shop', baseUrl: 'http://localhost', session: access }),
     ],
   });
-  const warnings: string[] = [];
-  const warn = (text: unknown): unknown => /cache/i.test(String(text)) && warnings.push(String(text));
-  const logger = { log() {}, error() {}, warn };
-  const app: INestApplication = fixture.keep(createHttpApp(module, 'express', { logger, forceCloseConnections: true }));
+  const app = fixture.keep(createHttpApp(module, platform, { forceCloseConnections: true }));
   await app.listen(0, '127.0.0.1');
   const root = await app.getUrl();
-  for (const tenant of ['ada', 'bob']) {
-    await app
-      .get(Webhooks)
-      .of(tenant)
-      .create({ url: `http://127.0.0.1/hooks-of-${tenant}`, eventTypes: ['*'] });
-  }
-  const read = async (path: string, user = 'ada'): Promise<string> =>
-    (await fetch(root + path, { headers: { 'x-user': user } })).text();
-  return { app, read, warnings };
-}
 
-type Started = Awaited<ReturnType<typeof start>>;
-
-async function expectOwnAnswers({ app, read }: Started): Promise<void> {
-  expect(await read('/api/webhooks/endpoints', 'ada')).toContain('hooks-of-ada');
-  expect(await read('/api/webhooks/endpoints', 'bob')).toContain('hooks-of-bob');
+  await fixture.database.truncate('deliveries.deliveries, deliveries.webhook_endpoints');
+  const webhooks = app.get(Webhooks);
+  const ofAda = await webhooks.of('ada').create({ url: 'http://127.0.0.1/hooks-of-ada' });
+  await webhooks.of('bob').create({ url: 'http://127.0.0.1/hooks-of-bob' });
   await record(app, orderPaid({ orderId: 'secret-order' }));
-  const [{ id }] = (await fixture.rows('true')) as [{ id: string }];
-  expect(await read(`/admin/deliveries/api/deliveries/${id}`, 'ada')).toContain('secret-order');
-  expect(await read(`/admin/deliveries/api/deliveries/${id}`, 'bob')).not.toContain('secret-order');
+  const [delivery] = await fixture.rows('true');
+
+  async function ask(user: string, path: string, { headers, ...init }: RequestInit = {}) {
+    const all = { 'x-user': user, ...(headers as object) };
+    const response = await fetch(root + path, { ...init, headers: all, redirect: 'manual' });
+    return { status: response.status, headers: response.headers, text: await response.text() };
+  }
+  const post = (user: string, path: string, body: object, headers: object = {}) =>
+    ask(user, path, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', ...headers },
+      body: JSON.stringify(body),
+    });
+  return { app, ask, post, endpointOfAda: ofAda.endpoint.id, delivery: delivery!.id };
 }
 
-it.each([Cache, CacheWithoutReports, OldCacheForShop])(
-  'with %p, only the routes of the application are cached',
-  async (Interceptor) => {
-    const cache = new Interceptor();
-    const started = await start(cache);
-    const { app, read, warnings } = started;
+beforeEach(() => entries.clear());
 
-    await expectOwnAnswers(started);
+const setUps: [Platform, Binding][] = [
+  ...firstInCi(platforms).map((platform): [Platform, Binding] => [platform, 'global']),
+  ['fastify', 'request-scoped'],
+];
+
+describe.each(setUps)('on %s, with %s interceptors', (platform, binding) => {
+  const shop = fixture.share(() => start(platform, binding));
+
+  it.each<[string, NestInterceptor[]]>([
+    ['a cache by URL', [cache]],
+    ['a cache that has one key for all routes', [cacheBy(() => 'key')]],
+    ['a cache whose key is a promise', [cacheBy(({ url }) => Promise.resolve(url))]],
+    ['an envelope inside a cache', [cache, envelope]],
+    ['an envelope outside a cache', [envelope, cache]],
+    ['an envelope that keeps only `data`, inside a cache', [cache, keepData]],
+    ['an envelope that keeps only `data`, outside a cache', [keepData, cache]],
+  ])('each customer and operator gets their own answer behind %s', async (_, interceptors) => {
+    chain = interceptors;
+    const { ask, delivery, endpointOfAda } = shop();
+    const marks = /hooks-of-\w+|secret-order/g;
+    const marksOn = async (user: string, path: string) => [...new Set((await ask(user, path)).text.match(marks))];
+
+    for (const path of ['/api/webhooks/endpoints', '/webhooks/endpoints']) {
+      expect([await marksOn('ada', path), await marksOn('bob', path)]).toEqual([['hooks-of-ada'], ['hooks-of-bob']]);
+    }
+    for (const path of [`/admin/deliveries/api/deliveries/${delivery}`, `/admin/deliveries/messages/${delivery}`]) {
+      expect(await marksOn('ada', path)).toEqual(['secret-order']);
+      const { text } = await ask('bob', path);
+      expect([text.includes(delivery), text.match(marks)]).toEqual([true, null]);
+    }
+    expect(await ask('ada', `/api/webhooks/endpoints/${endpointOfAda}`)).toMatchObject({ status: 200 });
+    expect(await ask('bob', `/api/webhooks/endpoints/${endpointOfAda}`)).toMatchObject({ status: 404 });
+    expect([...entries.values()].join().match(marks)).toBeNull();
+  });
+
+  it('repeats the status, headers and body of redirects, files and links', async () => {
+    chain = [cache, envelope];
+    const { app, ask } = shop();
     const portal = new URL(app.get(WebhookPortal).link({ tenant: 'ada', timeZone: 'UTC' })).pathname;
-    const styleSheet = /assets\/[^"]+\.css/.exec(await read(portal))![0];
-    expect(await read(`/webhooks/${styleSheet}`)).toContain(':root');
-    expect(await read('/admin/deliveries/now')).toContain('<title>');
+    const styleSheet = `/webhooks/${/assets\/[^"]+\.css/.exec((await ask('', portal)).text)![0]}`;
 
-    expect([await read('/visits'), await read('/visits')]).toEqual(['{"data":1}', '{"data":1}']);
-    expect([...cache.entries.keys()]).toEqual(['/visits']);
-    expect(warnings).toEqual([]);
-  },
-);
-
-it('warns at the start of a version that cannot skip a route, and keeps the routes apart', async () => {
-  const cache = new CacheInterceptor();
-  const { read, warnings } = await start(cache);
-  expect(warnings).toEqual([expect.stringMatching(/CacheInterceptor.*@nestjs\/cache-manager 3\.1/)]);
-
-  await read('/api/webhooks/endpoints');
-  await read('/api/webhooks/messages');
-
-  expect([...cache.entries.keys()]).toEqual(['/api/webhooks/endpoints', '/api/webhooks/messages']);
-  expect(warnings).toHaveLength(1);
-});
-
-it('keeps the keys of a trackBy that tells callers apart, and warns once that it caches our routes', async () => {
-  const cache = new CacheForEachUser();
-  const started = await start(cache);
-
-  await expectOwnAnswers(started);
-
-  expect([...cache.entries.keys()].slice(0, 2)).toEqual(['ada:/api/webhooks/endpoints', 'bob:/api/webhooks/endpoints']);
-  expect(started.warnings).toEqual([expect.stringMatching(/CacheForEachUser.*trackBy/)]);
-});
-
-it.each([OldCache, Cache])('keeps the routes apart if a trackBy on %p needs an earlier interceptor', async (Base) => {
-  const cache = forEachTenant(Base);
-  const { read } = await start(cache);
-
-  await read('/api/webhooks/endpoints');
-
-  expect(await read('/api/webhooks/messages')).not.toContain('hooks-of-ada');
-  expect([...cache.entries.keys()]).toEqual(['ada:/api/webhooks/endpoints', 'ada:/api/webhooks/messages']);
-});
-
-it.each([CacheForVisitorsAndTenants, AsyncCacheForVisitorsAndTenants])(
-  'keeps the routes apart if %p changes the key only after an earlier interceptor',
-  async (Interceptor) => {
-    const { read, warnings } = await start(new Interceptor());
-
-    expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
-
-    expect(await read('/api/webhooks/messages')).not.toContain('hooks-of-ada');
-    expect(await read('/admin/deliveries/api/deliveries')).not.toContain('hooks-of-ada');
-    expect(warnings).toEqual([expect.stringContaining(Interceptor.name)]);
-  },
-);
-
-// Another process with the same store would find such an entry for each of its routes.
-it.each([CacheForVisitorsAndTenants, AsyncCacheForVisitorsAndTenants])(
-  'stores nothing under a key without the URL with %p',
-  async (Interceptor) => {
-    const cache = new Interceptor();
-    const { read } = await start(cache);
-
-    await read('/api/webhooks/endpoints');
-
-    expect([...cache.entries.keys()]).toEqual(['ada:/api/webhooks/endpoints']);
-  },
-);
-
-it.each([
-  // oxlint-disable-next-line no-shadow
-  ['a subclass with the same name', class CacheInterceptor extends Cache {}],
-  [
-    'a class that extends none',
-    class OwnCache {
-      intercept = (_context: unknown, next: CallHandler) => next.handle();
-      isRequestCacheable = () => false;
-    },
-  ],
-])('calls the trackBy of %s only after the start, because it may load a setting once', async (_, Interceptor: any) => {
-  let isStarted = false;
-  let wasStarted: boolean | undefined;
-  Interceptor.prototype.trackBy = () => void (wasStarted ??= isStarted);
-
-  const { read } = await start(new Interceptor());
-  isStarted = true;
-
-  expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
-  expect(wasStarted).toBe(true);
-});
-
-describe.each(['before', 'after'])('a trackBy that throws for one caller %s it has the usual key', (when) => {
-  it.each([[['eve']], [['ada', 'eve']]])('caches nothing for the others after the requests of %j', async (users) => {
-    class StrictCache extends Cache {
-      override trackBy(context: ExecutionContext): unknown {
-        const key = when === 'after' && super.trackBy(context);
-        if (context.getArgByIndex(0).user === 'eve') throw new Error('A header is missing.');
-        return key || super.trackBy(context);
+    for (const [path, status, header, value, body] of [
+      [portal, 200, 'cache-control', 'no-store', 'hooks-of-ada'],
+      [styleSheet, 200, 'cache-control', 'immutable', ':root'],
+      ['/admin/deliveries', 303, 'location', 'now', ''],
+      ['/api/webhooks/messages.csv', 200, 'content-type', 'text/csv', 'subject'],
+    ] as const) {
+      for (const answer of [await ask('ada', path), await ask('ada', path)]) {
+        expect([answer.status, answer.headers.get(header), answer.text]).toEqual([
+          status,
+          expect.stringContaining(value),
+          expect.stringContaining(body),
+        ]);
       }
     }
-    const cache = new StrictCache();
-    const started = await start(cache);
-    for (const user of users) await started.read('/api/webhooks/endpoints', user);
+  });
 
-    await expectOwnAnswers(started);
+  it('gives an error its status when the cache has answered', async () => {
+    chain = [cacheBy(() => 'key')];
+    await shop().ask('ada', '/admin/deliveries/api/pauses');
 
-    expect(cache.entries.size).toBe(0);
+    const { status, text } = await shop().ask('ada', '/admin/deliveries/api/deliveries?limit=none');
+
+    expect([status, JSON.parse(text).path]).toEqual([400, 'limit']);
+  });
+
+  it("caches the application's own routes, except those with @Uncached()", async () => {
+    chain = [cache, envelope];
+    const read = async (path: string) => JSON.parse((await shop().ask('ada', path)).text);
+
+    expect(await read('/visits')).toEqual(await read('/visits'));
+    const { checks } = await read('/health');
+    expect(await read('/health')).toEqual({ checks: checks + 1 });
+  });
+
+  describe('behind an interceptor that repeats the answer to an Idempotency-Key', () => {
+    const key = { 'idempotency-key': 'first' };
+    beforeEach(() => void (chain = [cacheBy(({ headers }) => headers['idempotency-key'])]));
+
+    it('the webhook API repeats its answer', async () => {
+      const create = () => shop().post('cy', '/api/webhooks/endpoints', { url: 'http://127.0.0.1/cy' }, key);
+
+      const [first, second] = [JSON.parse((await create()).text), JSON.parse((await create()).text)];
+
+      expect(second).toMatchObject({ endpoint: { id: first.endpoint.id }, secrets: first.secrets });
+    });
+
+    it('the admin API changes nothing again, and says so', async () => {
+      const { app, post } = shop();
+      const operations = app.get(DeliveryOperations);
+      await post('ada', '/admin/deliveries/api/pause', { channel: 'handlers' }, key);
+      await operations.resume({ channel: 'handlers' }, { actor: 'bob' });
+
+      const { status, text } = await post('ada', '/admin/deliveries/api/pause', { channel: 'handlers' }, key);
+
+      expect([status, JSON.parse(text).code]).toEqual([409, 'ALREADY_ANSWERED']);
+      expect(await operations.pauses()).toEqual([]);
+    });
+  });
+
+  describe.each<[string, (context: ExecutionContext, next: CallHandler) => Observable<unknown>, number]>([
+    ['answers with status 200', () => of({ message: 'suspended' }), 200],
+    [
+      'throws',
+      () => {
+        throw new ForbiddenException('suspended');
+      },
+      403,
+    ],
+    [
+      'throws after the route',
+      (_, next) =>
+        next.handle().pipe(
+          tap(() => {
+            throw new ForbiddenException('suspended');
+          }),
+        ),
+      403,
+    ],
+    [
+      'sets an error status after the route',
+      (context, next) =>
+        next.handle().pipe(
+          tap(() => void context.switchToHttp().getResponse().status(402)),
+          map(() => ({ message: 'suspended' })),
+        ),
+      402,
+    ],
+  ])('an interceptor that refuses a customer and %s', (_, refuse, status) => {
+    const refuseBob: NestInterceptor = {
+      intercept: (context, next) =>
+        context.switchToHttp().getRequest().user === 'bob' ? refuse(context, next) : next.handle(),
+    };
+
+    it.each<[string, NestInterceptor[]]>([
+      ['alone', [refuseBob]],
+      ['before a cache', [refuseBob, cache]],
+    ])('keeps the data back, %s', async (_place, interceptors) => {
+      chain = interceptors;
+
+      for (const path of ['/api/webhooks/endpoints', '/webhooks/endpoints', '/api/webhooks/messages.csv']) {
+        await shop().ask('ada', path);
+        const answer = await shop().ask('bob', path);
+        expect([answer.status, JSON.parse(answer.text).message]).toEqual([status, 'suspended']);
+      }
+    });
+  });
+
+  it('keeps the data back if a refusal quotes a request that contains what a cache stores', async () => {
+    chain = [cache];
+    await shop().ask('ada', '/api/webhooks/endpoints');
+    const stored = Object.values<string>(JSON.parse([...entries.values()][0]!))[0]!;
+    chain = [{ intercept: (context) => of({ suspended: context.switchToHttp().getRequest().query.after }) }];
+
+    const { text } = await shop().ask('bob', `/api/webhooks/endpoints?after=${encodeURIComponent(stored)}`);
+
+    expect(JSON.parse(text)).toEqual({ suspended: stored });
   });
 });
 
-it('turns off a trackBy that needs an earlier interceptor only if there is a usual key', async () => {
-  class CacheWithTenantPrefix extends Cache {
-    override trackBy(context: ExecutionContext): unknown {
-      const key = super.trackBy(context);
-      return key && `${context.getArgByIndex(0).tenant.toUpperCase()}:${key}`;
-    }
-  }
-  const cache = new CacheWithTenantPrefix();
+it('each customer gets their own answer behind a cache in the option `decorators`', async () => {
+  chain = [cache];
+  const { ask } = await start('express', 'in decorators');
 
-  await expectOwnAnswers(await start(cache));
+  await ask('ada', '/api/webhooks/endpoints');
 
-  expect(cache.entries.size).toBe(0);
+  expect((await ask('bob', '/api/webhooks/endpoints')).text).toContain('hooks-of-bob');
+  expect(entries.size).toBe(1);
 });
 
-// With zone.js or Bluebird as the global `Promise`, an async function returns such a promise.
-it('handles the rejection of a promise that is no instance of the global Promise', async () => {
-  const OtherPromise: PromiseConstructor = runInNewContext('Promise');
-  class CacheWithOtherPromise extends Cache {
-    override trackBy(context: ExecutionContext): Promise<string> {
-      const { tenant } = context.getArgByIndex(0);
-      return OtherPromise.resolve().then(() => `${tenant.toUpperCase()}:${super.trackBy(context)}`);
+it('refuses @Uncached() on a route with other parameters than the request', () => {
+  const declare = () => {
+    class Reports {
+      @Get()
+      @Uncached()
+      list(@Query() _query: object): void {}
     }
-  }
-  const cache = new CacheWithOtherPromise();
-  const { read } = await start(cache);
+    return Reports;
+  };
 
-  expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
-
-  expect([...cache.entries.keys()]).toEqual(['ADA:/api/webhooks/endpoints']);
-});
-
-describe.each(['user', 'tenant'])('a trackBy that needs the usual key for a %s, and not for a visitor', (field) => {
-  it.each([
-    ['at once', (makeKey: () => string) => makeKey()],
-    ['in a promise', (makeKey: () => string) => Promise.resolve().then(makeKey)],
-  ])('gets it %s', async (_, run) => {
-    class CacheWithUpperCaseKeys extends Cache {
-      override trackBy(context: ExecutionContext): unknown {
-        const caller = context.getArgByIndex(0)[field];
-        return caller ? run(() => `${caller}:${super.trackBy(context).toUpperCase()}`) : super.trackBy(context);
-      }
-    }
-    const { read } = await start(new CacheWithUpperCaseKeys());
-    await read('/api/webhooks/endpoints', '');
-
-    expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
-  });
-});
-
-it('starts while an asynchronous trackBy waits for something that is ready only after the start', async () => {
-  let becomeReady!: () => void;
-  const ready = new Promise<void>((resolve) => (becomeReady = resolve));
-  class WaitingCache extends CacheForEachUser {
-    override async trackBy(context: ExecutionContext): Promise<unknown> {
-      await ready;
-      return super.trackBy(context);
-    }
-  }
-
-  const started = await start(new WaitingCache());
-  becomeReady();
-
-  await expectOwnAnswers(started);
-  expect(started.warnings).toEqual([expect.stringContaining('WaitingCache')]);
-});
-
-it('keeps the routes apart if a subclass has its own intercept that expects a key for each GET', async () => {
-  class CacheWithOwnIntercept extends Cache {
-    override async intercept(context: ExecutionContext, next: CallHandler): Promise<Observable<unknown>> {
-      if (!this.isRequestCacheable(context)) return next.handle();
-      const key = `${context.getArgByIndex(0).user}:${this.trackBy(context)}`;
-      const entry = this.entries.get(key);
-      return entry ? of(entry) : next.handle().pipe(tap((result) => this.entries.set(key, result)));
-    }
-  }
-  const { read, warnings } = await start(new CacheWithOwnIntercept());
-  const warningsAtStart = [...warnings];
-
-  expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
-
-  expect(await read('/api/webhooks/messages')).not.toContain('hooks-of-ada');
-  expect(warningsAtStart).toEqual([expect.stringMatching(/CacheWithOwnIntercept.*intercept/)]);
-});
-
-describe('a trackBy that takes @CacheKey for a text, except for visitors', () => {
-  const cacheKeyOf = (context: ExecutionContext) => Reflect.getMetadata('cache_module:cache_key', context.getHandler());
-
-  it('answers a user after a visitor', async () => {
-    class CacheWithKeyTemplates extends Cache {
-      override trackBy(context: ExecutionContext): unknown {
-        const { user } = context.getArgByIndex(0);
-        return user ? cacheKeyOf(context)?.replace('{user}', user) : super.trackBy(context);
-      }
-    }
-    const { read } = await start(new CacheWithKeyTemplates());
-    await read('/api/webhooks/endpoints', '');
-
-    expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
-    expect(await read('/api/webhooks/endpoints', 'bob')).toContain('hooks-of-bob');
-  });
-
-  it('keeps the routes apart if it needs an earlier interceptor', async () => {
-    class CacheWithTenantKeys extends Cache {
-      override trackBy(context: ExecutionContext): unknown {
-        const { tenant, originalUrl } = context.getArgByIndex(0);
-        return tenant ? `${tenant}:${cacheKeyOf(context) ?? originalUrl}` : super.trackBy(context);
-      }
-    }
-    const { read } = await start(new CacheWithTenantKeys());
-
-    expect(await read('/api/webhooks/endpoints')).toContain('hooks-of-ada');
-
-    expect(await read('/api/webhooks/messages')).not.toContain('hooks-of-ada');
-  });
+  expect(declare).toThrow('Reports.list has @Uncached(), so its only parameter can be @Req()');
 });

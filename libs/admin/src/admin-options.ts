@@ -1,7 +1,6 @@
 import type { CanActivate, ModuleMetadata, Type } from '@nestjs/common';
 import { byDefault, flag, type Given, like, OptionPath, required, text } from '../../options/src';
 import { DeliveriesOptionsError } from '../../queue/src';
-import { injectsReflector } from '../../pages/src';
 
 /** Declares an option whose value is a callback that receives the HTTP request. */
 const requestCallbackOption = <T>(name: string) =>
@@ -16,8 +15,8 @@ const isGuard = (guard: unknown): boolean =>
 
 /** Valid values of the option `path`: plain URL segments separated by slashes. */
 const pathPattern = /^\/?[A-Za-z0-9._~-]+(\/[A-Za-z0-9._~-]+)*\/?$/;
-/** An example of the option `decorators`, for error messages. */
-const decoratorsExample = 'decorators: [Roles(Role.Admin)]';
+/** An example for the option `decorators`, for error messages. */
+export const exampleDecorator = 'Roles(Role.Admin)';
 
 /** The schema of the option `admin`, which validates it and supplies defaults. */
 export const adminOptions = {
@@ -31,12 +30,12 @@ export const adminOptions = {
   ),
   /**
    * Decorators that your guards read, as on your own admin controllers: `[Roles(Role.Admin)]`. They apply to all
-   * routes. Default: none; required if a guard injects `Reflector`.
+   * routes. Default: none; required if one of `guards` or a global guard injects `Reflector`.
    */
   decorators: like<readonly ClassDecorator[]>(
     (decorators) => Array.isArray(decorators) && decorators.every((decorator) => typeof decorator === 'function'),
     'must be a list of decorators',
-    `Write, for example, ${decoratorsExample}`,
+    `Write, for example, decorators: [${exampleDecorator}]`,
   ),
   /**
    * Modules that export the providers injected by the guards. Not needed for global modules, nor for guards that your
@@ -95,8 +94,8 @@ export const adminOptions = {
 export interface AdminOptions extends Given<typeof adminOptions> {}
 
 /** The admin options with defaults applied. */
-export type ResolvedAdminOptions = Required<Omit<AdminOptions, 'actor' | 'environment'>> &
-  Pick<AdminOptions, 'actor' | 'environment'>;
+export type ResolvedAdminOptions = Required<Omit<AdminOptions, 'actor' | 'decorators' | 'environment'>> &
+  Pick<AdminOptions, 'actor' | 'decorators' | 'environment'>;
 
 /** The injection token of the option `environment`. */
 export const environmentToken = Symbol('nest-deliveries admin: environment');
@@ -111,27 +110,10 @@ export function resolveAdminOptions(given: AdminOptions, defaultPath: string): R
   const options = optionPath.read(adminOptions, given);
   return {
     ...options,
-    decorators: options.decorators ?? defaultDecorators(options.guards),
     imports: options.imports ?? [],
     path: (options.path ?? defaultPath).replaceAll(/^\/|\/$/g, ''),
     environment: options.environment?.trim() || undefined,
     canSeePayload: options.canSeePayload ?? (() => false),
     canAct: options.canAct ?? (() => true),
   };
-}
-
-/**
- * Returns the default of the option `decorators`, an empty list, if that is safe with these guards.
- *
- * @throws DeliveriesOptionsError if a guard injects `Reflector`, and so may need decorators
- */
-function defaultDecorators(guards: AdminOptions['guards']): [] {
-  const reflectorGuard = guards.find(injectsReflector);
-  if (reflectorGuard === undefined) return [];
-  const name = (typeof reflectorGuard === 'function' ? reflectorGuard : reflectorGuard.constructor).name;
-  throw new DeliveriesOptionsError(
-    `DeliveriesModule: admin: decorators is required, since ${name === 'Object' ? 'a guard' : name} injects Reflector, and a guard that finds ` +
-      `no decorators may allow everyone. Pass the decorators of your own admin routes, such as ${decoratorsExample}, or decorators: [] ` +
-      'if your guards need none.',
-  );
 }

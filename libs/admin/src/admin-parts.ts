@@ -1,15 +1,14 @@
-import {
-  Controller,
-  UseGuards,
-  UseInterceptors,
-  VERSION_NEUTRAL,
-  type ModuleMetadata,
-  type Provider,
-  type Type,
-} from '@nestjs/common';
+import { Controller, UseGuards, VERSION_NEUTRAL, type ModuleMetadata, type Provider, type Type } from '@nestjs/common';
 import { adminPathToken, DeliveriesOptionsError } from '../../queue/src';
-import { environmentToken, resolveAdminOptions, type AdminOptions, type ResolvedAdminOptions } from './admin-options';
+import {
+  environmentToken,
+  exampleDecorator,
+  resolveAdminOptions,
+  type AdminOptions,
+  type ResolvedAdminOptions,
+} from './admin-options';
 import { DeliveriesAdminController } from './api/admin.controller';
+import { toHttpException } from './api/http-errors';
 import { DashboardActions } from './dashboard/dashboard-actions';
 import { DashboardPages } from './dashboard/dashboard-pages';
 import { DashboardResponder } from './dashboard/dashboard-responder';
@@ -17,7 +16,6 @@ import { HandlerPages } from './dashboard/handler-pages';
 import { ReceiverPages } from './dashboard/receiver-pages';
 import { dashboardController } from './dashboard/dashboard.controller';
 import { signInModule } from './dashboard/sign-in';
-import { ErrorsInterceptor } from './errors.interceptor';
 import {
   ApiExcludeController,
   ApiTags,
@@ -49,7 +47,7 @@ export function adminParts(options: AdminOptions, module: string | undefined): A
     ...(resolved.api ? [createApiController(resolved, module)] : []),
     ...(dashboard ? [dashboard] : []),
   ];
-  for (const controller of controllers) decorateRoutes(controller, resolved.decorators);
+  if (dashboard) decorateRoutes(dashboard, resolved.decorators ?? []);
   const signIn = dashboard && resolved.signInPage ? [signInModule(dashboard, resolved.environment)] : [];
   return {
     imports: [...resolved.imports, ...signIn],
@@ -62,6 +60,8 @@ export function adminParts(options: AdminOptions, module: string | undefined): A
         provide: hostGuardsToken,
         useValue: {
           guards: resolved.guards,
+          decorators: resolved.decorators,
+          exampleDecorator,
           refuse: (advice, cause) => new DeliveriesOptionsError(`DeliveriesModule: admin: ${advice}`, cause),
         } satisfies ConfiguredGuards,
       },
@@ -84,7 +84,10 @@ function dashboardProviders(controller: Type, { path, environment }: ResolvedAdm
 }
 
 /** Creates the JSON API's controller. Each module needs a new class, because its guards and path can differ. */
-function createApiController({ path, openApi }: ResolvedAdminOptions, module: string | undefined): Type {
+function createApiController(
+  { path, openApi, decorators = [] }: ResolvedAdminOptions,
+  module: string | undefined,
+): Type {
   class GuardedAdminController extends DeliveriesAdminController {}
   // The name is part of the operation ids, which must be unique in an OpenAPI document.
   const name = ['DeliveriesAdminController', ...(module === undefined ? [] : [module])].join('_');
@@ -94,10 +97,10 @@ function createApiController({ path, openApi }: ResolvedAdminOptions, module: st
     // Available under every API version of the application.
     Controller({ path: `${path}/api`, version: VERSION_NEUTRAL }),
     UseGuards(EntranceGuard, HostGuards),
-    UseInterceptors(ErrorsInterceptor),
   ]) {
     decorate(GuardedAdminController);
   }
+  decorateRoutes(GuardedAdminController, decorators, { convertError: toHttpException });
   return GuardedAdminController;
 }
 

@@ -7,8 +7,9 @@ import {
   Scope,
   type Type,
 } from '@nestjs/common';
-import { ContextIdFactory, ModuleRef } from '@nestjs/core';
+import { ApplicationConfig, ContextIdFactory, HttpAdapterHost, ModuleRef } from '@nestjs/core';
 import { isObservable, lastValueFrom } from 'rxjs';
+import { injectsReflector } from './injects-reflector';
 
 /** The injection token of the guards that the application has configured for our routes. */
 export const hostGuardsToken = Symbol('nest-deliveries guards');
@@ -16,12 +17,16 @@ export const hostGuardsToken = Symbol('nest-deliveries guards');
 /** The guards that the application has configured, provided under {@link hostGuardsToken}. */
 export interface ConfiguredGuards {
   readonly guards: readonly (Type<CanActivate> | CanActivate)[];
+  /** The option `decorators`, which is required if a guard reads decorators. */
+  readonly decorators: readonly ClassDecorator[] | undefined;
+  /** A decorator that errors suggest for that option, such as `Roles(Role.Admin)`. */
+  readonly exampleDecorator: string;
   /**
-   * Makes the error for a guard that can't be created.
+   * Makes the error for guards that can't protect the routes.
    *
    * @param advice a sentence, after the name of the option
    */
-  readonly refuse: (advice: string, options: { cause?: unknown }) => Error;
+  readonly refuse: (advice: string, options?: { cause?: unknown }) => Error;
 }
 
 /** Returns the instance of one guard for a request. */
@@ -39,9 +44,12 @@ export class HostGuards implements CanActivate, OnModuleInit {
   constructor(
     private readonly modules: ModuleRef,
     @Inject(hostGuardsToken) private readonly configured: ConfiguredGuards,
+    private readonly config: ApplicationConfig,
+    private readonly host: HttpAdapterHost,
   ) {}
 
   async onModuleInit(): Promise<void> {
+    this.requireDecorators();
     this.resolvers = await Promise.all(this.configured.guards.map((guard) => this.createResolver(guard)));
   }
 
@@ -52,6 +60,31 @@ export class HostGuards implements CanActivate, OnModuleInit {
       if (!(await (isObservable(answer) ? lastValueFrom(answer) : answer))) return false;
     }
     return true;
+  }
+
+  /** Refuses the start if a guard reads decorators and the routes have none, because most such guards then allow all. */
+  private requireDecorators(): void {
+    const { decorators, exampleDecorator, refuse } = this.configured;
+    // A worker without HTTP may share the options of the web server, but serves no routes.
+    if (decorators !== undefined || !this.host.httpAdapter) return;
+    const guard = this.nameGuardWithReflector();
+    if (guard === undefined) return;
+    throw refuse(
+      `decorators is required, since ${guard} injects Reflector, and a guard that finds no decorators may allow everyone. Pass the ` +
+        `decorators of your own routes, such as decorators: [${exampleDecorator}], or decorators: [] if your guards need none.`,
+    );
+  }
+
+  /** Names a listed or global guard that injects `Reflector`, if there is one. */
+  private nameGuardWithReflector(): string | undefined {
+    const listed = this.configured.guards.find((guard) => injectsReflector(guard));
+    if (listed) return nameGuard('guard', listed);
+    const global =
+      this.config.getGlobalGuards().find((guard) => injectsReflector(guard)) ??
+      this.config
+        .getGlobalRequestGuards()
+        .find(({ metatype, inject }) => metatype && injectsReflector(metatype, inject ?? []))?.metatype;
+    return global ? nameGuard('global guard', global) : undefined;
   }
 
   /** Decides at startup how a guard's instance is obtained: as given, created here, shared, or resolved per request. */
@@ -95,4 +128,10 @@ export class HostGuards implements CanActivate, OnModuleInit {
       );
     }
   }
+}
+
+/** Names a guard in an error. Plain objects and factories have no name that would help. */
+function nameGuard(kind: string, guard: object): string {
+  const { name } = typeof guard === 'function' ? guard : guard.constructor;
+  return ['', 'Object', 'useFactory'].includes(name) ? `a ${kind}` : `the ${kind} ${name}`;
 }

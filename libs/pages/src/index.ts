@@ -2,7 +2,7 @@ export { asset, isAssetExtension, type Asset, type AssetExtension } from './asse
 export { renderHtmlDocument, type Page } from './document';
 export { acceptEmptyDelete } from './empty-bodies';
 export { BearerEntranceGuard, EntranceGuard } from './entrance.guard';
-export { decorateRoutes, injectsReflector } from './host-decorators';
+export { decorateRoutes } from './host-decorators';
 export { refuseForeignReads } from './foreign-requests';
 export { type ConfiguredGuards, HostGuards, hostGuardsToken } from './host-guards';
 export { acceptForms, readForm } from './form';
@@ -16,8 +16,10 @@ export {
   requestQuery,
   requestUserName,
   relativeRoot,
+  type RouteRequest,
 } from './request';
-export { bypassCache } from './response-cache';
+export { Reply } from './reply';
+export { OwnAnswer } from './route.interceptor';
 export { servedPath, SiteRoutes } from './routes';
 export { formToken, crossSiteProblem, type FormProblem, hostHeaderAdvice } from './same-site';
 export { bodyView, readableText } from './look/body';

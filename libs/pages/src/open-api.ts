@@ -8,6 +8,7 @@ type Decorators = Pick<
   | 'ApiHeader'
   | 'ApiOkResponse'
   | 'ApiOperation'
+  | 'ApiParam'
   | 'ApiProperty'
   | 'ApiQuery'
   | 'ApiResponse'
@@ -30,6 +31,7 @@ function loadDecorators(): Decorators {
       'Header',
       'OkResponse',
       'Operation',
+      'Param',
       'Property',
       'Query',
       'Response',
@@ -45,6 +47,7 @@ export const {
   ApiHeader,
   ApiOkResponse,
   ApiOperation,
+  ApiParam,
   ApiProperty,
   ApiQuery,
   ApiResponse,

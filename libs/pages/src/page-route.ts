@@ -1,8 +1,8 @@
 import { Get, Post } from '@nestjs/common';
-import type { IncomingRequest } from './request';
+import type { IncomingRequest, RouteRequest } from './request';
 
-/** The method of a page's route. It takes the request first. */
-type PageHandler = (request: IncomingRequest, ...rest: never[]) => unknown;
+/** The method of a page's route. It takes only the request. */
+type PageHandler = (request: RouteRequest<string>) => unknown;
 type PageDecorator = <Handler extends PageHandler>(
   target: object,
   name: string,
@@ -19,9 +19,9 @@ function pageRoute(route: typeof Get, path: string): PageDecorator {
   const depth = path.split('/').length;
   return (target, name, descriptor) => {
     const handler = descriptor.value!;
-    function withDepth(this: unknown, request: IncomingRequest, ...rest: never[]): unknown {
+    function withDepth(this: unknown, request: RouteRequest<string>): unknown {
       depths.set(request, depth);
-      return handler.call(this, request, ...rest);
+      return handler.call(this, request);
     }
     // The application's guards may read the handler's name.
     descriptor.value = Object.defineProperty(withDepth, 'name', { value: name }) as typeof handler;

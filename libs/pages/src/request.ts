@@ -10,6 +10,18 @@ export interface IncomingRequest {
   readonly body?: unknown;
 }
 
+/**
+ * A request as a route gets it.
+ *
+ * @typeParam Parameter the names of the parameters in the route's path
+ */
+export interface RouteRequest<Parameter extends string = never> extends IncomingRequest {
+  readonly params: Readonly<Record<Parameter, string>>;
+  readonly query: unknown;
+  /** Set by the application's cookie parser, if it has one. */
+  readonly cookies?: unknown;
+}
+
 /** The path and query that the client asked for, including the prefixes of routers. */
 const requestedUrl = ({ originalUrl, url }: IncomingRequest): string => originalUrl ?? url;
 

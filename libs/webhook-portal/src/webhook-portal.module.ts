@@ -7,7 +7,7 @@ import {
   type Provider,
 } from '@nestjs/common';
 import { HttpAdapterHost } from '@nestjs/core';
-import { acceptForms, type ConfiguredGuards, hostGuardsToken, injectsReflector, SiteRoutes } from '../../pages/src';
+import { acceptForms, type ConfiguredGuards, hostGuardsToken, SiteRoutes } from '../../pages/src';
 import { WebhookConfigurationError, WebhookKeyring } from '../../webhooks/src';
 import { PortalLinks } from './link/portal-links';
 import { portalControllers } from './serve/controllers';
@@ -99,17 +99,12 @@ function buildModule(given: EarlyPortalOptions, options: Provider): DynamicModul
   };
 }
 
-/**
- * Returns the session's guards for `HostGuards`.
- *
- * @throws WebhookConfigurationError if a guard injects `Reflector`, but `decorators` is not set
- */
+/** Returns the session's guards for `HostGuards`. */
 function sessionGuards({ guards, decorators }: ResolvedSession): ConfiguredGuards {
-  const refuse = (advice: string, options?: { cause?: unknown }): Error =>
-    new WebhookConfigurationError(`WebhookPortalModule: session: ${advice}`, options);
-  if (decorators || !guards.some(injectsReflector)) return { guards, refuse };
-  throw refuse(
-    'decorators is required, since a guard injects Reflector, and a guard that finds no decorators may allow everyone. Pass those of ' +
-      'your own routes, such as [Roles(Role.Owner)], or [] if your guards need none.',
-  );
+  return {
+    guards,
+    decorators,
+    exampleDecorator: 'Roles(Role.Owner)',
+    refuse: (advice, cause) => new WebhookConfigurationError(`WebhookPortalModule: session: ${advice}`, cause),
+  };
 }

@@ -54,7 +54,10 @@ const session = {
     'must be a function of the request',
     'Write canManage: (request) => request.user.isAdmin',
   ),
-  /** Decorators that your guards read, such as `[Roles(Role.Owner)]`. Required if a guard injects `Reflector`. */
+  /**
+   * Decorators that your guards read, such as `[Roles(Role.Owner)]`. Required if one of `guards` or a global guard
+   * injects `Reflector`.
+   */
   decorators: decoratorsRule('Roles(Role.Owner)'),
   /** Modules that export the providers injected by the guards. Not needed for global modules. */
   imports: byDefault(

@@ -13,6 +13,7 @@ import { AccountsController } from './accounts.controller';
 import { AccountsService } from './accounts.service';
 import { Crm } from './crm';
 import { HealthController } from './health.controller';
+import { MetricsController } from './metrics.controller';
 import { OperatorsGuard } from './operators.guard';
 import { OrdersController } from './orders.controller';
 import { eventTypes, ShipmentsController } from './shipments.controller';
@@ -43,7 +44,7 @@ const isDev = process.env.NODE_ENV !== 'production';
       onSendError: (error, { id }) => Logger.warn(`Delivery ${id}: ${error.message}`, 'Relay'),
     }),
     TerminusModule,
-    PrometheusModule.register(),
+    PrometheusModule.register({ controller: MetricsController }),
     WebhooksModule.forRoot({
       keyring: WebhookKeyring.from(process.env.WEBHOOK_KEYS),
       eventTypes,

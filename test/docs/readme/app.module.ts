@@ -2,7 +2,8 @@ import { type CanActivate, Controller, Get, Module, Post } from '@nestjs/common'
 import { HealthCheck, HealthCheckService, TerminusModule } from '@nestjs/terminus';
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesHealthIndicator, DeliveriesModule, DeliveryChannel, DeliveryRecorder } from 'nest-deliveries';
-import { type Attempt, type Delivery, type DeliveryEvent, deliveryEvent, retry, succeeded } from 'nest-deliveries';
+import { type Attempt, type Delivery, type DeliveryEvent, deliveryEvent } from 'nest-deliveries';
+import { retry, succeeded, Uncached } from 'nest-deliveries';
 import { Entity, PrimaryGeneratedColumn } from 'typeorm';
 
 @Entity()
@@ -47,6 +48,7 @@ class ShopController {
 
   @Get('health')
   @HealthCheck()
+  @Uncached()
   check() {
     return this.health.check([() => this.deliveries.readiness()]);
   }

@@ -8,8 +8,9 @@ import type { Platform } from '../../support/http-platforms';
 import { patient, until } from '../../support/until';
 import type { Neighbour, NeighbourName } from './neighbours/app/set-ups';
 import { type Installation, installations, installShop } from './neighbours/install';
+import { expectOwnAnswers } from './neighbours/own-answers';
 import { RunningShop } from './neighbours/running-shop';
-import { addEndpoints, listEndpoints, useShop } from './neighbours/use-shop';
+import { useShop } from './neighbours/use-shop';
 import { packPackage, root } from './support/tarball';
 
 /** A page that a neighbour keeps from answering would otherwise hold up the run for long. */
@@ -34,7 +35,10 @@ async function start(neighbours: readonly NeighbourName[], platform: Platform, i
 
 let visitCount = 0;
 /** Calls the application's own route, with a URL that no cache has seen. */
-const visit = (shop: RunningShop) => shop.call('ada', shop.ownUrlOf(`visits?n=${(visitCount += 1)}`));
+async function visit(shop: RunningShop) {
+  const answer = await shop.call('ada', shop.ownUrlOf(`visits?n=${(visitCount += 1)}`));
+  return { ...answer, isWrapped: 'data' in answer.json, json: answer.json.data ?? answer.json };
+}
 const logs = (shop: RunningShop, pattern: RegExp) => until(`the log has ${pattern}`, () => pattern.test(shop.log));
 
 async function expectCachedVisits(shop: RunningShop): Promise<void> {
@@ -42,9 +46,16 @@ async function expectCachedVisits(shop: RunningShop): Promise<void> {
   expect(await read()).toEqual(await read());
 }
 
+/** The health route has `@Uncached()`. Its answer counts the checks. */
+async function expectFreshHealth(shop: RunningShop): Promise<void> {
+  const read = async (): Promise<number> => (await shop.call('monitor', shop.ownUrlOf('health'))).json.checks;
+  const before = await read();
+  expect(await read()).toBe(before + 1);
+}
+
 /**
  * Shows that a neighbour is at work. Pipes and interceptors that only pass values on have no proof. Together, they are
- * set up in this order: the cache comes before the envelope, and so can store the wrapped result of a page.
+ * set up in this order: the cache comes before the envelope, and so stores what the envelope has wrapped.
  */
 const proofs: Record<Neighbour, ((shop: RunningShop) => Promise<unknown>) | undefined> = {
   helmet: async (shop) => expect((await visit(shop)).headers.get('x-frame-options')).toBe('SAMEORIGIN'),
@@ -53,11 +64,8 @@ const proofs: Record<Neighbour, ((shop: RunningShop) => Promise<unknown>) | unde
   'csrf-csrf': async (shop) => expect((await shop.call('ada', shop.ownUrlOf('visits'), {})).status).not.toBe(201),
   'passport-jwt': async (shop) => expect((await fetch(shop.ownUrlOf('visits'))).status).toBe(401),
   '@nestjs/throttler': async (shop) => expect((await visit(shop)).headers.get('x-ratelimit-limit')).toBe('30'),
-  async '@nestjs/cache-manager'(shop) {
-    await expectCachedVisits(shop);
-    expect((await fetch(shop.ownUrlOf('health'))).headers.has('x-cache')).toBe(false);
-  },
-  'a response envelope': async (shop) => expect((await visit(shop)).json).toHaveProperty('count'),
+  '@nestjs/cache-manager': expectCachedVisits,
+  'a response envelope': async (shop) => expect((await visit(shop)).isWrapped).toBe(true),
   'a timeout interceptor': undefined,
   ClassSerializerInterceptor: undefined,
   ValidationPipe: undefined,
@@ -124,57 +132,39 @@ describe.each(['express', 'fastify'] as const)('on %s', (platform) => {
   );
 });
 
-describe('@nestjs/cache-manager', () => {
-  it.each<[Installation, NeighbourName]>([
-    ['3.1', '@nestjs/cache-manager'],
-    ['3.0', 'a cache on own controllers'],
-    ['2.3', 'a cache on own controllers'],
-  ])(
-    '%s, set up as %s, caches only the routes of the application',
-    async (version, setUp) => {
-      const shop = await start([setUp], 'express', version);
+const caches: readonly NeighbourName[] = [
+  '@nestjs/cache-manager',
+  'a cache with its own intercept',
+  'a cache with an asynchronous trackBy',
+  'a request-scoped cache',
+];
 
-      await useShop(shop);
-      await expectCachedVisits(shop);
+/** Each cache with an envelope outside and inside it. The first interceptor is outermost. */
+const cacheSetUps = caches.flatMap((cache): NeighbourName[][] => [
+  ['a response envelope', cache],
+  [cache, cache === 'a request-scoped cache' ? 'a request-scoped envelope' : 'a response envelope'],
+]);
 
-      await shop.stop();
-      expect(problemsIn(shop)).toEqual([]);
-    },
-    testTimeoutMs,
-  );
+describe.each(Object.keys(installations) as Installation[])('@nestjs/cache-manager %s', (version) => {
+  describe.each(['express', 'fastify'] as const)('on %s', (platform) => {
+    it.each(
+      [['@nestjs/cache-manager' as const], ...cacheSetUps].map((setUp) => [setUp.join(' around '), setUp] as const),
+    )(
+      'gives each caller their own answers with %s',
+      async (_, setUp) => {
+        const shop = await start(setUp, platform, version);
 
-  async function expectRoutesApart(shop: RunningShop): Promise<void> {
-    const read = async (path: string): Promise<unknown> => (await shop.call('ada', shop.urlOf(path))).json;
-    expect(await listEndpoints(shop, 'ada')).toEqual([shop.receivers.ada.url]);
-    expect(await read('api/webhooks/messages')).toMatchObject({ items: [] });
-    expect(await read('admin/deliveries/api/deliveries')).toMatchObject({ deliveries: [] });
-  }
+        await useShop(shop);
+        await expectOwnAnswers(shop);
+        await expectCachedVisits(shop);
+        await expectFreshHealth(shop);
 
-  it.each<Installation>(['2.3', '3.0'])(
-    '%s gets a warning at the start, and no two routes share an entry',
-    async (version) => {
-      const shop = await start(['@nestjs/cache-manager'], 'express', version);
-      await logs(shop, /WARN .*CacheInterceptor caches .*3\.1 or later.*@UseInterceptors/);
-
-      await addEndpoints(shop);
-      await expectRoutesApart(shop);
-
-      await shop.stop();
-      expect(problemsIn(shop)).toHaveLength(1);
-    },
-  );
-
-  it.each(Object.keys(installations) as Installation[])(
-    '%s keeps the keys of a trackBy that names the caller',
-    async (version) => {
-      const shop = await start(['a cache for each user'], 'express', version);
-
-      await addEndpoints(shop);
-
-      await expectRoutesApart(shop);
-      expect(await listEndpoints(shop, 'bob')).toEqual([shop.receivers.bob.url]);
-    },
-  );
+        await shop.stop();
+        expect(problemsIn(shop)).toEqual([]);
+      },
+      testTimeoutMs,
+    );
+  });
 });
 
 it('the manual lists each neighbour', () => {

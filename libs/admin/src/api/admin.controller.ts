@@ -1,4 +1,4 @@
-import { Body, Controller, Get, HttpCode, Inject, Param, Post, Query, Req } from '@nestjs/common';
+import { Controller, Get, HttpCode, Inject, Post, Req } from '@nestjs/common';
 import {
   type DeliveryConditions,
   DeliveryOperations,
@@ -9,6 +9,7 @@ import {
   refuseUnknownKeys,
   withoutPayload,
 } from '../../../operations/src';
+import type { RouteRequest } from '../../../pages/src';
 import { Operators, requireRightToFilter } from '../operators';
 import * as model from './api-model';
 import { conditionQueries, documented, limitQuery, pageQueries } from './documented';
@@ -31,8 +32,8 @@ export class DeliveriesAdminController {
     type: model.DeliveryPageModel,
     queries: [...conditionQueries, ...pageQueries],
   })
-  async list(@Query() query: unknown, @Req() request: unknown): Promise<model.DeliveryPageModel> {
-    return this.operations.list(await this.requireAllowedConditions(readQuery(query), request));
+  async list(@Req() request: RouteRequest): Promise<model.DeliveryPageModel> {
+    return this.operations.list(await this.requireAllowedConditions(readQuery(request.query), request));
   }
 
   @Get('count')
@@ -40,8 +41,8 @@ export class DeliveriesAdminController {
     type: model.CountModel,
     queries: [...conditionQueries, { name: 'operation', enum: ['retry', 'send', 'cancel'] }],
   })
-  async count(@Query() query: unknown, @Req() request: unknown): Promise<model.CountModel> {
-    const { operation, ...conditions } = await this.requireAllowedConditions(readQuery(query), request);
+  async count(@Req() request: RouteRequest): Promise<model.CountModel> {
+    const { operation, ...conditions } = await this.requireAllowedConditions(readQuery(request.query), request);
     return operation === undefined ? this.operations.count(conditions) : this.operations.preview(operation, conditions);
   }
 
@@ -50,8 +51,8 @@ export class DeliveriesAdminController {
     type: [model.FailureGroupModel],
     queries: [{ name: 'channel' }, { name: 'lane' }, limitQuery],
   })
-  async failures(@Query() query: unknown, @Req() request: unknown): Promise<model.FailureGroupModel[]> {
-    const filter = requireKnownKeys(readQuery(query), ['channel', 'lane', 'limit']);
+  async failures(@Req() request: RouteRequest): Promise<model.FailureGroupModel[]> {
+    const filter = requireKnownKeys(readQuery(request.query), ['channel', 'lane', 'limit']);
     return this.operations.failures({ ...filter, details: await this.operators.canSeePayload(request) });
   }
 
@@ -59,9 +60,9 @@ export class DeliveriesAdminController {
   @documented('Shows a delivery with its attempts, event, history, and what it waits for', {
     type: model.DeliveryDetailModel,
   })
-  async show(@Param('id') id: string, @Req() request: unknown): Promise<model.DeliveryDetailModel> {
+  async show(@Req() request: RouteRequest<'id'>): Promise<model.DeliveryDetailModel> {
     const payloadShown = await this.operators.canSeePayload(request);
-    const delivery = await this.operations.show(id);
+    const delivery = await this.operations.show(request.params.id);
     if (!payloadShown) return { ...withoutPayload(delivery), payloadShown };
     const emailRecipients = await this.emailRecipients.read(delivery);
     return { ...delivery, payloadShown, ...(emailRecipients && { emailRecipients }) };
@@ -70,18 +71,21 @@ export class DeliveriesAdminController {
   @Post('deliveries/:id/retry')
   @HttpCode(200)
   @documented('Retries a failed delivery', { type: model.RetriedModel, body: model.RetryBody })
-  async retry(@Param('id') id: string, @Body() body: unknown, @Req() request: unknown): Promise<model.RetriedModel> {
-    const { restartAgeBehind } = requireKnownKeys(readBody(body), ['restartAgeBehind']);
+  async retry(@Req() request: RouteRequest<'id'>): Promise<model.RetriedModel> {
+    const { restartAgeBehind } = requireKnownKeys(readBody(request.body), ['restartAgeBehind']);
     const actor = await this.operators.requireActor(request);
-    return this.operations.retry(id, restartAgeBehind === undefined ? { actor } : { actor, restartAgeBehind });
+    return this.operations.retry(
+      request.params.id,
+      restartAgeBehind === undefined ? { actor } : { actor, restartAgeBehind },
+    );
   }
 
   @Post('deliveries/:id/cancel')
   @HttpCode(200)
   @documented('Cancels a pending or failed delivery', { type: model.CancelledModel, body: model.RetryBody })
-  async cancel(@Param('id') id: string, @Body() body: unknown, @Req() request: unknown): Promise<model.CancelledModel> {
-    const options = requireKnownKeys(readBody(body), ['restartAgeBehind']);
-    return this.operations.cancel(id, { ...options, actor: await this.operators.requireActor(request) });
+  async cancel(@Req() request: RouteRequest<'id'>): Promise<model.CancelledModel> {
+    const options = requireKnownKeys(readBody(request.body), ['restartAgeBehind']);
+    return this.operations.cancel(request.params.id, { ...options, actor: await this.operators.requireActor(request) });
   }
 
   @Post('send-now')
@@ -90,8 +94,10 @@ export class DeliveriesAdminController {
     type: model.SentNowModel,
     body: model.SendNowBody,
   })
-  async sendNow(@Body() body: unknown, @Req() request: unknown): Promise<model.SentNowModel> {
-    return this.operations.sendNow(readBody(body) as never, { actor: await this.operators.requireActor(request) });
+  async sendNow(@Req() request: RouteRequest): Promise<model.SentNowModel> {
+    return this.operations.sendNow(readBody(request.body) as never, {
+      actor: await this.operators.requireActor(request),
+    });
   }
 
   @Get('operations')
@@ -99,8 +105,8 @@ export class DeliveriesAdminController {
     type: [model.OperationModel],
     queries: [{ name: 'active', enum: ['true', 'false'] }, { name: 'deliveryId' }, limitQuery],
   })
-  operationList(@Query() query: unknown): Promise<model.OperationModel[]> {
-    return this.operations.operationList(readQuery(query));
+  operationList(@Req() request: RouteRequest): Promise<model.OperationModel[]> {
+    return this.operations.operationList(readQuery(request.query));
   }
 
   @Post('operations')
@@ -109,8 +115,8 @@ export class DeliveriesAdminController {
     type: model.OperationModel,
     body: model.BeginBody,
   })
-  async begin(@Body() body: unknown, @Req() request: unknown): Promise<model.OperationModel> {
-    const { conditions, options } = readOperation(body);
+  async begin(@Req() request: RouteRequest): Promise<model.OperationModel> {
+    const { conditions, options } = readOperation(request.body);
     await this.requireAllowedConditions(conditions, request);
     const { kind, ...timing } = requireKnownKeys(options as Record<string, unknown>, [
       'kind',
@@ -127,8 +133,8 @@ export class DeliveriesAdminController {
 
   @Get('operations/:id')
   @documented('Shows the progress of an operation', { type: model.OperationModel })
-  operation(@Param('id') id: string): Promise<model.OperationModel> {
-    return this.operations.operation(id);
+  operation(@Req() request: RouteRequest<'id'>): Promise<model.OperationModel> {
+    return this.operations.operation(request.params.id);
   }
 
   @Post('operations/:id/stop')
@@ -137,21 +143,17 @@ export class DeliveriesAdminController {
     type: model.OperationModel,
     body: model.NoArgumentsBody,
   })
-  async stop(@Param('id') id: string, @Body() body: unknown, @Req() request: unknown): Promise<model.OperationModel> {
-    requireKnownKeys(readBody(body), []);
-    return this.operations.stop(id, { actor: await this.operators.requireActor(request) });
+  async stop(@Req() request: RouteRequest<'id'>): Promise<model.OperationModel> {
+    requireKnownKeys(readBody(request.body), []);
+    return this.operations.stop(request.params.id, { actor: await this.operators.requireActor(request) });
   }
 
   @Post('operations/:id/restore')
   @HttpCode(200)
   @documented('Brings the deliveries of a `cancel` back', { type: model.OperationModel, body: model.NoArgumentsBody })
-  async restore(
-    @Param('id') id: string,
-    @Body() body: unknown,
-    @Req() request: unknown,
-  ): Promise<model.OperationModel> {
-    requireKnownKeys(readBody(body), []);
-    return this.operations.restore(id, { actor: await this.operators.requireActor(request) });
+  async restore(@Req() request: RouteRequest<'id'>): Promise<model.OperationModel> {
+    requireKnownKeys(readBody(request.body), []);
+    return this.operations.restore(request.params.id, { actor: await this.operators.requireActor(request) });
   }
 
   @Get('replays/preview')
@@ -163,8 +165,8 @@ export class DeliveriesAdminController {
       { name: 'again', enum: ['true', 'false'] },
     ],
   })
-  previewReplay(@Query() query: unknown): Promise<handlers.ReplayPreviewModel> {
-    return this.operations.previewReplay(readQuery(query) as never);
+  previewReplay(@Req() request: RouteRequest): Promise<handlers.ReplayPreviewModel> {
+    return this.operations.previewReplay(readQuery(request.query) as never);
   }
 
   @Post('replays')
@@ -173,8 +175,8 @@ export class DeliveriesAdminController {
     type: handlers.BegunReplayModel,
     body: handlers.ReplayBody,
   })
-  async replay(@Body() body: unknown, @Req() request: unknown): Promise<handlers.BegunReplayModel> {
-    const { over, ...events } = readBody(body);
+  async replay(@Req() request: RouteRequest): Promise<handlers.BegunReplayModel> {
+    const { over, ...events } = readBody(request.body);
     return this.operations.replay(events as never, { over, actor: await this.operators.requireActor(request) });
   }
 
@@ -183,14 +185,14 @@ export class DeliveriesAdminController {
     type: [handlers.ReplayModel],
     queries: [{ name: 'handler' }, limitQuery],
   })
-  replays(@Query() query: unknown): Promise<handlers.ReplayModel[]> {
-    return this.operations.replays(readQuery(query));
+  replays(@Req() request: RouteRequest): Promise<handlers.ReplayModel[]> {
+    return this.operations.replays(readQuery(request.query));
   }
 
   @Get('replays/:id')
   @documented('Shows the progress of a replay', { type: handlers.ReplayModel })
-  replayProgress(@Param('id') id: string): Promise<handlers.ReplayModel> {
-    return this.operations.replayProgress(id);
+  replayProgress(@Req() request: RouteRequest<'id'>): Promise<handlers.ReplayModel> {
+    return this.operations.replayProgress(request.params.id);
   }
 
   @Post('replays/:id/stop')
@@ -199,13 +201,9 @@ export class DeliveriesAdminController {
     type: handlers.ReplayModel,
     body: model.NoArgumentsBody,
   })
-  async stopReplay(
-    @Param('id') id: string,
-    @Body() body: unknown,
-    @Req() request: unknown,
-  ): Promise<handlers.ReplayModel> {
-    requireKnownKeys(readBody(body), []);
-    return this.operations.stopReplay(id, { actor: await this.operators.requireActor(request) });
+  async stopReplay(@Req() request: RouteRequest<'id'>): Promise<handlers.ReplayModel> {
+    requireKnownKeys(readBody(request.body), []);
+    return this.operations.stopReplay(request.params.id, { actor: await this.operators.requireActor(request) });
   }
 
   @Get('handlers')
@@ -213,14 +211,14 @@ export class DeliveriesAdminController {
     type: [HandlerModel],
     queries: [{ name: 'event', description: 'Only those that run on this event type' }],
   })
-  handlers(@Query() query: unknown): Promise<HandlerModel[]> {
-    return this.operations.handlers(readQuery(query));
+  handlers(@Req() request: RouteRequest): Promise<HandlerModel[]> {
+    return this.operations.handlers(readQuery(request.query));
   }
 
   @Get('processes')
   @documented('Lists the processes of the last day, with what each runs and records', { type: [handlers.ProcessModel] })
-  processes(@Query() query: unknown): Promise<handlers.ProcessModel[]> {
-    requireKnownKeys(readQuery(query), []);
+  processes(@Req() request: RouteRequest): Promise<handlers.ProcessModel[]> {
+    requireKnownKeys(readQuery(request.query), []);
     return this.operations.processes();
   }
 
@@ -230,30 +228,30 @@ export class DeliveriesAdminController {
     type: handlers.UnsubscribedModel,
     body: handlers.UnsubscribeBody,
   })
-  async unsubscribe(@Body() body: unknown, @Req() request: unknown): Promise<handlers.UnsubscribedModel> {
-    const { handler } = requireKnownKeys(readBody(body), ['handler']);
+  async unsubscribe(@Req() request: RouteRequest): Promise<handlers.UnsubscribedModel> {
+    const { handler } = requireKnownKeys(readBody(request.body), ['handler']);
     return this.operations.unsubscribe(handler as never, { actor: await this.operators.requireActor(request) });
   }
 
   @Get('schedules')
   @documented('Lists the scheduled handlers, with their last and next tick', { type: [ScheduleModel] })
-  schedules(@Query() query: unknown): Promise<ScheduleModel[]> {
-    requireKnownKeys(readQuery(query), []);
+  schedules(@Req() request: RouteRequest): Promise<ScheduleModel[]> {
+    requireKnownKeys(readQuery(request.query), []);
     return this.operations.schedules();
   }
 
   @Post('run-now')
   @HttpCode(200)
   @documented('Queues an extra run of a scheduled handler', { type: ExtraRunModel, body: RunNowBody })
-  async runNow(@Body() body: unknown, @Req() request: unknown): Promise<ExtraRunModel> {
-    const { handler, channel } = requireKnownKeys(readBody(body), ['handler', 'channel']);
+  async runNow(@Req() request: RouteRequest): Promise<ExtraRunModel> {
+    const { handler, channel } = requireKnownKeys(readBody(request.body), ['handler', 'channel']);
     return this.operations.runNow(handler as never, { actor: await this.operators.requireActor(request), channel });
   }
 
   @Get('situation')
   @documented('The worst problem, with all others, or that there is none', { type: model.SituationModel })
-  async situation(@Query() query: unknown): Promise<model.SituationModel> {
-    requireKnownKeys(readQuery(query), []);
+  async situation(@Req() request: RouteRequest): Promise<model.SituationModel> {
+    requireKnownKeys(readQuery(request.query), []);
     const situation = await this.operations.situation();
     const { headline, details } = explain(situation);
     return {
@@ -266,8 +264,8 @@ export class DeliveriesAdminController {
 
   @Get('channels')
   @documented('The state of each channel', { type: [model.ChannelModel] })
-  channels(@Query() query: unknown): Promise<model.ChannelModel[]> {
-    requireKnownKeys(readQuery(query), []);
+  channels(@Req() request: RouteRequest): Promise<model.ChannelModel[]> {
+    requireKnownKeys(readQuery(request.query), []);
     return this.operations.channelStates();
   }
 
@@ -276,8 +274,8 @@ export class DeliveriesAdminController {
     type: [model.ReceiverModel],
     queries: [{ name: 'channel' }, { name: 'failing', enum: ['true', 'false'] }, limitQuery],
   })
-  receivers(@Query() query: unknown): Promise<model.ReceiverModel[]> {
-    return this.operations.receivers(readQuery(query));
+  receivers(@Req() request: RouteRequest): Promise<model.ReceiverModel[]> {
+    return this.operations.receivers(readQuery(request.query));
   }
 
   @Get('story')
@@ -285,8 +283,11 @@ export class DeliveriesAdminController {
     type: model.StoryModel,
     queries: [{ name: 'text', required: true, example: 'ord_123' }, { name: 'after' }],
   })
-  async story(@Query() query: unknown): Promise<model.StoryModel> {
-    const { text, ...options } = requireKnownKeys(readQuery(query) as Record<string, unknown>, ['text', 'after']);
+  async story(@Req() request: RouteRequest): Promise<model.StoryModel> {
+    const { text, ...options } = requireKnownKeys(readQuery(request.query) as Record<string, unknown>, [
+      'text',
+      'after',
+    ]);
     return this.operations.story(text as string, options);
   }
 
@@ -298,8 +299,8 @@ export class DeliveriesAdminController {
       queries: [{ name: 'text', required: true, example: 'ord_123' }, { name: 'customer' }, { name: 'after' }],
     },
   )
-  async search(@Query() query: unknown, @Req() request: unknown): Promise<model.HitModel[]> {
-    const { text, ...options } = requireKnownKeys(readQuery(query) as Record<string, unknown>, [
+  async search(@Req() request: RouteRequest): Promise<model.HitModel[]> {
+    const { text, ...options } = requireKnownKeys(readQuery(request.query) as Record<string, unknown>, [
       'text',
       'customer',
       'after',
@@ -315,22 +316,22 @@ export class DeliveriesAdminController {
     type: model.ChartModel,
     queries: [{ name: 'window', example: '1h', description: '10m to 7d' }, { name: 'channel' }, { name: 'lane' }],
   })
-  chart(@Query() query: unknown): Promise<model.ChartModel> {
-    return this.operations.chart(readQuery(query));
+  chart(@Req() request: RouteRequest): Promise<model.ChartModel> {
+    return this.operations.chart(readQuery(request.query));
   }
 
   @Get('pauses')
   @documented('Lists current pauses', { type: [model.PauseModel] })
-  async pauses(@Query() query: unknown): Promise<model.PauseModel[]> {
-    requireKnownKeys(readQuery(query), []);
+  async pauses(@Req() request: RouteRequest): Promise<model.PauseModel[]> {
+    requireKnownKeys(readQuery(request.query), []);
     return [...(await this.operations.pauses())];
   }
 
   @Post('pause')
   @HttpCode(200)
   @documented('Pauses a channel or one of its lanes', { type: model.PauseResultModel, body: model.PauseBody })
-  async pause(@Body() body: unknown, @Req() request: unknown): Promise<model.PauseResultModel> {
-    const { until, for: length, ...target } = readBody(body);
+  async pause(@Req() request: RouteRequest): Promise<model.PauseResultModel> {
+    const { until, for: length, ...target } = readBody(request.body);
     const actor = await this.operators.requireActor(request);
     return this.operations.pause(target as never, { actor, until, for: length });
   }
@@ -341,9 +342,9 @@ export class DeliveriesAdminController {
     type: [model.PauseModel],
     body: model.ResumeBody,
   })
-  async resume(@Body() body: unknown, @Req() request: unknown): Promise<model.PauseModel[]> {
+  async resume(@Req() request: RouteRequest): Promise<model.PauseModel[]> {
     const actor = await this.operators.requireActor(request);
-    return [...(await this.operations.resume(readBody(body) as never, { actor }))];
+    return [...(await this.operations.resume(readBody(request.body) as never, { actor }))];
   }
 
   @Get('audit')
@@ -356,8 +357,8 @@ export class DeliveriesAdminController {
       ...pageQueries,
     ],
   })
-  audit(@Query() query: unknown): Promise<model.AuditPageModel> {
-    return this.operations.audit(readQuery(query));
+  audit(@Req() request: RouteRequest): Promise<model.AuditPageModel> {
+    return this.operations.audit(readQuery(request.query));
   }
 
   /**

@@ -1,10 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { Inject, Injectable } from '@nestjs/common';
-import { HttpAdapterHost } from '@nestjs/core';
 import { DeliveriesLogger } from '../../../options/src';
 import { ChannelList } from '../../../operations/src';
 import {
-  addCookie,
   formToken,
   requestHeader,
   type IncomingRequest,
@@ -12,6 +10,7 @@ import {
   requestQuery,
   readForm,
   relativeRoot,
+  Reply,
   SiteRoutes,
   crossSiteProblem,
   pageDepth,
@@ -30,10 +29,7 @@ import { isReturnAddress } from './view/links';
 import { expiredNoticeCookie, noticeCookie, readNotice } from './view/notice-cookie';
 import type { View } from './view/view';
 
-/**
- * Sends the dashboard's responses through Nest's HTTP adapter, which works with Express and Fastify and bypasses
- * interceptors.
- */
+/** Turns the dashboard's pages, forms and files into responses. */
 @Injectable()
 export class DashboardResponder {
   private readonly logger = new DeliveriesLogger();
@@ -41,7 +37,6 @@ export class DashboardResponder {
   private readonly sentForms = new SentForms();
 
   constructor(
-    private readonly host: HttpAdapterHost,
     private readonly operators: Operators,
     private readonly channels: ChannelList,
     private readonly routes: SiteRoutes,
@@ -49,12 +44,11 @@ export class DashboardResponder {
     @Inject(environmentToken) private readonly environment: string | undefined,
   ) {}
 
-  /** Renders a page and sends it, or sends the redirect that `work` returns. Errors become error pages. */
-  async sendPage(
+  /** Renders a page, or the redirect that `work` returns. Errors become error pages. */
+  async page(
     request: IncomingRequest,
-    response: unknown,
     work: (view: View, query: URLSearchParams) => DashboardResponse | Promise<DashboardResponse>,
-  ): Promise<void> {
+  ): Promise<Reply> {
     const { token, cookie } = formToken(request);
     const isRefresh = requestHeader(request, 'x-refresh') !== undefined;
     const notice = isRefresh ? undefined : readNotice(request);
@@ -83,14 +77,11 @@ export class DashboardResponder {
       return work(Object.assign(view, { canAct, canSeePayload }), requestQuery(request));
     });
     if ('goTo' in answer) {
-      if (answer.notice) this.addCookie(response, noticeCookie(answer.notice));
-      this.redirect(response, root + answer.goTo);
-      return;
+      return Reply.redirect(root + answer.goTo).withCookies(answer.notice && noticeCookie(answer.notice));
     }
-    if (cookie !== undefined) this.addCookie(response, cookie);
-    if (notice) this.addCookie(response, expiredNoticeCookie);
     const html = renderDocument({ search: requestQuery(request).get('q') ?? undefined, ...answer.page }, view);
-    this.send(response, answer.status ?? 200, html, { 'Content-Type': 'text/html; charset=utf-8' });
+    const reply = new Reply(answer.status ?? 200, { 'Content-Type': 'text/html; charset=utf-8' }, html);
+    return reply.withCookies(cookie, notice && expiredNoticeCookie);
   }
 
   /**
@@ -99,12 +90,11 @@ export class DashboardResponder {
    *
    * @param work returns the notice to show, or a redirect to another page
    */
-  async handleForm(
+  handleForm(
     request: IncomingRequest,
-    response: unknown,
     work: (form: URLSearchParams, actor: string, view: View, query: URLSearchParams) => Promise<DashboardResponse>,
-  ): Promise<void> {
-    await this.sendPage(request, response, async (view, query) => {
+  ): Promise<Reply> {
+    return this.page(request, async (view, query) => {
       const form = await readForm(request);
       const why = crossSiteProblem(request, form);
       if (why !== undefined) return errorResponse(view, csrfProblem(why));
@@ -119,29 +109,17 @@ export class DashboardResponder {
   }
 
   /** Redirects from the root of the dashboard, which is usually requested without a trailing slash. */
-  redirectToOverview(request: IncomingRequest, response: unknown): void {
-    this.redirect(response, `${this.routes.folderFromStart(request)}now`);
+  redirectToOverview(request: IncomingRequest): Reply {
+    return Reply.redirect(`${this.routes.folderFromStart(request)}now`);
   }
 
-  /**
-   * Sends a redirect with the status 303.
-   *
-   * @param where relative to the URL of the request
-   */
-  redirect(response: unknown, where: string): void {
-    this.send(response, 303, '', { Location: where });
-  }
-
-  /** Sends the style sheet, script or icon with this file name. */
-  sendAsset(response: unknown, name: string): void {
+  /** Answers with the style sheet, script or icon that has this file name. */
+  asset(name: string): Reply {
     const asset = findAsset(name);
-    if (!asset) {
-      this.send(response, 404, 'There is no such file.', { 'Content-Type': 'text/plain; charset=utf-8' });
-      return;
-    }
+    if (!asset) return new Reply(404, { 'Content-Type': 'text/plain; charset=utf-8' }, 'There is no such file.');
     // Immutable, because the name changes with the content. Private, because it is behind the guards.
     const headers = { 'Cache-Control': 'private, max-age=31536000, immutable', 'Content-Type': asset.type };
-    this.send(response, 200, asset.content.toString(), headers);
+    return new Reply(200, headers, asset.content.toString());
   }
 
   /** Runs `work`, and turns any error into an error page. */
@@ -160,16 +138,6 @@ export class DashboardResponder {
         request.method === 'GET' ? (found ?? unexpectedProblem) : problemAfterForm(found ?? unexpectedProblem),
       );
     }
-  }
-
-  private addCookie(response: unknown, cookie: string): void {
-    addCookie(this.host, response, cookie);
-  }
-
-  private send(response: unknown, status: number, body: string, headers: Readonly<Record<string, string>>): void {
-    const { httpAdapter } = this.host;
-    for (const [name, value] of Object.entries(headers)) httpAdapter.setHeader(response, name, value);
-    httpAdapter.reply(response, body, status);
   }
 }
 

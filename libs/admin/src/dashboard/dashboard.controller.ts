@@ -1,16 +1,5 @@
-import {
-  Controller,
-  Get,
-  Inject,
-  Param,
-  Req,
-  Res,
-  UseFilters,
-  UseGuards,
-  VERSION_NEUTRAL,
-  type Type,
-} from '@nestjs/common';
-import { ApiExcludeController, HostGuards, type IncomingRequest, GetPage, PostForm } from '../../../pages/src';
+import { Controller, Get, Inject, Req, UseFilters, UseGuards, VERSION_NEUTRAL, type Type } from '@nestjs/common';
+import { ApiExcludeController, HostGuards, GetPage, PostForm, Reply, type RouteRequest } from '../../../pages/src';
 import type { ResolvedAdminOptions } from '../admin-options';
 import { DashboardActions } from './dashboard-actions';
 import { DashboardPages } from './dashboard-pages';
@@ -21,7 +10,7 @@ import { ReceiverPages } from './receiver-pages';
 import { SignInFilter } from './sign-in';
 import { handlersPath } from './view/links';
 
-/** The routes of the dashboard. They use `@Res()`, so that the application's interceptors can't wrap the pages. */
+/** The routes of the dashboard. */
 abstract class DashboardRoutes {
   constructor(
     @Inject(DashboardPages) private readonly pages: DashboardPages,
@@ -32,95 +21,95 @@ abstract class DashboardRoutes {
   ) {}
 
   @Get()
-  start(@Req() request: IncomingRequest, @Res() response: unknown): void {
-    this.responder.redirectToOverview(request, response);
+  start(@Req() request: RouteRequest): Reply {
+    return this.responder.redirectToOverview(request);
   }
 
   @GetPage('now')
-  now(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.pages.now(view, query));
+  now(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.pages.now(view, query));
   }
 
   @GetPage(handlersPath)
-  handlers(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.handlerPages.list(view, query));
+  handlers(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.handlerPages.list(view, query));
   }
 
   @GetPage('handler')
-  handler(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.handlerPages.show(view, query));
+  handler(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.handlerPages.show(view, query));
   }
 
   @GetPage('messages')
-  messages(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.pages.messages(view, query));
+  messages(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.pages.messages(view, query));
   }
 
   @GetPage('messages/:id')
-  message(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.responder.sendPage(request, response, (view) => this.pages.message(view, id));
+  message(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.responder.page(request, (view) => this.pages.message(view, request.params.id));
   }
 
   @GetPage('failures')
-  failures(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.receiverPages.failures(view, query));
+  failures(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.receiverPages.failures(view, query));
   }
 
   @GetPage('receiver')
-  receiver(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.receiverPages.show(view, query));
+  receiver(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.receiverPages.show(view, query));
   }
 
   @GetPage('receivers')
-  receivers(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.receiverPages.list(view, query));
+  receivers(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.receiverPages.list(view, query));
   }
 
   @GetPage('processes')
-  processes(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.handlerPages.processes(view, query));
+  processes(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.handlerPages.processes(view, query));
   }
 
   @GetPage('replay')
-  replay(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.handlerPages.replay(view, query));
+  replay(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.handlerPages.replay(view, query));
   }
 
   @GetPage('run-again')
-  runAgain(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.pages.runAgain(view, query));
+  runAgain(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.pages.runAgain(view, query));
   }
 
   @GetPage('confirm')
-  confirm(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.pages.confirm(view, query));
+  confirm(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.pages.confirm(view, query));
   }
 
   @GetPage('log')
-  log(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.pages.log(view, query));
+  log(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.pages.log(view, query));
   }
 
   @GetPage('search')
-  search(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.responder.sendPage(request, response, (view, query) => this.pages.search(view, query));
+  search(@Req() request: RouteRequest): Promise<Reply> {
+    return this.responder.page(request, (view, query) => this.pages.search(view, query));
   }
 
   @Get('assets/:name')
-  asset(@Param('name') name: string, @Res() response: unknown): void {
-    this.responder.sendAsset(response, name);
+  asset(@Req() request: RouteRequest<'name'>): Reply {
+    return this.responder.asset(request.params.name);
   }
 
   @Get('sign-in')
-  signIn(@Res() response: unknown): void {
+  signIn(): Reply {
     // With `signInPage`, the middleware responds before this.
-    this.responder.redirect(response, './now');
+    return Reply.redirect('./now');
   }
 
   @PostForm(':action')
-  act(@Req() request: IncomingRequest, @Res() response: unknown, @Param('action') action: string): Promise<void> {
-    return this.responder.handleForm(request, response, (form, actor, view, query) =>
-      this.actions.run(action, form, actor, view, query),
+  act(@Req() request: RouteRequest<'action'>): Promise<Reply> {
+    return this.responder.handleForm(request, (form, actor, view, query) =>
+      this.actions.run(request.params.action, form, actor, view, query),
     );
   }
 }

@@ -3,9 +3,7 @@ import {
   ForbiddenException,
   Get,
   Inject,
-  Param,
   Req,
-  Res,
   type Type,
   UseGuards,
   VERSION_NEUTRAL,
@@ -13,7 +11,6 @@ import {
 import { integerAsText } from '../../../options/src';
 import {
   ApiExcludeController,
-  bypassCache,
   requestCookie,
   decorateRoutes,
   formToken,
@@ -23,6 +20,8 @@ import {
   requestQuery,
   requestUserName,
   relativeRoot,
+  Reply,
+  type RouteRequest,
   SiteRoutes,
   crossSiteProblem,
   GetPage,
@@ -42,10 +41,7 @@ const zoneCookie = 'nest-deliveries-zone';
 /** Creates the controllers of a portal module. Each module gets its own classes, because paths and guards differ. */
 export function portalControllers({ path, linkDecorators, session }: ResolvedEarlyOptions): Type[] {
   const publicControllers = [linkController(path), assetController(path)];
-  for (const controller of publicControllers) {
-    for (const decorate of linkDecorators) decorate(controller);
-    bypassCache(controller);
-  }
+  for (const controller of publicControllers) decorateRoutes(controller, linkDecorators);
   if (!session) return publicControllers;
   const signedIn = sessionController(path, session);
   decorateRoutes(signedIn, session.decorators ?? []);
@@ -60,8 +56,8 @@ function assetController(path: string): Type {
     constructor(@Inject(PortalServer) private readonly server: PortalServer) {}
 
     @Get(':name')
-    asset(@Param('name') name: string, @Res() response: unknown): void {
-      this.server.sendAsset(response, name);
+    asset(@Req() request: RouteRequest<'name'>): Reply {
+      return this.server.asset(request.params.name);
     }
   }
   return PortalAssetController;
@@ -82,33 +78,27 @@ function linkController(path: string): Type {
 
     /** Answers with a new token, for a page that stays open. */
     @GetPage('renew')
-    renew(@Req() request: IncomingRequest, @Res() response: unknown): void {
+    renew(@Req() request: IncomingRequest): Reply {
       const depth = pageDepth(request);
       const visit = this.links.read(linkToken(request, depth));
-      if (visit) this.server.sendText(response, this.links.issue(visit, visit.openedAt));
-      else this.server.sendExpired(request, response, linkPageAddress(depth));
+      if (!visit) return this.server.expiredPage(request, linkPageAddress(depth));
+      return new Reply(200, { 'Content-Type': 'text/plain; charset=utf-8' }, this.links.issue(visit, visit.openedAt));
     }
 
-    protected async serve(request: IncomingRequest, response: unknown, action: Action): Promise<void> {
+    protected async serve(request: IncomingRequest, action: Action): Promise<Reply> {
       const depth = pageDepth(request);
       const visit = this.links.read(linkToken(request, depth));
       const address = linkPageAddress(depth);
-      if (!visit) return this.server.sendExpired(request, response, address);
+      if (!visit) return this.server.expiredPage(request, address);
       if (request.method === 'GET') {
         const next = this.nextLink(request, visit);
         const page = pathSegments(request).slice(-depth).join('/') + queryWithoutZone(request);
         if (next) {
-          return this.server.redirect(response, `${relativeRoot(request, depth)}${pathAboveToken}${next}/${page}`);
+          return Reply.redirect(`${relativeRoot(request, depth)}${pathAboveToken}${next}/${page}`);
         }
       }
       const visitor: Visitor = { ...visit, canManage: visit.rights === 'manage', endsAt: new Date(visit.endsAt) };
-      return this.server.serve(
-        request,
-        response,
-        visitor,
-        { ...address, ancestors: this.options.frameAncestors ?? [] },
-        action,
-      );
+      return this.server.serve(request, visitor, { ...address, ancestors: this.options.frameAncestors ?? [] }, action);
     }
 
     /** Issues a new token if the current one expires soon, or lacks the time zone that the browser has reported. */
@@ -159,18 +149,16 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
 
     /** Redirects from the portal's own path to the list of endpoints. */
     @Get()
-    start(@Req() request: IncomingRequest, @Res() response: unknown): void {
-      this.server.redirect(response, `${this.routes.folderFromStart(request)}endpoints`);
+    start(@Req() request: IncomingRequest): Reply {
+      return Reply.redirect(`${this.routes.folderFromStart(request)}endpoints`);
     }
 
-    protected async serve(request: IncomingRequest, response: unknown, action: Action): Promise<void> {
+    protected async serve(request: IncomingRequest, action: Action): Promise<Reply> {
       const depth = pageDepth(request);
       const tenant = await tenantOf(request);
       if (!tenant) throw new ForbiddenException('This user has no webhooks.');
       const { token, cookie } = formToken(request);
-      if (cookie) this.server.setCookie(response, cookie);
       const reportedZone = knownZone(requestQuery(request).get('zone'));
-      if (reportedZone) this.server.setCookie(response, `${zoneCookie}=${reportedZone}; Path=/; SameSite=Strict`);
       const visitor: Visitor = {
         // `Webhooks.of` checks it.
         tenant: integerAsText(tenant) as string,
@@ -180,11 +168,12 @@ function sessionController(path: string, { tenantOf, canManage }: ResolvedSessio
         formToken: token,
       };
       const address = { depth, assets: 'assets/', ancestors: this.options.frameAncestors ?? ["'self'"] };
-      return this.server.serve(request, response, visitor, address, (visit) => {
+      const reply = await this.server.serve(request, visitor, address, (visit) => {
         const problem = request.method === 'POST' && crossSiteProblem(request, visit.form);
         if (problem === 'other-host') this.server.warnOfOtherHost();
         return problem ? problemPage(visit.view, 'failed', visit.view.t('foreignForm'), 403) : action(visit);
       });
+      return reply.withCookies(cookie, reportedZone && `${zoneCookie}=${reportedZone}; Path=/; SameSite=Strict`);
     }
   }
   return PortalSessionController;

@@ -1,5 +1,5 @@
 /**
- * The response headers of all pages. They are set in the handler, so that they replace those of Helmet.
+ * The response headers of all pages. They are set last, so that they replace those of Helmet.
  *
  * @param ancestors origins that may embed the pages
  */
@@ -15,7 +15,6 @@ export const pageHeaders = (ancestors: readonly string[]): Readonly<Record<strin
     "base-uri 'none'",
     `frame-ancestors ${ancestors.length > 0 ? ancestors.join(' ') : "'none'"}`,
   ].join('; '),
-  'Cache-Control': 'no-store',
   // The address contains the link, so other sites must not learn it.
   'Referrer-Policy': 'same-origin',
   'X-Content-Type-Options': 'nosniff',
@@ -36,6 +35,5 @@ export const assetHeaders = (type: string): Readonly<Record<string, string>> => 
 
 /** The response headers of a file that the visitor downloads. */
 export const downloadHeaders: Readonly<Record<string, string>> = {
-  'Cache-Control': 'no-store',
   'X-Content-Type-Options': 'nosniff',
 };

@@ -1,5 +1,5 @@
-import { Param, Req, Res } from '@nestjs/common';
-import { type IncomingRequest, GetPage, PostForm } from '../../../pages/src';
+import { Req } from '@nestjs/common';
+import { GetPage, type IncomingRequest, PostForm, type Reply, type RouteRequest } from '../../../pages/src';
 import * as endpoints from './endpoint-actions';
 import * as messages from './message-actions';
 import * as resends from './resend-actions';
@@ -8,131 +8,128 @@ import { eventsPage } from '../pages/events-page';
 import { problemPage } from '../pages/view';
 import type { Action } from './visit';
 
-/** The pages and forms of the portal. They use `@Res()`, so that the application's interceptors can't wrap them. */
+/** The pages and forms of the portal. */
 export abstract class PortalRoutes {
-  /** Identifies the visitor, runs the action of a route, and sends its answer. */
-  protected abstract serve(request: IncomingRequest, response: unknown, action: Action): Promise<void>;
+  /** Identifies the visitor, runs the action of a route, and returns its answer. */
+  protected abstract serve(request: IncomingRequest, action: Action): Promise<Reply>;
 
   @GetPage('endpoints')
-  endpoints(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, endpoints.showEndpoints);
+  endpoints(@Req() request: RouteRequest): Promise<Reply> {
+    return this.serve(request, endpoints.showEndpoints);
   }
 
   @PostForm('endpoints')
-  create(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, requireAdding(endpoints.createEndpoint));
+  create(@Req() request: RouteRequest): Promise<Reply> {
+    return this.serve(request, requireAdding(endpoints.createEndpoint));
   }
 
   @GetPage('endpoints/new')
-  add(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, requireManageRight(requireAdding(endpoints.newEndpoint)));
+  add(@Req() request: RouteRequest): Promise<Reply> {
+    return this.serve(request, requireManageRight(requireAdding(endpoints.newEndpoint)));
   }
 
   @GetPage('endpoints/:id')
-  endpoint(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => endpoints.showEndpoint(visit, id));
+  endpoint(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => endpoints.showEndpoint(visit, request.params.id));
   }
 
   @PostForm('endpoints/:id')
-  update(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => endpoints.updateEndpoint(visit, id));
+  update(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => endpoints.updateEndpoint(visit, request.params.id));
   }
 
   @GetPage('endpoints/:id/edit')
-  edit(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
+  edit(@Req() request: RouteRequest<'id'>): Promise<Reply> {
     return this.serve(
       request,
-      response,
-      requireManageRight((visit) => endpoints.editEndpoint(visit, id)),
+      requireManageRight((visit) => endpoints.editEndpoint(visit, request.params.id)),
     );
   }
 
   @PostForm('endpoints/:id/test')
-  test(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => endpoints.sendTest(visit, id));
+  test(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => endpoints.sendTest(visit, request.params.id));
   }
 
   @GetPage('endpoints/:id/rotate')
-  askRotate(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
+  askRotate(@Req() request: RouteRequest<'id'>): Promise<Reply> {
     return this.serve(
       request,
-      response,
-      requireManageRight((visit) => secrets.showRotatePage(visit, id)),
+      requireManageRight((visit) => secrets.showRotatePage(visit, request.params.id)),
     );
   }
 
   @PostForm('endpoints/:id/rotate')
-  rotate(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => secrets.rotateSecret(visit, id));
+  rotate(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => secrets.rotateSecret(visit, request.params.id));
   }
 
   @PostForm('endpoints/:id/revoke')
-  revoke(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => secrets.revokeOldSecrets(visit, id));
+  revoke(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => secrets.revokeOldSecrets(visit, request.params.id));
   }
 
   @PostForm('endpoints/:id/enable')
-  enable(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => endpoints.enableEndpoint(visit, id));
+  enable(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => endpoints.enableEndpoint(visit, request.params.id));
   }
 
   @PostForm('endpoints/:id/disable')
-  disable(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => endpoints.disableEndpoint(visit, id));
+  disable(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => endpoints.disableEndpoint(visit, request.params.id));
   }
 
   @PostForm('endpoints/:id/remove')
-  remove(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => endpoints.removeEndpoint(visit, id));
+  remove(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => endpoints.removeEndpoint(visit, request.params.id));
   }
 
   @GetPage('endpoints/:id/resend')
-  countFailed(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
+  countFailed(@Req() request: RouteRequest<'id'>): Promise<Reply> {
     return this.serve(
       request,
-      response,
-      requireManageRight((visit) => resends.countFailed(visit, id)),
+      requireManageRight((visit) => resends.countFailed(visit, request.params.id)),
     );
   }
 
   @PostForm('endpoints/:id/resend')
-  resendFailed(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => resends.resendFailed(visit, id));
+  resendFailed(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => resends.resendFailed(visit, request.params.id));
   }
 
   @PostForm('endpoints/:id/recover')
-  recover(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => resends.recover(visit, id));
+  recover(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => resends.recover(visit, request.params.id));
   }
 
   @GetPage('messages.csv')
-  export(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, messages.exportMessages);
+  export(@Req() request: RouteRequest): Promise<Reply> {
+    return this.serve(request, messages.exportMessages);
   }
 
   @GetPage('messages')
-  messages(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, messages.showMessages);
+  messages(@Req() request: RouteRequest): Promise<Reply> {
+    return this.serve(request, messages.showMessages);
   }
 
   @GetPage('messages/:id')
-  message(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => messages.showMessage(visit, id));
+  message(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => messages.showMessage(visit, request.params.id));
   }
 
   @PostForm('messages/:id/resend')
-  resend(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => messages.resendMessage(visit, id));
+  resend(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => messages.resendMessage(visit, request.params.id));
   }
 
   @PostForm('messages/:id/skip')
-  skip(@Req() request: IncomingRequest, @Res() response: unknown, @Param('id') id: string): Promise<void> {
-    return this.serve(request, response, (visit) => messages.skipMessage(visit, id));
+  skip(@Req() request: RouteRequest<'id'>): Promise<Reply> {
+    return this.serve(request, (visit) => messages.skipMessage(visit, request.params.id));
   }
 
   @GetPage('events')
-  events(@Req() request: IncomingRequest, @Res() response: unknown): Promise<void> {
-    return this.serve(request, response, ({ view, catalog, findExampleHeaders }) =>
+  events(@Req() request: RouteRequest): Promise<Reply> {
+    return this.serve(request, ({ view, catalog, findExampleHeaders }) =>
       eventsPage(view, catalog, findExampleHeaders),
     );
   }

@@ -1,14 +1,13 @@
 import { HttpException, Inject, Injectable, StreamableFile } from '@nestjs/common';
-import { HttpAdapterHost } from '@nestjs/core';
 import { DeliveriesLogger } from '../../../options/src';
 import {
   hostHeaderAdvice,
-  addCookie,
   requestHeader,
   type IncomingRequest,
   requestQuery,
   readForm,
   relativeRoot,
+  Reply,
 } from '../../../pages/src';
 import { dayMs } from '../../../utils/src';
 import { WebhookError, Webhooks } from '../../../webhooks/src';
@@ -45,10 +44,7 @@ export interface PageAddress {
   readonly assets: string;
 }
 
-/**
- * Sends the portal's responses through Nest's HTTP adapter, which works with Express and Fastify and bypasses
- * interceptors.
- */
+/** Runs the portal's actions, and turns their pages, redirects and files into responses. */
 @Injectable()
 export class PortalServer {
   private readonly logger = new DeliveriesLogger('Webhooks');
@@ -56,7 +52,6 @@ export class PortalServer {
   private hasWarnedOfOtherHost = false;
 
   constructor(
-    private readonly host: HttpAdapterHost,
     private readonly webhooks: Webhooks<any>,
     @Inject(portalOptionsToken) private readonly options: ResolvedPortalOptions,
   ) {
@@ -73,53 +68,40 @@ export class PortalServer {
   }
 
   /**
-   * Runs an action for a visitor, and sends its page, redirect or file.
+   * Runs an action for a visitor, and returns its page, redirect or file.
    *
    * @param at the position of the page, and the origins that may embed it
    */
   async serve(
     request: IncomingRequest,
-    response: unknown,
     visitor: Visitor,
     at: PageAddress & { readonly ancestors: readonly string[] },
     action: Action,
-  ): Promise<void> {
+  ): Promise<Reply> {
     const view = this.createView(request, visitor, at.depth);
     const answer = await this.runAction(request, visitor, view, action);
-    if ('goTo' in answer) return this.redirect(response, view.root + answer.goTo);
-    if ('file' in answer) return this.send(response, 200, answer.file, downloadHeaders);
-    this.sendPage(request, response, answer, view, visitor, at);
+    if ('goTo' in answer) return Reply.redirect(view.root + answer.goTo);
+    if ('file' in answer) return new Reply(200, downloadHeaders, answer.file);
+    return this.renderPage(request, answer, view, visitor, at);
   }
 
   /** Answers 410 with the page for visitors whose link has expired. */
-  sendExpired(request: IncomingRequest, response: unknown, at: PageAddress): void {
+  expiredPage(request: IncomingRequest, at: PageAddress): Reply {
     const visitor = { tenant: '', canManage: false, timeZone: 'UTC' };
     const view = this.createView(request, visitor, at.depth);
     const { t, name } = view;
     const page = { ...problemPage(view, 'timedOut', t('openAgain', { name }), 410), isOutside: true };
-    this.sendPage(request, response, page, view, visitor, { ...at, ancestors: this.options.frameAncestors ?? [] });
+    return this.renderPage(request, page, view, visitor, { ...at, ancestors: this.options.frameAncestors ?? [] });
   }
 
-  /** Redirects with status 303 to a location that is relative to the URL of the request. */
-  redirect(response: unknown, location: string): void {
-    this.send(response, 303, '', { Location: location, 'Cache-Control': 'no-store' });
-  }
-
-  setCookie(response: unknown, cookie: string): void {
-    addCookie(this.host, response, cookie);
-  }
-
-  sendText(response: unknown, body: string): void {
-    this.send(response, 200, body, { 'Content-Type': 'text/plain; charset=utf-8', 'Cache-Control': 'no-store' });
-  }
-
-  sendAsset(response: unknown, name: string): void {
+  /** Answers with the style sheet, script or logo that has this file name. */
+  asset(name: string): Reply {
     const asset = this.assets.byName(name);
-    if (!asset) return this.send(response, 404, '', {});
+    if (!asset) return new Reply(404, {}, '');
     const { content, type } = asset;
     // Express would send a buffer as JSON.
     const body = typeof content === 'string' ? content : new StreamableFile(content, { type });
-    this.send(response, 200, body, assetHeaders(type));
+    return new Reply(200, assetHeaders(type), body);
   }
 
   /** Builds the context in which a visitor's page is rendered. */
@@ -173,15 +155,14 @@ export class PortalServer {
     return problemPage(view, 'failed', t('failedText'), status);
   }
 
-  /** Renders a page in the portal's layout, and sends it. */
-  private sendPage(
+  /** Renders a page in the portal's layout. */
+  private renderPage(
     request: IncomingRequest,
-    response: unknown,
     page: Page,
     view: View & { language: Language },
     visitor: Visitor,
     { assets, ancestors }: PageAddress & { readonly ancestors: readonly string[] },
-  ): void {
+  ): Reply {
     const document = layout(page, {
       view,
       language: view.language,
@@ -192,12 +173,6 @@ export class PortalServer {
       endsAt: visitor.endsAt,
       isEmbedded: requestHeader(request, 'sec-fetch-dest') === 'iframe',
     });
-    this.send(response, page.status ?? 200, document, pageHeaders(ancestors));
-  }
-
-  private send(response: unknown, status: number, body: unknown, headers: Readonly<Record<string, string>>): void {
-    const { httpAdapter } = this.host;
-    for (const [name, value] of Object.entries(headers)) httpAdapter.setHeader(response, name, value);
-    httpAdapter.reply(response, body, status);
+    return new Reply(page.status ?? 200, pageHeaders(ancestors), document);
   }
 }

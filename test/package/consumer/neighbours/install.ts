@@ -13,6 +13,7 @@ const nestOf = (version: string, terminus: string): Versions => ({
   '@nestjs/common': version,
   '@nestjs/core': version,
   '@nestjs/platform-express': version,
+  '@nestjs/platform-fastify': version,
   '@nestjs/terminus': terminus,
 });
 

@@ -25,6 +25,8 @@ export class RunningShop {
   /** What the process has written so far. */
   log = '';
   origin = '';
+  /** The paths of all GET routes as they are declared, without the global prefix. */
+  getRoutes: readonly string[] = [];
   private portalPaths!: Record<Customer, string>;
   private child!: ChildProcess;
   private closed!: Promise<unknown>;
@@ -63,6 +65,7 @@ export class RunningShop {
     if (!message) throw new Error(`The application has ended: ${this.log}`);
     this.origin = message.url;
     this.portalPaths = message.portals;
+    this.getRoutes = message.getRoutes;
   }
 
   /** The URL of one of the package's routes, which have no version. */
@@ -79,15 +82,15 @@ export class RunningShop {
     return this.origin + this.portalPaths[customer];
   }
 
-  /** Calls a JSON route as a user, and unwraps the envelope if the application has one. With a body, it is a POST. */
+  /** Calls a JSON route as a user. With a body, it is a POST. */
   async call(user: string, url: string, body?: object): Promise<{ status: number; headers: Headers; json: any }> {
     const response = await fetch(url, {
       headers: { authorization: `Bearer ${tokenOf(user)}`, ...(body && { 'content-type': 'application/json' }) },
       ...(body && { method: 'POST', body: JSON.stringify(body) }),
     });
-    const { status, headers, ok } = response;
+    const { status, headers } = response;
     const json: any = headers.get('content-type')?.includes('json') ? await response.json() : await response.text();
-    return { status, headers, json: ok && this.neighbours.includes('a response envelope') ? json.data : json };
+    return { status, headers, json };
   }
 
   /** Posts a signed webhook, and returns the status. */

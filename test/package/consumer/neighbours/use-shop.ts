@@ -10,13 +10,13 @@ const bodiesAt = (shop: RunningShop, receiver: Customer | 'crm'): string[] =>
   shop.receivers[receiver].arrivals.map(({ body }) => body.toString());
 
 /** Returns the URLs of the endpoints that the webhook API lists for a customer. */
-export async function listEndpoints(shop: RunningShop, customer: Customer): Promise<string[]> {
+async function listEndpoints(shop: RunningShop, customer: Customer): Promise<string[]> {
   const { json } = await shop.call(customer, shop.urlOf('api/webhooks/endpoints'));
   return json.items.map(({ url }: { url: string }) => url);
 }
 
 /** Each customer adds an endpoint with the webhook API. */
-export async function addEndpoints(shop: RunningShop): Promise<void> {
+async function addEndpoints(shop: RunningShop): Promise<void> {
   for (const customer of customers) {
     const endpoint = { url: shop.receivers[customer].url, eventTypes: ['*'] };
     expect(await shop.call(customer, shop.urlOf('api/webhooks/endpoints'), endpoint)).toMatchObject({ status: 201 });

@@ -22,7 +22,10 @@ export const tenantApi = {
       'Write tenantOf: (request) => request.user.accountId',
     ),
   ),
-  /** Decorators that your guards read, such as `[Roles(Role.Owner)]`. Required if a guard injects `Reflector`. */
+  /**
+   * Decorators that your guards read, such as `[Roles(Role.Owner)]`. Required if one of `guards` or a global guard
+   * injects `Reflector`.
+   */
   decorators: like<readonly ClassDecorator[]>(
     (decorators) => Array.isArray(decorators) && decorators.every((decorator) => typeof decorator === 'function'),
     'must be a list of decorators',

@@ -1,33 +1,50 @@
-import { Controller, type ModuleMetadata, UseGuards, VERSION_NEUTRAL } from '@nestjs/common';
 import {
+  Controller,
+  Inject,
+  Injectable,
+  type ModuleMetadata,
+  type OnModuleInit,
+  UseGuards,
+  VERSION_NEUTRAL,
+} from '@nestjs/common';
+import { HttpAdapterHost } from '@nestjs/core';
+import {
+  acceptEmptyDelete,
   ApiTags,
   BearerEntranceGuard,
   decorateRoutes,
   type ConfiguredGuards,
   HostGuards,
   hostGuardsToken,
-  injectsReflector,
 } from '../../../../pages/src';
 import { WebhookConfigurationError } from '../../core/errors';
 import type { ResolvedTenantApi } from './api-options';
 import { TenantApiController, tenantApiToken } from './tenant-api.controller';
 
 /**
+ * Lets clients remove an endpoint with a DELETE request that has a JSON content type but no body. The controller can't
+ * do that, because Nest calls none of its hooks if a global guard or interceptor is request-scoped.
+ */
+@Injectable()
+class EmptyDeletes implements OnModuleInit {
+  constructor(
+    @Inject(HttpAdapterHost) private readonly host: HttpAdapterHost,
+    @Inject(tenantApiToken) private readonly options: ResolvedTenantApi,
+  ) {}
+
+  onModuleInit(): void {
+    acceptEmptyDelete(this.host, `/${this.options.path}/endpoints/:endpoint`);
+  }
+}
+
+/**
  * Returns the controller, providers and imports that add the JSON API to the module. Each call creates a controller
  * class, because applications in the same process can have different guards and paths.
- *
- * @throws WebhookConfigurationError if a guard injects `Reflector` and `decorators` is missing
  */
 export function tenantApiMetadata(
   options: ResolvedTenantApi,
 ): Required<Pick<ModuleMetadata, 'imports' | 'controllers' | 'providers'>> {
   const { guards, decorators, imports = [], path } = options;
-  if (decorators === undefined && guards.some(injectsReflector)) {
-    throw new WebhookConfigurationError(
-      'WebhooksModule: api.decorators is required, since a guard injects Reflector, and a guard that finds no decorators may allow everyone. ' +
-        'Pass the decorators of your own routes, such as decorators: [Roles(Role.Owner)], or decorators: [] if your guards need none.',
-    );
-  }
   class WebhooksController extends TenantApiController {}
   for (const decorate of [
     ApiTags('webhooks'),
@@ -36,9 +53,11 @@ export function tenantApiMetadata(
   ]) {
     decorate(WebhooksController);
   }
-  decorateRoutes(WebhooksController, decorators ?? []);
+  decorateRoutes(WebhooksController, decorators ?? [], { isRepeatable: true });
   const hostGuards: ConfiguredGuards = {
     guards,
+    decorators,
+    exampleDecorator: 'Roles(Role.Owner)',
     refuse: (advice, cause) => new WebhookConfigurationError(`WebhooksModule: api: ${advice}`, cause),
   };
   return {
@@ -47,6 +66,7 @@ export function tenantApiMetadata(
     providers: [
       { provide: tenantApiToken, useValue: options },
       { provide: hostGuardsToken, useValue: hostGuards },
+      EmptyDeletes,
     ],
   };
 }

@@ -1,23 +1,16 @@
 import {
-  Body,
   Controller,
   Delete,
   ForbiddenException,
   Get,
-  Headers,
   HttpCode,
   Inject,
-  type OnModuleInit,
-  Param,
   Patch,
   Post,
-  Query,
   Req,
   type StreamableFile,
-  UseInterceptors,
 } from '@nestjs/common';
-import { HttpAdapterHost } from '@nestjs/core';
-import { acceptEmptyDelete, requestUserName } from '../../../../pages/src';
+import { requestHeader, requestUserName, type RouteRequest } from '../../../../pages/src';
 import type { Catalog } from '../catalog/event-type';
 import type { CatalogEntry } from '../catalog/read-catalog';
 import type { CreatedEndpoint, EndpointSummary, WebhookEndpoint } from '../endpoint/endpoint-views';
@@ -37,32 +30,24 @@ import { Webhooks } from '../tenant/webhooks';
 import type { ResolvedTenantApi } from './api-options';
 import { csvFile } from './csv-file';
 import { documented } from './documented';
-import { asDownload, DownloadInterceptor } from './download.interceptor';
 import { readRequestFields } from './read-request-fields';
 import * as fields from './request-fields';
 
 /** The injection token of the JSON API's resolved options. */
 export const tenantApiToken = Symbol('nest-deliveries webhooks api');
 
-/** Injects the request's `Idempotency-Key` header. */
-const IdempotencyKey = (): ParameterDecorator => Headers('idempotency-key');
+const idempotencyKeyOf = (request: RouteRequest): string | undefined => requestHeader(request, 'idempotency-key');
 
 /**
  * The routes of the JSON API for tenants, which delegate to `TenantWebhooks`. `api-parts.ts` adds the path and the
  * guards.
  */
 @Controller()
-export class TenantApiController implements OnModuleInit {
+export class TenantApiController {
   constructor(
     @Inject(Webhooks) private readonly webhooks: Webhooks<Catalog>,
     @Inject(tenantApiToken) private readonly options: ResolvedTenantApi,
-    @Inject(HttpAdapterHost) private readonly host: HttpAdapterHost,
   ) {}
-
-  /** Lets clients remove an endpoint with a DELETE request that has a JSON content type but no body. */
-  onModuleInit(): void {
-    acceptEmptyDelete(this.host, `/${this.options.path}/endpoints/:endpoint`);
-  }
 
   @Get('event-types')
   @documented('Lists the event types that endpoints can subscribe to', { returns: 'eventTypes' })
@@ -72,9 +57,10 @@ export class TenantApiController implements OnModuleInit {
 
   @Get('endpoints')
   @documented('Lists the endpoints, sorted by id', { query: fields.endpointPage, returns: 'endpointPage' })
-  async endpoints(@Req() request: unknown, @Query() query: unknown): Promise<WebhookPage<EndpointSummary>> {
-    const { after } = readRequestFields(query, fields.endpointPage);
-    return (await this.tenantWebhooks(request)).endpoints(after);
+  async endpoints(@Req() request: RouteRequest): Promise<WebhookPage<EndpointSummary>> {
+    const { after } = readRequestFields(request.query, fields.endpointPage);
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.endpoints(after);
   }
 
   @Post('endpoints')
@@ -85,21 +71,19 @@ export class TenantApiController implements OnModuleInit {
     returns: 'createdEndpoint',
     idempotent: true,
   })
-  async create(
-    @Req() request: unknown,
-    @Body() body: unknown,
-    @IdempotencyKey() idempotencyKey?: string,
-  ): Promise<CreatedEndpoint> {
-    const settings = readRequestFields(body, fields.newEndpoint);
-    return (await this.tenantWebhooks(request)).create({ ...settings, idempotencyKey } as never);
+  async create(@Req() request: RouteRequest): Promise<CreatedEndpoint> {
+    const settings = readRequestFields(request.body, fields.newEndpoint);
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.create({ ...settings, idempotencyKey: idempotencyKeyOf(request) } as never);
   }
 
   @Get('endpoints/:endpoint')
   @documented('Shows an endpoint with its condition and its attempts of the last 24 hours', {
     returns: 'endpointSummary',
   })
-  async endpoint(@Req() request: unknown, @Param('endpoint') id: string): Promise<EndpointSummary> {
-    return (await this.tenantWebhooks(request)).endpoint(id);
+  async endpoint(@Req() request: RouteRequest<'endpoint'>): Promise<EndpointSummary> {
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.endpoint(request.params.endpoint);
   }
 
   @Get('endpoints/:endpoint/statistics')
@@ -107,12 +91,9 @@ export class TenantApiController implements OnModuleInit {
     query: fields.statistics,
     returns: 'statistics',
   })
-  async statistics(
-    @Req() request: unknown,
-    @Param('endpoint') id: string,
-    @Query() query: unknown,
-  ): Promise<EndpointStatistics> {
-    return (await this.tenantWebhooks(request)).statistics(id, readRequestFields(query, fields.statistics) as never);
+  async statistics(@Req() request: RouteRequest<'endpoint'>): Promise<EndpointStatistics> {
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.statistics(request.params.endpoint, readRequestFields(request.query, fields.statistics) as never);
   }
 
   @Patch('endpoints/:endpoint')
@@ -121,33 +102,33 @@ export class TenantApiController implements OnModuleInit {
     example: { description: 'Production' },
     returns: 'endpoint',
   })
-  async update(
-    @Req() request: unknown,
-    @Param('endpoint') id: string,
-    @Body() body: unknown,
-  ): Promise<WebhookEndpoint> {
-    return (await this.tenantWebhooks(request)).update(id, readRequestFields(body, fields.endpointSettings));
+  async update(@Req() request: RouteRequest<'endpoint'>): Promise<WebhookEndpoint> {
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.update(request.params.endpoint, readRequestFields(request.body, fields.endpointSettings));
   }
 
   @Delete('endpoints/:endpoint')
   @HttpCode(204)
   @documented('Removes an endpoint. Its waiting messages fail', { returns: 'nothing' })
-  async remove(@Req() request: unknown, @Param('endpoint') id: string): Promise<void> {
-    await (await this.tenantWebhooks(request)).remove(id);
+  async remove(@Req() request: RouteRequest<'endpoint'>): Promise<void> {
+    const webhooks = await this.tenantWebhooks(request);
+    await webhooks.remove(request.params.endpoint);
   }
 
   @Post('endpoints/:endpoint/enable')
   @HttpCode(204)
   @documented('Enables an endpoint', { body: {}, returns: 'nothing' })
-  async enable(@Req() request: unknown, @Param('endpoint') id: string): Promise<void> {
-    await (await this.tenantWebhooks(request)).enable(id);
+  async enable(@Req() request: RouteRequest<'endpoint'>): Promise<void> {
+    const webhooks = await this.tenantWebhooks(request);
+    await webhooks.enable(request.params.endpoint);
   }
 
   @Post('endpoints/:endpoint/disable')
   @HttpCode(204)
   @documented('Disables an endpoint', { body: {}, returns: 'nothing' })
-  async disable(@Req() request: unknown, @Param('endpoint') id: string): Promise<void> {
-    await (await this.tenantWebhooks(request)).disable(id);
+  async disable(@Req() request: RouteRequest<'endpoint'>): Promise<void> {
+    const webhooks = await this.tenantWebhooks(request);
+    await webhooks.disable(request.params.endpoint);
   }
 
   @Post('endpoints/:endpoint/rotate-secret')
@@ -157,21 +138,18 @@ export class TenantApiController implements OnModuleInit {
     idempotent: true,
     returns: 'secrets',
   })
-  async rotate(
-    @Req() request: unknown,
-    @Param('endpoint') id: string,
-    @Body() body: unknown,
-    @IdempotencyKey() idempotencyKey?: string,
-  ): Promise<ShownSecrets> {
-    const options = readRequestFields(body, fields.rotation);
-    return (await this.tenantWebhooks(request)).rotateSecret(id, { ...options, idempotencyKey });
+  async rotate(@Req() request: RouteRequest<'endpoint'>): Promise<ShownSecrets> {
+    const options = readRequestFields(request.body, fields.rotation);
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.rotateSecret(request.params.endpoint, { ...options, idempotencyKey: idempotencyKeyOf(request) });
   }
 
   @Post('endpoints/:endpoint/revoke-old-secrets')
   @HttpCode(204)
   @documented('Ends the overlap of rotations now: only the current secret signs', { body: {}, returns: 'nothing' })
-  async revokeOldSecrets(@Req() request: unknown, @Param('endpoint') id: string): Promise<void> {
-    await (await this.tenantWebhooks(request)).revokeOldSecrets(id);
+  async revokeOldSecrets(@Req() request: RouteRequest<'endpoint'>): Promise<void> {
+    const webhooks = await this.tenantWebhooks(request);
+    await webhooks.revokeOldSecrets(request.params.endpoint);
   }
 
   @Post('endpoints/:endpoint/test')
@@ -181,25 +159,18 @@ export class TenantApiController implements OnModuleInit {
     idempotent: true,
     returns: 'testMessage',
   })
-  async test(
-    @Req() request: unknown,
-    @Param('endpoint') id: string,
-    @Body() body: unknown,
-    @IdempotencyKey() idempotencyKey?: string,
-  ): Promise<{ readonly messageId: string }> {
-    return (await this.tenantWebhooks(request)).sendTest(id, readRequestFields(body, fields.testMessage).type, {
-      idempotencyKey,
+  async test(@Req() request: RouteRequest<'endpoint'>): Promise<{ readonly messageId: string }> {
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.sendTest(request.params.endpoint, readRequestFields(request.body, fields.testMessage).type, {
+      idempotencyKey: idempotencyKeyOf(request),
     });
   }
 
   @Get('endpoints/:endpoint/attempts')
   @documented('Lists the attempts of an endpoint, newest first', { query: fields.attemptPage, returns: 'attemptPage' })
-  async attempts(
-    @Req() request: unknown,
-    @Param('endpoint') id: string,
-    @Query() query: unknown,
-  ): Promise<WebhookPage<EndpointAttempt>> {
-    return (await this.tenantWebhooks(request)).attempts(id, readRequestFields(query, fields.attemptPage));
+  async attempts(@Req() request: RouteRequest<'endpoint'>): Promise<WebhookPage<EndpointAttempt>> {
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.attempts(request.params.endpoint, readRequestFields(request.query, fields.attemptPage));
   }
 
   @Post('endpoints/:endpoint/recovery')
@@ -209,36 +180,27 @@ export class TenantApiController implements OnModuleInit {
     idempotent: true,
     returns: 'recovery',
   })
-  async recover(
-    @Req() request: unknown,
-    @Param('endpoint') id: string,
-    @Body() body: unknown,
-    @IdempotencyKey() idempotencyKey?: string,
-  ): Promise<Recovery> {
-    const options = readRequestFields(body, fields.recovery);
-    return (await this.tenantWebhooks(request)).recover(id, { ...options, idempotencyKey });
+  async recover(@Req() request: RouteRequest<'endpoint'>): Promise<Recovery> {
+    const options = readRequestFields(request.body, fields.recovery);
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.recover(request.params.endpoint, { ...options, idempotencyKey: idempotencyKeyOf(request) });
   }
 
   @Get('endpoints/:endpoint/recovery')
   @documented('Shows the progress or the result of that. `recovery` is null if there was none in the last day', {
     returns: 'lastRecovery',
   })
-  async recovery(
-    @Req() request: unknown,
-    @Param('endpoint') id: string,
-  ): Promise<{ readonly recovery: Recovery | null }> {
-    return { recovery: (await (await this.tenantWebhooks(request)).recovery(id)) ?? null };
+  async recovery(@Req() request: RouteRequest<'endpoint'>): Promise<{ readonly recovery: Recovery | null }> {
+    const webhooks = await this.tenantWebhooks(request);
+    return { recovery: (await webhooks.recovery(request.params.endpoint)) ?? null };
   }
 
   @Post('endpoints/:endpoint/failed/count')
   @HttpCode(200)
   @documented('Counts the failed messages of an endpoint', { body: fields.timeSpan, returns: 'failedCount' })
-  async countFailed(
-    @Req() request: unknown,
-    @Param('endpoint') id: string,
-    @Body() body: unknown,
-  ): Promise<FailedCount> {
-    return (await this.tenantWebhooks(request)).countFailed(id, readRequestFields(body, fields.timeSpan));
+  async countFailed(@Req() request: RouteRequest<'endpoint'>): Promise<FailedCount> {
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.countFailed(request.params.endpoint, readRequestFields(request.body, fields.timeSpan));
   }
 
   @Post('endpoints/:endpoint/failed/resend')
@@ -249,13 +211,10 @@ export class TenantApiController implements OnModuleInit {
     example: { asOf: '2026-03-01T08:30:00Z' },
     returns: 'resentCount',
   })
-  async resendFailed(
-    @Req() request: unknown,
-    @Param('endpoint') id: string,
-    @Body() body: unknown,
-  ): Promise<{ readonly count: number }> {
-    const options = readRequestFields(body, fields.resendFailed);
-    return (await this.tenantWebhooks(request)).resendFailed(id, options as never);
+  async resendFailed(@Req() request: RouteRequest<'endpoint'>): Promise<{ readonly count: number }> {
+    const options = readRequestFields(request.body, fields.resendFailed);
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.resendFailed(request.params.endpoint, options as never);
   }
 
   @Get('endpoints/:endpoint/failed/resend')
@@ -263,28 +222,28 @@ export class TenantApiController implements OnModuleInit {
     returns: 'lastResend',
   })
   async resendProgress(
-    @Req() request: unknown,
-    @Param('endpoint') id: string,
+    @Req() request: RouteRequest<'endpoint'>,
   ): Promise<{ readonly progress: ResendProgress | null }> {
-    return { progress: (await (await this.tenantWebhooks(request)).resendProgress(id)) ?? null };
+    const webhooks = await this.tenantWebhooks(request);
+    return { progress: (await webhooks.resendProgress(request.params.endpoint)) ?? null };
   }
 
   @Get('messages')
   @documented('Lists messages, newest first', { query: fields.messagePage, returns: 'messagePage' })
-  async messages(@Req() request: unknown, @Query() query: unknown): Promise<WebhookPage<MessageSummary>> {
-    return (await this.tenantWebhooks(request)).messages(readRequestFields(query, fields.messagePage) as never);
+  async messages(@Req() request: RouteRequest): Promise<WebhookPage<MessageSummary>> {
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.messages(readRequestFields(request.query, fields.messagePage) as never);
   }
 
   @Get('messages.csv')
-  @UseInterceptors(DownloadInterceptor)
   @documented('Exports all messages that match the same filters as CSV', {
     query: fields.messageFilter,
     returns: 'csv',
   })
-  async exportMessages(@Req() request: object, @Query() query: unknown): Promise<StreamableFile> {
+  async exportMessages(@Req() request: RouteRequest): Promise<StreamableFile> {
     const webhooks = await this.tenantWebhooks(request);
-    const chunks = await webhooks.exportMessages(readRequestFields(query, fields.messageFilter) as never);
-    return asDownload(request, csvFile(chunks));
+    const chunks = await webhooks.exportMessages(readRequestFields(request.query, fields.messageFilter) as never);
+    return csvFile(chunks);
   }
 
   @Get('messages/:message')
@@ -292,14 +251,10 @@ export class TenantApiController implements OnModuleInit {
     query: fields.message,
     returns: 'message',
   })
-  async message(
-    @Req() request: unknown,
-    @Param('message') id: string,
-    @Query() query: unknown,
-  ): Promise<MessageDetail> {
-    // This route ignores unknown query parameters, for backward compatibility.
-    const { endpoint } = readRequestFields({ endpoint: Object(query).endpoint }, fields.message);
-    return (await this.tenantWebhooks(request)).message(id, { endpoint });
+  async message(@Req() request: RouteRequest<'message'>): Promise<MessageDetail> {
+    const { endpoint } = readRequestFields(request.query, fields.message);
+    const webhooks = await this.tenantWebhooks(request);
+    return webhooks.message(request.params.message, { endpoint });
   }
 
   @Post('messages/:message/endpoints/:endpoint/resend')
@@ -309,13 +264,11 @@ export class TenantApiController implements OnModuleInit {
     idempotent: true,
     returns: 'nothing',
   })
-  async resend(
-    @Req() request: unknown,
-    @Param('message') message: string,
-    @Param('endpoint') endpoint: string,
-    @IdempotencyKey() idempotencyKey?: string,
-  ): Promise<void> {
-    await (await this.tenantWebhooks(request)).resend(message, endpoint, { idempotencyKey });
+  async resend(@Req() request: RouteRequest<'message' | 'endpoint'>): Promise<void> {
+    const webhooks = await this.tenantWebhooks(request);
+    await webhooks.resend(request.params.message, request.params.endpoint, {
+      idempotencyKey: idempotencyKeyOf(request),
+    });
   }
 
   @Post('messages/:message/endpoints/:endpoint/skip')
@@ -324,12 +277,9 @@ export class TenantApiController implements OnModuleInit {
     body: {},
     returns: 'nothing',
   })
-  async skip(
-    @Req() request: unknown,
-    @Param('message') message: string,
-    @Param('endpoint') endpoint: string,
-  ): Promise<void> {
-    await (await this.tenantWebhooks(request)).skip(message, endpoint);
+  async skip(@Req() request: RouteRequest<'message' | 'endpoint'>): Promise<void> {
+    const webhooks = await this.tenantWebhooks(request);
+    await webhooks.skip(request.params.message, request.params.endpoint);
   }
 
   /**

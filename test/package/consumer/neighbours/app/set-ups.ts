@@ -10,14 +10,14 @@ import {
   HttpException,
   Injectable,
   type Provider,
+  Scope,
   SetMetadata,
   type Type,
-  UseInterceptors,
   ValidationPipe,
   VersioningType,
 } from '@nestjs/common';
 import { APP_FILTER, APP_GUARD, APP_INTERCEPTOR, APP_PIPE, HttpAdapterHost, Reflector } from '@nestjs/core';
-import { map, timeout } from 'rxjs';
+import { map, type Observable, of, tap, timeout } from 'rxjs';
 
 /** What a neighbour adds to the application. */
 export interface SetUp {
@@ -25,10 +25,6 @@ export interface SetUp {
   readonly providers?: Provider[];
   /** For the option `admin.decorators`. */
   readonly adminDecorators?: ClassDecorator[];
-  /** For the application's own controller. */
-  readonly visitsDecorators?: ClassDecorator[];
-  /** For the application's health route. */
-  readonly healthDecorators?: MethodDecorator[];
   /** The lines in `main.ts`. */
   readonly configure?: (app: any) => unknown;
   /** Reads what the neighbour gives to a request of the application. */
@@ -37,13 +33,17 @@ export interface SetUp {
 
 export const Public = () => SetMetadata('isPublic', true);
 
-const globally = (provide: string, useClass: Type): Provider => ({ provide, useClass });
+const globally = (provide: string, useClass: Type, scope?: Scope): Provider => ({
+  provide,
+  useClass,
+  ...(scope && { scope }),
+});
 
-function cache(extend: (interceptor: any) => Type = (interceptor) => interceptor): SetUp {
+function cache(extend: (interceptor: any) => Type = (interceptor) => interceptor, scope?: Scope): SetUp {
   const { CacheInterceptor, CacheModule } = require('@nestjs/cache-manager');
   return {
     imports: [CacheModule.register({ ttl: 3_600_000 })],
-    providers: [globally(APP_INTERCEPTOR, extend(CacheInterceptor))],
+    providers: [globally(APP_INTERCEPTOR, extend(CacheInterceptor), scope)],
   };
 }
 
@@ -152,10 +152,7 @@ const neighbours = {
       adminDecorators: [SkipThrottle()],
     };
   },
-  '@nestjs/cache-manager': () => ({
-    ...cache(),
-    healthDecorators: [require('@nestjs/cache-manager').CacheKey(() => undefined)],
-  }),
+  '@nestjs/cache-manager': () => cache(),
   'a response envelope': () => ({ providers: [globally(APP_INTERCEPTOR, Envelope)] }),
   'a timeout interceptor': () => ({ providers: [globally(APP_INTERCEPTOR, Timeout)] }),
   ClassSerializerInterceptor: () => ({ providers: [globally(APP_INTERCEPTOR, ClassSerializerInterceptor)] }),
@@ -212,23 +209,35 @@ const neighbours = {
   }),
 } satisfies Record<string, (isFastify: boolean) => SetUp>;
 
-/** Other ways to set up the cache. */
+/** Other ways to set up a cache that knows only the URL. */
 const cacheVariants = {
-  'a cache for each user': () =>
+  'a cache with its own intercept': () =>
     cache((CacheInterceptor) => {
       @Injectable()
-      class UserCache extends CacheInterceptor {
-        async trackBy(context: ExecutionContext): Promise<string | undefined> {
-          const { method, user } = context.switchToHttp().getRequest();
-          return method === 'GET' && user ? `${user.name}:${await super.trackBy(context)}` : undefined;
+      class OwnCache extends CacheInterceptor {
+        async intercept(context: ExecutionContext, next: CallHandler): Promise<Observable<unknown>> {
+          const { method, url } = context.switchToHttp().getRequest();
+          if (method !== 'GET') return next.handle();
+          const entry: unknown = await this.cacheManager.get(url);
+          return entry ? of(entry) : next.handle().pipe(tap((answer) => void this.cacheManager.set(url, answer)));
         }
       }
-      return UserCache;
+      return OwnCache;
     }),
-  'a cache on own controllers': (): SetUp => ({
-    imports: cache().imports!,
-    visitsDecorators: [UseInterceptors(require('@nestjs/cache-manager').CacheInterceptor)],
-  }),
+  'a cache with an asynchronous trackBy': () =>
+    cache((CacheInterceptor) => {
+      @Injectable()
+      class AsyncCache extends CacheInterceptor {
+        async trackBy(context: ExecutionContext): Promise<string | undefined> {
+          await Promise.resolve();
+          return super.trackBy(context);
+        }
+      }
+      return AsyncCache;
+    }),
+  'a request-scoped cache': () => cache(undefined, Scope.REQUEST),
+  // Nest runs request-scoped interceptors inside all others, so only such an envelope can be inside such a cache.
+  'a request-scoped envelope': () => ({ providers: [globally(APP_INTERCEPTOR, Envelope, Scope.REQUEST)] }),
 };
 
 export type Neighbour = keyof typeof neighbours;

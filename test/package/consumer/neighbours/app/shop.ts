@@ -21,6 +21,7 @@ import {
   deliveryEvent,
   DeliveryHandler,
   DeliveryRecorder,
+  Uncached,
 } from 'nest-deliveries';
 import { WebhookPortalModule } from 'nest-deliveries/webhook-portal';
 import {
@@ -93,6 +94,8 @@ class PaymentsController {
 @Public()
 @Controller('health')
 class HealthController {
+  private static checks = 0;
+
   constructor(
     private readonly health: HealthCheckService,
     private readonly deliveries: DeliveriesHealthIndicator,
@@ -100,23 +103,25 @@ class HealthController {
 
   @Get()
   @HealthCheck()
-  ready(): Promise<unknown> {
-    return this.health.check([() => this.deliveries.readiness('deliveries', { degradedAs: 'up' })]);
+  @Uncached()
+  async ready(): Promise<object> {
+    const result = await this.health.check([() => this.deliveries.readiness('deliveries', { degradedAs: 'up' })]);
+    return { ...result, checks: (HealthController.checks += 1) };
   }
 }
 
 /** The application's own routes, on which the test sees that a neighbour is at work. */
 @Controller('visits')
 class VisitsController {
-  private count = 0;
+  private static count = 0;
 
   constructor(@Inject('neighbours') private readonly neighbours: readonly SetUp[]) {}
 
   @Get()
   visit(@Req() request: unknown): object {
-    this.count += 1;
+    VisitsController.count += 1;
     const contexts = this.neighbours.map(({ readContext }) => readContext?.(request));
-    return Object.assign({ count: this.count, padding: 'x'.repeat(2_000) }, ...contexts);
+    return Object.assign({ count: VisitsController.count, padding: 'x'.repeat(2_000) }, ...contexts);
   }
 
   @Post()
@@ -124,11 +129,7 @@ class VisitsController {
 }
 
 export function shopModule(neighbours: readonly SetUp[]): Type {
-  const health = Object.getOwnPropertyDescriptor(HealthController.prototype, 'ready')!;
-  for (const { visitsDecorators = [], healthDecorators = [] } of neighbours) {
-    for (const decorate of visitsDecorators) decorate(VisitsController);
-    for (const decorate of healthDecorators) decorate(HealthController.prototype, 'ready', health);
-  }
+  const access = { guards: [SignedIn], decorators: [], tenantOf: ({ user }: any) => user.name };
   const sender = { standard: [new StandardSecret(process.env.SENDER_SECRET!)] };
   @Module({
     imports: [
@@ -147,10 +148,15 @@ export function shopModule(neighbours: readonly SetUp[]): Type {
         keyring: WebhookKeyring.from(process.env.WEBHOOK_KEYS),
         http: { testMode: true },
         eventTypes,
-        api: { guards: [SignedIn], tenantOf: ({ user }: any) => user.name },
+        api: access,
         receive: { payments: sender, billing: { ...sender, path: 'hooks/billing' } },
       }),
-      WebhookPortalModule.forRoot({ name: 'Shop', baseUrl: 'http://127.0.0.1', linkDecorators: [Public()] }),
+      WebhookPortalModule.forRoot({
+        name: 'Shop',
+        baseUrl: 'http://127.0.0.1',
+        linkDecorators: [Public()],
+        session: access,
+      }),
     ],
     controllers: [PaymentsController, HealthController, VisitsController],
     providers: [

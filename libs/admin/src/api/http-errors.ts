@@ -1,16 +1,10 @@
 import {
   BadRequestException,
-  type CallHandler,
   ConflictException,
-  type ExecutionContext,
   type HttpException,
-  Injectable,
-  type NestInterceptor,
   NotFoundException,
   ServiceUnavailableException,
 } from '@nestjs/common';
-import type { Observable } from 'rxjs';
-import { catchError } from 'rxjs/operators';
 import {
   type DeliveriesError,
   DeliveryNotFoundError,
@@ -20,28 +14,13 @@ import {
   refusalOf,
   shortageOf,
   RequestTimeoutError,
-} from '../../queue/src';
+} from '../../../queue/src';
 
 /**
- * Converts the errors of operations to HTTP exceptions, so that the application's exception filters handle them as
- * usual.
+ * Converts an expected error of an operation to its HTTP exception, which the application's exception filters handle as
+ * usual. Returns `undefined` for other errors, which Nest logs and answers without details.
  */
-@Injectable()
-export class ErrorsInterceptor implements NestInterceptor {
-  intercept(_context: ExecutionContext, next: CallHandler): Observable<unknown> {
-    return next.handle().pipe(
-      catchError((error: unknown) => {
-        throw toHttpException(error) ?? error;
-      }),
-    );
-  }
-}
-
-/**
- * Converts an expected error to its HTTP exception. Returns `undefined` for others, which Nest logs and answers without
- * details.
- */
-function toHttpException(error: unknown): HttpException | undefined {
+export function toHttpException(error: unknown): HttpException | undefined {
   if (error instanceof InvalidRequestError) return new BadRequestException(errorBody(400, error, { path: error.path }));
   if (error instanceof DeliveryNotFoundError) {
     return new NotFoundException(errorBody(404, error, { abandoned: error.abandoned }));

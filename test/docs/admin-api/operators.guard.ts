@@ -1,1 +1,0 @@
-export { OperatorsGuard } from '../quick-start/operators.guard';
