@@ -4,7 +4,6 @@ import type { MigrationStep } from './step';
 export const extraAttemptsStep: MigrationStep = {
   version: 6,
   name: 'DeliveriesAddExtraAttempts1764979200000',
-  altersBusyTables: true,
   up: (schema) => [
     `ALTER TABLE ${schema}.deliveries ADD planned_at timestamptz`,
     `COMMENT ON COLUMN ${schema}.deliveries.planned_at IS 'Set while the next or current attempt is an extra one. If that fails, it does not count, and the delivery is due at this time'`,

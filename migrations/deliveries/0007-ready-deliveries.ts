@@ -11,7 +11,6 @@ const readyAt = 'coalesce(ready_at, created_at)';
 export const readyDeliveriesStep: MigrationStep = {
   version: 7,
   name: 'DeliveriesIndexReadyDeliveries1765065600000',
-  altersBusyTables: true,
   up: (schema) => [
     `ALTER TABLE ${schema}.deliveries ADD ready_at timestamptz`,
     `COMMENT ON COLUMN ${schema}.deliveries.ready_at IS 'When a worker last found that a retry or a scheduled delivery had become due. Scans read a delivery only if due_at is not after this time, or without it, after created_at'`,

@@ -4,7 +4,6 @@ import type { MigrationStep } from './step';
 export const searchStep: MigrationStep = {
   version: 12,
   name: 'DeliveriesAddSearch1765670400000',
-  altersBusyTables: true,
   up: (schema) => [
     // Each type only grows at its end, so inserts touch few pages. The predicate keeps the plans of other statements off this index.
     `CREATE INDEX webhook_messages_type_idx ON ${schema}.webhook_messages (type, id, tenant) WHERE type <> ''`,

@@ -2,6 +2,7 @@ import { hasFirstLayout } from './0004-first-layout';
 import { distributeTablesAgain, keepTablesLocal, refuseDistributedSchema } from './citus';
 import { isWaiting, lastNote, type Wait, waitForMigrations } from './locks.sql';
 import { explainDuplicate } from './lost-versions';
+import { refuseOldProcesses } from './old-processes.sql';
 import { actionsOf, appliedVersions, createVersionTable, hasVersionTable, quoteSchema } from './plan';
 import { isInTransaction, limitWaits, restoreWaits, watchClient } from './settings.sql';
 import type { Execute, MigrationStep } from './step';
@@ -20,7 +21,8 @@ export const defaultSchema = 'deliveries';
  * only those stay in use until the timeout, it goes ahead without them.
  *
  * @throws the driver's error with code `55P03`, which names the blocking connections, if a lock isn't free within the
- *   session's `lock_timeout`, or else within a minute
+ *   session's `lock_timeout`, or else within a minute; and with code `55006`, which names the processes, while a
+ *   release that can't run on the newest tables is running
  */
 export function applyMigrations(
   execute: Execute,
@@ -55,6 +57,7 @@ export async function applySteps(execute: Execute, schema: string, run: Run): Pr
   const missing = stepsBesides(applied);
   const steps = await run.choose(missing);
   if (steps.length > 0) {
+    await execute(refuseOldProcesses(quoted));
     await refuseDistributedSchema(execute, schema);
     await execute(keepTablesLocal);
     if (applied === undefined) for (const statement of createVersionTable(schema)) await execute(statement);
@@ -104,9 +107,6 @@ export async function appliedVersion(execute: Execute, schema: string): Promise<
   const [missing] = stepsBesides(applied);
   return missing ? missing.version - 1 : Math.max(...applied);
 }
-
-export const missingSteps = async (execute: Execute, schema: string): Promise<MigrationStep[]> =>
-  stepsBesides(await appliedSteps(execute, schema));
 
 /**
  * Whether the tables are still those of release 0.1.0, whose processes must be stopped before the migration.

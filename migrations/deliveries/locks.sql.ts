@@ -162,17 +162,16 @@ const outwaitOpenTransactions = `
 /**
  * Takes all locks, or gives all back and lets writers catch up for twice as long as they waited. Processes use the
  * tables in any order, and a deadlock must never end one of their transactions. So a further lock isn't requested if
- * its holder waits for an earlier one, and is given up before `deadlock_timeout`. For online steps, that is the limit
- * of all locks together.
+ * its holder waits for an earlier one, and is given up before `deadlock_timeout`. That is the limit of all locks
+ * together.
  */
 const takeLocks = `
     began := ${now};
     BEGIN
-      FOR target IN SELECT *, row_number() OVER () = 1 AS is_first FROM ${wanted} w WHERE mode <> 'SHARE UPDATE EXCLUSIVE' LOOP
+      FOR target IN SELECT * FROM ${wanted} w WHERE mode <> 'SHARE UPDATE EXCLUSIVE' LOOP
         pids := ARRAY (SELECT l.pid FROM ${holders('target.name', 'target.conflicts')});
         IF ${waitForUs} THEN RAISE lock_not_available; END IF;
-        ${waitAtMost(`CASE WHEN wait->>'online' = 'true' THEN began + least(0.8, 0.8 * deadlock) - ${now}
-          WHEN target.is_first THEN ${turn} ELSE least(0.8, 0.8 * deadlock) END`)}
+        ${waitAtMost(`began + least(0.8, 0.8 * deadlock) - ${now}`)}
         EXECUTE format('LOCK %s IN %s MODE', target.name, target.mode);
       END LOOP;
     EXCEPTION WHEN lock_not_available OR deadlock_detected THEN
@@ -200,16 +199,15 @@ export const tablesTurn = oneTurn(
 
 /**
  * @param schema quoted
- * @param online whether writers must wait less than a second
  * @param required the part of `locks` that is enough if the rest can't be had
  */
-export function waitForTables(schema: string, locks: Locks, online = true, required = locks): Wait {
+export function waitForTables(schema: string, locks: Locks, required = locks): Wait {
   const tablesOf = (modes: Locks): object[] =>
     Object.entries(modes)
       .toSorted(([a], [b]) => usualOrder.indexOf(a) - usualOrder.indexOf(b))
       .map(([table, mode], n) => ({ n, name: `${schema}.${table}`, mode, conflicts: conflictsFrom[mode] }));
   const hasOptional = Object.entries(locks).some(([table, mode]) => required[table] !== mode);
-  const state = { tables: tablesOf(locks), online, ...(hasOptional && { required: tablesOf(required) }) };
+  const state = { tables: tablesOf(locks), ...(hasOptional && { required: tablesOf(required) }) };
   return [beginWait(state), tablesTurn];
 }
 

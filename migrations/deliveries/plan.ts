@@ -1,7 +1,6 @@
 import { SchemaNameError } from '../errors';
 import { firstLayoutStep, hasFirstLayout } from './0004-first-layout';
 import { blocksWriters, combine, type Wait, waitForTables } from './locks.sql';
-import { lastBlockingVersion, locksOf, type StepLocks } from './released-locks';
 import type { Locks, MigrationStep } from './step';
 import { migrationSteps } from './steps';
 
@@ -24,7 +23,7 @@ export function quoteSchema(schema: string): string {
 /** A statement, or a wait for locks under an SQL condition. */
 export type Action = string | { readonly wait: Wait; readonly onlyIf: string | undefined };
 
-const combinedLocks = (steps: readonly MigrationStep[]): Locks => combine(steps.map((step) => locksOf(step).locks));
+const combinedLocks = (steps: readonly MigrationStep[]): Locks => combine(steps.map((step) => step.locks ?? {}));
 
 /**
  * What applies and records a step, for both the runner and the script.
@@ -38,26 +37,25 @@ export function actionsOf(
   later: readonly MigrationStep[],
   upTo = Infinity,
 ): Action[] {
-  const { locks, unlocked = 0, onlyIf } = locksOf(step);
-  const actions: Action[] = [...step.up(quoted)];
-  const waitFor = (steps: readonly MigrationStep[], ...conditions: StepLocks['onlyIf'][]): Action => {
+  const waitFor = (steps: readonly MigrationStep[], ...conditions: (string | undefined)[]): Action => {
     const required = steps.filter(({ version }) => version <= upTo);
     return {
-      wait: waitForTables(quoted, combinedLocks(steps), step.version > lastBlockingVersion, combinedLocks(required)),
-      onlyIf: conditions.flatMap((condition) => (condition ? `(${condition(quoted)})` : [])).join(' AND ') || undefined,
+      wait: waitForTables(quoted, combinedLocks(steps), combinedLocks(required)),
+      onlyIf: conditions.flatMap((condition) => (condition ? `(${condition})` : [])).join(' AND ') || undefined,
     };
   };
-  if (Object.keys(locks).length > 0) {
+  const waits: Action[] = [];
+  if (step.locks) {
     // All at once. Otherwise a later step could wait for a process that waits for this one.
-    const next = blocksWriters(locks) ? later : [];
-    const always = [step, ...next.filter((each) => !locksOf(each).onlyIf)];
+    const next = blocksWriters(step.locks) ? later : [];
+    const always = [step, ...next.filter((each) => !each.locksOnlyIf)];
     const sometimes = next
-      .filter((each) => locksOf(each).onlyIf)
-      .map((each) => waitFor([...always, each], onlyIf, locksOf(each).onlyIf));
-    actions.splice(unlocked, 0, ...sometimes, waitFor(always, onlyIf));
+      .filter((each) => each.locksOnlyIf)
+      .map((each) => waitFor([...always, each], step.locksOnlyIf, each.locksOnlyIf));
+    waits.push(...sometimes, waitFor(always, step.locksOnlyIf));
   }
   const record = `INSERT INTO ${quoted}.schema_migrations (version, name) VALUES (${step.version}, '${step.name}') ON CONFLICT DO NOTHING`;
-  return [...actions, record];
+  return [...waits, ...step.up(quoted), record];
 }
 
 /**

@@ -1,5 +1,6 @@
 import { distributeTablesAgain, keepTablesLocal } from './citus';
 import { isWaiting, tablesTurn, type Wait, waitForMigrations } from './locks.sql';
+import { otherConnectionsSql, refuseOldProcesses } from './old-processes.sql';
 import { type Action, actionsOf, appliedVersions, createVersionTable, hasVersionTable, quoteSchema } from './plan';
 import { limitWaits, restoreWaits, stopWatchingClient, watchClient } from './settings.sql';
 import type { MigrationStep } from './step';
@@ -21,6 +22,7 @@ export function migrationScript(schema: string, from = 0): string {
     keepTablesLocal,
     when(`NOT ${hasVersionTable(schema)}`, createVersionTable(schema)),
     ...(from === 0 ? [] : [requireVersion(quoted, from)]),
+    when(lacksStep(quoted), [refuseOldProcesses(quoted), warnOfConnections(quoted)]),
     ...applyMissing(quoted, steps),
     distributeTablesAgain,
     restoreWaits,
@@ -53,6 +55,17 @@ function statementsOf(action: Action): string[] {
   if (typeof action === 'string') return [action];
   return action.onlyIf ? [when(action.onlyIf, waitFor(action.wait))] : waitFor(action.wait);
 }
+
+/** SQL condition: a step has not been applied yet. */
+const lacksStep = (quoted: string): string =>
+  `EXISTS (SELECT generate_series(1, ${currentVersion}) EXCEPT ${appliedVersions(quoted)})`;
+
+const warnOfConnections = (
+  quoted: string,
+): string => `DECLARE sentence CONSTANT text := (${otherConnectionsSql(quoted)});
+BEGIN
+  IF sentence IS NOT NULL THEN RAISE WARNING '%', sentence; END IF;
+END`;
 
 const requireVersion = (quoted: string, from: number): string => `DECLARE applied CONSTANT integer := (
   SELECT min(n) FROM generate_series(0, ${currentVersion}) n WHERE n = ${currentVersion} OR n + 1 NOT IN (${appliedVersions(quoted)}));

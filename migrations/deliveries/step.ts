@@ -4,9 +4,12 @@ export interface MigrationStep {
   readonly version: number;
   /** Name in TypeORM's migrations table. TypeORM requires it to end with a 13-digit timestamp. */
   readonly name: string;
-  /** Only steps up to version 13 have it, and `released-locks.ts` has their locks. Later steps use `locks`. @internal */
-  readonly altersBusyTables?: true;
-  /** The locks that its statements take on tables of earlier steps, by table. The runner gets them first. @internal */
+  /**
+   * The locks that its statements take on tables of earlier steps, by table. The runner gets them first. Steps up to
+   * version 13 declare none, because no process may run beside them.
+   *
+   * @internal
+   */
   readonly locks?: Readonly<
     Record<string, 'SHARE UPDATE EXCLUSIVE' | 'SHARE' | 'SHARE ROW EXCLUSIVE' | 'ACCESS EXCLUSIVE'>
   >;

@@ -4,7 +4,6 @@ import type { MigrationStep } from '../deliveries/step';
 export const attemptDetailsStep: MigrationStep = {
   version: 10,
   name: 'DeliveriesAddAttemptDetails1765497600000',
-  altersBusyTables: true,
   up: (schema) => [
     `ALTER TABLE ${schema}.webhook_attempts ADD cause text, ADD detail bytea`,
     `COMMENT ON COLUMN ${schema}.webhook_attempts.cause IS 'The exact kind of error if there was no response. Only for operators: it tells about the network'`,

@@ -105,7 +105,6 @@ END $$`;
 export const publishOneStep: MigrationStep = {
   version: 11,
   name: 'DeliveriesPublishOneMessage1765584000000',
-  altersBusyTables: true,
   up: (schema) => [
     `ALTER TABLE ${schema}.webhook_endpoints ADD IF NOT EXISTS ordered boolean NOT NULL DEFAULT false`,
     `COMMENT ON COLUMN ${schema}.webhook_endpoints.ordered IS 'Whether messages with the same subject are sent one at a time, in the order of their commits'`,

@@ -185,7 +185,6 @@ END $$`;
 export const orderStep: MigrationStep = {
   version: 13,
   name: 'DeliveriesOrderWebhooks1765756800000',
-  altersBusyTables: true,
   up: (schema) => [
     `ALTER TABLE ${schema}.deliveries ADD ages_from_turn boolean, ADD asleep boolean`,
     `COMMENT ON COLUMN ${schema}.deliveries.ages_from_turn IS 'Its maxAge starts with its first attempt, so it does not expire behind other deliveries of its ordering key'`,

@@ -122,7 +122,7 @@ it.each<[string, number, Answers]>([
   ['doctor --json', 0, { examine: [{ status: 'note' }] }],
   ['doctor --json', 1, { examine: [{ status: 'problem' }] }],
   ['migrate --status', 0, {}],
-  ['migrate --status', 1, { status: { applied: 6, needed: 7 }, stalls: [] }],
+  ['migrate --status', 1, { status: { applied: 6, needed: 7 } }],
   ['drain', 0, { current: [{ isNote: true }, { isStored: true }] }],
   ['drain', 1, { current: [{}] }],
   ['clean-up', 1, { runOnce: { ...cleaned, complete: false } }],

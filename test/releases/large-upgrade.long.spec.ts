@@ -7,8 +7,10 @@ import { startMailSink } from '../support/mail-sink';
 import { runTs } from '../support/ts-child';
 import { until } from '../support/until';
 import { effectsTable, ofEvents, ofInbox } from './support/back-office';
+import { readFixture } from './support/fixture';
 import { insertRows, useNeighbours } from './support/neighbours';
 import { startReceiver } from './support/receiver';
+import { lastRelease } from '../support/releases/checkout';
 import { releaseProcess } from '../support/releases/release-process';
 import type { Writes } from './support/steady-writes.child';
 
@@ -33,7 +35,7 @@ const fill = `SET LOCAL session_replication_role = replica;
 const longestWait = `SELECT coalesce(max(date_part('epoch', clock_timestamp() - waitstart)), 0) * 1000 AS ms
   FROM pg_locks WHERE NOT granted AND locktype = 'relation' AND mode IN ('AccessShareLock', 'RowShareLock', 'RowExclusiveLock')`;
 
-it('upgrades 2 million deliveries, events and messages of d05b1c9e under load, and no write fails or waits a second', async () => {
+it(`upgrades 2 million deliveries, events and messages of ${lastRelease} under load, and no write fails or waits a second`, async () => {
   // On disk, since the shared server keeps its data in memory.
   const server = await startPostgres({ settings: { max_wal_size: '4GB' } });
   afterTest(() => server.stop('immediate'));
@@ -43,12 +45,14 @@ it('upgrades 2 million deliveries, events and messages of d05b1c9e under load, a
   await client.query(effectsTable);
 
   const processes = [1, 2].map(() =>
-    releaseProcess('d05b1c9e', 'steady-writes.child.ts', [server.url, String(receiver.port), mail.url]),
+    releaseProcess(lastRelease, 'steady-writes.child.ts', [server.url, String(receiver.port), mail.url]),
   );
   afterTest(() => Promise.all(processes.map(({ stop }) => stop())));
   await Promise.all(processes.map(({ started }) => started()));
   await client.query(fill);
-  expect(await value('SELECT max(version) FROM deliveries.schema_migrations')).toBe(13);
+  expect(await value('SELECT max(version) FROM deliveries.schema_migrations')).toBe(
+    readFixture(lastRelease).rows.schema_migrations!.length,
+  );
 
   await processes[0]!.ask('create the endpoint');
   await Promise.all(processes.map(({ ask }) => ask('start')));

@@ -30,8 +30,8 @@ const watchSession = `
   SET search_path = watch, pg_catalog`;
 
 /** Starts a migration, and returns when it has requested the lock that an open transaction holds on `table`. */
-async function migrationBehind(table: string, version = 3) {
-  const database = await databaseAt(version);
+async function migrationBehind(table: string) {
+  const database = await databaseAt(13);
   const [migrator, earlier, application] = await Promise.all([1, 2, 3].map(() => connect(database.url)));
   const notices: string[] = [];
   migrator!.on('notice', ({ message = '' }) => notices.push(message));
@@ -52,28 +52,27 @@ async function migrationBehind(table: string, version = 3) {
 }
 
 it.each([
-  ['webhook_endpoints', 'webhook_messages'],
-  ['deliveries', 'webhook_endpoints'],
+  ['deliveries', 'events'],
+  ['deliveries', 'delivery_lanes'],
   ['events', 'deliveries'],
-  ['events', 'webhook_messages'],
-])('the upgrade from 1.0.0-rc.1 does not deadlock with a transaction that uses %s, then %s', async (first, second) => {
+  ['delivery_lanes', 'deliveries'],
+])('an upgrade does not deadlock with a transaction that uses %s, then %s', async (first, second) => {
   const { application, migrated } = await migrationBehind(first);
   // The migration has waited longer, so it would find a deadlock first, unless its backend stalls.
   await application.query(`SET deadlock_timeout = '1h'; DELETE FROM deliveries.${second}; COMMIT`);
   expect(await migrated).toEqual([{ max: currentVersion }]);
 });
 
-it('an online step lets writers pass a transaction that stays open, and tries again', async () => {
-  const { database, application, migrated, notices } = await migrationBehind('webhook_inbox', 13);
+it('a step lets writers pass a transaction that stays open, and tries again', async () => {
+  const { database, application, migrated, notices } = await migrationBehind('webhook_inbox');
   await database.query('DELETE FROM deliveries.webhook_inbox');
   const request = await until('the request is reported', () => notices.find((text) => /^LOCK .*_inbox /.test(text)));
-  // Earlier steps would keep their place in the queue for two seconds.
   expect(request).toMatch(/ within 800ms$/);
   await application.query('COMMIT');
   expect(await migrated).toEqual([{ max: currentVersion }]);
 });
 
-it('the command upgrades 1.1.0 while transactions take their keys before and after their events', async () => {
+it('the command migrates while transactions take their keys before and after their events', async () => {
   const database = await databaseAt(26);
   // A plain `record` takes its ordinal first, and a batch takes it last.
   const [key, event] = ['DELETE FROM deliveries.delivery_orderings', insertRows()];
@@ -96,23 +95,6 @@ it('applyMigrations also works without a transaction', async () => {
   expect(steps).toHaveLength(currentVersion - 3);
 });
 
-it('repairs keys before it takes a lock that blocks writers', async () => {
-  const migrator = await connect((await databaseAt(4)).url);
-  let held: unknown;
-  await migrator.query('BEGIN');
-  await applyMigrations(async (sql, values) => {
-    if (sql.includes('SET key = NULL')) {
-      held = (
-        await migrator.query(
-          `SELECT mode FROM pg_locks WHERE pid = pg_backend_pid() AND locktype = 'relation' AND mode <> 'AccessShareLock'`,
-        )
-      ).rows;
-    }
-    return (await migrator.query(sql, values)).rows;
-  }, 'deliveries');
-  expect(held).toEqual([]);
-});
-
 it('takes no lock on a table that its steps do not change', async () => {
   const database = await databaseAt(7);
   await database.query(
@@ -124,7 +106,7 @@ it('takes no lock on a table that its steps do not change', async () => {
 });
 
 it('gives up at once if a writer waits for what the transaction has locked before the migration', async () => {
-  const database = await databaseAt(12);
+  const database = await databaseAt(63);
   const [migrator, application] = [await connect(database.url), await connect(database.url)];
   await database.query('CREATE TABLE orders ()');
   await migrator.query('BEGIN; ALTER TABLE orders ADD total integer');

@@ -72,7 +72,7 @@ describe('a migration by the command, the script or TypeORM', () => {
   it(
     'gets its locks beside overlapping transactions of 600 ms, and fails none',
     inEachWay(async (migrate) => {
-      const { url } = await databaseAt(3);
+      const { url } = await databaseAt(63);
       const stops = [];
       for (let writer = 0; writer < 4; writer += 1) {
         stops.push(repeat(await connect(url), `${insertRows()}; SELECT pg_sleep(0.6)`));
@@ -87,7 +87,7 @@ describe('a migration by the command, the script or TypeORM', () => {
   it(
     'stalls no writer beside pg_dump, and gives up with its pid and age',
     inEachWay(async (migrate) => {
-      const database = await databaseAt(12);
+      const database = await databaseAt(63);
       const writer = await connect(database.url);
       await writer.query(insertRows(5_000));
       // Its output is never read, so it stops while it copies the rows.
@@ -106,7 +106,7 @@ describe('a migration by the command, the script or TypeORM', () => {
           `Gave up after \\d+ s.* on deliveries\\.\\w+, held by pid ${Number(pid)} \\(pg_dump, .*open for \\d+ s`,
         ),
       );
-      expect(await versionOf(writer)).toBe(12);
+      expect(await versionOf(writer)).toBe(63);
     }),
   );
 });
@@ -115,7 +115,7 @@ it('gets its locks beside an autovacuum, and stalls no writer until that has end
   const server = await startPostgres({ settings: { autovacuum_naptime: '1' } });
   afterTest(() => server.stop('immediate'));
   const client = await connect(server.url);
-  await migrateTo(client, 3);
+  await migrateTo(client, 63);
   await client.query(`
     ALTER TABLE deliveries.deliveries SET (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1);
     ${insertRows(20_000)}; DELETE FROM deliveries.deliveries; SELECT pg_stat_force_next_flush()`);
@@ -134,18 +134,18 @@ it('gets its locks beside an autovacuum, and stalls no writer until that has end
 });
 
 it('says whom it waits for, keeps the steps before, and continues when that transaction ends', async () => {
-  const { url } = await databaseAt(7);
+  const { url } = await databaseAt(63);
   const [report, other] = [await connect(url, 'report'), await connect(url)];
-  await report.query('BEGIN; SELECT FROM deliveries.webhook_attempts');
+  await report.query('BEGIN; SELECT FROM deliveries.delivery_counts');
   const command = spawnTs('libs/commands/src/bin.ts', { args: ['migrate'], env: { DATABASE_URL: url } });
   afterTest(() => command.kill('SIGKILL'));
   let output = '';
   command.stdout!.on('data', (text) => (output += text));
   await until('it reports', () => output.includes('Waiting'));
   expect(output).toMatch(
-    new RegExp(`Waiting for a lock on deliveries.webhook_attempts, held by pid ${report.pid} \\(report, .*after 60 s`),
+    new RegExp(`Waiting for a lock on deliveries.delivery_counts, held by pid ${report.pid} \\(report, .*after 60 s`),
   );
-  expect(await versionOf(other)).toBe(9);
+  expect(await versionOf(other)).toBe(64);
   await report.query('COMMIT');
   await until('it has ended', () => command.exitCode !== null);
   expect([command.exitCode, await versionOf(other)]).toEqual([0, currentVersion]);
@@ -160,7 +160,7 @@ describe.each([
     'psql',
     (url: string) => {
       const psql = spawn('psql', ['-X', url], { stdio: ['pipe', 'ignore', 'ignore'] });
-      psql.stdin.on('error', () => {}).end(migrationScript('deliveries', 12));
+      psql.stdin.on('error', () => {}).end(migrationScript('deliveries', 63));
       return psql;
     },
   ],
@@ -170,14 +170,14 @@ describe.each([
     [
       'holds its locks',
       `CREATE FUNCTION slow() RETURNS event_trigger LANGUAGE plpgsql AS 'BEGIN PERFORM pg_sleep(600); END';
-       CREATE EVENT TRIGGER slow ON ddl_command_end WHEN TAG IN ('CREATE INDEX') EXECUTE FUNCTION slow()`,
+       CREATE EVENT TRIGGER slow ON ddl_command_end WHEN TAG IN ('ALTER TABLE') EXECUTE FUNCTION slow()`,
     ],
   ] as const;
 
   it.each(firstInCi(program === 'psql' ? obstacles.toReversed() : obstacles))(
     'while it %s, the migration ends on the server',
     async (_what, obstacle) => {
-      const { url } = await databaseAt(12);
+      const { url } = await databaseAt(63);
       const watcher = await connect(url);
       await (await connect(url)).query(obstacle);
       const child = start(url);
@@ -186,7 +186,7 @@ describe.each([
       await until('it waits', () => exists(watcher, sleeping));
       child.kill('SIGKILL');
       await until('its locks are released', async () => !(await exists(watcher, migrationLock)), 10_000);
-      expect(await versionOf(watcher)).toBe(12);
+      expect(await versionOf(watcher)).toBe(63);
     },
   );
 });
@@ -201,7 +201,7 @@ describe('behind another migration', () => {
   }
 
   it('gives up after --timeout if that one hangs', async () => {
-    const { url } = await databaseAt(12);
+    const { url } = await databaseAt(63);
     const { pid } = await startOther(url);
     const { code, stderr } = await runCommand(['migrate', '--timeout', '1s'], url);
     expect(code).toBe(1);
@@ -209,7 +209,7 @@ describe('behind another migration', () => {
   });
 
   it('waits for as long as that one works', async () => {
-    const { url } = await databaseAt(12);
+    const { url } = await databaseAt(63);
     const [other, watcher] = [await startOther(url), await connect(url)];
     const working = other.query('DO $$ BEGIN LOOP END LOOP; END $$').catch(() => other.query('ROLLBACK'));
     const migrated = runCommand(['migrate', '--timeout', '100ms'], url);

@@ -1,5 +1,4 @@
 import { applyMigrations, currentVersion, type MigrationStep, migrationSteps } from 'nest-deliveries/migrations';
-import { locksOf } from '../../migrations/deliveries/released-locks';
 import type { TestDatabase } from '../support/test-database';
 import { restore } from './support/fixture';
 
@@ -12,6 +11,9 @@ const small = [
   'webhook_namespaces',
   'webhook_places',
 ];
+
+/** No process runs beside the steps up to this one, which read whole tables. */
+const lastOfflineVersion = 13;
 
 /** The steps that convert stored rows. They may read growing tables, and must lock none. */
 const conversions = [66];
@@ -58,12 +60,8 @@ async function effectsOf(step: MigrationStep): Promise<Effects> {
   await applyMigrations((sql, values) => database.query(sql, values), 'deliveries', step.version - 1);
   await database.query('COMMIT; BEGIN');
   try {
-    for (const statement of step.up('"deliveries"').slice(0, locksOf(step).unlocked ?? 0)) {
-      await database.query(statement);
-    }
-    await database.query('COMMIT; BEGIN');
     const before = await tables();
-    for (const statement of step.up('"deliveries"').slice(locksOf(step).unlocked)) await database.query(statement);
+    for (const statement of step.up('"deliveries"')) await database.query(statement);
     const after = await tables();
     const effects: Effects = { locks: {}, reads: [] };
     for (const { oid, name, file, scans } of before) {
@@ -79,18 +77,14 @@ async function effectsOf(step: MigrationStep): Promise<Effects> {
 }
 
 // In order, since each test migrates the database to the version before its step.
-it.each(migrationSteps.slice(4).map((step) => [step.version, step] as const))(
-  'version %i declares the locks that it takes, and reads no growing table unless it is known to block',
+it.each(migrationSteps.slice(lastOfflineVersion).map((step) => [step.version, step] as const))(
+  'version %i declares the locks that it takes, and reads no growing table unless it is a conversion',
   async (version, step) => {
-    const { locks: declared, reads = [] } = locksOf(step);
-    const [{ needed }] = (await database.query(`SELECT ${step.locksOnlyIf ?? true} AS needed`)) as [
-      { needed: boolean },
-    ];
-    const locks = needed ? declared : {};
-    const expected = conversions.includes(version)
-      ? { locks: {}, reads: expect.any(Array) }
-      : { locks, reads: reads.toSorted() };
-    expect(await effectsOf(step)).toEqual(expected);
+    const [condition] = await database.query(`SELECT ${step.locksOnlyIf ?? true} AS needed`);
+    const { locks, reads } = await effectsOf(step);
+
+    expect(locks).toEqual(condition!.needed ? (step.locks ?? {}) : {});
+    expect(conversions.includes(version) ? Object.keys(locks) : reads).toEqual([]);
   },
 );
 

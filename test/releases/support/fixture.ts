@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createTestDatabase, type TestDatabase } from '../../support/test-database';
 import { type SmallFixture, smallFixtures } from '../old-rows/fixtures';
 import type { Note } from './back-office';
-import type { Release } from '../../support/releases/checkout';
+import { lastRelease, type Release } from '../../support/releases/checkout';
 
 /** What a receiver gets. */
 export interface Message {
@@ -100,6 +100,10 @@ export async function restore(name: FixtureName): Promise<TestDatabase> {
   await makeOriginal(database);
   const [clock] = await database.query<{ now: Date }>('SELECT now()');
   await moveTimes(database, clock!.now.getTime() - Date.parse(madeAt));
+  if (releaseOf(name) !== lastRelease && rows.delivery_processes) {
+    // The fixture's last process was killed, and a migration waits until such an old one has expired.
+    await database.query('UPDATE deliveries.delivery_processes SET live_until = least(live_until, now())');
+  }
   return database;
 }
 

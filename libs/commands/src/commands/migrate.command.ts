@@ -15,14 +15,17 @@ import type { Flags } from '../base/flags';
 const maxLockTimeoutMs = 24 * dayMs;
 
 const migrateFlags = {
-  '--status': 'only show the versions, and which migrations make writers wait; exits with 1 if the tables are outdated',
+  '--status': 'only show the versions; exits with 1 if the tables are outdated',
   '--sql': 'only print the SQL, without connecting to the database',
   '--from <version>': 'with --sql: only the migrations after this version',
   '--timeout <duration>': 'how long to wait for the locks of a migration (default: lock_timeout, or 60s)',
+  '--ignore-old-processes': 'migrate although a killed process of an old release still counts as running',
 };
 
+type MigrateOptions = NonNullable<Parameters<QueueSchema['migrate']>[0]>;
+
 /** How `migrate` reports its progress. */
-type Progress = Pick<NonNullable<Parameters<QueueSchema['migrate']>[0]>, 'report' | 'onApplied'>;
+type Progress = Pick<MigrateOptions, 'report' | 'onApplied'>;
 
 /** A file or pipe gets a line with the class name of each applied migration, which scripts may parse. */
 const progressForScripts: Progress = {
@@ -45,15 +48,20 @@ export class MigrateCommand extends DeliveriesCommand {
     super();
   }
 
-  protected async perform(_args: string[], { status, sql, from, timeout }: Flags<typeof migrateFlags>): Promise<void> {
+  protected async perform(_args: string[], flags: Flags<typeof migrateFlags>): Promise<void> {
+    const { status, sql, from, timeout, ignoreOldProcesses } = flags;
     if (status && sql) this.refuse('--status and --sql exclude each other');
     if (from !== undefined && !sql) this.refuse('--from requires --sql');
     if (timeout !== undefined && (status || sql)) this.refuse(`--timeout can't be combined with --status or --sql`);
+    if (ignoreOldProcesses && (status || sql))
+      this.refuse(`--ignore-old-processes can't be combined with --status or --sql`);
     const schema = this.schema();
     if (sql) {
       return print(migrationScript(schema.name, this.parseVersion(from)) || '-- The schema is up to date.\n');
     }
-    await (status ? this.printStatus(schema) : this.apply(schema, parseLockTimeout(timeout)));
+    await (status
+      ? this.printStatus(schema)
+      : this.apply(schema, { timeout: parseLockTimeout(timeout), ignoreOldProcesses }));
   }
 
   /** Adds the role and advice to a "permission denied" of a migration. */
@@ -77,16 +85,13 @@ export class MigrateCommand extends DeliveriesCommand {
   }
 
   /** Applies the missing migrations, and prints the progress and the resulting version. */
-  private async apply(schema: QueueSchema, timeout: number | undefined): Promise<void> {
-    const applied = await schema.migrate({ timeout, ...(isTerminal() ? progressForPeople : progressForScripts) });
+  private async apply(schema: QueueSchema, options: MigrateOptions): Promise<void> {
+    const applied = await schema.migrate({ ...options, ...(isTerminal() ? progressForPeople : progressForScripts) });
     const { applied: version } = await schema.status();
     print(`Schema "${schema.name}" is at version ${version}${applied.length === 0 ? ': nothing to do' : ''}.\n`);
   }
 
-  /**
-   * Prints the schema's version for `--status`. If it is outdated, sets the exit code and lists what makes writers
-   * wait.
-   */
+  /** Prints the schema's version for `--status`. If it is outdated, sets the exit code. */
   private async printStatus(schema: QueueSchema): Promise<void> {
     const { applied, needed } = await schema.status();
     const behind = (applied ?? 0) < needed;
@@ -95,11 +100,7 @@ export class MigrateCommand extends DeliveriesCommand {
       ? `and version ${needed} is needed: run "npx nest-deliveries migrate".`
       : 'which is up to date.';
     print(`Schema "${schema.name}" ${found}, ${verdict}\n`);
-    if (!behind) return;
-    process.exitCode = exitCodes.failed;
-    if (applied === undefined) return;
-    const stalls = await schema.stalls();
-    printLines(...(stalls.length > 0 ? stalls : ['The missing migrations are online: they read no large table.']));
+    if (behind) process.exitCode = exitCodes.failed;
   }
 
   /** Prints a usage error, and exits with code 2. */

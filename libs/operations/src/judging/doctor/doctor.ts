@@ -52,6 +52,7 @@ import { checkCancelledEmails } from './cancelled-emails';
 import { connectionProblem, errorMessage } from './connection-problem';
 import { type Finding, noteVerdict, okVerdict, verdictsOrOk, problem, type Topic, type Verdict } from './finding';
 import { checkFunctionRights } from './function-rights';
+import { checkOldProcesses } from './old-processes';
 import { checkOpenTables } from './open-tables';
 import { type MissingGrant, missingGrants } from './rights';
 
@@ -98,6 +99,7 @@ export class Doctor {
     await check('settings', () => checkSettings(server));
     if (await check('pooler', () => this.checkPooler())) await check('listen', () => this.checkListen());
     const hasTables = await check('schema', () => this.checkTables());
+    if (hasTables) await check('schema', () => checkOldProcesses(this.database, this.queue.schema));
     const hasRights = await check('rights', () => this.checkRights(hasTables));
     if (hasTables) await check('rights', () => checkOpenTables(this.database, this.schema.name));
     if (hasTables && hasRights && this.hasWorkers) {

@@ -1,9 +1,14 @@
 import { Injectable } from '@nestjs/common';
 import { appliedVersion, currentVersion, type MigrationStep } from '../../../../../migrations';
-import { DeliveriesLogger } from '../../../../options/src';
+import { DeliveriesLogger, libraryVersion } from '../../../../options/src';
 import { applySteps, holds, needsFirstUpgrade } from '../../../../../migrations/deliveries/apply';
 import { hasFirstTables, lostVersionsText } from '../../../../../migrations/deliveries/lost-versions';
-import { describeStalls } from '../../../../../migrations/deliveries/stalls';
+import {
+  ignoreOldProcessesSetting,
+  isOlderRelease,
+  otherConnectionsSql,
+} from '../../../../../migrations/deliveries/old-processes.sql';
+import { quoteSchema } from '../../../../../migrations/deliveries/plan';
 import { SchemaBehindError } from '../../core/errors';
 import { Queue } from '../queue';
 import { OwnDatabase } from './own-database';
@@ -21,6 +26,8 @@ interface SchemaStatus {
 interface MigrateOptions {
   /** How long to wait for the locks of a step, in ms. Default: the session's `lock_timeout`, or else a minute. */
   readonly timeout?: number | undefined;
+  /** Migrates although processes of a release that can't run on the new tables count as running. */
+  readonly ignoreOldProcesses?: boolean | undefined;
   /** Receives messages about what the migration does next, and which sessions it waits for. Default: the log. */
   readonly report?: (sentence: string) => void;
   /** Called after a step was committed. Without it, only the creation of the tables is reported. */
@@ -32,6 +39,12 @@ interface MigrateOptions {
  * writer.
  */
 const migrationIdleTimeout = '30s';
+
+/** Selects the oldest release that the tables allow, if that is later than this one. $1 this release */
+const laterRequirementSql = (schema: string): string => `
+SELECT oldest_release FROM ${schema}.schema_migrations
+ WHERE ${isOlderRelease('$1::text', 'oldest_release')}
+ ORDER BY version DESC LIMIT 1`;
 
 /** Migrates the PostgreSQL schema with the queue's tables, and checks its version. */
 @Injectable()
@@ -59,7 +72,9 @@ export class QueueSchema {
    * Applies missing migrations. A lock lets only one process do so at a time. Each step has its own transaction, so
    * that writers catch up between steps. New tables, and those of 0.1.0, have no writers and get all steps or none.
    */
-  async migrate({ timeout, report, onApplied }: MigrateOptions = {}): Promise<readonly MigrationStep[]> {
+  async migrate({ timeout, ignoreOldProcesses, report, onApplied }: MigrateOptions = {}): Promise<
+    readonly MigrationStep[]
+  > {
     const warn = report ?? ((sentence: string): void => this.logger.warn(sentence));
     const log = report ?? ((sentence: string): void => this.logger.log(sentence));
     const applied: MigrationStep[] = [];
@@ -68,12 +83,13 @@ export class QueueSchema {
       const steps = await this.database.transaction(async (run) => {
         await run(`SET LOCAL idle_in_transaction_session_timeout = '${migrationIdleTimeout}'`);
         if (timeout) await run(`SET LOCAL lock_timeout = ${Math.ceil(timeout)}`);
+        if (ignoreOldProcesses) await run(`SET LOCAL ${ignoreOldProcessesSetting} = on`);
         const choose = async (missing: readonly MigrationStep[]): Promise<readonly MigrationStep[]> => {
           const [next] = missing;
           if (!next || next.version === 1) return missing;
           if (applied.length === 0) {
-            const stalls = await describeStalls(run, this.name);
-            for (const stall of stalls) warn(stall);
+            const [others] = await run<{ warning: string }>(otherConnectionsSql(quoteSchema(this.name)));
+            if (others) warn(others.warning);
           }
           const chosen = (await needsFirstUpgrade(run, this.name)) ? missing : [next];
           for (const { version, name } of chosen) log(`Applying version ${version}: ${name}`);
@@ -90,11 +106,6 @@ export class QueueSchema {
     return applied;
   }
 
-  /** Returns a warning for each missing migration that would make writers wait while it runs. */
-  stalls(): Promise<string[]> {
-    return this.database.read((run) => describeStalls(run, this.name));
-  }
-
   /** Reads the schema's applied version and the one that this release needs, without changing anything. */
   async status(): Promise<SchemaStatus> {
     return { applied: await this.database.read((run) => appliedVersion(run, this.name)), needed: currentVersion };
@@ -107,13 +118,14 @@ export class QueueSchema {
   }
 
   /**
-   * Checks that all migrations that this release needs have been applied.
+   * Checks that all migrations that this release needs have been applied, and that no later one excludes this release.
    *
-   * @throws SchemaBehindError that says how to update the schema
+   * @throws SchemaBehindError that says how to update the schema or the package
    */
   async requireCurrent(): Promise<void> {
     const { applied, needed } = await this.status();
-    if ((applied ?? 0) >= needed) return;
+    if (applied === needed) return;
+    if ((applied ?? 0) > needed) return this.requireAllowedRelease();
     if (!applied && (await this.database.read((run) => holds(run, hasFirstTables(this.name))))) {
       throw new SchemaBehindError(`Schema "${this.name}" has its tables, but ${lostVersionsText(this.name)}`);
     }
@@ -125,6 +137,16 @@ export class QueueSchema {
       : 'Set the option migrate: true to create and update the tables at startup';
     throw new SchemaBehindError(
       `Schema "${this.name}" ${found}${reason}. ${atStartup}, or run "npx nest-deliveries migrate".`,
+    );
+  }
+
+  /** Checks that the tables of a later release still allow this one, as they do for a rollback to the previous one. */
+  private async requireAllowedRelease(): Promise<void> {
+    const sql = laterRequirementSql(quoteSchema(this.name));
+    const [required] = await this.database.rows<{ oldest_release: string }>(sql, [libraryVersion]);
+    if (!required) return;
+    throw new SchemaBehindError(
+      `Schema "${this.name}" needs nest-deliveries ${required.oldest_release} or later, but this is ${libraryVersion}. Upgrade the package.`,
     );
   }
 }

@@ -1,0 +1,123 @@
+// Processes of releases before the last one can't run on today's tables.
+import { currentVersion, deliveriesMigrations, migrationScript } from 'nest-deliveries/migrations';
+import { DataSource } from 'typeorm';
+import { useApp } from '../support/fixture';
+import { runCommand } from '../support/operators/commands';
+import { useRelease } from '../support/releases/release-process';
+import { until } from '../support/until';
+import { useNeighbours } from './support/neighbours';
+import { describeSchema } from './support/schema';
+
+const fixture = useApp({ empty: true });
+const { database } = fixture;
+const { connect, databaseAt } = useNeighbours();
+const startInOld = useRelease('1.8.0');
+
+const migrate = (...flags: string[]) => runCommand(['migrate', ...flags], database.url);
+const version = async (): Promise<number> =>
+  (await database.query<{ max: number }>('SELECT max(version) FROM deliveries.schema_migrations'))[0]!.max;
+
+async function startOld() {
+  const old = await startInOld('orders.hosted.ts', [database.url, 'crm']);
+  fixture.onCleanup(old.stop);
+  const live = 'SELECT FROM deliveries.delivery_processes WHERE stopped_at IS NULL';
+  await until('it has reported', async () => (await database.query(live)).length > 0);
+  return old;
+}
+
+/** Leaves the report of a process of 1.8.0 as a kill does. */
+async function startAndKillOld(): Promise<void> {
+  await (await startOld()).stop();
+  await database.query(`UPDATE deliveries.delivery_processes SET stopped_at = NULL, live_until = now() + '3 min'`);
+}
+
+async function migrateWithTypeOrm(): Promise<void> {
+  const logger = new Proxy({} as never, { get: () => () => {} });
+  const dataSource = new DataSource({
+    type: 'postgres',
+    url: database.url,
+    migrations: deliveriesMigrations(),
+    logger,
+  });
+  await dataSource.initialize();
+  await dataSource.runMigrations().finally(() => dataSource.destroy());
+}
+
+it('no way to migrate changes anything beside a process of 1.8.0, and each says what to do', async () => {
+  const old = await startOld();
+  const before = [await version(), await describeSchema(database)];
+  const refusal = new RegExp(
+    String.raw`before 1\.9\.0 are running: .+ on .+ \(pid ${old.pid}, release 1\.8\.0, counts as running until ` +
+      String.raw`[\d:]{8} UTC\)\. Stop them, and migrate again\..*--ignore-old-processes`,
+  );
+
+  expect(await migrate()).toMatchObject({ code: 1, stderr: expect.stringMatching(refusal) });
+  await expect(database.query((await migrate('--sql')).stdout)).rejects.toThrow(refusal);
+  await expect(fixture.start([], { migrate: true })).rejects.toThrow(refusal);
+  await expect(migrateWithTypeOrm()).rejects.toThrow(refusal);
+  expect([await version(), await describeSchema(database)]).toEqual(before);
+
+  await old.stop();
+  expect(await migrate()).toMatchObject({ code: 0 });
+  expect(await version()).toBe(currentVersion);
+});
+
+it.each([
+  ['with the flag', () => migrate('--ignore-old-processes')],
+  [
+    'with the setting',
+    () => database.query(`SET deliveries.ignore_old_processes = on; ${migrationScript('deliveries')}`),
+  ],
+  [
+    'when it has expired',
+    () => database.query('UPDATE deliveries.delivery_processes SET live_until = now()').then(() => migrate()),
+  ],
+  [
+    'if its release only sorts lower as text',
+    () =>
+      database.query(`UPDATE deliveries.delivery_processes SET library_version = '1.10.0-rc.1'`).then(() => migrate()),
+  ],
+])('a killed process does not stop a migration %s', async (_, migrateAnyway) => {
+  await startAndKillOld();
+  expect(await migrate()).toMatchObject({ code: 1 });
+
+  await migrateAnyway();
+
+  expect(await version()).toBe(currentVersion);
+});
+
+it('doctor names a process of 1.8.0 that has started after the migration, and today’s processes still start', async () => {
+  await migrate();
+  const old = await startOld();
+
+  expect(await runCommand(['doctor'], database.url)).toMatchObject({
+    code: 1,
+    stdout: expect.stringContaining(`(pid ${old.pid}, release 1.8.0`),
+  });
+  await fixture.start([], { migrate: true });
+  await database.query(migrationScript('deliveries'));
+});
+
+it('a migration of tables whose processes may not report warns of the library’s other connections', async () => {
+  const [byCommand, byScript] = [await databaseAt(21), await databaseAt(21)];
+  const warningOf = async (url: string) =>
+    expect.stringContaining(`other connections to this database (pid ${(await connect(url, 'nest-deliveries')).pid})`);
+  const [ofCommand, ofScript] = [await warningOf(byCommand.url), await warningOf(byScript.url)];
+  const client = await connect(byScript.url);
+  const notices: unknown[] = [];
+  client.on('notice', ({ message }) => notices.push(message));
+
+  expect(await runCommand(['migrate'], byCommand.url)).toMatchObject({ code: 0, stdout: ofCommand });
+  await client.query(migrationScript('deliveries'));
+  expect(notices).toContainEqual(ofScript);
+});
+
+it('today’s code does not start on tables that need a later release', async () => {
+  await migrate();
+  await database.query(`INSERT INTO deliveries.schema_migrations (version, name, oldest_release)
+                        VALUES (${currentVersion + 1}, 'Later', '10.0.0')`);
+
+  await expect(fixture.start([], { migrate: true })).rejects.toThrow(
+    /Schema "deliveries" needs nest-deliveries 10\.0\.0 or later, but this is .*\. Upgrade the package\./,
+  );
+});
