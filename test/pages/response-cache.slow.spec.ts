@@ -200,6 +200,15 @@ describe.each(setUps)('on %s, with %s interceptors', (platform, binding) => {
     expect([status, JSON.parse(text).path]).toEqual([400, 'limit']);
   });
 
+  it('removes an endpoint with a DELETE that has a JSON content type and no body', async () => {
+    chain = [cache];
+    const { app, ask } = shop();
+    const { endpoint } = await app.get(Webhooks).of('dee').create({ url: 'http://127.0.0.1/dee' });
+    const request = { method: 'DELETE', headers: { 'content-type': 'application/json' } };
+
+    expect(await ask('dee', `/api/webhooks/endpoints/${endpoint.id}`, request)).toMatchObject({ status: 204 });
+  });
+
   it("caches the application's own routes, except those with @Uncached()", async () => {
     chain = [cache, envelope];
     const read = async (path: string) => JSON.parse((await shop().ask('ada', path)).text);

@@ -8,15 +8,37 @@ import {
   plainLine,
   refuseUnknownKeys,
   withoutPayload,
+  type AuditPage,
+  type CancelledDelivery,
+  type CappedCount,
+  type ChannelState,
+  type Chart,
+  type DeliveryPage,
+  type ExtraRun,
+  type FailureGroup,
+  type HandlerView,
+  type Operation,
+  type PauseResult,
+  type PauseView,
+  type ProcessView,
+  type ReceiverHealth,
+  type Replay,
+  type ReplayPreview,
+  type RetriedDelivery,
+  type ScheduleView,
+  type SearchHit,
+  type SentNow,
+  type Story,
+  type Unsubscribed,
 } from '../../../operations/src';
-import type { RouteRequest } from '../../../pages/src';
+import { listOf, type RouteRequest } from '../../../pages/src';
 import { Operators, requireRightToFilter } from '../operators';
 import * as model from './api-model';
 import { conditionQueries, documented, limitQuery, pageQueries } from './documented';
 import * as handlers from './handler-model';
-import { HandlerModel } from './handler-table-model';
+import { handlerModel } from './handler-table-model';
 import { readBody, readOperation, readQuery } from './read-request';
-import { ExtraRunModel, RunNowBody, ScheduleModel } from './schedule-model';
+import { extraRunModel, runNowBody, scheduleModel } from './schedule-model';
 
 /** The JSON API for operators. The logic is in `DeliveryOperations`. `admin-parts.ts` adds the guards. */
 @Controller()
@@ -29,38 +51,38 @@ export class DeliveriesAdminController {
 
   @Get('deliveries')
   @documented('Lists matching deliveries, newest first, or by id if they include more than 5,000 pending ones', {
-    type: model.DeliveryPageModel,
+    returns: model.deliveryPageModel,
     queries: [...conditionQueries, ...pageQueries],
   })
-  async list(@Req() request: RouteRequest): Promise<model.DeliveryPageModel> {
+  async list(@Req() request: RouteRequest): Promise<DeliveryPage> {
     return this.operations.list(await this.requireAllowedConditions(readQuery(request.query), request));
   }
 
   @Get('count')
   @documented('Counts matching deliveries; with `operation`, those that it would change', {
-    type: model.CountModel,
+    returns: model.countModel,
     queries: [...conditionQueries, { name: 'operation', enum: ['retry', 'send', 'cancel'] }],
   })
-  async count(@Req() request: RouteRequest): Promise<model.CountModel> {
+  async count(@Req() request: RouteRequest): Promise<CappedCount> {
     const { operation, ...conditions } = await this.requireAllowedConditions(readQuery(request.query), request);
     return operation === undefined ? this.operations.count(conditions) : this.operations.preview(operation, conditions);
   }
 
   @Get('failures')
   @documented('Groups what has failed or is being retried by error and place; messages only if you may see payloads', {
-    type: [model.FailureGroupModel],
+    returns: listOf(model.failureGroupModel),
     queries: [{ name: 'channel' }, { name: 'lane' }, limitQuery],
   })
-  async failures(@Req() request: RouteRequest): Promise<model.FailureGroupModel[]> {
+  async failures(@Req() request: RouteRequest): Promise<FailureGroup[]> {
     const filter = requireKnownKeys(readQuery(request.query), ['channel', 'lane', 'limit']);
     return this.operations.failures({ ...filter, details: await this.operators.canSeePayload(request) });
   }
 
   @Get('deliveries/:id')
   @documented('Shows a delivery with its attempts, event, history, and what it waits for', {
-    type: model.DeliveryDetailModel,
+    returns: model.deliveryDetailModel,
   })
-  async show(@Req() request: RouteRequest<'id'>): Promise<model.DeliveryDetailModel> {
+  async show(@Req() request: RouteRequest<'id'>): Promise<model.ShownDelivery> {
     const payloadShown = await this.operators.canSeePayload(request);
     const delivery = await this.operations.show(request.params.id);
     if (!payloadShown) return { ...withoutPayload(delivery), payloadShown };
@@ -70,8 +92,8 @@ export class DeliveriesAdminController {
 
   @Post('deliveries/:id/retry')
   @HttpCode(200)
-  @documented('Retries a failed delivery', { type: model.RetriedModel, body: model.RetryBody })
-  async retry(@Req() request: RouteRequest<'id'>): Promise<model.RetriedModel> {
+  @documented('Retries a failed delivery', { returns: model.retriedModel, body: model.retryBody })
+  async retry(@Req() request: RouteRequest<'id'>): Promise<RetriedDelivery> {
     const { restartAgeBehind } = requireKnownKeys(readBody(request.body), ['restartAgeBehind']);
     const actor = await this.operators.requireActor(request);
     return this.operations.retry(
@@ -82,8 +104,8 @@ export class DeliveriesAdminController {
 
   @Post('deliveries/:id/cancel')
   @HttpCode(200)
-  @documented('Cancels a pending or failed delivery', { type: model.CancelledModel, body: model.RetryBody })
-  async cancel(@Req() request: RouteRequest<'id'>): Promise<model.CancelledModel> {
+  @documented('Cancels a pending or failed delivery', { returns: model.cancelledModel, body: model.retryBody })
+  async cancel(@Req() request: RouteRequest<'id'>): Promise<CancelledDelivery> {
     const options = requireKnownKeys(readBody(request.body), ['restartAgeBehind']);
     return this.operations.cancel(request.params.id, { ...options, actor: await this.operators.requireActor(request) });
   }
@@ -91,10 +113,10 @@ export class DeliveriesAdminController {
   @Post('send-now')
   @HttpCode(200)
   @documented('Sends a waiting delivery, or the next one of a receiver, and waits up to 3 seconds for the outcome', {
-    type: model.SentNowModel,
-    body: model.SendNowBody,
+    returns: model.sentNowModel,
+    body: model.sendNowBody,
   })
-  async sendNow(@Req() request: RouteRequest): Promise<model.SentNowModel> {
+  async sendNow(@Req() request: RouteRequest): Promise<SentNow> {
     return this.operations.sendNow(readBody(request.body) as never, {
       actor: await this.operators.requireActor(request),
     });
@@ -102,20 +124,20 @@ export class DeliveriesAdminController {
 
   @Get('operations')
   @documented('Lists operations on many deliveries, newest first', {
-    type: [model.OperationModel],
+    returns: listOf(model.operationModel),
     queries: [{ name: 'active', enum: ['true', 'false'] }, { name: 'deliveryId' }, limitQuery],
   })
-  operationList(@Req() request: RouteRequest): Promise<model.OperationModel[]> {
+  operationList(@Req() request: RouteRequest): Promise<Operation[]> {
     return this.operations.operationList(readQuery(request.query));
   }
 
   @Post('operations')
   @HttpCode(200)
   @documented('Begins to retry, send or cancel all matching deliveries in the background', {
-    type: model.OperationModel,
-    body: model.BeginBody,
+    returns: model.operationModel,
+    body: model.beginBody,
   })
-  async begin(@Req() request: RouteRequest): Promise<model.OperationModel> {
+  async begin(@Req() request: RouteRequest): Promise<Operation> {
     const { conditions, options } = readOperation(request.body);
     await this.requireAllowedConditions(conditions, request);
     const { kind, ...timing } = requireKnownKeys(options as Record<string, unknown>, [
@@ -132,92 +154,97 @@ export class DeliveriesAdminController {
   }
 
   @Get('operations/:id')
-  @documented('Shows the progress of an operation', { type: model.OperationModel })
-  operation(@Req() request: RouteRequest<'id'>): Promise<model.OperationModel> {
+  @documented('Shows the progress of an operation', { returns: model.operationModel })
+  operation(@Req() request: RouteRequest<'id'>): Promise<Operation> {
     return this.operations.operation(request.params.id);
   }
 
   @Post('operations/:id/stop')
   @HttpCode(200)
   @documented('Stops an operation; the rest stays as it is', {
-    type: model.OperationModel,
-    body: model.NoArgumentsBody,
+    returns: model.operationModel,
+    body: model.noArgumentsBody,
   })
-  async stop(@Req() request: RouteRequest<'id'>): Promise<model.OperationModel> {
+  async stop(@Req() request: RouteRequest<'id'>): Promise<Operation> {
     requireKnownKeys(readBody(request.body), []);
     return this.operations.stop(request.params.id, { actor: await this.operators.requireActor(request) });
   }
 
   @Post('operations/:id/restore')
   @HttpCode(200)
-  @documented('Brings the deliveries of a `cancel` back', { type: model.OperationModel, body: model.NoArgumentsBody })
-  async restore(@Req() request: RouteRequest<'id'>): Promise<model.OperationModel> {
+  @documented('Brings the deliveries of a `cancel` back', {
+    returns: model.operationModel,
+    body: model.noArgumentsBody,
+  })
+  async restore(@Req() request: RouteRequest<'id'>): Promise<Operation> {
     requireKnownKeys(readBody(request.body), []);
     return this.operations.restore(request.params.id, { actor: await this.operators.requireActor(request) });
   }
 
   @Get('replays/preview')
   @documented('Counts the stored events that a replay would give to a handler', {
-    type: handlers.ReplayPreviewModel,
+    returns: handlers.replayPreviewModel,
     queries: [
       { name: 'handler', required: true, example: 'send-receipt' },
       ...['channel', 'from', 'until', 'subject', 'eventId'].map((name) => ({ name })),
       { name: 'again', enum: ['true', 'false'] },
     ],
   })
-  previewReplay(@Req() request: RouteRequest): Promise<handlers.ReplayPreviewModel> {
+  previewReplay(@Req() request: RouteRequest): Promise<ReplayPreview> {
     return this.operations.previewReplay(readQuery(request.query) as never);
   }
 
   @Post('replays')
   @HttpCode(200)
   @documented('Begins to give stored events to a handler', {
-    type: handlers.BegunReplayModel,
-    body: handlers.ReplayBody,
+    returns: handlers.begunReplayModel,
+    body: handlers.replayBody,
   })
-  async replay(@Req() request: RouteRequest): Promise<handlers.BegunReplayModel> {
+  async replay(@Req() request: RouteRequest): Promise<handlers.BegunReplay> {
     const { over, ...events } = readBody(request.body);
     return this.operations.replay(events as never, { over, actor: await this.operators.requireActor(request) });
   }
 
   @Get('replays')
   @documented('Lists replays: those that run, then the newest', {
-    type: [handlers.ReplayModel],
+    returns: listOf(handlers.replayModel),
     queries: [{ name: 'handler' }, limitQuery],
   })
-  replays(@Req() request: RouteRequest): Promise<handlers.ReplayModel[]> {
+  replays(@Req() request: RouteRequest): Promise<Replay[]> {
     return this.operations.replays(readQuery(request.query));
   }
 
   @Get('replays/:id')
-  @documented('Shows the progress of a replay', { type: handlers.ReplayModel })
-  replayProgress(@Req() request: RouteRequest<'id'>): Promise<handlers.ReplayModel> {
+  @documented('Shows the progress of a replay', { returns: handlers.replayModel })
+  replayProgress(@Req() request: RouteRequest<'id'>): Promise<Replay> {
     return this.operations.replayProgress(request.params.id);
   }
 
   @Post('replays/:id/stop')
   @HttpCode(200)
   @documented('Stops a replay; events that are already queued still run', {
-    type: handlers.ReplayModel,
-    body: model.NoArgumentsBody,
+    returns: handlers.replayModel,
+    body: model.noArgumentsBody,
   })
-  async stopReplay(@Req() request: RouteRequest<'id'>): Promise<handlers.ReplayModel> {
+  async stopReplay(@Req() request: RouteRequest<'id'>): Promise<Replay> {
     requireKnownKeys(readBody(request.body), []);
     return this.operations.stopReplay(request.params.id, { actor: await this.operators.requireActor(request) });
   }
 
   @Get('handlers')
   @documented('Lists all handlers with their settings, deliveries and recent runs', {
-    type: [HandlerModel],
+    returns: listOf(handlerModel),
     queries: [{ name: 'event', description: 'Only those that run on this event type' }],
   })
-  handlers(@Req() request: RouteRequest): Promise<HandlerModel[]> {
+  handlers(@Req() request: RouteRequest): Promise<HandlerView[]> {
     return this.operations.handlers(readQuery(request.query));
   }
 
   @Get('processes')
-  @documented('Lists the processes of the last day, with what each runs and records', { type: [handlers.ProcessModel] })
-  processes(@Req() request: RouteRequest): Promise<handlers.ProcessModel[]> {
+  @documented('Lists the processes of the last day, with what each runs and records', {
+    returns: listOf(handlers.processModel),
+  })
+  processes(@Req() request: RouteRequest): Promise<ProcessView[]> {
     requireKnownKeys(readQuery(request.query), []);
     return this.operations.processes();
   }
@@ -225,32 +252,32 @@ export class DeliveriesAdminController {
   @Post('unsubscribe')
   @HttpCode(200)
   @documented('Ends the subscriptions of a removed handler', {
-    type: handlers.UnsubscribedModel,
-    body: handlers.UnsubscribeBody,
+    returns: handlers.unsubscribedModel,
+    body: handlers.unsubscribeBody,
   })
-  async unsubscribe(@Req() request: RouteRequest): Promise<handlers.UnsubscribedModel> {
+  async unsubscribe(@Req() request: RouteRequest): Promise<Unsubscribed> {
     const { handler } = requireKnownKeys(readBody(request.body), ['handler']);
     return this.operations.unsubscribe(handler as never, { actor: await this.operators.requireActor(request) });
   }
 
   @Get('schedules')
-  @documented('Lists the scheduled handlers, with their last and next tick', { type: [ScheduleModel] })
-  schedules(@Req() request: RouteRequest): Promise<ScheduleModel[]> {
+  @documented('Lists the scheduled handlers, with their last and next tick', { returns: listOf(scheduleModel) })
+  schedules(@Req() request: RouteRequest): Promise<ScheduleView[]> {
     requireKnownKeys(readQuery(request.query), []);
     return this.operations.schedules();
   }
 
   @Post('run-now')
   @HttpCode(200)
-  @documented('Queues an extra run of a scheduled handler', { type: ExtraRunModel, body: RunNowBody })
-  async runNow(@Req() request: RouteRequest): Promise<ExtraRunModel> {
+  @documented('Queues an extra run of a scheduled handler', { returns: extraRunModel, body: runNowBody })
+  async runNow(@Req() request: RouteRequest): Promise<ExtraRun> {
     const { handler, channel } = requireKnownKeys(readBody(request.body), ['handler', 'channel']);
     return this.operations.runNow(handler as never, { actor: await this.operators.requireActor(request), channel });
   }
 
   @Get('situation')
-  @documented('The worst problem, with all others, or that there is none', { type: model.SituationModel })
-  async situation(@Req() request: RouteRequest): Promise<model.SituationModel> {
+  @documented('The worst problem, with all others, or that there is none', { returns: model.situationModel })
+  async situation(@Req() request: RouteRequest): Promise<model.ExplainedSituation> {
     requireKnownKeys(readQuery(request.query), []);
     const situation = await this.operations.situation();
     const { headline, details } = explain(situation);
@@ -263,27 +290,27 @@ export class DeliveriesAdminController {
   }
 
   @Get('channels')
-  @documented('The state of each channel', { type: [model.ChannelModel] })
-  channels(@Req() request: RouteRequest): Promise<model.ChannelModel[]> {
+  @documented('The state of each channel', { returns: listOf(model.channelModel) })
+  channels(@Req() request: RouteRequest): Promise<ChannelState[]> {
     requireKnownKeys(readQuery(request.query), []);
     return this.operations.channelStates();
   }
 
   @Get('receivers')
   @documented('Lists receivers, those that fail first', {
-    type: [model.ReceiverModel],
+    returns: listOf(model.receiverModel),
     queries: [{ name: 'channel' }, { name: 'failing', enum: ['true', 'false'] }, limitQuery],
   })
-  receivers(@Req() request: RouteRequest): Promise<model.ReceiverModel[]> {
+  receivers(@Req() request: RouteRequest): Promise<ReceiverHealth[]> {
     return this.operations.receivers(readQuery(request.query));
   }
 
   @Get('story')
   @documented('Shows the timeline of a subject in all channels, with what led to it and what followed', {
-    type: model.StoryModel,
+    returns: model.storyModel,
     queries: [{ name: 'text', required: true, example: 'ord_123' }, { name: 'after' }],
   })
-  async story(@Req() request: RouteRequest): Promise<model.StoryModel> {
+  async story(@Req() request: RouteRequest): Promise<Story> {
     const { text, ...options } = requireKnownKeys(readQuery(request.query) as Record<string, unknown>, [
       'text',
       'after',
@@ -295,11 +322,11 @@ export class DeliveriesAdminController {
   @documented(
     'Finds messages by id, subject, key, event type or customer, and receivers by name; recipients only if you may see payloads',
     {
-      type: [model.HitModel],
+      returns: listOf(model.hitModel),
       queries: [{ name: 'text', required: true, example: 'ord_123' }, { name: 'customer' }, { name: 'after' }],
     },
   )
-  async search(@Req() request: RouteRequest): Promise<model.HitModel[]> {
+  async search(@Req() request: RouteRequest): Promise<SearchHit[]> {
     const { text, ...options } = requireKnownKeys(readQuery(request.query) as Record<string, unknown>, [
       'text',
       'customer',
@@ -313,24 +340,24 @@ export class DeliveriesAdminController {
 
   @Get('chart')
   @documented('Counts of attempts over time, and outages of receivers', {
-    type: model.ChartModel,
+    returns: model.chartModel,
     queries: [{ name: 'window', example: '1h', description: '10m to 7d' }, { name: 'channel' }, { name: 'lane' }],
   })
-  chart(@Req() request: RouteRequest): Promise<model.ChartModel> {
+  chart(@Req() request: RouteRequest): Promise<Chart> {
     return this.operations.chart(readQuery(request.query));
   }
 
   @Get('pauses')
-  @documented('Lists current pauses', { type: [model.PauseModel] })
-  async pauses(@Req() request: RouteRequest): Promise<model.PauseModel[]> {
+  @documented('Lists current pauses', { returns: listOf(model.pauseModel) })
+  async pauses(@Req() request: RouteRequest): Promise<PauseView[]> {
     requireKnownKeys(readQuery(request.query), []);
     return [...(await this.operations.pauses())];
   }
 
   @Post('pause')
   @HttpCode(200)
-  @documented('Pauses a channel or one of its lanes', { type: model.PauseResultModel, body: model.PauseBody })
-  async pause(@Req() request: RouteRequest): Promise<model.PauseResultModel> {
+  @documented('Pauses a channel or one of its lanes', { returns: model.pauseResultModel, body: model.pauseBody })
+  async pause(@Req() request: RouteRequest): Promise<PauseResult> {
     const { until, for: length, ...target } = readBody(request.body);
     const actor = await this.operators.requireActor(request);
     return this.operations.pause(target as never, { actor, until, for: length });
@@ -339,17 +366,17 @@ export class DeliveriesAdminController {
   @Post('resume')
   @HttpCode(200)
   @documented('Ends all pauses of a channel or lane', {
-    type: [model.PauseModel],
-    body: model.ResumeBody,
+    returns: listOf(model.pauseModel),
+    body: model.resumeBody,
   })
-  async resume(@Req() request: RouteRequest): Promise<model.PauseModel[]> {
+  async resume(@Req() request: RouteRequest): Promise<PauseView[]> {
     const actor = await this.operators.requireActor(request);
     return [...(await this.operations.resume(readBody(request.body) as never, { actor }))];
   }
 
   @Get('audit')
   @documented('The audit trail of operators and clean-up, newest first', {
-    type: model.AuditPageModel,
+    returns: model.auditPageModel,
     queries: [
       { name: 'deliveryId' },
       { name: 'actor' },
@@ -357,7 +384,7 @@ export class DeliveriesAdminController {
       ...pageQueries,
     ],
   })
-  audit(@Req() request: RouteRequest): Promise<model.AuditPageModel> {
+  audit(@Req() request: RouteRequest): Promise<AuditPage> {
     return this.operations.audit(readQuery(request.query));
   }
 

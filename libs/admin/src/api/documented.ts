@@ -1,7 +1,15 @@
-import { applyDecorators, type Type } from '@nestjs/common';
+import { applyDecorators } from '@nestjs/common';
 import { conditionNames, conditionTexts } from '../../../operations/src';
-import { ErrorModel } from './api-model';
-import { ApiBody, ApiOkResponse, ApiOperation, ApiQuery, ApiResponse } from '../../../pages/src';
+import { errorModel, type RequestBody } from './api-model';
+import {
+  ApiBody,
+  ApiOkResponse,
+  ApiOperation,
+  ApiQuery,
+  ApiResponse,
+  type Schema,
+  toSwaggerOptions,
+} from '../../../pages/src';
 
 /** A query parameter of a route, as the OpenAPI document describes it. */
 interface QueryDescription {
@@ -34,31 +42,32 @@ export const pageQueries: readonly QueryDescription[] = [
 
 /** The request and the response of a route. */
 interface RouteDescription {
-  readonly type: Type | [Type];
-  /**
-   * Every POST route needs a body, or else clients leave out the content type that `EntranceGuard` requires. Without an
-   * example, Swagger UI would make up a value for each optional field.
-   */
-  readonly body?: Type & { readonly example: object };
+  readonly returns: Schema;
+  /** Every POST route needs a body, or else clients leave out the content type that `EntranceGuard` requires. */
+  readonly body?: RequestBody;
   readonly queries?: readonly QueryDescription[];
 }
 
 /** Documents a route in OpenAPI. */
-export function documented(summary: string, { type, body, queries = [] }: RouteDescription): MethodDecorator {
+export function documented(summary: string, { returns, body, queries = [] }: RouteDescription): MethodDecorator {
   return applyDecorators(
     ApiOperation({ summary }),
-    ApiOkResponse({ type }),
-    ...(body ? [ApiBody({ type: body, examples: { example: { value: body.example } } })] : []),
+    ApiOkResponse(toSwaggerOptions(returns)),
+    ...(body ? [ApiBody({ ...toSwaggerOptions(body.schema), examples: { example: { value: body.example } } })] : []),
     ...queries.map((query) =>
       ApiQuery({ required: false, type: String, ...query, enum: query.enum && [...query.enum] }),
     ),
-    ApiResponse({ status: 400, type: ErrorModel, description: 'An argument is invalid; see `path`.' }),
+    ApiResponse({ status: 400, ...toSwaggerOptions(errorModel), description: 'An argument is invalid; see `path`.' }),
     ApiResponse({
       status: 403,
       description: 'The guards rejected the request, or its user is unknown.',
     }),
-    ApiResponse({ status: 404, type: ErrorModel, description: 'There is no such delivery.' }),
-    ApiResponse({ status: 409, type: ErrorModel, description: 'Not possible in this `status`.' }),
-    ApiResponse({ status: 503, type: ErrorModel, description: 'The database does not respond in time.' }),
+    ApiResponse({ status: 404, ...toSwaggerOptions(errorModel), description: 'There is no such delivery.' }),
+    ApiResponse({ status: 409, ...toSwaggerOptions(errorModel), description: 'Not possible in this `status`.' }),
+    ApiResponse({
+      status: 503,
+      ...toSwaggerOptions(errorModel),
+      description: 'The database does not respond in time.',
+    }),
   );
 }

@@ -6,115 +6,126 @@ import type {
   ReplaySkips,
   Unsubscribed,
 } from '../../../operations/src';
-import type { Duration } from '../../../options/src';
-import { ApiProperty } from '../../../pages/src';
 import {
-  dateTimeSchema,
-  nullableDateTimeSchema,
-  nullableStringSchema,
-  optionalDateTimeSchema,
-  optionalStringSchema,
-} from './field-schemas';
-import type { AllFields } from './all-fields';
+  described,
+  flag,
+  listOf,
+  modelOf,
+  number,
+  oneOf,
+  optional,
+  orNull,
+  text,
+  time,
+  uuid,
+  type FieldsOf,
+} from '../../../pages/src';
+import type { RequestBody } from './api-model';
 
 /** A handler as one process reports it. */
-class ProcessHandlerModel {
-  @ApiProperty({ type: String }) channel: string;
-  @ApiProperty({ type: String }) name: string;
+const processHandlerModel = modelOf('ProcessHandlerModel', {
+  channel: text,
+  name: text,
   /** The event types that the handler runs on. */
-  @ApiProperty({ type: [String] }) types: readonly string[];
-  @ApiProperty({ type: Boolean }) subscribed: boolean;
-  @ApiProperty({ type: Boolean, description: 'False if the process only records its deliveries' }) runs: boolean;
-}
+  types: listOf(text),
+  subscribed: flag,
+  runs: described(flag, 'False if the process only records its deliveries'),
+});
 
 /** A process of an application that uses the database, with what it runs and records. */
-export class ProcessModel implements AllFields<ProcessView, ProcessModel> {
-  @ApiProperty({ type: String, format: 'uuid' }) id: string;
-  @ApiProperty({ type: String }) application: string;
-  @ApiProperty({ type: String }) host: string;
-  @ApiProperty({ type: Number }) pid: number;
+export const processModel = modelOf<ProcessView>('ProcessModel', {
+  id: uuid,
+  application: text,
+  host: text,
+  pid: number,
   /** The version of the application's package. */
-  @ApiProperty(nullableStringSchema) version: string | null;
-  @ApiProperty(nullableStringSchema) libraryVersion: string | null;
-  @ApiProperty(nullableStringSchema) applicationSchema: string | null;
-  @ApiProperty({ enum: ['live', 'stopped', 'silent'] }) status: ProcessView['status'];
-  @ApiProperty(dateTimeSchema) startedAt: Date;
+  version: orNull(text),
+  libraryVersion: orNull(text),
+  applicationSchema: orNull(text),
+  status: oneOf(['live', 'stopped', 'silent']),
+  startedAt: time,
   /** When the process last reported its state. */
-  @ApiProperty(dateTimeSchema) seenAt: Date;
-  @ApiProperty({ type: [String], description: 'The channels that it sends' }) channels: readonly string[];
-  @ApiProperty({ type: [ProcessHandlerModel] }) handlers: readonly ProcessHandlerModel[];
-  @ApiProperty({ type: [String], description: 'The event types that it has recorded' }) records: readonly string[];
-}
+  seenAt: time,
+  channels: described(listOf(text), 'The channels that it sends'),
+  handlers: listOf(processHandlerModel),
+  records: described(listOf(text), 'The event types that it has recorded'),
+});
 
-export class UnsubscribeBody {
-  static readonly example: object = { handler: 'send-receipt' };
-
-  @ApiProperty({ type: String }) handler: string;
-}
+export const unsubscribeBody: RequestBody = {
+  schema: modelOf('UnsubscribeBody', {
+    handler: text,
+  }),
+  example: { handler: 'send-receipt' },
+};
 
 /** The response to ending the subscriptions of a removed handler. */
-export class UnsubscribedModel implements AllFields<Unsubscribed, UnsubscribedModel> {
-  @ApiProperty({ type: [String], description: 'Event types' }) ended: readonly string[];
-  @ApiProperty({ type: [String], description: 'Those that a live process subscribes to' }) kept: readonly string[];
-  @ApiProperty({ type: Number }) cancelled: number;
-}
+export const unsubscribedModel = modelOf<Unsubscribed>('UnsubscribedModel', {
+  ended: described(listOf(text), 'Event types'),
+  kept: described(listOf(text), 'Those that a live process subscribes to'),
+  cancelled: number,
+});
 
 /** The numbers of events that a replay skips, by reason. */
-class ReplaySkipsModel implements AllFields<ReplaySkips, ReplaySkipsModel> {
-  @ApiProperty({ type: Number, description: 'The handler already got them' }) handled: number;
-  @ApiProperty({ type: Number, description: 'It may already have got them' }) unknown: number;
-  @ApiProperty({ type: Number, description: 'Their delivery is pending or has failed' }) unfinished: number;
-  @ApiProperty({ type: Number }) purged: number;
-}
+const replaySkipsModel = modelOf<ReplaySkips>('ReplaySkipsModel', {
+  handled: described(number, 'The handler already got them'),
+  unknown: described(number, 'It may already have got them'),
+  unfinished: described(number, 'Their delivery is pending or has failed'),
+  purged: number,
+});
 
 /** How many stored events a replay would give to a handler, and how many it would skip. */
-export class ReplayPreviewModel implements AllFields<ReplayPreview, ReplayPreviewModel> {
-  @ApiProperty({ type: Number }) count: number;
-  @ApiProperty({ type: Boolean, description: 'Whether there may be more' }) capped: boolean;
-  @ApiProperty({ type: ReplaySkipsModel }) skipped: ReplaySkipsModel;
-  @ApiProperty(dateTimeSchema) until: Date;
-  @ApiProperty({ type: [String] }) warnings: readonly string[];
-}
+export const replayPreviewModel = modelOf<ReplayPreview>('ReplayPreviewModel', {
+  count: number,
+  capped: described(flag, 'Whether there may be more'),
+  skipped: replaySkipsModel,
+  until: time,
+  warnings: listOf(text),
+});
+
+const replayFields: FieldsOf<Replay> = {
+  id: uuid,
+  channel: text,
+  handler: text,
+  from: orNull(time),
+  until: time,
+  subject: orNull(text),
+  /** Whether the replay includes the events that the handler already got. */
+  again: flag,
+  actor: text,
+  status: oneOf(['running', 'done', 'stopped']),
+  /** The number of events that the preview counted when the replay began. */
+  expected: number,
+  capped: described(flag, 'Whether there may be more than `expected`'),
+  /** The number of events that have got a delivery so far. */
+  queued: number,
+  skipped: replaySkipsModel,
+  stalled: described(flag, 'Whether it waits for a handler that stands still'),
+  startedAt: time,
+  endedAt: orNull(time),
+  stoppedBy: orNull(text),
+};
 
 /** A replay of stored events to one handler, with its progress. */
-export class ReplayModel implements AllFields<Replay, ReplayModel> {
-  @ApiProperty({ type: String, format: 'uuid' }) id: string;
-  @ApiProperty({ type: String }) channel: string;
-  @ApiProperty({ type: String }) handler: string;
-  @ApiProperty(nullableDateTimeSchema) from: Date | null;
-  @ApiProperty(dateTimeSchema) until: Date;
-  @ApiProperty(nullableStringSchema) subject: string | null;
-  /** Whether the replay includes the events that the handler already got. */
-  @ApiProperty({ type: Boolean }) again: boolean;
-  @ApiProperty({ type: String }) actor: string;
-  @ApiProperty({ enum: ['running', 'done', 'stopped'] }) status: Replay['status'];
-  /** The number of events that the preview counted when the replay began. */
-  @ApiProperty({ type: Number }) expected: number;
-  @ApiProperty({ type: Boolean, description: 'Whether there may be more than `expected`' }) capped: boolean;
-  /** The number of events that have got a delivery so far. */
-  @ApiProperty({ type: Number }) queued: number;
-  @ApiProperty({ type: ReplaySkipsModel }) skipped: ReplaySkipsModel;
-  @ApiProperty({ type: Boolean, description: 'Whether it waits for a handler that stands still' }) stalled: boolean;
-  @ApiProperty(dateTimeSchema) startedAt: Date;
-  @ApiProperty(nullableDateTimeSchema) endedAt: Date | null;
-  @ApiProperty(nullableStringSchema) stoppedBy: string | null;
-}
+export const replayModel = modelOf<Replay>('ReplayModel', replayFields);
+
+export type BegunReplay = Replay & { readonly warnings: readonly string[] };
 
 /** The response to starting a replay. */
-export class BegunReplayModel extends ReplayModel {
-  @ApiProperty({ type: [String] }) warnings: readonly string[];
-}
+export const begunReplayModel = modelOf<BegunReplay>('BegunReplayModel', {
+  ...replayFields,
+  warnings: listOf(text),
+});
 
-export class ReplayBody implements ReplayRequest {
-  static readonly example: object = { handler: 'send-receipt', subject: 'ord_123', again: true };
-
-  @ApiProperty({ type: String }) handler: string;
-  @ApiProperty({ ...optionalStringSchema, description: 'Only if two channels have this handler' }) channel?: string;
-  @ApiProperty(optionalDateTimeSchema) from?: Date;
-  @ApiProperty(optionalDateTimeSchema) until?: Date;
-  @ApiProperty(optionalStringSchema) subject?: string;
-  @ApiProperty({ ...optionalStringSchema, format: 'uuid', description: 'Only this event' }) eventId?: string;
-  @ApiProperty({ type: Boolean, required: false, description: 'Also what the handler already got' }) again?: boolean;
-  @ApiProperty({ ...optionalStringSchema, example: '10m', description: 'Spreads it evenly over this time' })
-  over?: Duration;
-}
+export const replayBody: RequestBody = {
+  schema: modelOf<ReplayRequest & { readonly over?: string }>('ReplayBody', {
+    handler: text,
+    channel: optional(described(text, 'Only if two channels have this handler')),
+    from: optional(time),
+    until: optional(time),
+    subject: optional(text),
+    eventId: optional(described(uuid, 'Only this event')),
+    again: optional(described(flag, 'Also what the handler already got')),
+    over: optional({ ...text, description: 'Spreads it evenly over this time', example: '10m' }),
+  }),
+  example: { handler: 'send-receipt', subject: 'ord_123', again: true },
+};

@@ -1,4 +1,17 @@
 // The OpenAPI schema of each response. The compiler checks that a schema has exactly the fields of its type.
+import {
+  choiceOf,
+  type FieldsOf,
+  flag,
+  listOf,
+  number,
+  objectOf,
+  optional,
+  orNull,
+  type Schema,
+  text,
+  time,
+} from '../../../../pages/src';
 import type { CatalogEntry } from '../catalog/read-catalog';
 import { supportedSchemes } from '../endpoint/check-endpoint';
 import type { EndpointCondition, EndpointLabel, RejectedType } from '../endpoint/condition';
@@ -21,12 +34,6 @@ import type {
   WebhookPage,
 } from '../message/message-views';
 import type { Recovery } from '../tenant/recoveries';
-import { choiceOf, type FieldsOf, listOf, objectOf, optional, orNull, type Schema } from './schema-builders';
-
-const text: Schema = { type: 'string' };
-const time: Schema = { type: 'string', format: 'date-time' };
-const number: Schema = { type: 'number' };
-const flag: Schema = { type: 'boolean' };
 
 const pageOf = (item: Schema): Schema =>
   objectOf<WebhookPage<unknown>>({
