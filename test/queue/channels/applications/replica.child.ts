@@ -4,7 +4,8 @@ import { Injectable, Module } from '@nestjs/common';
 import { NestFactory } from '@nestjs/core';
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesModule, deliveryEvent, DeliveryHandler, DeliveryRecorder } from 'nest-deliveries';
-import { EmailModule, EmailQueue } from 'nest-deliveries/email';
+import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
+import { createTransport } from 'nodemailer';
 
 export interface ReplicaTask {
   readonly url: string;
@@ -30,7 +31,11 @@ class Crm {
   imports: [
     TypeOrmModule.forRoot({ type: 'postgres', url, schema: ownSchema }),
     DeliveriesModule.forRoot({ migrate: false }),
-    EmailModule.forRoot({ url: relayUrl, from: sender, encryptionKeys: `a:${Buffer.alloc(32, 1).toString('base64')}` }),
+    EmailModule.forRoot({
+      transport: nodemailerTransport(createTransport(relayUrl)),
+      from: sender,
+      encryptionKeys: `a:${Buffer.alloc(32, 1).toString('base64')}`,
+    }),
   ],
   providers: [Crm],
 })
