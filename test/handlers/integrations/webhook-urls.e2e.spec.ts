@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { answerOk, startReceiver } from '../../support/servers/raw-receiver';
 import { runTs } from '../../support/ts-child';
 
-it("keeps the path and query of a receiver's URL from Sentry and other tools, but not from the receiver", async () => {
+it("keeps the path and query of a receiver's URL from Sentry and other tools, and Sentry's baggage from the receiver", async () => {
   const receiver = await startReceiver((connection) =>
     connection.received.includes('/cut') ? connection.socket.destroy() : answerOk(connection),
   );
@@ -27,4 +27,5 @@ it("keeps the path and query of a receiver's URL from Sentry and other tools, bu
   const { received } = receiver.accepted[0]!;
   expect(received.match(/(?<=POST )\S+/g)).toEqual(paths);
   expect(received.match(/^sentry-trace:/gm)).toHaveLength(3);
+  expect(received).not.toMatch(/baggage|sentry-public_key/i);
 });

@@ -4,6 +4,7 @@ import type { Client } from 'undici';
 import type { CheckedAddress } from '../resolve';
 import { canonicalText, readAddress } from '../address-policy/address';
 import type { Destination } from '../address-policy/read-destination';
+import { withoutBaggage } from './baggage';
 import type { Deadline } from './deadline';
 import { revealPaths } from './hidden-path';
 import { loadUndiciClient } from './load-undici';
@@ -209,6 +210,8 @@ export class Connection {
   isReused = false;
   /** Whether the receiver has sent anything during this attempt. */
   hasReceived = false;
+  /** Whether the caller has set the header `baggage` of this attempt's request. */
+  hasOwnBaggage = false;
   /** The socket that undici got last. It is undefined until the first one has connected. */
   #socket: Socket | undefined;
   /** The response is cut off when the socket's `bytesRead` exceeds this. */
@@ -262,7 +265,9 @@ export class Connection {
             this.remote = connected.remote;
             this.#limitReading(connected.socket);
             this.#repairHeads(connected.socket);
-            this.#setNextPath = revealPaths(connected.socket);
+            this.#setNextPath = revealPaths(connected.socket, (head) =>
+              this.hasOwnBaggage ? head : withoutBaggage(head),
+            );
             this.#setNextPath(route.destination.path);
             callback(null, connected.socket);
           });

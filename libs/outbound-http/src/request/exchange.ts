@@ -2,6 +2,7 @@ import type { Dispatcher } from 'undici';
 import { type Connection, UncheckedRemoteError } from './connection';
 import { failureKind, type OutboundResult, type ResponseHeaders } from './outcome-of';
 import type { AttemptOptions, CheckedRequest } from './read-request';
+import { hasBaggage } from './baggage';
 import { Deadline } from './deadline';
 import { hiddenPath } from './hidden-path';
 
@@ -133,6 +134,7 @@ export function exchange(
   return new Promise((resolve) => {
     const reader = new ResponseReader(options, resolve);
     deadline.onStop((stopped) => reader.stop(stopped));
+    connection.hasOwnBaggage = hasBaggage(headers);
     connection.client.dispatch({ path: hiddenPath, method, headers, body }, reader);
   });
 }

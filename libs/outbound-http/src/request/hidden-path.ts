@@ -14,10 +14,11 @@ const hiddenPathPattern = new RegExp(`(?<=^[A-Z]+ )${hiddenPath}(?= HTTP/)`);
  * Puts the real path into the requests that undici writes to the socket. undici doesn't promise how it writes them. If
  * a request doesn't begin with its whole first line, the connection fails, so that nothing arrives at the wrong path.
  *
+ * @param editHead changes the text that begins with the head of each request
  * @returns a function to call before each request, with the path of a parsed URL, which has no spaces or control
  *   characters
  */
-export function revealPaths(socket: Socket): (path: string) => void {
+export function revealPaths(socket: Socket, editHead = (head: string): string => head): (path: string) => void {
   const write = socket.write.bind(socket) as (...given: unknown[]) => boolean;
   let nextPath: string | undefined;
   socket.write = (chunk: string | Uint8Array, ...rest: unknown[]): boolean => {
@@ -31,7 +32,7 @@ export function revealPaths(socket: Socket): (path: string) => void {
       );
       return false;
     }
-    const revealed = head.replace(hiddenPathPattern, () => path);
+    const revealed = editHead(head).replace(hiddenPathPattern, () => path);
     return write(typeof chunk === 'string' ? revealed : Buffer.from(revealed, 'latin1'), ...rest);
   };
   return (path) => {
