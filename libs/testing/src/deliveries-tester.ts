@@ -15,6 +15,7 @@ import { channelOptionsOf, handlersChannel, incomingOf, type QueueSeam, shownTen
 import type { Type } from '@nestjs/common';
 import type { ModuleRef } from '@nestjs/core';
 import { emptyTables } from './empty-tables';
+import { refuseProduction } from './refuse-production';
 import { EndlessDrainError, NotSettledError } from './errors';
 import { readPositiveMs, TestClock } from './test-clock';
 
@@ -293,8 +294,11 @@ export class DeliveriesTester {
    * Deletes all deliveries, events, pauses, webhook endpoints and messages, sent or received. After `app.init()`,
    * webhook namespaces stay, with their whole quota. Call it before `app.init()` to delete those too, and to keep
    * workers from sending what the last run left.
+   *
+   * @throws DeliveriesOptionsError if a production process is live on the tables
    */
   async reset(): Promise<void> {
+    await refuseProduction(this.seam);
     await emptyTables(this.seam, this.isStarted());
     // Schedules begin anew, before the test moves the clock.
     if (this.isStarted()) await this.workers.recordTicks();

@@ -5,6 +5,7 @@ import { DeliveryHandlers } from '../../handlers/src';
 import { keepNames } from '../../options/src';
 import { QueueSeam } from '../../queue/src';
 import { DeliveriesTester } from './deliveries-tester';
+import { refuseProduction } from './refuse-production';
 
 // The injection token of `DeliveriesTester` is derived from its name while this file loads.
 keepNames({ DeliveriesTester });
@@ -51,6 +52,7 @@ function testerModuleMetadata(
       // Providers are created before the workers start, which happens when the application is bootstrapped.
       if (mode === 'manual') workers.byHand();
       workers.inTests();
+      seam.checkAtStart(() => refuseProduction(seam));
       const handlerNames = (): string[] => handlers.all().map((each) => each.name);
       const isStarted = (): boolean => start.isInitialized;
       return new DeliveriesTester(workers, recorder, operations, seam, ref, mode, handlerNames, isStarted);

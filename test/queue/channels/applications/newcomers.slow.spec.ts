@@ -115,7 +115,7 @@ describe('a new application with its own sender', () => {
     expect(fixture.log).toEqual([]);
   });
 
-  it('is not compared with tests, whose emails the testing kit keeps', async () => {
+  it('is not compared with tests that use the testing kit', async () => {
     const imports = [...queueImports(undefined, { from: 'test@shop.example' }), DeliveriesTestingModule];
     await deploy([], { application: 'jest', env: 'none', imports });
     await sending('main', 'dev@shop.example', { env: 'none' });

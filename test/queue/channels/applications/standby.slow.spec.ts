@@ -1,7 +1,9 @@
 import { DeliveryCleaner, DeliveryDrainer, deliveryEvent, DeliveryWorkers, scheduled } from 'nest-deliveries';
 import { EmailQueue } from 'nest-deliveries/email';
+import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { queueImports, reset } from '../../../support/channels/email-queue';
 import { Letters } from '../../../support/channels/letters';
+import { compileDeliveriesApp } from '../../../support/deliveries-app';
 import { handlerOf, orderPaid, orders } from '../../../support/handlers/handlers';
 import { emailHandlerOf, report } from '../../../support/handlers/named-applications';
 import { useEnvironments } from './support';
@@ -84,6 +86,17 @@ describe('a process outside production, beside a live production process,', () =
     expect(await fixture.rows()).toMatchObject([{ status: 'succeeded' }, { status: 'pending', attempts: 0 }]);
   });
 
+  it('can neither start nor reset the tables with the testing kit', async () => {
+    const production = await deploy([handlerOn('production')], { workers: 0 });
+    await production.recorder.emit(orders(1)[0]!);
+    const imports = [DeliveriesTestingModule];
+    const refusal = /production process.*apps\/main.*own database/;
+    await expect(deploy([handlerOn('laptop')], { ...laptop, imports })).rejects.toThrow(refusal);
+    const unstarted = fixture.keep(await compileDeliveriesApp(fixture.database.url, [], { imports }));
+    await expect(unstarted.get(DeliveriesTester).reset()).rejects.toThrow(refusal);
+    expect(await fixture.rows()).toMatchObject([{ status: 'pending', attempts: 0 }]);
+  });
+
   it('stands by from its next report if it was there first, and takes over when production has stopped', async () => {
     const inHalfADay = `0 ${(new Date().getUTCHours() + 12) % 24} * * *`;
     const nightly = handlerOf(scheduled(inHalfADay, { timeZone: 'UTC' }), { name: 'nightly' });
@@ -102,6 +115,13 @@ describe('a process outside production, beside a live production process,', () =
     await fixture.reach(13);
     expect(runs()).toEqual(['crm on laptop', 'crm on production']);
   });
+});
+
+it('resets the tables of tests that run with NODE_ENV=production', async () => {
+  const { module, recorder } = await deploy([handlerOn('test')], { imports: [DeliveriesTestingModule] });
+  await recorder.emit(orders(1)[0]!);
+  await module.get(DeliveriesTester).reset();
+  expect(await fixture.rows()).toEqual([]);
 });
 
 it('runs what a production process only records', async () => {

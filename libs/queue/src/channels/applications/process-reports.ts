@@ -96,9 +96,9 @@ export class ProcessReports implements BeforeApplicationShutdown {
   readonly application = thisApplication();
   /** The id of this process in `delivery_processes`. */
   readonly id = randomUUID();
-  private readonly isProduction = process.env.NODE_ENV === 'production';
+  private readonly hasProductionEnv = process.env.NODE_ENV === 'production';
   private readonly peers: PeerCheck;
-  /** Whether the testing kit keeps the emails of this process, so that its sender doesn't matter to others. */
+  /** Whether the process runs tests with the testing kit. It is then no production, and reports no sender. */
   inTests = false;
   /** Whether a report of this process is stored. */
   private hasReported = false;
@@ -147,6 +147,10 @@ export class ProcessReports implements BeforeApplicationShutdown {
     // This comes first, so that a newcomer is refused before anything is written.
     queue.start.checks.unshift(() => database.read((run) => this.peers.compare(run, this.workload(), 'start')));
     queue.start.beforeWork = () => this.reportStart();
+  }
+
+  private get isProduction(): boolean {
+    return this.hasProductionEnv && !this.inTests;
   }
 
   /** Time since the start of this process, in ms. */
