@@ -99,6 +99,15 @@ it.each([
   expect(stderr).not.toMatch(/shop|s3#/);
 });
 
+it('prints no part of a password that is not encoded', async () => {
+  const { host } = new URL(database.url);
+  const { code, stdout, stderr } = await run(['doctor'], {
+    DATABASE_URL: `postgres://ada:Qx7@${host}/Zk9w@${host}/shop`,
+  });
+  expect([code, stdout + stderr]).toEqual([1, expect.stringMatching(/DATABASE_URL .*password.*%40/)]);
+  expect(stdout + stderr).not.toMatch(/Qx7|Zk9w/);
+});
+
 it('names all ways to give a database if none is given', async () => {
   expect((await run(['list'])).stderr).toMatch(/^nest-deliveries: DATABASE_URL is not set\..*--url.*PGHOST.*\n$/);
 });

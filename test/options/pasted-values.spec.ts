@@ -90,6 +90,24 @@ describe('the URL of the database', () => {
     expect(() => read({ connection })).toThrow(cause);
     expect(() => read({ connection })).not.toThrow('secret');
   });
+
+  it.each(['Qx7@Zk9w/x', 'Qx7@Zk9w?x', 'Qx7@Zk9w?x=y', 'Qx7@Zk9w/a?b=c', '5190/Zk9w', '/Zk9w', '5190?Zk9w'])(
+    'advises to encode the password %s, of which a part would be the host or port',
+    (password) => {
+      const connectionString = url.replace('secret', password);
+      for (const connection of [connectionString, { connectionString }]) {
+        expect(() => read({ connection })).toThrow(/password.*%40/);
+        expect(() => read({ connection })).not.toThrow(/Qx7|Zk9w|5190/);
+      }
+      const encoded = url.replace('secret', encodeURIComponent(password));
+      expect(new Client(read({ connection: encoded }).connection).password).toBe(password);
+    },
+  );
+
+  it.each(['user=ada@server', 'password=a@b', 'sslmode=disable&options=-c%20a.b=c@d', 'host=/run/a@b'])(
+    'accepts an @ in the parameter %s',
+    (query) => expect(read({ connection: `${url}?${query}` }).connection?.connectionString).toBe(`${url}?${query}`),
+  );
 });
 
 describe('keys', () => {

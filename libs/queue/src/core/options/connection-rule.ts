@@ -59,10 +59,23 @@ const urlMistakes: readonly (readonly [pattern: RegExp, problem: string, advice:
   [postgresSchemePattern, 'has an invalid host or port', urlFormatAdvice],
 ];
 
+/** Matches a parameter of a database URL whose value may contain an `@`, such as a user's email address. */
+const freeTextParameterPattern = /(?<=[?&])(?:user|password|host|options|\w*application_name|ssl\w+)=[^&]*/g;
+
+/** Whether a part of the password may have been taken for the host or the port, which errors and logs name. */
+const hasAtSignAfterHost = (url: string): boolean =>
+  /^\w+:\/\/[^/?]*[/?].*@/s.test(url.replaceAll(freeTextParameterPattern, ''));
+
 /** Cleans up a pasted database URL, and throws an options error for a known mistake. Any other text is returned. */
 function cleanDatabaseUrl(given: string, at: SecretOptionPath): string {
   // The consoles of hosting providers offer the URL as a command, or as a line for `.env`.
   const url = cleanServerUrl(trimAndUnquote(given).replace(/^(psql\s+|[A-Z_]+=)/, ''));
+  if (postgresSchemePattern.test(url) && hasAtSignAfterHost(url)) {
+    return at.refuseSecret(
+      'has an @ after its host, so its password may contain a character that ends the host',
+      'Encode the password: @ is %40, / is %2F, ? is %3F, and # is %23',
+    );
+  }
   // `pg` accepts a user without a host, for sockets.
   if (postgresSchemePattern.test(url) && URL.canParse(url.replace('@/', '@host/'))) return url;
   const mistake = urlMistakes.find(([pattern]) => pattern.test(url));
