@@ -1,6 +1,7 @@
 /* oxlint-disable jest/expect-expect -- `expectWorking` has the assertions */
 import 'reflect-metadata';
-import { copyFileSync, rmSync } from 'node:fs';
+import { X509Certificate } from 'node:crypto';
+import { copyFileSync, rmSync, writeFileSync } from 'node:fs';
 import { ScheduleModule } from '@nestjs/schedule';
 import type { TestingModule } from '@nestjs/testing';
 import { TypeOrmModule } from '@nestjs/typeorm';
@@ -191,6 +192,41 @@ describe('sslrootcert=system', () => {
     const elsewhere = { connectionString: connection.connectionString.replace('localhost', '127.0.0.1'), ssl };
     await expect(expectWorking({ connection: elsewhere })).rejects.toThrow(/another host name/);
     expect(log.join()).not.toContain('ENOENT');
+  });
+});
+
+describe('a file that is not PEM', () => {
+  const notPem = /is not in the PEM format/;
+  const fileWith = (content: string | Buffer): string => {
+    writeFileSync(`${server.caFile}.other`, content);
+    return `${server.caFile}.other`;
+  };
+  const withAuthority = (content: string | Buffer) => server.fullUrl.replace(server.caFile, fileWith(content));
+  const besideUrl = (ssl: object) => ({ connectionString: withPassword, ssl });
+
+  test.each<[string, () => DeliveriesOptions['connection']]>([
+    ['sslrootcert in DER', () => withAuthority(new X509Certificate(server.ca).raw)],
+    ['sslrootcert with a web page', () => withAuthority('<html>Sign in</html>')],
+    ['sslcert', () => `${server.fullUrl}&sslcert=${fileWith('text')}`],
+    ['sslkey', () => `${server.fullUrl}&sslkey=${fileWith('text')}`],
+    ['a path in ssl.ca', () => besideUrl({ ca: server.caFile })],
+    ['ssl.ca without its line breaks', () => besideUrl({ ca: [server.ca.replaceAll('\n', '\\n')] })],
+  ])('is named as the cause: %s', async (_what, connection) => {
+    await expect(expectWorking({ connection: connection() })).rejects.toThrow(notPem);
+  });
+
+  test('is named by doctor', async () => {
+    const doctor = await runCommand(['doctor'], withAuthority('text'));
+    expect(doctor).toMatchObject({ code: 1, stdout: expect.stringMatching(notPem) });
+    expect(doctor.stdout).not.toContain('unknown authority');
+  });
+
+  test('is not blamed for a wrong password', async () => {
+    const connection = {
+      connectionString: server.url.replace('@', ':wrong@'),
+      ssl: { ca: 'text', rejectUnauthorized: false },
+    };
+    await expect(expectWorking({ connection })).rejects.toThrow(/password authentication failed[^.]*$/);
   });
 });
 

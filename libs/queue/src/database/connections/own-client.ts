@@ -3,7 +3,7 @@ import { propertyOf } from '../../core/thrown/thrown';
 import { withoutNewTraces } from '../../core/process/tracing';
 import { noteFailedConnect } from './connection-refusals';
 import { notingErrors } from './missing-password';
-import { noteUnusableOptions } from './tls-errors';
+import { noteUnusableCertificates, noteUnusableOptions } from './tls-errors';
 
 /** The clients whose options `pg` has refused, each with the error. */
 const optionErrors = new WeakMap<OwnClient, unknown>();
@@ -39,6 +39,7 @@ export class OwnClient extends Client {
     }
     const done = (error: unknown): void => {
       noteFailedConnect(error, this.password);
+      noteUnusableCertificates(error, this.ssl);
       callback(error, error ? undefined : this);
     };
     try {

@@ -28,6 +28,11 @@ export const tlsProblems = {
     problem: 'A certificate or key file of the connection to PostgreSQL cannot be read.',
     action: 'Correct the path in sslrootcert, sslcert or sslkey, or the permissions of the file.',
   },
+  notPem: {
+    problem: 'A certificate or key of the connection to PostgreSQL is not in the PEM format.',
+    action:
+      'The files of sslrootcert, sslcert and sslkey, and the texts in ssl, must have a line that starts with -----BEGIN. Convert a binary certificate with openssl x509 -inform der.',
+  },
 } as const satisfies Record<string, Obstacle>;
 
 /** The errors with which `pg` has failed to read a file that a URL names. */
@@ -38,9 +43,30 @@ export function noteUnusableOptions(error: unknown): void {
   if (propertyOf(error, 'syscall') !== undefined) fileErrors.add(error as Error);
 }
 
+/** The errors of connections that have failed because of a certificate or key that is not PEM. */
+const formatErrors = new WeakSet<Error>();
+
+/** Whether the value of `ca`, `cert` or `key` is given, but not PEM. */
+const isNotPem = (value: unknown): boolean =>
+  (typeof value === 'string' || Buffer.isBuffer(value)) &&
+  value.length > 0 &&
+  !/-----BEGIN [^\n\\]+-----\s*\n/.test(String(value));
+
+/**
+ * Remembers the error of a connection if its own certificate or key has caused it. Node.js ignores an authority that is
+ * not PEM, so the error would blame the server.
+ */
+export function noteUnusableCertificates(error: unknown, ssl: unknown): void {
+  const isOfOpenSsl = String(propertyOf(error, 'code')).startsWith('ERR_OSSL_');
+  if (!isOfOpenSsl && tlsProblemOf(error) !== tlsProblems.untrusted) return;
+  const names = isOfOpenSsl ? ['cert', 'key'] : ['ca'];
+  if (names.flatMap((name) => propertyOf(ssl, name)).some(isNotPem)) formatErrors.add(error as Error);
+}
+
 /** Returns the entry of {@link tlsProblems} that explains a connection error, or undefined if TLS is not the cause. */
 export function tlsProblemOf(error: unknown): Obstacle | undefined {
   if (fileErrors.has(error as Error)) return tlsProblems.unreadableFile;
+  if (formatErrors.has(error as Error)) return tlsProblems.notPem;
   const code = String(propertyOf(error, 'code'));
   const message = String(propertyOf(error, 'message'));
   if (/SELF_SIGNED_CERT|^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)/.test(code)) return tlsProblems.untrusted;
