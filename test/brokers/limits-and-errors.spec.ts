@@ -31,7 +31,12 @@ async function expectCallAfter(ms: number, mock: jest.Mock): Promise<void> {
 }
 
 const consume = (broker: Broker, take: MessageSink['take']) =>
-  messageSourceOf(broker)!({ signal: new AbortController().signal, connected: () => undefined, take });
+  messageSourceOf(broker)!({
+    signal: new AbortController().signal,
+    connected: () => undefined,
+    canStore: async () => true,
+    take,
+  });
 
 it('checks a silent broker after half the attempt, pauses 10 s later, and then checks each second', async () => {
   const check = jest.fn(never);
@@ -125,7 +130,8 @@ describe('RabbitMQ', () => {
   const broker = (query = '') => rabbitMq({ url: `amqps://127.0.0.1${query}`, queue: 'orders' });
 
   beforeEach(() => {
-    const methods = { publish, prefetch, consume: subscribe, checkQueue: async () => ({ consumerCount: 0 }) };
+    const checkQueue = async () => ({ consumerCount: subscribe.mock.calls.length });
+    const methods = { publish, prefetch, consume: subscribe, checkQueue };
     const open = async () => Object.assign(new EventEmitter(), methods);
     jest
       .mocked(amqplib.connect)

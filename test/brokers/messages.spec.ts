@@ -16,7 +16,7 @@ it.each(['{"pattern":"dots","data":1,"size":2}', '{"pattern":"dots","size":2}', 
 );
 
 it.each([
-  [{ type: 'paid' }, { kind: 'paid' }],
+  [{ type: 'paid' }, { kind: 'paid', routingKey: 'key' }],
   [{ type: '', headers: { 'ordering-key': '', Envelope: 'a', none: null } }, {}],
   [{ headers: { 'ordering-key': '100%' } }, { orderingKey: '100%' }],
   [{ headers: { list: [1], bytes: Buffer.from('a'), big: 1n } }, { headers: { list: '[1]', bytes: 'a', big: '1' } }],

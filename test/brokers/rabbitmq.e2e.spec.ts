@@ -15,7 +15,7 @@ import { testEveryBroker } from './support/every-broker';
 import { numbered } from './support/publisher';
 import { BrokerFixture } from './support/fixture';
 import { rabbitMqProgram, type RabbitMqServer, startLimit, startRabbitMq } from '../support/servers/brokers';
-import { longOnly } from '../support/long-run';
+import { longOnly, longTest } from '../support/long-run';
 
 (isMissing('rabbitmq-server', rabbitMqProgram, 'the tests with RabbitMQ') ? describe.skip : describe)(
   'RabbitMQ',
@@ -94,6 +94,153 @@ import { longOnly } from '../support/long-run';
       );
       await startConsumer(fixture, { from: rabbitMq({ url: server.url, queue: 'rates' }) }, [rates]);
       expect(await until('it is handled', () => bodies[0], 60_000)).toBe('{"rate": NaN}');
+    });
+
+    test('keeps large integers in an envelope, and follows the content type', async () => {
+      const envelope = Buffer.from('{"pattern":"order.placed","data":{"id":700000000000000101}}');
+      await withAmqp(server, async (channel) => {
+        await channel.assertQueue('bodies');
+        channel.sendToQueue('bodies', envelope);
+        channel.sendToQueue('bodies', envelope, { type: 'order.placed', headers: { envelope: 'nest' } });
+        channel.sendToQueue('bodies', Buffer.from('"Zoë"', 'latin1'), {
+          contentType: 'application/json; charset=latin1',
+        });
+        await channel.waitForConfirms();
+      });
+      const consumer = await startConsumer(fixture, { from: rabbitMq({ url: server.url, queue: 'bodies' }) });
+      expect(await consumer.payloads(3)).toEqual([{ id: '700000000000000101' }, { id: '700000000000000101' }, 'Zoë']);
+    });
+
+    test('selects a message by its type or its routing key, and runs each handler once', async () => {
+      const type = 'Shop.OrderPlaced, Shop';
+      const kinds = {
+        key: ['orders.placed'],
+        wildcard: ['orders.*'],
+        type: [type],
+        both: ['orders.placed', type],
+        queue: ['orders.typed'],
+        other: ['orders.paid'],
+      };
+      const seen: string[] = [];
+      const handlers = Object.entries(kinds).map(([name, list]) => {
+        const selections = list.map((kind) => received<string>('orders', kind));
+        return handlerOf(selections, { name }, (via, { message }) => seen.push(`${via} ${name} ${message!.kind}`));
+      });
+      await withAmqp(server, async (channel) => {
+        await channel.assertQueue('orders.typed');
+        await channel.bindQueue('orders.typed', 'amq.direct', 'orders.placed');
+        channel.publish('amq.direct', 'orders.placed', Buffer.from('"exchange"'), { type });
+        channel.sendToQueue('orders.typed', Buffer.from('"direct"'), { type: 'stock.changed' });
+        channel.sendToQueue('orders.typed', Buffer.from('"last"'), { type: 'orders.paid' });
+        await channel.waitForConfirms();
+      });
+      await startConsumer(fixture, { from: rabbitMq({ url: server.url, queue: 'orders.typed' }) }, handlers);
+      await until('the last is handled', () => seen.includes('last other orders.paid'), 60_000);
+      await fixture.ended();
+      expect(seen.filter((line) => !line.startsWith('last')).toSorted()).toEqual([
+        'direct queue orders.typed',
+        `exchange both ${type}`,
+        'exchange key orders.placed',
+        `exchange type ${type}`,
+        'exchange wildcard orders.placed',
+      ]);
+    });
+
+    test.each<[string, object, number]>([
+      ['empty', {}, 0],
+      ['filled', {}, 2],
+      ['aged', { 'x-max-age': '1D' }, 1],
+      ['limited', { 'x-max-length-bytes': 10_000_000 }, 0],
+    ])('refuses a queue of the type stream: %s', async (name, settings, count) => {
+      const queue = `stream-${name}`;
+      await withAmqp(server, async (channel) => {
+        await channel.assertQueue(queue, { arguments: { 'x-queue-type': 'stream', ...settings } });
+        for (let n = 0; n < count; n += 1) channel.sendToQueue(queue, Buffer.from('{}'));
+        await channel.waitForConfirms();
+      });
+      // This user may only read.
+      const url = server.url.replace('app:', 'reader:');
+      const consumer = await startConsumer(fixture, { from: rabbitMq({ url, queue }) });
+      await until('it is refused', () => consumer.problems().length);
+      expect(consumer.problems()).toEqual([expect.stringContaining(`has the queue "${queue}" as a stream`)]);
+    });
+
+    describe('a quorum queue with a delivery limit', () => {
+      const rename = (from: string, to: string) =>
+        fixture.database.query(`ALTER TABLE deliveries.${from} RENAME TO ${to}`);
+      const isRefused = (lines: string[]) => lines.some((line) => line.includes('could not be verified or stored now'));
+
+      /** Starts a consumer, and makes it hold the message 2 while the inbox can't store it. */
+      async function holdMessage(queue: string) {
+        const lines = watchLog(fixture);
+        await withAmqp(server, async (channel) => {
+          await channel.assertQueue(queue, { arguments: { 'x-queue-type': 'quorum', 'x-delivery-limit': 1 } });
+          await channel.bindQueue(queue, 'amq.topic', `${queue}.*`);
+        });
+        const send = (n: number) => rabbitBus.send(server, [{ destination: `${queue}.x`, id: queue + n, payload: n }]);
+        const proxy = await fixture.proxy(server);
+        const consume = () => startConsumer(fixture, { from: rabbitBus.source(proxy.url, queue) });
+        const consumer = await consume();
+        await send(1);
+        await consumer.payloads(1);
+        await fixture.ended();
+        await rename('webhook_receipts', 'away');
+        let renamedBack: Promise<unknown> | undefined;
+        const endOutage = () => (renamedBack ??= rename('away', 'webhook_receipts'));
+        fixture.onCleanup(endOutage);
+        await send(2);
+        await until('it holds the message', () => isRefused(lines));
+        return { consumer, consume, proxy, lines, endOutage };
+      }
+
+      /** Waits until a consumer has taken the message again, or has left it in the queue. */
+      const hasDecided = ({ problems }: { problems: () => string[] }, queue: string) =>
+        until('it has decided', async () => {
+          const { consumerCount } = await withAmqp(server, (channel) => channel.checkQueue(queue));
+          return problems().join().includes("can't store") || (consumerCount > 0 && problems().length === 0);
+        });
+
+      test('keeps the message through restarts during an outage of the database', async () => {
+        const { consumer, consume, endOutage } = await holdMessage('restarts');
+        await consumer.app.close();
+        for (let restart = 0; restart < 2; restart += 1) {
+          const next = await consume();
+          await hasDecided(next, 'restarts');
+          await next.app.close();
+        }
+        await until('it is in the queue', () => rabbitBus.left(server, 'restarts'));
+        await endOutage();
+        expect(await (await consume()).payloads(1)).toEqual([2]);
+      });
+
+      test('keeps the message through lost connections during an outage of the database', async () => {
+        const { consumer, proxy, endOutage } = await holdMessage('cuts');
+        for (let cut = 0; cut < 2; cut += 1) {
+          proxy.cut();
+          await consumer.reports('is unreachable');
+          await hasDecided(consumer, 'cuts');
+        }
+        await until('it is in the queue', () => rabbitBus.left(server, 'cuts'));
+        await endOutage();
+        expect(await consumer.payloads(2)).toEqual([1, 2]);
+        expect(consumer.problems()).toEqual([]);
+      });
+
+      longTest('keeps the message after the consumer timeout, and does not call the broker unreachable', async () => {
+        const setTimeouts = (timeoutMs: number, tickMs: number) =>
+          server.control(
+            'eval',
+            `application:set_env([{rabbit, [{consumer_timeout, ${timeoutMs}}, {channel_tick_interval, ${tickMs}}]}]).`,
+          );
+        await setTimeouts(2_000, 200);
+        fixture.onCleanup(() => setTimeouts(1_800_000, 60_000));
+        const { consumer, lines, endOutage } = await holdMessage('timeouts');
+        await until('the broker has taken it back', () => lines.some((line) => line.includes('are not received')));
+        expect(lines.join()).not.toContain('unreachable');
+        await consumer.reports("can't store");
+        await endOutage();
+        expect(await consumer.payloads(2)).toEqual([1, 2]);
+      });
     });
 
     test('publishes to the single queue of a Nest microservice', async () => {

@@ -104,5 +104,12 @@ export interface InboxSelection {
   readonly sender: string;
   /** The kind of message, or undefined for all of the sender's messages. */
   readonly kind: string | undefined;
-  readonly parse: (body: Buffer) => unknown;
+  readonly parse: (body: Buffer, format?: BodyFormat) => unknown;
+}
+
+/** What the content type of an inbox message says about its body. */
+export interface BodyFormat {
+  readonly isForm: boolean;
+  /** A name that `TextDecoder` knows. */
+  readonly charset: string;
 }

@@ -4,6 +4,7 @@ export {
   deliveryEvent,
   type EventOrList,
   type Handled,
+  type BodyFormat,
   type InboxSelection,
   type PayloadOf,
   type PayloadOfAny,

@@ -102,6 +102,9 @@ export function testConsuming(bus: Bus, fixture: BrokerFixture, server: () => Se
     test('acknowledges only after the commit, and keeps the order while PostgreSQL fails', async () => {
       await bus.declare(server(), 'held');
       const consumer = await consume('held');
+      await send('held', 0);
+      await consumer.payloads(1);
+      await fixture.ended();
       const unlock = await lockInbox();
       await send('held', 1, 2, 3);
       await isStoring();

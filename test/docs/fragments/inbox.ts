@@ -72,7 +72,7 @@ export const twilio: WebhookVerifierOptions = {
   },
 };
 
-export const twilioMessages = received('twilio', 'received', { parse: (body) => parse(body.toString()) });
+export const twilioMessages = received<Record<string, string>>('twilio', 'received');
 
 export async function store(inbox: WebhookInbox, event: object): Promise<void> {
   await inbox.store({ source: 'stripe', id: 'evt_1', body: Buffer.from(JSON.stringify(event)) });

@@ -10,8 +10,14 @@ import { findProgram } from '../find-program';
 import { until } from '../until';
 import { freePorts, freePort } from '../free-ports';
 
-/** Debian's /usr/sbin/rabbitmq-server is a wrapper that only root and the user rabbitmq may run. */
-export const rabbitMqProgram = findProgram('/usr/lib/rabbitmq/bin/rabbitmq-server', 'rabbitmq-server');
+/**
+ * Debian's /usr/sbin/rabbitmq-server is a wrapper that only root and the user rabbitmq may run. To test another
+ * version, set `TEST_RABBITMQ` to its script, and put its Erlang first in `PATH`.
+ */
+export const rabbitMqProgram = findProgram(
+  process.env.TEST_RABBITMQ ?? '/usr/lib/rabbitmq/bin/rabbitmq-server',
+  'rabbitmq-server',
+);
 export const natsProgram = findProgram('nats-server');
 
 /** A broker on 127.0.0.1, with its data in a temporary folder. */

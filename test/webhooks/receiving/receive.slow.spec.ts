@@ -288,7 +288,7 @@ it('refuses every message whose body was discarded before the application got it
   expect(lines.join()).toContain('rawBody: true');
 });
 
-it('keeps receipts for 8 days or at least twice the tolerance, and then deletes them [HOOK-60]', async () => {
+it('keeps receipts for 35 days or at least twice the tolerance, and then deletes them [HOOK-60]', async () => {
   const module = await compile();
   await module.init();
   const [receipts, dataSource] = [module.get(WebhookReceipts), module.get(DataSource)];
@@ -303,8 +303,20 @@ it('keeps receipts for 8 days or at least twice the tolerance, and then deletes 
   )) as [{ kept: boolean }];
   expect(kept).toBe(true);
   const daysLeft = `SELECT ceil(date_part('epoch', forget_at - now()) / 86400) AS days FROM deliveries.webhook_receipts`;
-  expect(await database.query(`${daysLeft} WHERE message_id = 'a'`)).toEqual([{ days: 8 }]);
-  await database.query(`DELETE FROM deliveries.webhook_receipts WHERE source <> 'other'`);
+  expect(await database.query(`${daysLeft} WHERE message_id = 'a'`)).toEqual([{ days: 35 }]);
+  const isFirstAfterDays: Record<number, boolean> = {};
+  for (const days of [9, 20, 30, 34, 36]) {
+    const oldId = `after ${days}`;
+    await isFirst(oldId);
+    await database.query(
+      `UPDATE deliveries.webhook_receipts SET forget_at = forget_at - interval '${days} days' WHERE message_id = '${oldId}'`,
+    );
+    // Each new receipt deletes expired ones.
+    await isFirst(`beside ${days}`);
+    isFirstAfterDays[days] = await isFirst(oldId);
+  }
+  expect(isFirstAfterDays).toEqual({ 9: false, 20: false, 30: false, 34: false, 36: true });
+  await database.query(`DELETE FROM deliveries.webhook_receipts WHERE source <> 'other' OR message_id LIKE '% %'`);
   await database.query(`UPDATE deliveries.webhook_receipts SET forget_at = clock_timestamp() - interval '1 s'`);
   await isFirst('d');
   const left = await database.query(`SELECT message_id FROM deliveries.webhook_receipts WHERE source = 'other'`);

@@ -6,7 +6,12 @@ export interface ConsumedMessage {
   readonly id: string;
   /** The destination that the message was published to. Handlers select messages by it. */
   readonly kind: string;
+  /** The routing key of a RabbitMQ message whose property `type` is its kind. Handlers can select it by either. */
+  readonly routingKey?: string;
+  /** The queue to which such a message was sent without an exchange. Handlers can select it by exactly this name. */
+  readonly queue?: string;
   readonly body: Uint8Array;
+  readonly contentType?: string;
   readonly orderingKey?: string;
   /** The message's headers as text, without those that carry the id, the ordering key and the envelope. */
   readonly headers?: Readonly<Record<string, string>>;

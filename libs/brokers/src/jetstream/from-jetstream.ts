@@ -18,12 +18,14 @@ export interface JetStreamMessage {
 export function fromJetStream(source: string, { subject, data, headers, info }: JetStreamMessage): ConsumedMessage {
   const orderingKey = decodeOrderingKey(headers?.get(orderingKeyHeader));
   const headerEntries = headers?.keys?.().map((name) => [name, headers.get(name)] as const);
+  const contentType = headerEntries?.find(([name]) => name.toLowerCase() === 'content-type')?.[1];
   return {
     source,
     // The fallback includes the time, because a stream that is created again counts from 1.
     id: headers?.get('Nats-Msg-Id') || `${info.stream}:${info.streamSequence}:${info.timestampNanos}`,
     kind: subject,
     body: data,
+    ...(contentType && { contentType }),
     ...(orderingKey !== undefined && { orderingKey }),
     ...headersForHandlers(headerEntries ?? []),
   };

@@ -59,7 +59,8 @@ export async function consumeQueue(session: RabbitMqSession, queue: string, sink
 }
 
 /**
- * Waits until the queue has no consumer, and then subscribes to it.
+ * Waits until the queue has no consumer and the inbox can store, and then subscribes to it. A quorum queue deletes a
+ * message that was delivered too often, so no process takes one during an outage of the database.
  *
  * @returns the subscribed channel, or undefined if another process subscribed at the same time
  */
@@ -73,18 +74,35 @@ async function subscribe(
   const channel = await awaitReply(session.openPlainChannel());
   const countConsumers = async (): Promise<number> => (await awaitReply(channel.checkQueue(queue))).consumerCount;
   try {
-    while ((await countConsumers()) > 0) {
-      sink.connected(`The queue "${queue}" has another consumer. This process takes over when that one stops.`);
+    for (;;) {
+      if ((await countConsumers()) > 0) {
+        sink.connected(`The queue "${queue}" has another consumer. This process takes over when that one stops.`);
+      } else if ((await sink.canStore()) && (await countConsumers()) === 0) {
+        break;
+      }
       await sleep(standbyPollIntervalMs, undefined, { signal: sink.signal });
     }
     await awaitReply(channel.prefetch(1));
-    const cancelled = new NotConsumable(`has cancelled the consumer of "${queue}"`, 'Check that the queue exists.');
+    const cancelled = new NotConsumable(
+      `has cancelled the consumer of "${queue}"`,
+      'Check that the queue exists, and that the database accepts messages.',
+    );
     const arrive = (message: ConsumeMessage | null): void =>
       message ? events.arrived(message) : events.ended(cancelled);
     await awaitReply(channel.consume(queue, arrive, { exclusive }));
+    // Only the broker's own closing of the channel emits an error. It comes before `close`.
+    channel.once('error', (error) => events.ended(closedByBroker(queue, error)));
     channel.once('close', () => events.ended(new Error('The channel was closed.')));
+    const consumerCount = await countConsumers();
+    // AMQP doesn't tell the type of a queue, but only a stream counts no consumers.
+    if (consumerCount === 0) {
+      throw new NotConsumable(
+        `has the queue "${queue}" as a stream, which would skip what is published while no process runs`,
+        'Consume a classic or a quorum queue instead.',
+      );
+    }
     // Quorum queues ignore `exclusive`.
-    return (await countConsumers()) > 1 ? undefined : channel;
+    return consumerCount > 1 ? undefined : channel;
   } catch (error) {
     const code = amqpReplyCode(error);
     if (code === notFoundCode) {
@@ -96,6 +114,13 @@ async function subscribe(
     throw new NotConsumable(`refuses access to the queue "${queue}"`, 'Grant the user the permission to read it.');
   }
 }
+
+/** Explains why the broker has closed a consumer's channel. The usual cause is its `consumer_timeout`. */
+const closedByBroker = (queue: string, error: unknown): NotConsumable =>
+  new NotConsumable(
+    `has closed the channel of "${queue}" (${String(amqpReplyCode(error))}), as it does if a message isn't stored in time`,
+    'The message is back in the queue. Check the database, and the log of the broker.',
+  );
 
 /**
  * Converts a consumed message for the inbox. Unlike `fromRabbitMq`, it accepts what Nest's `ClientProxy` emits: an

@@ -1,3 +1,4 @@
+import { parse, stringify } from 'lossless-json';
 import { isObject } from '../../../options/src';
 
 /** The name of the message header that has the value `nest` if the body is wrapped for `@EventPattern`. */
@@ -10,10 +11,16 @@ export const wrapInEnvelope = (pattern: string, body: string): string =>
 /** Returns the `data` of a body that a header marks as Nest's envelope, as JSON. Returns undefined if it has none. */
 export function readEnvelopeData(content: Uint8Array): Uint8Array | undefined {
   try {
-    return Buffer.from(JSON.stringify((JSON.parse(Buffer.from(content).toString()) as { data?: unknown }).data));
+    return extractData(content);
   } catch {
     return undefined;
   }
+}
+
+/** Returns the `data` of an envelope as JSON, with all digits of its numbers. It throws if there is none. */
+function extractData(content: Uint8Array): Uint8Array {
+  const envelope = parse(Buffer.from(content).toString(), undefined, { onDuplicateKey: ({ newValue }) => newValue });
+  return Buffer.from(stringify((envelope as { data?: unknown }).data)!);
 }
 
 /**
@@ -24,10 +31,10 @@ export function detectEnvelope(content: Buffer): { kind: string; body: Uint8Arra
   // This check saves parsing all other bodies.
   if (!content.includes('"pattern"')) return undefined;
   try {
-    const { pattern, data = null, ...others } = JSON.parse(content.toString()) as Record<string, unknown>;
+    const { pattern, data, ...others } = JSON.parse(content.toString()) as Record<string, unknown>;
     if (pattern === undefined || Object.keys(others).length > 0) return undefined;
     const kind = typeof pattern === 'string' ? pattern : JSON.stringify(pattern, withSortedKeys);
-    return { kind, body: Buffer.from(JSON.stringify(data)) };
+    return { kind, body: data === undefined ? Buffer.from('null') : extractData(content) };
   } catch {
     // With the routing key as its kind, an envelope around invalid JSON would reach no handler, and be dropped.
     const [, kind, data] = /^\{\s*"pattern":\s*"([^"\\]+)",\s*"data":(.*)\}$/s.exec(content.toString().trim()) ?? [];

@@ -6,10 +6,11 @@ import { envelopeHeader, readEnvelopeData } from './envelope';
 /** The parts of amqplib's `ConsumeMessage` that `fromRabbitMq` reads. */
 export interface RabbitMqMessage {
   readonly content: Uint8Array;
-  readonly fields: { readonly routingKey: string };
+  readonly fields: { readonly routingKey: string; readonly exchange?: string };
   readonly properties: {
     readonly messageId?: unknown;
     readonly type?: unknown;
+    readonly contentType?: unknown;
     readonly headers?: Readonly<Record<string, unknown>> | undefined;
   };
 }
@@ -25,18 +26,22 @@ export function fromRabbitMq(source: string, consumed: RabbitMqMessage | { getMe
   const { content, fields, properties } = (
     'getMessage' in consumed ? consumed.getMessage() : consumed
   ) as RabbitMqMessage;
-  const { messageId: id, type, headers } = properties;
+  const { messageId: id, type, contentType, headers } = properties;
   if (typeof id !== 'string' || id === '') {
     throw new InvalidBrokerMessageError(
       'This message has no message_id, so its duplicates would not be recognized. Set the property where it is published.',
     );
   }
   const orderingKey = decodeOrderingKey(headers?.[orderingKeyHeader]);
+  const { routingKey, exchange } = fields;
+  const kind = typeof type === 'string' && type !== '' ? type : routingKey;
   return {
     source,
     id,
-    kind: typeof type === 'string' && type !== '' ? type : fields.routingKey,
+    kind,
+    ...(kind !== routingKey && (exchange === '' ? { queue: routingKey } : { routingKey })),
     body: (headers?.[envelopeHeader] === 'nest' && readEnvelopeData(content)) || content,
+    ...(typeof contentType === 'string' && { contentType }),
     ...(orderingKey !== undefined && { orderingKey }),
     ...headersForHandlers(Object.entries(headers ?? {})),
   };

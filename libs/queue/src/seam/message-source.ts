@@ -11,7 +11,10 @@ export const messageSourceOf = (broker: unknown): MessageSource | undefined =>
 export interface SourcedMessage {
   readonly id: string;
   readonly kind: string;
+  readonly routingKey?: string;
+  readonly queue?: string;
   readonly body: Uint8Array;
+  readonly contentType?: string;
   readonly orderingKey?: string;
   readonly headers?: Readonly<Record<string, string>>;
 }
@@ -35,6 +38,8 @@ export interface MessageSink {
    * @param news a line for the log, if there is something to say
    */
   connected(news?: string): void;
+  /** Whether the inbox can store a message now. If not, it has reported why. */
+  canStore(): Promise<boolean>;
   /**
    * Stores a message, and retries until that works. Acknowledge the message afterwards.
    *

@@ -206,7 +206,8 @@ it('fails a body that a handler can’t parse, without logging it', async () => 
   await inbox.store(order('1', { body: Buffer.from('<private/>') }));
   expect(await fixture.ended()).toMatchObject([{ status: 'failed', error: 'invalid_body' }, { status: 'succeeded' }]);
   expect(got).toEqual(['<private/>']);
-  expect(fixture.errors).toEqual([]);
+  expect(fixture.errors).toEqual([expect.stringContaining('the option parse')]);
+  expect(String(fixture.errors)).not.toContain('private');
 });
 
 it('keeps a body until no handler can need it, and its receipt for 35 days', async () => {

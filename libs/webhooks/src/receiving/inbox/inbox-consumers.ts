@@ -4,6 +4,7 @@ import { Inject, Injectable, type OnApplicationBootstrap, type OnModuleDestroy }
 import type { Obstacles } from '../../../../deliveries/src';
 import { DeliveriesLogger } from '../../../../options/src';
 import {
+  codeOf,
   Loop,
   type MessageSink,
   type MessageSource,
@@ -80,12 +81,28 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
         if (notice !== undefined && notice !== lastNotice) this.logger.log(notice);
         lastNotice = notice;
       },
+      canStore: () => this.canStore(sender.source),
       take: (...args) => this.storeOrSetAside(sender, ...args),
     };
     while (!signal.aborted) {
       const problem = await consume(sink);
       if (problem && !signal.aborted) this.reportProblem(sender.source, problem);
       await waitBeforeRetry(signal).catch(() => undefined);
+    }
+  }
+
+  /** Whether the inbox can store a message now. If not, it reports why the sender's messages wait. */
+  private async canStore(source: string): Promise<boolean> {
+    try {
+      await this.inbox.checkStorage();
+      return true;
+    } catch (error) {
+      if (this.stopping.signal.aborted) return false;
+      this.reportProblem(source, {
+        state: `the inbox can't store them in PostgreSQL (${codeOf(error)})`,
+        action: 'They wait in the broker. Check the database.',
+      });
+      return false;
     }
   }
 

@@ -7,12 +7,15 @@ import {
   type OpenedMessage,
   type Placement,
 } from '../../../../handlers/src';
+import { DeliveriesLogger } from '../../../../options/src';
 import type { QueueSeam } from '../../../../queue/src';
 import { displayableKind } from '../verify/sender-log';
 import { SealBrokenError, type WebhookKeyring } from '../../core/seal/keyring';
 import type { CheckedMessage } from './inbox-message';
 import { selectMessageSql, headersEncryptionContext, bodyEncryptionContext, type SealedRow } from './inbox.sql';
 import { tryParseBody, type ParsedBody, findSelection, type SelectionMatch, selectsKind } from './select-message';
+
+const logger = new DeliveriesLogger('Webhooks');
 
 /** A source of a handler that selects inbox messages: one `received(…)`. */
 type InboxSource = Handler['sources'][number] & { readonly messages: InboxSelection };
@@ -36,6 +39,7 @@ interface InboxReference {
   readonly unreadField?: CheckedMessage['unreadField'];
   /** The kind in the matching `received(…)`. It is set if the message's kind is unsafe to show. */
   readonly selectedBy?: string | undefined;
+  readonly format?: CheckedMessage['format'];
 }
 
 /**
@@ -48,7 +52,7 @@ export function createHandlerDrafts(
   message: CheckedMessage,
   stored: string,
 ): DeliveryDraft[] {
-  const { id, unreadField } = message;
+  const { id, unreadField, format } = message;
   return handlers.flatMap((handler) => {
     const sources = handler.sources.filter(
       (source): source is InboxSource => source.messages?.sender === message.source,
@@ -64,12 +68,13 @@ export function createHandlerDrafts(
       stored,
       id,
       kind,
+      ...(format && { format }),
       ...(kind !== selected.kind && { selectedBy: selected.selection.kind }),
     };
     // This delivery gets no ordering key, because a message that may be for another handler must not block this one.
     if (selected.isUncertain) return [handlerDraft(handler, source, { ...reference, unreadField }, {})];
     // The message is stored even if a handler's function can't read it. Its delivery then fails, visibly to operators.
-    const { error, ...placement } = computePlacement(handler, () => tryParseBody(source.messages, message.body));
+    const { error, ...placement } = computePlacement(handler, () => tryParseBody(source.messages, message));
     // A handler that orders or delays its deliveries ignores the broker's key, which a scheduled delivery would block.
     const hasOwnOrder = handler.orderingKey ?? handler.latestOnly ?? handler.notBefore ?? handler.delay;
     const key = hasOwnOrder ? placement.key : message.orderingKey;
@@ -112,10 +117,10 @@ function computePlacement(
 /** Finds the selection of a handler that applies to a stored message, when its delivery is attempted. */
 function selectStoredMessage(
   selections: readonly InboxSelection[],
-  { kind, unreadField, selectedBy }: InboxReference,
+  { kind, unreadField, selectedBy, format }: InboxReference,
   body: Buffer,
 ): SelectionMatch | undefined {
-  if (unreadField) return findSelection(selections, { kind, kinds: [], unreadField, body });
+  if (unreadField) return findSelection(selections, { kind, kinds: [], unreadField, body, format });
   const named = selectedBy === undefined ? undefined : selections.find((candidate) => candidate.kind === selectedBy);
   const findByKind = (candidateKind: string | undefined): InboxSelection | undefined =>
     selections.find((candidate) => selectsKind(candidate, candidateKind));
@@ -135,7 +140,7 @@ export async function openInboxMessage(
   selections: readonly InboxSelection[],
   handler: Handler,
 ): Promise<OpenedMessage | Outcome> {
-  const { stored, id, isUnkeyed } = delivery.payload as InboxReference;
+  const { stored, id, isUnkeyed, format } = delivery.payload as InboxReference;
   const [row] = await seam.queryForSend<SealedRow>('webhooks_inbox_message', selectMessageSql(seam.schema), [stored]);
   if (!row) return failed('message_missing');
   try {
@@ -144,8 +149,14 @@ export async function openInboxMessage(
     const body = open(bodyEncryptionContext, row.body);
     const selected = selectStoredMessage(selections, delivery.payload as InboxReference, body);
     if (!selected) return skipped('other_kind');
-    const parsed = !selected.isUncertain && tryParseBody(selected.selection, body);
-    if (!parsed) return failed('invalid_body');
+    const parsed = !selected.isUncertain && tryParseBody(selected.selection, { body, format });
+    if (!parsed) {
+      logger.error(
+        `${handler.place} can't read a message from "${row.source}". By default, the body must be JSON or a form, in UTF-8 or the ` +
+          `charset of its content type. For other bodies, set or correct the option parse of received(…), and retry the delivery ${delivery.id}.`,
+      );
+      return failed('invalid_body');
+    }
     // The functions are called again, so that a retry succeeds once the faulty one is corrected.
     const invalid = isUnkeyed && computePlacement(handler, () => parsed).error;
     if (invalid) return failed(invalid);

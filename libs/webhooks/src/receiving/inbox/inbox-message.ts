@@ -1,8 +1,10 @@
+import type { BodyFormat } from '../../../../handlers/src';
 import { isObject } from '../../../../options/src';
 import { storableText } from '../../../../queue/src';
 import { WebhookInboxError } from '../../core/errors';
 import { gitHubJson } from '../verify/vendor-signatures';
 import { isJson, jsonTextFields } from '../../core/sign/values';
+import { bodyFormatOf } from './parse-body';
 
 /** What the inbox stores: a verified webhook (`ReceivedMessage`), or a message from a broker. */
 export interface InboxMessage {
@@ -12,7 +14,13 @@ export interface InboxMessage {
   readonly id: string;
   /** The kind by which handlers select the message. Default: the field `type` of a JSON body. */
   readonly kind?: string | undefined;
+  /** The routing key of a message that has another kind. Handlers can select the message by either. */
+  readonly routingKey?: string | undefined;
+  /** The queue to which such a message was sent directly. Handlers can select the message by exactly this name. */
+  readonly queue?: string | undefined;
   readonly body: Uint8Array;
+  /** The media type of the body, with its charset. Default: JSON in UTF-8. */
+  readonly contentType?: string | undefined;
   /**
    * Each handler gets messages with the same key in the order in which they were stored. A handler's own `orderingKey`
    * replaces it.
@@ -25,6 +33,8 @@ export interface InboxMessage {
 /** An inbox message that has been validated, with its kind resolved. */
 export interface CheckedMessage extends InboxMessage {
   readonly body: Buffer;
+  /** Undefined for JSON in UTF-8. */
+  readonly format: BodyFormat | undefined;
   /** The kinds by which handlers can select it. */
   readonly kinds: readonly string[];
   /** The body field that should hold the kind or its action. It is set only if the body is not valid JSON. */
@@ -38,7 +48,7 @@ export interface CheckedMessage extends InboxMessage {
  * @throws WebhookInboxError if the message is invalid
  */
 export function checkMessage(message: InboxMessage, limit: number): CheckedMessage {
-  const { source, id, orderingKey, scheme } = message as InboxMessage & { readonly scheme?: string };
+  const { source, id, orderingKey, routingKey, queue, scheme } = message as InboxMessage & { readonly scheme?: string };
   const refuse = (field: string, rule: string): never => {
     throw new WebhookInboxError(source, `its ${field} ${rule}`, false);
   };
@@ -47,7 +57,7 @@ export function checkMessage(message: InboxMessage, limit: number): CheckedMessa
   if (!ArrayBuffer.isView(message.body)) refuse('body', 'must be a Buffer or a Uint8Array');
   const size = message.body.byteLength;
   if (size > limit) refuse('body', `has ${size} bytes, and the limit is ${limit}`);
-  for (const field of ['kind', 'orderingKey'] as const) {
+  for (const field of ['kind', 'routingKey', 'queue', 'contentType', 'orderingKey'] as const) {
     if (typeof (message[field] ?? '') !== 'string') refuse(field, 'must be text');
   }
   const isGitHub = scheme === 'github';
@@ -56,7 +66,9 @@ export function checkMessage(message: InboxMessage, limit: number): CheckedMessa
   const kinds = selectableKinds(kind, isGitHub);
   const missingField = missingKindField(kind, isGitHub);
   const unreadField = missingField && body.length > 0 && !isJson(body) ? missingField : undefined;
-  return { source, id, kind, kinds, unreadField, body, orderingKey, headers: textHeaders(message.headers) };
+  const format = isGitHub ? undefined : bodyFormatOf(message.contentType);
+  const headers = textHeaders(message.headers);
+  return { source, id, kind, kinds, routingKey, queue, unreadField, body, format, orderingKey, headers };
 }
 
 /** Returns the kinds by which handlers can select a message. GitHub's `issues.opened` also counts as `issues`. */

@@ -21,6 +21,11 @@ stored AS (
 export const storeMessageStatement = (schema: string): GuardedStatement =>
   new GuardedStatement(storeMessageSql.text(schema), { rows: 'SELECT message_id FROM accepted' });
 
+/** Inserts no row, but fails as storing would: on a read-only server, or if a table is locked or out of reach. */
+export const checkStorageSql = (schema: string): string => `
+WITH receipt AS (INSERT INTO ${schema}.webhook_receipts (source) SELECT '' WHERE false)
+INSERT INTO ${schema}.webhook_inbox (source) SELECT '' WHERE false`;
+
 /** A stored inbox message as {@link selectMessageSql} returns it, with its encrypted body and headers in base64. */
 export interface SealedRow {
   readonly source: string;

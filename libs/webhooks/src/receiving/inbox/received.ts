@@ -2,21 +2,21 @@ import type { Handled } from '../../../../deliveries/src';
 import type { InboxSelection } from '../../../../handlers/src';
 import { like, OptionPath } from '../../../../options/src';
 import { WebhookConfigurationError } from '../../core/errors';
+import { parseBody } from './parse-body';
 
 /** Options of `received(…)`. */
 export interface ReceivedOptions<Payload> {
   /**
    * Turns the body into the handler's payload. If it throws, the delivery fails with `invalid_body`. Default: parses
-   * JSON.
+   * JSON or a form, in the charset of the content type.
    */
   readonly parse?: (body: Buffer) => Payload;
 }
 
 const isFunction = (value: unknown): boolean => typeof value === 'function';
 const receivedOptionRules = {
-  parse: like<InboxSelection['parse']>(isFunction, 'must be a function', 'Leave it out for JSON'),
+  parse: like<(body: Buffer) => unknown>(isFunction, 'must be a function', 'Leave it out for JSON'),
 };
-const parseJson = (body: Buffer): unknown => JSON.parse(new TextDecoder().decode(body));
 
 /**
  * Selects messages of the inbox for `@DeliveryHandler`.
@@ -41,10 +41,8 @@ export function received<Payload = unknown>(
   if (/[^.]\*$/.test(kind ?? '')) {
     optionPath.at('kind').refuse(kind, 'must have * as a whole word between dots', "Write, for example, 'invoice.*'");
   }
-  const selection: InboxSelection = {
-    sender: source,
-    kind,
-    parse: optionPath.read(receivedOptionRules, given).parse ?? parseJson,
-  };
+  const { parse } = optionPath.read(receivedOptionRules, given);
+  // The application's parser gets only the body, because it may have a second parameter of its own.
+  const selection: InboxSelection = { sender: source, kind, parse: parse ? (body) => parse(body) : parseBody };
   return selection as Handled<Payload>;
 }

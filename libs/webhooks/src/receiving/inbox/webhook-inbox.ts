@@ -9,10 +9,9 @@ import {
   type OwnDatabase,
   QueueSeam,
 } from '../../../../queue/src';
-import { dayMs } from '../../../../utils/src';
 import { WebhookConfigurationError, WebhookInboxError } from '../../core/errors';
 import { WebhookReceivers } from '../verify/webhook-receivers';
-import { receiptValues } from '../verify/receipts.sql';
+import { receiptRetentionMs, receiptValues } from '../verify/receipts.sql';
 import type { WebhookKeyring } from '../../core/seal/keyring';
 import { createHandlerDrafts, openInboxMessage, readInboxBody } from './inbox-handlers';
 import { type CheckedMessage, checkMessage, type InboxMessage } from './inbox-message';
@@ -20,6 +19,7 @@ import {
   headersEncryptionContext,
   inboxCleanUp,
   bodyEncryptionContext,
+  checkStorageSql,
   storeMessageSql,
   storeMessageStatement,
 } from './inbox.sql';
@@ -54,8 +54,6 @@ export class InboxParts {
   }
 }
 
-/** How long the inbox keeps a receipt to detect duplicates. Stripe's events can be resent by hand for 30 days. */
-const receiptRetentionMs = 35 * dayMs;
 /** The timeout of each statement that stores a message. Senders wait 10 to 30 s for a response. */
 const statementTimeoutMs = 5_000;
 /** The size of the inbox's connection pool. */
@@ -130,6 +128,15 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
       log.record(source, isInvalid ? 'invalid' : 'unavailable', { cause: hasSafeMessage ? error.message : undefined });
       throw error;
     }
+  }
+
+  /**
+   * Rejects unless PostgreSQL would accept a message now. It stores nothing.
+   *
+   * @internal
+   */
+  async checkStorage(): Promise<void> {
+    await this.pool().transaction((run) => run(checkStorageSql(this.parts.seam.schema)), statementTimeoutMs);
   }
 
   /** Returns the inbox's connection pool, which is opened on first use. */

@@ -1,5 +1,9 @@
 import { isOpen, NamedSql } from '../../../../queue/src';
+import { dayMs } from '../../../../utils/src';
 import { equivalentIds } from './vendor-signatures';
+
+/** How long a receipt is kept by default. Stripe's events can be resent by hand for 30 days. */
+export const receiptRetentionMs = 35 * dayMs;
 
 /** How many expired receipts each new receipt deletes. It is more than one, so that a backlog shrinks. */
 const expiredReceiptsPerInsert = 10;

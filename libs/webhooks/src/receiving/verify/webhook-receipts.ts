@@ -1,12 +1,10 @@
 import type { Transaction } from '../../../../deliveries/src';
 import { GuardedStatement, type QueueSeam } from '../../../../queue/src';
-import { dayMs, minuteMs } from '../../../../utils/src';
+import { minuteMs } from '../../../../utils/src';
 import { WebhookInputError } from '../../core/errors';
-import { insertReceiptSql, receiptValues } from './receipts.sql';
+import { insertReceiptSql, receiptRetentionMs, receiptValues } from './receipts.sql';
 import type { ReceivedMessage } from './webhook-verifier';
 
-/** How long a receipt is kept by default: one day longer than any sender of this library retries (a week). */
-const defaultRetentionMs = 8 * dayMs;
 /**
  * The shortest time to keep a receipt: twice the longest tolerance. Otherwise a message could be forgotten while its
  * signature is still valid.
@@ -28,8 +26,7 @@ export class WebhookReceipts {
    * is a duplicate if this transaction commits, and new if it rolls back.
    *
    * @param tx the transaction in which the message is handled
-   * @param options.keepFor in ms, at least ten minutes (twice the longest tolerance). Default: 8 days, longer than
-   *   senders retry
+   * @param options.keepFor in ms, at least ten minutes (twice the longest tolerance). Default: 35 days
    * @throws TransactionRequiredError, WebhookInputError
    */
   isFirst(
@@ -38,7 +35,7 @@ export class WebhookReceipts {
     options: { keepFor?: number } = {},
   ): Promise<boolean> {
     return this.seam.joinTransaction(tx, async (joined) => {
-      const retentionMs = options.keepFor ?? defaultRetentionMs;
+      const retentionMs = options.keepFor ?? receiptRetentionMs;
       if (!(retentionMs >= minRetentionMs)) {
         throw WebhookInputError.ofApplication('keepFor', `at least ${minRetentionMs} ms`);
       }

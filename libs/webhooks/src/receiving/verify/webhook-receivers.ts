@@ -94,15 +94,17 @@ export class WebhookReceivers {
         this.lastLargeBodyTurn = this.lastLargeBodyTurn.then(() => setImmediate());
         await this.lastLargeBodyTurn;
       }
+      const headers = joinedHeaders(rawHeaders);
       const verification = await verifier.verifyAny(rawHeaders, {
         body,
-        headers: joinedHeaders(rawHeaders),
+        headers,
         method: method!,
         url: request.originalUrl ?? url!,
         params: { ...request.params },
       });
       if (!this.inInbox.has(source)) this.log.record(source, 'verified', { kind: verification.message.kind });
-      return verification;
+      const contentType = headers['content-type'];
+      return contentType ? { ...verification, message: { ...verification.message, contentType } } : verification;
     } catch (error) {
       if (error instanceof Refusal) throw this.refuse(source, error);
       this.log.record(source, 'invalid', {

@@ -120,6 +120,8 @@ export interface ReceivedMessage<Scheme extends ReceivedScheme = 'rullst-v1' | '
   readonly timestamp: number;
   /** The raw bytes that were signed. */
   readonly body: Uint8Array;
+  /** The request's `Content-Type`, which most schemes don't sign. */
+  readonly contentType?: string;
   /** The headers that the option `verify` returned. */
   readonly headers?: VerifiedRequest['headers'];
 }
