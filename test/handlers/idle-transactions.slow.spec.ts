@@ -39,12 +39,11 @@ const namesSetting = expect.stringMatching(/"credits".*idle_in_transaction_sessi
 it.each([
   ['returns', async () => undefined],
   ['writes', (tx: unknown) => runIn(tx, increment)],
-])('with TypeORM, the log names the setting instead of a missing await if the handler then %s', async (_, goOn) => {
+])('with TypeORM, the log names the setting if the handler then %s', async (_, goOn) => {
   const outcome = await runOnce('typeorm', (tx) => idleTooLong(tx).then(() => goOn(tx)));
 
   expect(outcome).toMatchObject({ status: 'failed', error: 'TransactionRequiredError' });
   expect(fixture.warnings).toEqual([namesSetting]);
-  expect(fixture.errors).toEqual([expect.not.stringMatching(/Await|Pass the/)]);
   expect(await fixture.counter()).toBe(0);
 });
 

@@ -101,7 +101,6 @@ const options: OptionTable = {
     health: { takes: [{ timeout: '1s' }], sense: ['an empty object'] },
     errorDetails: { takes: [true, false], sense: ['true', 'false'] },
     logAttempts: { takes: ['all', 'unsuccessful', 'none'], refuses: [['some', 'must be one of "all"']] },
-    watchClientTransactions: { takes: [true, false], sense: ['true', 'false'] },
     standaloneCalls: { takes: ['transaction', 'direct'], refuses: [['pool', 'must be one of']] },
     nestedTransactions: { takes: ['join', 'separate'], refuses: [['nested', 'must be one of']] },
     handlerTransactions: { takes: [1, 1_000], refuses: [[0, 'from 1 to 1000']] },

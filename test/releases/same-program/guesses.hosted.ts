@@ -188,14 +188,17 @@ export const programs = {
   '30 transactions that send emails, with a bound wrapper around obtainMasterConnection': {
     right: { 'all end': true, stored: 30 },
     async run() {
-      const { dataSource, queue } = await openWithTypeOrm();
+      const { dataSource, queue, recorder } = await openWithTypeOrm();
       const obtain = dataSource.driver.obtainMasterConnection.bind(dataSource.driver);
       dataSource.driver.obtainMasterConnection = async () => await obtain();
       const deadlock = gate();
       let allEnd = true;
       const timer = setTimeout(() => ((allEnd = false), deadlock.open()), 30_000);
       const emails: Promise<unknown>[] = [];
-      const send = () => (emails.push(queue.sendMail(letter)), Promise.race([emails.at(-1), deadlock.passed]));
+      const send = () => (
+        emails.push(recorder.outside(() => queue.sendMail(letter))),
+        Promise.race([emails.at(-1), deadlock.passed])
+      );
       await times(30, () => dataSource.transaction(send));
       clearTimeout(timer);
       await Promise.all(emails);

@@ -91,12 +91,13 @@ export class QueuedEmailRecorder {
     const row = this.rowOf(email, eventId);
     const alone = (): Promise<RecordedEvent> => this.recorder['recordWithRow'](undefined, email.event, row);
     const watch = this.watchFate(email.tx);
-    if (!watch && email.tx === undefined) return await this.surrounding.runAlone(call, alone);
-
     const progress: Progress = { isWriting: false };
     const join = (tx: Transaction): Promise<RecordedEvent> => this.writeIn(tx, email.event, row, progress);
+    const ways = { join, alone, drop: () => this.drop(call, eventId) };
+    if (!watch && email.tx === undefined) return await this.surrounding.useWithoutScope(call, ways);
+
     try {
-      return await (email.tx === undefined ? this.surrounding.use(call, join, alone) : join(email.tx));
+      return await (email.tx === undefined ? this.surrounding.use(call, ways) : join(email.tx));
     } catch (error) {
       // Behind a service that nothing awaits, this error would end the process instead of the request.
       if (isAbortedError(error) && watch?.reportAtCommit(error, email.tx !== undefined)) {
@@ -152,7 +153,8 @@ export class QueuedEmailRecorder {
     };
     const join = (tx: Transaction): Promise<RecordedEvent> => this.transactions.join(tx, write);
     if (email.tx !== undefined) return join(email.tx);
-    return this.surrounding.use(call, join, () => this.surrounding.runBriefTransaction(write, true));
+    const alone = (): Promise<RecordedEvent> => this.surrounding.runBriefTransaction(write, true);
+    return this.surrounding.use(call, { join, alone, drop: () => this.drop(call, uuidv7()) });
   }
 
   /** Writes the email in the caller's transaction, and notes its progress. */

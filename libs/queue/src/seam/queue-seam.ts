@@ -119,7 +119,7 @@ export class QueueSeam {
     const { surrounding } = this;
     if (surrounding.wouldJoin) return this.recorder.transaction((tx: Transaction) => this.transactions.join(tx, work));
     const call = { name: 'A call for webhooks', site: callSite() } as const;
-    return surrounding.runAlone(call, () => surrounding.runBriefTransaction(work, false));
+    return surrounding.runSeparately(call, work);
   }
 
   /**

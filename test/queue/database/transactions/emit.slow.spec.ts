@@ -14,7 +14,7 @@ import { Client } from 'pg';
 import { handlerOf, orderPaid } from '../../../support/handlers/handlers';
 import { startApp } from '../../../support/deliveries-app';
 import { gate } from '../../../support/until';
-import { outcomeOf, paid, undo, useNotes } from './support';
+import { outcomeOf, paid, undo, Undone, useNotes } from './support';
 
 const fixture = useNotes();
 const plain = handlerOf(orderPaid, { name: 'plain' });
@@ -126,15 +126,15 @@ it('each module has its own transactions and mode, and outside leaves those of a
   );
   const shop = app.get<DeliveryRecorder>(deliveriesToken(DeliveryRecorder));
   const billing = app.get<DeliveryRecorder>(deliveriesToken(DeliveryRecorder, 'billing'));
-  const work = async () => {
-    for (const recorder of [shop, billing]) {
+  for (const recorder of [shop, billing]) {
+    const work = async () => {
       await recorder.emit({ type: 'undone' });
       await recorder.transaction(() => recorder.emit({ type: 'nested' }));
       await billing.outside(() => recorder.emit({ type: 'outside' }));
-    }
-    await undo();
-  };
-  await outcomeOf(shop.transaction(() => billing.transaction(work)));
+      await undo();
+    };
+    await expect(recorder.transaction(work)).rejects.toThrow(Undone);
+  }
   const typesIn = (schema: string) => fixture.database.query(`SELECT type FROM ${schema}.events ORDER BY 1`);
   expect(await typesIn('deliveries')).toEqual([{ type: 'outside' }]);
   expect(await typesIn('billing')).toEqual([{ type: 'nested' }, { type: 'outside' }]);

@@ -1,9 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { TransactionHost } from '@nestjs-cls/transactional';
 import { ClsService } from 'nestjs-cls';
 import { concatMap, Subject } from 'rxjs';
-import { DataSource } from 'typeorm';
-import { Propagation, runInTransaction } from 'typeorm-transactional';
 import { type ApplicationName, applications } from '../../../support/clients/applications';
 import { handlerOf, orderPaid } from '../../../support/handlers/handlers';
 import { record } from '../../../support/fixture';
@@ -133,32 +130,4 @@ describe('a warning', () => {
     expect(fixture.warned(/leaving\.slow\.spec\.ts:\d+.*its turn.*recorder\.outside/)).toHaveLength(1);
     expect(fixture.warned(/pool may be deadlocked/)).toHaveLength(1);
   });
-
-  it('names each place that takes a second connection once, in handlers too', async () => {
-    const handler = handlerOf(orderPaid, { name: 'a', transactional: true }, async () => void (await counters.count()));
-    const app = await fixture.application('TypeORM', [handler]);
-    const counters: any = app.module.get(DataSource).getRepository('counter');
-    for (let n = 0; n < 2; n += 1) await app.recorder.transaction(async () => void (await counters.find()));
-    await app.recorder.transaction(async () => void (await counters.save({ value: 0 })));
-    await record(app, paid, paid);
-    await fixture.ended();
-    expect(fixture.warned(/second connection/)).toEqual(
-      Array(3).fill(expect.stringMatching(/leaving\.slow\.spec\.ts:\d+/)),
-    );
-  });
-
-  it.each(['typeorm-transactional', 'TypeORM and @nestjs-cls/transactional'] as const)(
-    'is not logged for a propagation that asks for a second connection, with %s',
-    async (name) => {
-      const { recorder, credits, module } = await fixture.application(name);
-      for (const propagation of [Propagation.REQUIRES_NEW, Propagation.NOT_SUPPORTED]) {
-        await recorder.transaction(() =>
-          name === 'typeorm-transactional'
-            ? runInTransaction(() => credits.grant(), { propagation })
-            : module.get(TransactionHost).withTransaction(propagation as never, () => credits.grant()),
-        );
-      }
-      expect(fixture.warned(/second connection/)).toEqual([]);
-    },
-  );
 });

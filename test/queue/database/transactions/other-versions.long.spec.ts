@@ -24,8 +24,10 @@ describe.each([
   './late-work.slow',
   './leaving.slow',
   './ordinary-code/beside-the-mailer.slow',
+  './ordinary-code/data-source-transaction.slow',
   './ordinary-code/full-pool.slow',
-  './ordinary-code/warnings.slow',
+  './ordinary-code/other-connections.slow',
+  './ordinary-code/refused-calls.slow',
   './unit-of-work.slow',
   '../../../handlers/transaction-packages.slow',
 ])('%s', (name) => {

@@ -8,16 +8,12 @@ import { moduleOptionPath, type QueueOptions, type queueOptions } from './queue-
 type ModuleWideOptions = Omit<Resolved<typeof queueOptions>, keyof typeof commonSettings | 'dataSource'>;
 
 /** The queue's options with defaults applied, and durations in ms. */
-export interface ResolvedOptions extends Omit<
-  ModuleWideOptions,
-  'migrate' | 'watchClientTransactions' | 'cleanUpInterval'
-> {
+export interface ResolvedOptions extends Omit<ModuleWideOptions, 'migrate' | 'cleanUpInterval'> {
   /** Whether this process runs a command: it can record and operate, but runs no workers or background tasks. */
   readonly passive: boolean;
   /** Prefix of this module's timer names in Nest's `SchedulerRegistry`. */
   readonly timers: string;
   readonly migrate: boolean;
-  readonly watchClientTransactions: boolean;
   /** The time between clean-ups in ms; `undefined` if this process cleans up only on request. */
   readonly cleanUpInterval: number | undefined;
   /** How long events are kept in ms (`retention.events`); infinite for `'manual'`. */
@@ -58,7 +54,6 @@ export function resolveQueueOptions(
     name,
     timers: name === undefined ? `deliveries:${moduleWide.schema}` : `deliveries/${name}:${moduleWide.schema}`,
     migrate: moduleWide.migrate ?? !isProduction,
-    watchClientTransactions: moduleWide.watchClientTransactions ?? !isProduction,
     cleanUpInterval: moduleWide.cleanUpInterval === false ? undefined : moduleWide.cleanUpInterval,
     eventRetention: events === manual ? Infinity : events,
     channelDefaults: { ...builtInDefaults, workers, concurrency, sendTimeout, lease, retry, retention },

@@ -28,10 +28,13 @@ export class MaybeFloating<T> extends Promise<T> {
    *   Default: only a TransactionRequiredError is logged
    */
   static of<T>(call: Promise<T>, describe = describeRefusal): Promise<T> {
-    const result = new MaybeFloating<T>((resolve) => resolve(call));
-    call.catch((thrown: unknown) => {
-      const message = describe(thrown);
-      if (message !== undefined) result.logIfFloating(message);
+    // A second `then` on `call` would hide the functions that await it from its call stack.
+    const result = new MaybeFloating<T>((resolve, reject) => {
+      call.then(resolve, (thrown: unknown) => {
+        reject(thrown);
+        const message = describe(thrown);
+        if (message !== undefined) result.logIfFloating(message);
+      });
     });
     return result;
   }

@@ -1,6 +1,6 @@
 import { hasSqlState } from '../clients/errors';
 import { TransactionRequiredError } from '../../core/errors';
-import { isError } from '../../core/thrown/thrown';
+import { type CallSite, describeCallers, type NamedCall, waysToPassTx } from './misuse-warnings';
 
 /** Creates the error for work that goes on after its transaction was rolled back. */
 export const rolledBackError = (): TransactionRequiredError =>
@@ -60,6 +60,29 @@ export const endedByCallbackError = (): TransactionRequiredError =>
     'The transaction ended before its callback did, as after tx.rollback(). Return from the callback to commit, or throw to roll back.',
   );
 
+/** Creates the error for a call that a transaction of the database client awaits, and that can't join it. */
+export const clientTransactionError = ({ name, site }: NamedCall): TransactionRequiredError =>
+  new TransactionRequiredError(
+    `${name} at ${describeCallers(site)} can't join the transaction of your database client around it, so a rollback would not undo ` +
+      `it. ${waysToPassTx[name]}, or open the transaction with recorder.transaction. If the call should survive a rollback, make it ` +
+      'in recorder.outside(() => …).',
+  );
+
+/** Creates the error for a call that a transaction of another module awaits. */
+export const otherModuleError = ({ name, site }: NamedCall): TransactionRequiredError =>
+  new TransactionRequiredError(
+    `${name} at ${describeCallers(site)} can't join the transaction of another DeliveriesModule around it, so a rollback would not ` +
+      "undo it. Use that module's recorder. If the call should survive a rollback, make it in recorder.outside(() => …).",
+  );
+
+/** Creates the error for a write that a transaction awaits, although it would run on another connection. */
+export const otherConnectionError = (site: CallSite): TransactionRequiredError =>
+  new TransactionRequiredError(
+    `The code at ${describeCallers(site)} would write on another connection than the transaction around it, so a rollback would not ` +
+      'undo the write, and a retry would repeat it. Use the tx of that transaction, as in tx.withRepository(repository). If the ' +
+      'write should survive a rollback, make it in recorder.outside(() => …).',
+  );
+
 /** Creates the error for held-back deliveries whose transaction ended before the batch could insert them. */
 export function notStoredError(
   deliveries: readonly { readonly eventId: string }[],
@@ -76,26 +99,3 @@ export function notStoredError(
 
 /** Whether an error is PostgreSQL's "current transaction is aborted" (25P02, `in_failed_sql_transaction`). */
 export const isAbortedError = (error: unknown): boolean => hasSqlState(error, '25P02');
-
-/** The explanation that {@link explainAborted} puts in front of PostgreSQL's message. */
-const caughtErrorExplanation =
-  'An earlier statement of this transaction failed and its error was caught, so nothing can be committed. Let that error through, ' +
-  'or run the statement in a savepoint. If it belongs to a listener or other work that is not awaited, start that work in ' +
-  'recorder.outside(() => …) or in a nested recorder.transaction. ';
-
-/** Adds the reason to PostgreSQL's "current transaction is aborted". The error keeps its class and its code. */
-export function explainAborted(error: unknown, failure: unknown): unknown {
-  if (!isError(error) || !isAbortedError(error) || error.message.includes(caughtErrorExplanation)) return error;
-  replaceMessage(error, caughtErrorExplanation + error.message.trim());
-  if (failure !== undefined && error.cause === undefined) {
-    Reflect.defineProperty(error, 'cause', { value: failure, writable: true, configurable: true });
-  }
-  return error;
-}
-
-/** Gives an error another message, also in its stack. */
-export function replaceMessage(error: Error, message: string): void {
-  const stack = error.stack?.replace(error.message, () => message);
-  Reflect.set(error, 'stack', stack);
-  Reflect.set(error, 'message', message);
-}

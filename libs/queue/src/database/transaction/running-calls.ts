@@ -9,12 +9,20 @@ export class RunningCalls {
   /** One promise per call, which resolves when the call has succeeded or failed. */
   private readonly calls = new Set<Promise<void>>();
 
-  /** Counts a call as running until it ends, and returns it. The caller must handle its rejection. */
-  track<T>(call: Promise<T>): Promise<T> {
-    const forget = (): void => void this.calls.delete(ended);
-    const ended = call.then(forget, forget);
+  /** Counts a call as running, until the returned function is called. */
+  begin(): () => void {
+    let resolveEnded!: () => void;
+    const ended = new Promise<void>((resolve) => (resolveEnded = resolve));
     this.calls.add(ended);
-    return call;
+    return () => {
+      this.calls.delete(ended);
+      resolveEnded();
+    };
+  }
+
+  /** Counts a call as running until it ends. */
+  track<T>(call: Promise<T>): Promise<T> {
+    return call.finally(this.begin());
   }
 
   /** Waits for the calls that are running now. If none ends for five seconds, it logs that and stops waiting. */

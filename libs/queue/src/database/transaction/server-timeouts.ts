@@ -1,8 +1,6 @@
 import { DeliveriesLogger } from '../../../../options/src';
-import { TransactionRequiredError } from '../../core/errors';
 import { causesOf, propertyOf } from '../../core/thrown/thrown';
 import { hasSqlState } from '../clients/errors';
-import { replaceMessage } from './refusals';
 
 const idleSetting = 'idle_in_transaction_session_timeout';
 
@@ -13,8 +11,7 @@ const settingsByState: Readonly<Record<string, string>> = { '25P03': idleSetting
 const closedConnectionPattern = /connection error and is not queryable|connection is no longer usable/;
 
 /**
- * Logs which setting of PostgreSQL has ended a handler's transaction, if one has. The error keeps its class and code,
- * which are stored.
+ * Logs which setting of PostgreSQL has ended a handler's transaction, if one has.
  *
  * @param thrown what the transaction has rejected with
  * @param connectionError the first error of the transaction's connection, if the client exposes that connection
@@ -26,10 +23,6 @@ export function reportServerTimeout(handler: string, thrown: unknown, connection
       `PostgreSQL ended the transaction of handler "${handler}" at its ${setting}. Raise that setting, or move slow ` +
         'calls into a handler that is not transactional.',
     );
-    // Our own error would advise to await a call.
-    if (thrown instanceof TransactionRequiredError) {
-      replaceMessage(thrown, `PostgreSQL ended this transaction at its ${setting}. Nothing was written.`);
-    }
   } else if (connectionError === undefined && causesOf(thrown).some(isOfClosedConnection)) {
     new DeliveriesLogger().warn(
       `Handler "${handler}" lost its connection between two statements. If it waits there, compare that time with ` +

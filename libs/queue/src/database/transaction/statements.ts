@@ -3,7 +3,7 @@ import type { ClientTransaction, TransactionHandle } from '../clients/adapter';
 import { getAsyncValue, withAsyncValue } from '../../core/process/async-values';
 import { clientOf, connectionBehind } from '../clients/registry';
 import { findTransactionControls } from '../connections/transaction-control';
-import { committingError, explainAborted, rolledBackError, isAbortedError } from './refusals';
+import { committingError, rolledBackError } from './refusals';
 import { revocable } from './revocable';
 import type { MisuseWarnings } from './misuse-warnings';
 import type { Gate, Watch } from '../clients/watch';
@@ -69,8 +69,6 @@ export class StatementTracker implements Gate {
   private hasSetSavepoint = false;
   /** Whether a statement has failed, or has run without its result being seen. */
   private mayHaveFailed = false;
-  /** The error of the latest failed statement, other than "current transaction is aborted". */
-  private failure: unknown;
 
   private constructor(
     private readonly opened: TransactionHandle,
@@ -136,7 +134,6 @@ export class StatementTracker implements Gate {
       return await run();
     } catch (error) {
       this.mayHaveFailed = true;
-      if (!isAbortedError(error)) this.failure = error;
       throw error;
     } finally {
       this.finish(running);
@@ -227,11 +224,6 @@ export class StatementTracker implements Gate {
     if (!isKnownIntact && !this.client.hasEnded?.()) {
       await this.runAsModule(() => this.client.query(`SELECT '' AS intact`, []));
     }
-  }
-
-  /** Adds the earlier failure to an error that only says "current transaction is aborted". */
-  explain(error: unknown): unknown {
-    return explainAborted(error, this.failure);
   }
 
   /** Stops intercepting the statements of the transaction's connection. */

@@ -1,5 +1,6 @@
 import type { TransactionHandle } from '../clients/adapter';
 import type { Queue } from '../queue';
+import type { AdoptedTransaction } from './adopted-transaction';
 import type { TransactionOptions } from './application-transactions';
 import type { Scope } from './scope';
 
@@ -17,6 +18,11 @@ export interface TransactionPackage {
    * @param isSeparate whether the caller is `recorder.transaction` in the mode `separate`
    */
   current(isSeparate: boolean): TransactionHandle | undefined;
+  /**
+   * Makes each `@Transactional()` method leave the adopted transaction around it, so that its propagation alone decides
+   * what its calls join. It is called at the start.
+   */
+  isolateMethods(): void;
   /** Installs the module's hooks in the package. It is called before each transaction that the package may join. */
   prepare?(): void;
   /**
@@ -27,15 +33,19 @@ export interface TransactionPackage {
   open<T>(work: (tx: TransactionHandle) => Promise<T>, options: TransactionOptions): Promise<T> | undefined;
   /** Whether {@link open} takes its connections from a pool that the module can't see. */
   readonly hasPool?: boolean;
-  /** Returns the context in which the package hands out the scope's transaction, or undefined if it doesn't. */
-  share(scope: Scope): InContext | undefined;
+  /**
+   * Returns the context in which the package hands out the scope's transaction, or undefined if it doesn't.
+   *
+   * @param adopted set if the scope is a savepoint in that transaction
+   */
+  share(scope: Scope, adopted?: AdoptedTransaction): InContext | undefined;
   /** Runs `work` without any transaction of the package. */
   leave<T>(work: () => T): T;
   /** Runs `work` without `tx`, for a package that may still hand it out after its commit. */
   leaveEnded?<T>(tx: TransactionHandle, work: () => T): T;
   /** Whether the package gives late work the application's pool when a transaction ends, even after a rollback. */
   readonly fallsBackToPool?: boolean;
-  /** Undoes {@link prepare}. */
+  /** Undoes the patches that would outlive the application. */
   close?(): void;
 }
 

@@ -3,6 +3,7 @@ import type { Claimer } from '../claim/claimer';
 import { handlerChannels, hasLatestOnlyKey } from '../../core/delivery/handler-rows';
 import { type Claim, databaseNow, isOrdered, type SendOutcome } from '../../core/delivery/row';
 import type { LaneHolds } from '../../channels/pause/lane-holds';
+import type { AroundCallback } from '../../database/clients/application-pool';
 import type { Queue } from '../../database/queue';
 import type { Reactions } from '../../recording/reactions/reactions';
 import type { Call } from '../send/call';
@@ -46,6 +47,8 @@ export interface FinisherParts {
    */
   readonly observer: Pick<AttemptObserver, 'ended'> & { mayFallDue?(): void };
   readonly openTransaction: Queue['transaction'];
+  /** Runs a channel's `onFailed`, so that its calls without a `tx` join that transaction. */
+  readonly adoptTransaction: AroundCallback;
   /** Whether the message and stack of a thrown error are stored with its attempt. */
   readonly errorDetails?: boolean;
 }
@@ -259,7 +262,10 @@ export class Finisher {
    */
   private hookedWrite({ channel: { instance } }: Call, { claim, settlement }: Decision): HookedWrite | undefined {
     if (settlement.status !== 'failed' || !instance.onFailed) return undefined;
-    return new HookedWrite(this.parts.openTransaction, (tx) => instance.onFailed!(claim.delivery, tx));
+    const { openTransaction, adoptTransaction } = this.parts;
+    return new HookedWrite(openTransaction, (tx) =>
+      adoptTransaction(tx, async () => await instance.onFailed!(claim.delivery, tx)),
+    );
   }
 
   /** Reports an attempt to metrics and logs. */

@@ -6,12 +6,13 @@ const max = 3;
 const quiet = { run: [], max };
 
 /**
- * Runs 30 transactions that each send an email and emit an event, and counts the connections of the application's pool
- * and of these calls. The pools keep idle connections for ten seconds, so the count at the end is the peak.
+ * Runs 30 transactions that each send an email and emit an event outside, and counts the connections of the
+ * application's pool and of these calls. The pools keep idle connections for ten seconds, so the count at the end is
+ * the peak.
  */
 async function connectionsInBurst(shop: Shop, open: (work: () => Promise<unknown>) => Promise<unknown>) {
   const work = () => Promise.all([shop.queue.sendMail(letterTo('ada')), shop.recorder.emit({ type: 'noted' })]);
-  await Promise.all(Array.from({ length: 30 }, () => open(work)));
+  await Promise.all(Array.from({ length: 30 }, () => open(() => shop.recorder.outside(work))));
   expect(await fixture.count('deliveries.events')).toBe(60);
   return await countConnections();
 }

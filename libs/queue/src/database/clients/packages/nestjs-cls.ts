@@ -3,6 +3,8 @@ import { dayMs } from '../../../../../utils/src';
 import { inOwnContext } from '../../../core/process/own-context';
 import type { InContext, PackageModule, TransactionPackage } from '../../transaction/transaction-package';
 import type { TransactionHandle } from '../adapter';
+import { AdoptedTransaction } from '../../transaction/adopted-transaction';
+import { hideAwaitingTransactions } from '../../transaction/awaiting-callers';
 import type { TransactionOptions } from '../../transaction/application-transactions';
 import { type CallerTransactions, otherDatabaseMessage } from '../../transaction/caller-transaction';
 import { afterCommit, refuseControl } from '../../transaction/late-work';
@@ -47,6 +49,17 @@ export class NestjsCls implements TransactionPackage {
       .filter((host) => host.isTransactionActive())
       .map(storedTransaction)
       .find((tx) => this.isOnOwnDataSource(tx));
+  }
+
+  isolateMethods(): void {
+    const { dataSource } = this.module.queue;
+    for (const host of this.hosts) {
+      replaceMethod(host, 'withoutTransaction', (call, args) => hideAwaitingTransactions(() => call(...args)));
+      if (!dataSource || !usesClientOf(host, dataSource.manager)) continue;
+      for (const name of ['withTransaction', 'withoutTransaction']) {
+        replaceMethod(host, name, (call, args) => AdoptedTransaction.leave(() => call(...args), dataSource));
+      }
+    }
   }
 
   /** Opens a transaction through a `TransactionHost`. Returns undefined with a `DataSource`, or without hosts. */

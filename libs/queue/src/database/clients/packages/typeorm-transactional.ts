@@ -5,10 +5,12 @@ import type { DataSource, EntityManager, QueryRunner } from 'typeorm';
 import { installAdvice } from '../../../../../options/src';
 import type { InContext, PackageModule, TransactionPackage } from '../../transaction/transaction-package';
 import { waitingRunner } from '../typeorm/adapter';
+import { AdoptedTransaction } from '../../transaction/adopted-transaction';
 import type { TransactionOptions } from '../../transaction/application-transactions';
 import { knownConnection } from '../../connections/host-connection';
 import { DeliveriesOptionsError } from '../../../core/errors';
 import { afterCommit, refuseControl } from '../../transaction/late-work';
+import { rolledBackError } from '../../transaction/refusals';
 import type { Scope } from '../../transaction/scope';
 import { forgetHandOut, recordHandOut } from './typeorm-operations';
 import { replaceMethod } from '../watch';
@@ -17,7 +19,7 @@ import { replaceMethod } from '../watch';
 interface Package {
   runInTransaction<T>(
     work: () => Promise<T>,
-    options: { connectionName: string; propagation: 'REQUIRES_NEW' },
+    options: { connectionName: string; propagation: 'REQUIRES_NEW' | 'NOT_SUPPORTED' | 'NEVER' },
   ): Promise<T>;
 }
 
@@ -31,6 +33,8 @@ interface AddedDataSource extends DataSource {
 export class TypeOrmTransactional implements TransactionPackage {
   /** The functions that undo this adapter's patches, once {@link prepare} has made them. */
   private restorers: readonly ((() => void) | undefined)[] | undefined;
+  /** Undoes {@link isolateMethods}. */
+  private stopIsolating: (() => void) | undefined;
 
   constructor(private readonly module: PackageModule) {}
 
@@ -51,6 +55,14 @@ export class TypeOrmTransactional implements TransactionPackage {
     const { manager } = this.name === undefined || isSeparate ? dataSource : anyRepository(dataSource);
     forgetHandOut();
     return manager.queryRunner?.isTransactionActive ? manager : undefined;
+  }
+
+  /** Wraps the method with which the package begins each `@Transactional()` method, whatever its propagation. */
+  isolateMethods(): void {
+    const { dataSource } = this.module.queue;
+    const driver = this.name === undefined ? undefined : storageDriver();
+    this.stopIsolating =
+      driver && replaceMethod(driver, 'run', (run, args) => AdoptedTransaction.leave(() => run(...args), dataSource));
   }
 
   /** Patches the package and the data source once, to keep concurrent transactions apart and to divert late work. */
@@ -83,8 +95,10 @@ export class TypeOrmTransactional implements TransactionPackage {
     );
   }
 
-  /** Shares the scope's transaction if the package has opened it. The package can't borrow any other. */
-  share(scope: Scope): InContext | undefined {
+  /** Shares the scope's transaction if the package has opened it, or if it is a savepoint in an adopted one. */
+  share(scope: Scope, adopted?: AdoptedTransaction): InContext | undefined {
+    const { name } = this;
+    if (adopted && name !== undefined) return (work) => lendSavepoint(name, scope, adopted, work);
     return this.current() === scope.tx ? (work) => work() : undefined;
   }
 
@@ -98,6 +112,7 @@ export class TypeOrmTransactional implements TransactionPackage {
   /** Undoes the patches of the package and the data source. */
   close(): void {
     for (const restore of this.restorers ?? []) restore?.();
+    this.stopIsolating?.();
   }
 
   /** The data source's name in typeorm-transactional; undefined if the application has not added it. */
@@ -136,6 +151,34 @@ export class TypeOrmTransactional implements TransactionPackage {
       }),
     ];
   }
+}
+
+/**
+ * Runs `work` with the scope's transaction as the package's. The package runs the hooks that `work` adds when its
+ * callback ends, so that callback waits for the outcome of the whole transaction.
+ */
+function lendSavepoint<T>(connectionName: string, scope: Scope, adopted: AdoptedTransaction, work: () => T): T {
+  const lend = (manager: unknown): void =>
+    commonModule!.setEntityManagerByDataSourceName!(storageDriver(), connectionName, manager);
+  const outcome = adopted.waitForOutcome();
+  let result!: T;
+  const callback = async (): Promise<void> => {
+    lend(scope.tx);
+    result = adopted.enter(work);
+    await scope.root.kept;
+    lend(null);
+    if (!(await outcome)) throw rolledBackError();
+  };
+  // These propagations call the callback at once, without a transaction and with new hooks.
+  const library = loadPackage();
+  const withNewHooks = (): Promise<void> =>
+    library.runInTransaction(callback, { connectionName, propagation: 'NEVER' });
+  const lent = withOwnStore(() =>
+    library.runInTransaction(withNewHooks, { connectionName, propagation: 'NOT_SUPPORTED' }),
+  );
+  // The caller learns of errors from `result`.
+  lent.catch(() => undefined);
+  return result;
 }
 
 /** Returns a repository of the data source. The package patches its `manager` to be the current transaction's. */
@@ -182,7 +225,12 @@ type Storage =
 type StorageDriver = Storage & { readonly context?: Storage };
 
 /** The package's private module `dist/common` once it is loaded, or an empty object if it can't be. */
-let commonModule: { getTransactionalContext?(): StorageDriver | undefined } | undefined;
+let commonModule:
+  | {
+      getTransactionalContext?(): StorageDriver | undefined;
+      setEntityManagerByDataSourceName?(driver: StorageDriver | undefined, name: string, manager: unknown): void;
+    }
+  | undefined;
 
 /** Returns the storage driver of typeorm-transactional, or undefined if that is not installed or not initialized. */
 function storageDriver(): StorageDriver | undefined {

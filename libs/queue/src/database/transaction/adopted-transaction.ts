@@ -1,0 +1,164 @@
+import type { TransactionHandle } from '../clients/adapter';
+import type { OpenWithCallback } from '../clients/application-pool';
+import { openTransaction } from '../clients/registry';
+import { getAsyncValue, withAsyncValue } from '../../core/process/async-values';
+import { callSite, MisuseWarnings } from './misuse-warnings';
+import { Scope } from './scope';
+
+/** Adopted transactions belong to a data source, and not to one module. */
+const warnings = new MisuseWarnings();
+
+/**
+ * The callback of a transaction or savepoint that the application has opened with `dataSource.transaction`, or a
+ * channel's `onFailed`. Calls without a `tx` find it in the async context, and join it.
+ *
+ * Every such transaction has one, so unlike a {@link Scope} it doesn't watch statements. It only keeps a call out of
+ * savepoints that run beside it, and makes the commit or rollback wait for the calls that have joined.
+ */
+export class AdoptedTransaction {
+  /** The error that prevents the commit, because a failed call could not be undone alone. */
+  fatalError: Error | undefined;
+  /** Whether the callback is still running, so that calls can join it. */
+  private isOpen = true;
+  /** The modules' scopes around the callback. */
+  private readonly outerScopes = Scope.all();
+  /** The ends of the latest savepoint and of the calls after it. A savepoint begins after all earlier ones. */
+  private running: Set<Promise<void>> | undefined;
+  /** The end of the latest savepoint, while that is running or waits for its turn. */
+  private savepoint: Promise<void> | undefined;
+  /** Whether a call has failed, which may have aborted the transaction. */
+  private hasFailedCall = false;
+  private outcomeListeners: ((isCommitted: boolean) => void)[] | undefined;
+
+  /** @param source the data source, whose modules may all join */
+  private constructor(
+    private readonly source: object,
+    readonly tx: TransactionHandle,
+    private readonly parent: AdoptedTransaction | undefined,
+  ) {}
+
+  /**
+   * Opens a transaction of the application, and adopts its callback.
+   *
+   * @param outerTx set if this opens a savepoint in that transaction
+   */
+  static adopt<T>(source: object, open: OpenWithCallback<T>, outerTx?: TransactionHandle): Promise<T> {
+    if (!outerTx) return AdoptedTransaction.runLevel(source, open, undefined);
+    const parent = AdoptedTransaction.of(source);
+    if (parent?.tx !== outerTx || !parent.isInnermost) return open((_, callback) => callback());
+    return parent.takeTurn(true, () => AdoptedTransaction.runLevel(source, open, parent));
+  }
+
+  /** Returns the innermost one around the calling code whose callback is still running. */
+  static of(source: object): AdoptedTransaction | undefined {
+    let adopted = AdoptedTransaction.all().find((candidate) => candidate.source === source);
+    while (adopted && !adopted.isOpen) adopted = adopted.parent;
+    return adopted;
+  }
+
+  /** Runs `work` outside the adopted transaction of `source`, or outside all if no source is given. */
+  static leave<T>(work: () => T, source?: object): T {
+    const all = AdoptedTransaction.all();
+    if (all.length === 0) return work();
+    return withAsyncValue(AdoptedTransaction, source ? all.filter((other) => other.source !== source) : [], work);
+  }
+
+  /** Returns the innermost one of each source around the calling code. */
+  private static all(): readonly AdoptedTransaction[] {
+    return (getAsyncValue(AdoptedTransaction) as AdoptedTransaction[] | undefined) ?? [];
+  }
+
+  /** Runs a transaction, a savepoint or a joined call, and reports its outcome. */
+  private static async runLevel<T>(
+    source: object,
+    open: OpenWithCallback<T>,
+    parent: AdoptedTransaction | undefined,
+  ): Promise<T> {
+    let adopted: AdoptedTransaction | undefined;
+    let isKept = false;
+    try {
+      const result = await open((tx, callback) => {
+        adopted = new AdoptedTransaction(source, tx, parent);
+        return adopted.run(callback);
+      });
+      isKept = true;
+      return result;
+    } finally {
+      adopted?.reportOutcome(isKept);
+    }
+  }
+
+  /** Whether no scope of a module has begun between this callback and the calling code. */
+  get isInnermost(): boolean {
+    return Scope.all().every((scope) => this.outerScopes.includes(scope));
+  }
+
+  /**
+   * Runs a call in this transaction, as soon as no savepoint of other code could undo it.
+   *
+   * @param isSavepoint whether `work` sets a savepoint, so that no other call may run beside it
+   */
+  async join<T>(work: () => Promise<T>, isSavepoint = false): Promise<T> {
+    try {
+      return await this.takeTurn(isSavepoint, work);
+    } catch (error) {
+      this.hasFailedCall = true;
+      throw error;
+    }
+  }
+
+  /** Runs `work` with this as the adopted transaction of its source. */
+  enter<T>(work: () => T): T {
+    const others = AdoptedTransaction.all().filter((other) => other.source !== this.source);
+    return withAsyncValue(AdoptedTransaction, [...others, this], work);
+  }
+
+  /** Resolves to true after the outermost commit, and to false after a rollback. Call it from a running call. */
+  waitForOutcome(): Promise<boolean> {
+    return new Promise((resolve) => (this.outcomeListeners ??= []).push(resolve));
+  }
+
+  /** Runs the callback, and waits for the calls that it has not awaited. */
+  private async run<T>(callback: () => Promise<T>): Promise<T> {
+    let result: T;
+    try {
+      result = await this.enter(callback);
+    } finally {
+      this.isOpen = false;
+      if (this.running?.size) await Promise.all(this.running).finally(warnings.watchWaitForStatements());
+    }
+    if (this.fatalError) throw this.fatalError;
+    // PostgreSQL would answer the COMMIT of an aborted transaction with a silent rollback.
+    if (this.hasFailedCall) await openTransaction(this.tx).query(`SELECT '' AS intact`, []);
+    return result;
+  }
+
+  /** Runs `work` when it is its turn. It gets its own level, so that the calls of its hooks don't wait for it. */
+  private async takeTurn<T>(isSavepoint: boolean, work: () => Promise<T>): Promise<T> {
+    const running = (this.running ??= new Set());
+    const turn = isSavepoint && running.size > 0 ? Promise.all(running) : this.savepoint;
+    let end!: () => void;
+    const ended = new Promise<void>((resolve) => (end = resolve));
+    if (isSavepoint) {
+      running.clear();
+      this.savepoint = ended;
+    }
+    running.add(ended);
+    try {
+      if (turn) await turn.finally(warnings.watchWaitForLock(callSite()));
+      return await AdoptedTransaction.runLevel(this.source, (around) => around(this.tx, work), this);
+    } finally {
+      running.delete(ended);
+      if (this.savepoint === ended) this.savepoint = undefined;
+      end();
+    }
+  }
+
+  /** Tells the listeners of the end. A released savepoint ends as its parent does. */
+  private reportOutcome(isKept: boolean): void {
+    for (const listener of this.outcomeListeners ?? []) {
+      if (isKept && this.parent) void this.parent.waitForOutcome().then(listener);
+      else listener(isKept);
+    }
+  }
+}
