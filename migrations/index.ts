@@ -7,7 +7,7 @@ import type { MigrationStep } from './deliveries/step';
 export { applyMigrations, appliedVersion } from './deliveries/apply';
 export { migrationScript } from './deliveries/script';
 export type { Execute } from './deliveries/step';
-export { currentVersion, migrationSteps } from './deliveries/steps';
+export { currentVersion } from './deliveries/steps';
 export type { MigrationStep } from './deliveries/step';
 export { SchemaNameError } from './errors';
 

@@ -1,4 +1,5 @@
-import { applyMigrations, currentVersion, type MigrationStep, migrationSteps } from 'nest-deliveries/migrations';
+import { applyMigrations, currentVersion, type MigrationStep } from 'nest-deliveries/migrations';
+import { migrationSteps } from '../../migrations/deliveries/steps';
 import type { TestDatabase } from '../support/test-database';
 import { restore } from './support/fixture';
 

@@ -18,8 +18,7 @@ export class ReactionEvent {
   constructor(
     readonly event: unknown,
     readonly handler: unknown,
-    /** Undefined means `gaveUp`, as in the instances that a copy of 1.4.0 creates. */
-    readonly trigger?: ReactionTrigger,
+    readonly trigger: ReactionTrigger,
   ) {}
 }
 recognizeAcrossCopies(ReactionEvent, 'GaveUp');
@@ -44,7 +43,7 @@ export function gaveUp<Payload>(
   /** The id of the failed delivery. */
   readonly deliveryId: string;
 }> {
-  return new ReactionEvent(event, handler);
+  return new ReactionEvent(event, handler, 'gaveUp');
 }
 
 /**
@@ -53,7 +52,7 @@ export function gaveUp<Payload>(
  * @param sourcesOf reads an event as the first argument of a handler's decorator
  */
 export function readReactionEvent(
-  { event, handler, trigger = 'gaveUp' }: ReactionEvent,
+  { event, handler, trigger }: ReactionEvent,
   sourcesOf: (event: unknown, handler: string) => { destination: string; messages: InboxSelection | undefined }[],
   refuse: (problem: string) => never,
 ): string {
@@ -69,7 +68,7 @@ export function readReactionEvent(
       trigger === 'gaveUp'
         ? 'Remove it: a failed reaction alerts like any other failure'
         : 'Let a @DeliveryHandler record an event, and send the email for that event';
-    const inner = event.trigger ?? 'gaveUp';
+    const inner = event.trigger;
     refuse(`${call} cannot react to ${inner === trigger ? `another ${inner}` : inner}. ${advice}`);
   }
   const { destination, messages } = sourcesOf(event, handler)[0]!;

@@ -8,8 +8,8 @@ export interface HandlerPlan {
   readonly name: string;
   readonly maxAge: number;
   /**
-   * The time limit of one attempt. It is null, like `perSecond` and `lateAfter`, if a process of 1.1.0 has reported the
-   * handler.
+   * The time limit of one attempt. It is null, like `perSecond` and `lateAfter`, in the stored settings of a handler
+   * that last ran on 1.1.0.
    */
   readonly sendTimeout: number | null;
   readonly perSecond: number | null;

@@ -94,7 +94,7 @@ merged AS (
                  FROM (SELECT greatest(r.last_success_at, excluded.last_success_at) AS success) latest) merged)
   RETURNING 1
 )
--- The condition locks the receivers before the outages, as older releases do. Otherwise the two could deadlock.
+-- The condition locks the receivers before the outages, as every process must. Otherwise two could deadlock.
 SELECT * FROM outage WHERE (SELECT count(*) FROM merged) > 0`,
 );
 

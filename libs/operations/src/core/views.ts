@@ -33,8 +33,8 @@ export interface DeliverySummary {
   readonly settledAt: Date | null;
   readonly deadline: Date | null;
   /**
-   * When the running attempt began, or the last run of a handler. Null, like the next three, if a process of 1.1.0 or
-   * older ran it.
+   * When the running attempt began, or the last run of a handler. Null, like the next three, in the stored runs of
+   * 1.1.0 and earlier.
    */
   readonly startedAt?: Date | null;
   /** How long it had been due by then. Null once a retry is planned. */

@@ -27,7 +27,7 @@ export type Answer = Page | Redirect | Download;
 /** Handles one route of the portal for an identified visitor. */
 export type Action = (visit: Visit) => Answer | Promise<Answer>;
 
-/** The idempotency key of a form, as an option. Forms that an earlier release showed have none. */
+/** The idempotency key of a form, as an option, if the form has one. */
 export function idempotencyOption(form: URLSearchParams): { readonly idempotencyKey?: string } {
   const idempotencyKey = form.get('once');
   return idempotencyKey ? { idempotencyKey } : {};

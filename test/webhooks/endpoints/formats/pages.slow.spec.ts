@@ -249,7 +249,8 @@ it('the JSON API uses the default format, takes a secret at a rotation, and show
   expect(await call(`endpoints/${endpoint.id}/rotate-secret`, { secret: 'x'.repeat(16) })).toEqual({
     secret: 'x'.repeat(16),
   });
-  expect((await call(`messages/${message}?ignored=1`)).body).toBe('{"event":"order.paid","payload":1}');
+  expect(await call(`messages/${message}?endpiont=${standard.id}`)).toMatchObject({ statusCode: 400 });
+  expect((await call(`messages/${message}`)).body).toBe('{"event":"order.paid","payload":1}');
   expect((await call(`messages/${message}?endpoint=${standard.id}`)).body).toMatch(/^\{"type":/);
 });
 

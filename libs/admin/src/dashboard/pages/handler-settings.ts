@@ -47,7 +47,6 @@ export function settingsCard({ application, schedule, subscribed, settings }: Ha
       ['Application', application && bidiIsolated(application)],
       ...Object.entries(options).map(([name, value]): Fact => [html`<code>${name}</code>`, value]),
     ]),
-    !isComplete &&
-      html`<p class="dim">All settings appear once a process of a release after 1.1.0 runs this handler.</p>`,
+    !isComplete && html`<p class="dim">All settings appear once a process with this handler has started.</p>`,
   );
 }

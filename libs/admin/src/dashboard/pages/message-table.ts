@@ -236,7 +236,7 @@ function timeCell({ clock }: View, { at, progress, state: { newer } }: MessageRo
   if (!progress?.state) return clock.age(at);
   if (newer !== undefined) return 'will not run';
   const { state, dueAt, startedAt } = progress;
-  // Processes of 1.1.0 and older don't store when an attempt begins.
+  // The start is unknown if the claim's token has no time.
   if (state === 'running') return startedAt && clock.relativeTime(startedAt, `for ${spanText(startedAt, clock.now)}`);
   const ahead = state === 'retrying' ? 'again in' : 'in';
   const past = state === 'retrying' ? 'due for' : 'for';

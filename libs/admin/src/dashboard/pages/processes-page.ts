@@ -25,7 +25,7 @@ export function processesPage(view: View, processes: readonly ProcessView[]): Pa
     nav: 'processes',
     refresh: 10_000,
     main: html`${heading({ title, details: ['Each process reports what it runs and records, about once a minute.'], isLive: true })}
-    ${livePart('processes', card({ isFlush: true }, running.length > 0 ? list('Live processes', running) : emptyState('No process reports', 'Processes of nest-deliveries 1.0.0 and earlier are not listed.')))}
+    ${livePart('processes', card({ isFlush: true }, running.length > 0 ? list('Live processes', running) : emptyState('No process reports', 'A process appears here when it has started.')))}
     ${livePart(
       'ended',
       ended.length > 0 &&

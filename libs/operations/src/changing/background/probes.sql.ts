@@ -90,8 +90,8 @@ SELECT (SELECT coalesce(jsonb_agg(
   );
 
 /**
- * Moves the next probe of each receiver into a new part before all others. Such parts are numbered below 0. Processes
- * of earlier releases take the parts in the same order, so they can continue the operation.
+ * Moves the next probe of each receiver into a new part before all others. Such parts are numbered below 0. Every
+ * process takes the parts in the same order, so any of them can continue the operation.
  */
 export const moveProbesToFrontSql = new NamedSql(
   ['operation', 'channels', 'lanes', 'ids', 'parts'],

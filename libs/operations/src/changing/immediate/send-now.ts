@@ -146,7 +146,7 @@ export class SendNow {
     const requested = { channel: optionalText(channel, 'channel') ?? '', lane: optionalText(lane, 'lane') ?? '' };
     if (!requested.channel) throw new InvalidRequestError('channel', 'must name a channel, or id a delivery');
     const receiver = await this.receivers.withResolvedLane(requested);
-    // Up to 1.3.0, email handlers had no lanes, so programs name only their channel.
+    // The channel of email handlers without a lane stands for all of them.
     const inAnyLane = receiver.channel === emailHandlersChannel && receiver.lane === '';
     const sql = nextDeliverySql(this.queue.schema, inAnyLane);
     const [next] = await this.database.rows<{ id: string }>(sql, [receiver.channel, receiver.lane]);

@@ -93,10 +93,7 @@ export class ReplayPlanner {
     return { channel, destinations, from, until, subject, again, afterId: ids.from, beforeId: ids.until };
   }
 
-  /**
-   * Builds the range for a replay of one event. Its ids enclose only this event, so a process of 1.1.0 that continues
-   * the replay finds no other.
-   */
+  /** Builds the range for a replay of one event. Its ids enclose only this event, so the replay finds no other. */
   private async rangeForEvent(
     eventId: string,
     { channel, destinations }: ListedHandler,

@@ -62,8 +62,8 @@ function healthLabel(handler: HandlerFacts, problems: readonly Situation[]): str
 }
 
 /**
- * Compares handlers by severity, worst first, and then by name, which programs may rely on. Handlers are remembered
- * after their code is removed, so healthy ones without a worker come last.
+ * Compares handlers by severity, worst first, and then by name. Handlers are remembered after their code is removed, so
+ * healthy ones without a worker come last.
  */
 export const troubleFirst = (a: HandlerView, b: HandlerView): number =>
   severityRank(a) - severityRank(b) || a.name.localeCompare(b.name, 'en') || b.channel.localeCompare(a.channel, 'en');

@@ -13,7 +13,7 @@ export interface HandlerView {
   readonly name: string;
   /** `handlers`, or `email.handlers` for an `@EmailHandler`. */
   readonly channel: string;
-  /** Null if only its deliveries are known. Processes of 1.0.0 and earlier don't report their handlers. */
+  /** Null if only its deliveries are known. */
   readonly application: string | null;
   /** The event types that it runs on. */
   readonly events: readonly string[];
@@ -57,8 +57,8 @@ export interface HandlerView {
 }
 
 /**
- * The options in force for a handler, with durations in ms. Options that take a function are true if they are set.
- * Older releases report only some.
+ * The options in force for a handler, with durations in ms. Options that take a function are true if they are set. The
+ * stored settings of a handler that no longer runs may lack some.
  */
 export interface HandlerSettings {
   /** Class and method, such as `CrmService.sync`. */

@@ -59,7 +59,8 @@ export interface ChartBucket {
   /**
    * The time within which half of the successes came after their delivery's creation or scheduled time, in ms. Unlike
    * `medianWaitMs`, it includes failed attempts and backoff. It is rounded up to the next of 27 bounds from 10 ms to 7
-   * days, and null above them. It is missing without successes, with `lane`, and for workers of 1.8.0 and older.
+   * days, and null above them. It is missing without successes, with `lane`, and if the stored counts have no delivery
+   * times.
    */
   readonly medianDeliveryMs?: number | null;
   /** The 95th percentile of the time that `medianDeliveryMs` measures. */

@@ -178,7 +178,7 @@ SELECT count(*)::integer AS count, ${asOfColumn}
 /** Builds the statement that counts up to `maxRows` matching deliveries by channel and handler, largest first. */
 export function groupsSql(selection: Selection, maxRows: number): string {
   const channel = shownChannelSql('d.channel');
-  // The lane can't tell the handler, because older releases store emails without one.
+  // The destination of a handler's delivery begins with the handler's name.
   const handler = `CASE WHEN ${isHandlerChannelSql(channel)} THEN ${handlerNameSql('d.destination')} END`;
   const matching = matchingSql(selection, `${channel} AS channel, ${handler} AS handler`);
   return `WITH RECURSIVE ${selection.chosen}

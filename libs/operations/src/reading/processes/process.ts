@@ -1,6 +1,6 @@
 import type { Unsubscribed } from '../../../../queue/src';
 
-/** One start of a process that uses these tables. Processes of releases up to 1.0.0 don't report. */
+/** One start of a process that uses these tables. */
 export interface ProcessView {
   readonly id: string;
   /** The name of its package, and its entry script. */

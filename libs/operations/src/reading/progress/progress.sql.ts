@@ -33,10 +33,7 @@ export interface ProgressRow extends Catalog {
   readonly groups: readonly OutcomeGroup[];
 }
 
-/**
- * The handler of the delivery `d`, or else its channel. The lane can't tell, because older releases store emails
- * without one.
- */
+/** The handler of the delivery `d`, or else its channel. */
 const nameSql = `CASE WHEN ${isHandlerChannelSql(shownChannelSql('d.channel'))}
                       THEN ${handlerNameSql('d.destination')} ELSE d.channel END`;
 

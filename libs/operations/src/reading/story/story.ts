@@ -46,7 +46,7 @@ export interface StoryEntry {
   readonly repeats?: readonly {
     /** The name of the handler, or else of the channel. */
     readonly name: string;
-    /** The delivery that had the key. Null after a purge of the repeat, and if release 1.7.0 recorded the event. */
+    /** The delivery that had the key. Null after a purge of the repeat, and in the stored events of 1.7.0. */
     readonly firstDeliveryId: string | null;
   }[];
 }

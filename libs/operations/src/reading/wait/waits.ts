@@ -44,7 +44,7 @@ const wrongSettingCodes = /^(28|3D|42)/;
 const deliveryIdAdvice =
   'This is the id of a delivery. Pass the eventId that emit returned, or call show with this id.';
 const repeatAdvice =
-  'The event repeated a dedupeKey, and the first delivery with that key has been deleted or is unknown. It is unknown after a purge, and if release 1.7.0 recorded the event.';
+  'The event repeated a dedupeKey, and the first delivery with that key has been deleted or is unknown, as after a purge.';
 
 /** One running call of `waitFor`. */
 interface Wait {

@@ -53,7 +53,7 @@ function pendingSampleSql(schema: string): string {
  *
  * Emails need an exception. Processes without an email's handler postpone it by up to 30 s, so its `due_at` is never
  * old, and its lease proves nothing. But if it has an error and no process has reported its handler, that time is more
- * likely a retry by an older release.
+ * likely a retry by a process that doesn't report.
  */
 const isOverdue = (schema: string, row: string): string => `
   ${row}.due_at < now() + CASE
@@ -71,8 +71,8 @@ const isLeftWaiting = (schema: string): string => `
 /**
  * Selects everything that the search for mismatches needs, as one row of {@link MismatchFacts}.
  *
- * Processes of 1.0.0 and earlier don't report. So a handler is only unattended if it leaves deliveries waiting that it
- * could run, and has neither an attempt under way nor a recent success.
+ * A process may be unable to report. So a handler is only unattended if it leaves deliveries waiting that it could run,
+ * and has neither an attempt under way nor a recent success.
  */
 export const factsSql = (schema: string): string => `
 WITH process AS MATERIALIZED (

@@ -10,8 +10,8 @@ import { lanePaused } from './channel-pauses';
  * time however many lanes are held. When the hold is over, workers unpark ("wake") them.
  *
  * The deliveries of handlers aren't parked. The index of parked deliveries has no tenant, so unparking could not serve
- * their tenants round-robin. There are few handlers, and a scan skips a held one in one step. Only "send now" and
- * workers of 1.2.0 or older park a handler's deliveries.
+ * their tenants round-robin. There are few handlers, and a scan skips a held one in one step. Only "send now"
+ * parks a handler's deliveries.
  *
  * A parked delivery always has a row in `delivery_lanes`, since workers find it only through that row. The row is
  * deleted when nothing is parked any more. The statement that finds this out may have started before another one that

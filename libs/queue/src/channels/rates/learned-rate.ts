@@ -40,7 +40,7 @@ export interface LearnedRate {
   readonly resumesAt: number;
   /** The length of that pause, without what the receiver has asked for. */
   readonly pauseMs: number;
-  /** When the pause ends that the receiver has asked for. Processes of 1.5.0 don't write it. */
+  /** When the pause ends that the receiver has asked for. A stored rate may lack it. */
   readonly requestedUntil?: number;
   /** How many requests the receiver accepted per second in the last round. */
   readonly lastRoundPerSecond: number;

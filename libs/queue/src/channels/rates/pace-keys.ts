@@ -1,6 +1,6 @@
 /*
  * The keys of the table `webhook_paces`. Despite its name, the table stores a time by a key for the handlers, emails
- * and webhooks alike. Processes of earlier releases use the same rows, so no key may change.
+ * and webhooks alike. During a deployment, two releases use the same rows, so no key may change.
  */
 
 /** The calls of a tenant that are rate-limited. */

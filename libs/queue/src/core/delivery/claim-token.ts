@@ -5,8 +5,7 @@ import { isInFlight } from './states.sql';
  * Creates the fencing token for the claims of one statement: an outcome is stored only while its row has this token.
  *
  * It is a UUID of version 7 (RFC 9562, section 5.7), which begins with the time. So a claim stores when it was made
- * without a further column, which older processes would leave outdated. `v7()` of `uuid` isn't used, because it doesn't
- * buffer random bytes.
+ * without a further column. `v7()` of `uuid` isn't used, because it doesn't buffer random bytes.
  */
 export function newClaimToken(): string {
   const time = Math.max(0, Math.floor(Date.now())).toString(16).padStart(12, '0');
@@ -17,8 +16,8 @@ export function newClaimToken(): string {
 const timeOfToken = `to_timestamp(('x' || left(replace(d.claim_token::text, '-', ''), 12))::bit(48)::bigint / 1000.0)`;
 
 /**
- * SQL for when the running attempt of `d` was claimed. Null if none runs, or if a process of 1.1.0 or older runs it.
- * The time is from the worker's clock, so it is limited to what the database knows to be possible.
+ * SQL for when the running attempt of `d` was claimed. Null if none runs, or if its token has no time. The time is from
+ * the worker's clock, so it is limited to what the database knows to be possible.
  */
 export const runningSince = `CASE WHEN ${isInFlight} AND substr(d.claim_token::text, 15, 1) = '7'
   THEN least(now(), greatest(d.due_at, ${timeOfToken})) END`;

@@ -12,10 +12,7 @@ export interface DueWork {
    * it has free slots for them.
    */
   readonly handlers?: readonly string[] | undefined;
-  /**
-   * The handlers that the deliveries are for, even with ordering keys or tenants. Processes of 1.3.0 and older don't
-   * send this.
-   */
+  /** The handlers that the deliveries are for, even with ordering keys or tenants. */
   readonly lanes?: readonly string[] | undefined;
   /** Set if the deliveries are for handlers that this process doesn't run, so its free slots don't count. */
   readonly isForOthers?: true | undefined;

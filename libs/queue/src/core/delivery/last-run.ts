@@ -1,8 +1,7 @@
 import { hostname } from 'node:os';
 
 /*
- * A handler's delivery stores its last run together with the outcome. Other channels store none, and neither do
- * processes of 1.1.0 and older.
+ * A handler's delivery stores its last run together with the outcome. Other channels store none.
  */
 
 /** The host name and id of this process, as the column `run_process` stores them. */

@@ -3,7 +3,7 @@ import { incomingOfSql } from '../../core/delivery/handler-rows';
 /** How many events one transaction erases. */
 export const eraseBatchSize = 1_000;
 
-/** SQL condition: the role may read names and causes, which roles from the guide of 1.0.0 can't. */
+/** SQL condition: the role may read names and causes. */
 export const mayReadStoriesSql = (schema: string): string =>
   `has_table_privilege('${schema}.delivery_subjects', 'SELECT')
    AND has_table_privilege('${schema}.delivery_causes', 'SELECT')`;

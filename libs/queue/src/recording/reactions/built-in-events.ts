@@ -129,7 +129,7 @@ export class BuiltInEvents {
     const { schema } = this.queue;
     const [role] = await run<{ may_read: boolean }>(`SELECT ${mayReadStoriesSql(schema)} AS may_read`);
     if (!role!.may_read) {
-      // An error would break applications that have the rights of 1.0.0, and none of these events.
+      // An error would break applications that lack these rights, and have none of these events.
       if (this.handlers.hasHandlersOfBuiltIns) {
         this.logger.error(`The package's own events were not erased, ${missingRightsText}`);
       }

@@ -210,8 +210,8 @@ UPDATE ${schema}.delivery_orderings o
 
 /**
  * SQL condition: an earlier step has prepared an event of another type for the key of `d`, which was recorded after the
- * commit of `d`. It is the fallback for keys without `newest_commit`, which workers of 1.1.0 don't store. The limit
- * bounds the cost, because every event of a backlog may have the key as its subject.
+ * commit of `d`. It is the fallback for the stored keys of 1.1.0, which have no `newest_commit`. The limit bounds the
+ * cost, because every event of a backlog may have the key as its subject.
  */
 const wasOvertaken = (schema: string): string => `EXISTS (
      SELECT FROM ${schema}.delivery_subjects own CROSS JOIN LATERAL (

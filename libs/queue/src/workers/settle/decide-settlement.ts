@@ -177,7 +177,7 @@ function drawBackoff(attempt: number, ages: SettlementAges, limits: SettlementLi
   const leftMs = Math.min(limits.maxAge - ages.sinceAccepted, ages.untilDeadline ?? Infinity);
   if (drawnMs <= leftMs || !movableBackoffOf(limits)) return drawnMs;
   if (ages.isCatchingUp) return Math.max(backoff(attempt, limits.retry, 0), leftMs / 2);
-  // Older releases restart the count of attempts, but not that of early ones.
+  // A stored row can have more early attempts than attempts since its last retry.
   return backoff(Math.max(1, attempt - (ages.earlyAttempts ?? 0)), limits.retry, random);
 }
 

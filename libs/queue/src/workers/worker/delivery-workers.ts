@@ -246,6 +246,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    * ordering key.
    *
    * @returns undefined if none is due, or the application is stopping
+   * @internal
    */
   sendNext(channel: Channel): Promise<DeliveredByHand | undefined> {
     return this.sendByHand.sendUnordered(channel);
@@ -255,6 +256,8 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    * Keeps workers from starting, so that only {@link sendDue} sends deliveries.
    *
    * Call it in tests, before the application starts.
+   *
+   * @internal
    */
   byHand(): void {
     this.areWorkersOff = true;
@@ -264,6 +267,8 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /**
    * Prepares the workers for tests. It disables the check for copied databases, because a test's database is often a
    * copy of a template.
+   *
+   * @internal
    */
   inTests(): void {
     this.parts.claimer.copyCheck.skip();
@@ -280,6 +285,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    * @param channelClass channel to send for; default: the first channel of this process that has a due delivery
    * @returns undefined if none is due, or the application is stopping
    * @throws UnknownChannelError
+   * @internal
    */
   async sendDue(channelClass?: Type): Promise<DeliveredByHand | undefined> {
     const channels = channelClass ? [this.channels.of(channelClass)] : this.channels.all();
@@ -345,7 +351,11 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     return channels.every((channel) => (this.parts.claimer.unpausedAt.get(channel) ?? -Infinity) > since);
   }
 
-  /** Health of each channel that this process polls; empty once it is stopping. */
+  /**
+   * Health of each channel that this process polls; empty once it is stopping.
+   *
+   * @internal
+   */
   pulses(): WorkerPulse[] {
     if (this.stopping) return [];
     return this.polls.lastPolls().map(({ channel, polledAt }) => ({

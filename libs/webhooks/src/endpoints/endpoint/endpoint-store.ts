@@ -58,10 +58,7 @@ export interface EndpointContent {
 /** Identifies the endpoint that content is sealed for. Take it from the row: callers may pass an id in upper case. */
 export type EndpointIdentity = Pick<EndpointRow, 'id' | 'tenant'>;
 
-/**
- * The version in the seal of an endpoint with a format. Releases up to 1.3.0 can't open it. So they retry its messages
- * instead of sending them without the format, and can't drop the format by changing the endpoint.
- */
+/** The version in the stored seal of an endpoint with a format. Its encryption context differs from the others'. */
 const sealVersionWithFormat = 2;
 
 /**
@@ -90,7 +87,7 @@ export function openContent(
   const sealed = Object(endpoint.sealed) as { readonly v?: unknown };
   const hasFormat = sealed.v === sealVersionWithFormat;
   const json = keyring.open(sealContext(endpoint, hasFormat), hasFormat ? { ...sealed, v: 1 } : sealed);
-  // Release 0.1.0 stored no headers.
+  // The stored endpoints of 0.1.0 have no headers.
   return { headers: {}, ...JSON.parse(json.toString('utf8')) };
 }
 

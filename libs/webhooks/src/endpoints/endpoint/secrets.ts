@@ -17,7 +17,7 @@ export interface StoredSecret {
   readonly text?: string;
   /** When the secret stops signing, in ms since 1970. Undefined for the current secret. */
   readonly expiresAt?: number;
-  /** How long after its rotation the secret takes over a single signature, in ms. Releases before 1.5.0 omit it. */
+  /** How long after its rotation the secret takes over a single signature, in ms. Stored secrets may lack it. */
   readonly noticeMs?: number;
   /** The call with an idempotency key that made it. */
   readonly origin?: SecretOrigin;

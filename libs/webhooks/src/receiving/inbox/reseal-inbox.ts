@@ -19,8 +19,8 @@ UPDATE ${schema}.webhook_inbox SET storage_key = $keyId, body = $body, headers =
 export async function resealInbox({ database, schema }: QueueSeam, keyring: WebhookKeyring): Promise<void> {
   const table = `${schema}.webhook_inbox`;
   const primary = keyring.primary.id;
-  // A process of an earlier release reseals only the body. Sealed bytes begin with the length and the text of their
-  // key's id.
+  // The stored headers can be under an older key than the body. Sealed bytes begin with the length and the text of
+  // their key's id.
   const pageSql = `SELECT id FROM ${table}
  WHERE id > $1 AND (storage_key <> $2 OR encode(substring(headers FROM 2 FOR get_byte(headers, 0)), 'escape') <> $2)
  ORDER BY id LIMIT ${messagesPerPage}`;

@@ -101,8 +101,8 @@ function concernsWork({ kind, channel, handler, receiver, receivers }: Finding, 
 }
 
 /**
- * Returns the name of the handler that a finding about a receiver concerns. The emails that older releases record
- * without a lane share one receiver, so an error in their code is attributed to a handler only if no other has it.
+ * Returns the name of the handler that a finding about a receiver concerns. For a receiver without a lane, an error in
+ * the code is attributed to a handler only if no other has it.
  */
 function affectedHandler({ receiver, error, cause, messages }: Finding, { lost, waiting }: Facts): string | null {
   if (!receiver || !hasHandlers(receiver.channel)) return null;
