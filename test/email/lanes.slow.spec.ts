@@ -86,7 +86,7 @@ it('shows a lane and a tenant only to handlers with tenant or perSecond, and sto
   await record(app, forgot('ada@example.com'), billed('ada@example.com'));
   await fixture.ended();
 
-  const expected = { reset: [null, null], invoice: ['invoice', 'acme'], reminder: ['reminder', 'reminder'] };
+  const expected = { reset: ['reset', 'reset'], invoice: ['invoice', 'acme'], reminder: ['reminder', 'reminder'] };
   for (const [name, output] of Object.entries(expected)) {
     const delivery = seen.get(name)!;
     expect([delivery.lane, delivery.tenant, Object.isFrozen(delivery)]).toEqual([...output, true]);
@@ -177,7 +177,7 @@ it('gives a handler with a slow relay only its share of the slots', async () => 
   }
 });
 
-describe('as for emails without a lane', () => {
+describe('unlike the deliveries of other handlers', () => {
   it('counts a cancelled email as failed, unless its handler has tenant or perSecond', async () => {
     const { app } = await start();
     before = () => cancelled('no_relay');

@@ -95,7 +95,7 @@ export {
   timingTexts,
 } from './judging/handlers/handler-text';
 export { type DeliveryRow, Descriptions } from './reading/describe/descriptions';
-export { HandlerList, lacksLane, type ListedHandler } from './reading/processes/handler-list';
+export { HandlerList, type ListedHandler } from './reading/processes/handler-list';
 export { type ProcessView, unsubscribedText, processWorkload } from './reading/processes/process';
 export type { Unsubscribed } from '../../queue/src';
 export type { Replay, ReplayOptions, ReplayPreview, ReplayRequest, ReplaySkips } from './changing/replay/replay';

@@ -29,8 +29,6 @@ export {
   handlersChannel,
   handlerTenantOf,
   hasHandlers,
-  hasLaneInEveryRelease,
-  hasLanePerHandler,
   hasLatestOnlyKey,
   inboxDestination,
   inboxSenderOf,
@@ -224,13 +222,7 @@ export type { ListenState } from './database/wake-up/listener';
 export { WakeUps } from './database/wake-up/wake-ups';
 
 // The channels, handlers and applications that exist
-export {
-  findMismatches,
-  mayReadProcesses,
-  type Mismatch,
-  oldWorkersHint,
-  readMismatches,
-} from './channels/applications/mismatches';
+export { findMismatches, mayReadProcesses, type Mismatch, readMismatches } from './channels/applications/mismatches';
 export { ProcessReports } from './channels/applications/process-reports';
 export type {
   ChannelDescriber,
@@ -266,7 +258,6 @@ export { declareEventType } from './channels/registry/unwanted-events';
 export { isOutdated, replacedBySql } from './channels/order/latest-only.sql';
 export { inSubjectKeys, isAgeless, isSubjectKey, pendingInLane } from './channels/order/subject-keys';
 export {
-  channelPaused,
   ChannelPauses,
   everyChannel,
   isHold,

@@ -6,7 +6,6 @@ import { channelIn, LaneControl, QueueSeam, WakeUps, webhooksChannel } from '../
 import { EndpointHealth } from './endpoints/endpoint/endpoint-health';
 import { EndpointChannel } from './endpoints/attempt/endpoint.channel';
 import { FilteredBacklog } from './endpoints/endpoint/filtered-backlog';
-import { PatternExpander } from './endpoints/endpoint/subscription';
 import { FormatExamples } from './endpoints/format/format-examples';
 import { Formats } from './endpoints/format/formats';
 import { AttemptDetails } from './endpoints/log/attempt-details';
@@ -55,7 +54,6 @@ export function endpointProviders(deliveries: string | undefined): Provider[] {
     EndpointHealth,
     channelClass,
     OldMessages,
-    PatternExpander,
     TenantTables,
     WebhooksFactory,
     fromOptions(endpointKeyringToken, ({ keyring }) => requireKeyring(keyring, 'endpoints')),

@@ -48,7 +48,7 @@ export const filled: Readonly<Record<string, Readonly<Record<string, number>>>> 
   loyalty: { due: 6 },
   // Of the inbox.
   payments: { retrying: 1, succeeded: 1 },
-  // Emails without a lane.
+  // Emails.
   welcome: { retrying: 2, scheduled: 1 },
   digest: { scheduled: 7 },
 };

@@ -35,7 +35,7 @@ const maxSampledRows = 9_000;
 
 type Case = [what: string, count: number, passes: number, columns: Columns];
 
-// The search for stuck deliveries reads retries and ordering keys once more, and that for late work reads emails.
+// The search for stuck deliveries reads retries and ordering keys once more.
 it.each<Case>([
   ['due jobs', size, 1, ofHandler('crm')],
   ['jobs behind retries', size, 2, behindRetries],
@@ -44,7 +44,7 @@ it.each<Case>([
     ['due jobs with a key each', size, 2, inKeysOf('crm', 1)],
     ['retries', size, 2, { ...ofHandler('crm'), ...retries }],
     ['retries with a key each', size, 5, { ...inKeysOf('crm', 1), ...retries }],
-    ['emails', size, 2, { ...ofHandler('crm'), channel: `'email.handlers'` }],
+    ['emails', size, 1, { ...ofHandler('crm'), channel: `'email.handlers'` }],
     ['deliveries without a lane', size, 1, {}],
     // The search for overdue deliveries reads the front of 1,000 lanes.
     ['deliveries in 1,000 lanes', size, 2, inLanes(1_000)],

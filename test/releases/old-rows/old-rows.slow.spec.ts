@@ -54,6 +54,18 @@ it('shows and sends the webhooks whose message is inside their delivery', async 
   expect(arrived()).toEqual(unsent);
 });
 
+it('sends such a webhook that a process has stored after the migration', async () => {
+  const { database, fixture, drain, arrived } = await upgradeSender('embedded-webhooks', 'sale');
+  // Leaves the rows as the release has written them.
+  await database.query('DELETE FROM deliveries.webhook_messages WHERE id <> $1', [
+    fixture.rows.webhook_messages![0]!.id,
+  ]);
+
+  await drain();
+
+  expect(arrived()).toEqual(fixture.due);
+});
+
 it.each([
   ['embedded-webhooks', 'acme'],
   ['embedded-webhooks', 'removed'],

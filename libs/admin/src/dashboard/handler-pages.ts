@@ -15,13 +15,7 @@ import {
   read,
   type ReplayRequest,
 } from '../../../operations/src';
-import {
-  handlerChannels,
-  handlersChannel,
-  hasLanePerHandler,
-  InvalidRequestError,
-  isMissingRight,
-} from '../../../queue/src';
+import { handlerChannels, handlersChannel, InvalidRequestError, isMissingRight } from '../../../queue/src';
 import type { DashboardResponse } from './answer';
 import { isRecent, recentOperations, SlowParts } from './page-data';
 import type { ChartWindow } from './pages/chart-view';
@@ -187,14 +181,10 @@ export class HandlerPages {
     return (await this.finder.list({ ...filter, until })).deliveries;
   }
 
-  /**
-   * Loads the failure groups of one handler. Emails may have no lane, and a group that several email handlers share
-   * appears only on the page of all failures.
-   */
+  /** Loads the failure groups of one handler. */
   private async loadFailureGroups(view: View, { channel, name }: HandlerView): Promise<FailureGroup[]> {
-    const lane = hasLanePerHandler(channel) ? name : undefined;
-    const groups = await this.operations.failures({ channel, lane, details: view.canSeePayload });
-    return groups.filter(({ handler }) => handler === name).slice(0, maxHandlerPageRows);
+    const groups = await this.operations.failures({ channel, lane: name, details: view.canSeePayload });
+    return groups.slice(0, maxHandlerPageRows);
   }
 
   /** Renders the list of processes. */

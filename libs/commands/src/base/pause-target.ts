@@ -20,14 +20,13 @@ export interface KnownNames {
  * Resolves the arguments of `pause` or `resume` to a channel and a lane. A channel takes precedence over a handler of
  * the same name.
  *
- * @returns the target, and the `handler` if it was found by its name
  * @throws InvalidRequestError if the arguments contradict each other or name no single handler. The operations validate
  *   the rest.
  */
 export async function resolvePauseTarget(
   { argument, lane, handler, all }: PauseArguments,
   known: () => Promise<KnownNames>,
-): Promise<{ target: PauseTarget; handler?: ListedHandler }> {
+): Promise<PauseTarget> {
   if (all && argument !== undefined) throw new InvalidRequestError('all', 'and a channel cannot be combined');
   if (handler !== undefined) {
     if (all || lane !== undefined) {
@@ -40,10 +39,10 @@ export async function resolvePauseTarget(
   const target = { channel: all ? everyChannel : (argument ?? ''), ...(lane !== undefined && { lane }) };
   const name = argument ?? lane;
   const isComplete = target.channel === everyChannel || (argument !== undefined && lane !== undefined);
-  if (isComplete || name === undefined) return { target };
+  if (isComplete || name === undefined) return target;
   const { channels, handlers } = await known();
-  if (argument !== undefined && matchChoice(argument, channels) !== undefined) return { target };
-  return pickHandler(handlersNamed(name, handlers)) ?? { target };
+  if (argument !== undefined && matchChoice(argument, channels) !== undefined) return target;
+  return pickHandler(handlersNamed(name, handlers)) ?? target;
 }
 
 /** Returns the distinct names of these handlers. */
@@ -63,10 +62,7 @@ function handlersNamed(typedName: string, handlers: readonly ListedHandler[]): L
  *
  * @throws InvalidRequestError if `channel` is needed and missing, or has no such handler
  */
-function pickHandler(
-  handlers: readonly ListedHandler[],
-  channel?: string,
-): { target: PauseTarget; handler: ListedHandler } | undefined {
+function pickHandler(handlers: readonly ListedHandler[], channel?: string): PauseTarget | undefined {
   const [first] = handlers;
   if (!first) return undefined;
   const channels = handlers.map((each) => each.channel);
@@ -77,5 +73,5 @@ function pickHandler(
   const handler =
     channel === undefined ? first : handlers.find((each) => each.channel === matchChoice(channel, channels));
   if (!handler) throw new InvalidRequestError('channel', `does not fit: ${first.name} is in ${channels.join(' and ')}`);
-  return { target: { channel: handler.channel, lane: handler.name }, handler };
+  return { channel: handler.channel, lane: handler.name };
 }

@@ -1,6 +1,6 @@
-import { lacksLane, type ListedHandler, read } from '../../../operations/src';
+import { read } from '../../../operations/src';
 import { didYouMean } from '../../../options/src';
-import { InvalidRequestError, scheduleDestination } from '../../../queue/src';
+import { InvalidRequestError } from '../../../queue/src';
 import { actorName, jsonFlag } from '../base/shared-flags';
 import { print, printJson, printNote } from '../output';
 import { distinctNames } from '../base/pause-target';
@@ -23,8 +23,7 @@ export class PauseCommand extends TargetCommand {
   protected async perform(args: string[], flags: Flags<typeof pauseFlags>): Promise<void> {
     const end = readPauseEnd(flags);
     const operations = await this.operations();
-    const { target, handler } = await this.resolveTarget(args, flags);
-    if (handler) requirePausable(handler);
+    const target = await this.resolveTarget(args, flags);
     const pausing = operations.pause(target, { actor: actorName(flags), ...end });
     const paused = await this.withResponseTimeout(pausing).catch((error: unknown) =>
       this.suggestHandler(error, target.channel),
@@ -46,14 +45,6 @@ export class PauseCommand extends TargetCommand {
     const suggestion = isUnknown && didYouMean(name, distinctNames((await this.knownNames()).handlers));
     throw suggestion ? new InvalidRequestError('channel', `must be a channel or a handler${suggestion}`) : error;
   }
-}
-
-/** Throws if a handler has neither a lane nor a schedule, because a pause by its name would then hold back nothing. */
-function requirePausable(handler: ListedHandler): void {
-  const { name, channel, otherDestinations } = handler;
-  if (!lacksLane(handler) || otherDestinations.includes(scheduleDestination(name))) return;
-  const rule = `cannot be paused alone, because ${name} runs on nest-deliveries 1.3.0 or earlier. Upgrade its application, or write "pause ${channel}" to pause all email handlers`;
-  throw new InvalidRequestError('handler', rule);
 }
 
 /** Validates `--until` and `--for`, and returns when the pause ends. */

@@ -19,7 +19,7 @@ export class ResumeCommand extends TargetCommand {
 
   protected async perform(args: string[], flags: Flags<typeof resumeFlags>): Promise<void> {
     const operations = await this.operations();
-    const { target } = await this.resolveTarget(args, flags);
+    const target = await this.resolveTarget(args, flags);
     const resumed = await this.withResponseTimeout(operations.resume(target, { actor: actorName(flags) }));
     if (flags.json) return printJson(resumed);
 

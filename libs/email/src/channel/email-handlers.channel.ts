@@ -19,15 +19,7 @@ import {
   rulesByHandler,
   type Source,
 } from '../../../handlers/src';
-import {
-  emailHandlersChannel,
-  hasLaneInEveryRelease,
-  nameDeliveries,
-  noteReceipt,
-  noteThrown,
-  tuning,
-  type Tuning,
-} from '../../../queue/src';
+import { emailHandlersChannel, nameDeliveries, noteReceipt, noteThrown, tuning, type Tuning } from '../../../queue/src';
 import { emailChannel } from './email-channel';
 import { type EmailResult, type EmailSender, loadAndSend } from './email-sender';
 import { receiptOf } from '../answers/receipts';
@@ -77,15 +69,14 @@ export class EmailHandlersChannel implements ChannelHandler {
     return draftsOf(listening, event);
   }
 
-  async send(claimed: Delivery, attempt: Attempt): Promise<Outcome> {
+  async send(delivery: Delivery, attempt: Attempt): Promise<Outcome> {
     // No code of the application runs for an expired email, because a retry from there would be due at once.
     const skip = skipIfExpired(attempt);
-    if (skip) return await this.recipients.skipOpen(claimed.id, attempt, skip);
-    const { destination, payload } = claimed;
+    if (skip) return await this.recipients.skipOpen(delivery.id, attempt, skip);
+    const { destination, payload } = delivery;
     const match = this.subscriptions.find(([, candidate]) => candidate.destination === destination);
-    if (!match) return this.postponeForMissingHandler(claimed);
+    if (!match) return this.postponeForMissingHandler(delivery);
     const [handler, source] = match;
-    const delivery = deliveryForHandler(handler, claimed);
     const load = async (opened: OpenedMessage): Promise<EmailResult> => {
       try {
         return (await resultOfHandler(handler, opened, delivery, attempt)) as EmailResult;
@@ -124,18 +115,6 @@ export class EmailHandlersChannel implements ChannelHandler {
     const ageMs = Date.now() - createdAt.getTime();
     return postponed(Math.min(30_000, Math.max(500, ageMs / 20)));
   }
-}
-
-/**
- * Returns the delivery as the handler's method sees it. Applications rely on `lane` and `tenant` being null in an email
- * handler that has neither `tenant` nor `perSecond`.
- */
-function deliveryForHandler(handler: Handler, delivery: Delivery): Delivery {
-  const hasOwnTenant = delivery.tenant !== delivery.lane;
-  if (hasOwnTenant || hasLaneInEveryRelease(emailHandlersChannel, handler)) {
-    return delivery;
-  }
-  return Object.freeze({ ...delivery, lane: null, tenant: null });
 }
 
 /** Throws if an email handler uses a feature that only `@DeliveryHandler` has. */

@@ -2,7 +2,6 @@ import {
   awaitsItsTime,
   besideLatestOnly,
   handlerChannels,
-  handlerNameSql,
   incomingOf,
   inHeldHandler,
   inLatestOnlyKeys,
@@ -35,8 +34,6 @@ const directLookupLimit = 1_000;
 export interface CountOptions {
   /** The most deliveries that are read in each range of an index. Default: all. */
   readonly limit?: number;
-  /** Takes the handler in each destination as the lane. No index has that column, so this reads the table. */
-  readonly byDestination?: boolean;
   /** Skips what can be slow: blocked deliveries count as due, and only the lanes of handlers are counted separately. */
   readonly isRough?: boolean;
 }
@@ -53,7 +50,7 @@ const hasHandlersSql = ({ channel }: Scope): string => `${channel} = ANY ('{${ch
 
 /** SQL for the lane under which the delivery `d` is counted. `stored` is the lane as its index has it. */
 function laneOf(scope: Scope, stored = 'd.lane'): string {
-  const lane = `${scope.byDestination ? handlerNameSql('d.destination') : stored} COLLATE "C"`;
+  const lane = `${stored} COLLATE "C"`;
   return scope.isRough ? `CASE WHEN ${stored} = '' OR ${hasHandlersSql(scope)} THEN ${lane} END` : lane;
 }
 

@@ -1,6 +1,6 @@
-import { emailHandlersChannel, incomingOf, type SqlRunner } from '../../../queue/src';
-import { type Backlog, Backlogs } from '../backlog/backlog';
-import { backlogsSql, channelsWithHandlers } from '../backlog/backlog.sql';
+import { incomingOf, type SqlRunner } from '../../../queue/src';
+import type { Backlog, Backlogs } from '../backlog/backlog';
+import { channelsWithHandlers } from '../backlog/backlog.sql';
 import { handlerGaugesSql } from './handler-gauges.sql';
 
 /** The values of one handler's gauges, as read from the tables. Durations are in seconds. */
@@ -27,9 +27,6 @@ interface HandlerGaugesRow {
   readonly backlogs: readonly Backlog[];
 }
 
-/** The most pending emails that are counted per index, if only their table rows name their handler. */
-const maxCountedEmails = 50_000;
-
 /**
  * Reads the gauges of each handler, including the deliveries that wait to be prepared for it.
  *
@@ -39,11 +36,9 @@ export async function readHandlerCounts(run: SqlRunner, schema: string, backlogs
   const uncounted = channelsWithHandlers.filter((channel) => !backlogs.ofChannel(channel));
   const [row] = await run<HandlerGaugesRow>(handlerGaugesSql(schema), [uncounted]);
   backlogs.add(row!.backlogs);
-  // Emails that 1.3.0 or an earlier release has recorded may have no lane.
-  const emails = backlogs.ofLane(emailHandlersChannel, '') ? await countEmailsByDestination(run, schema) : backlogs;
   return row!.handlers.map(({ isHeld, ...gauges }) => {
     const { channel, handler } = gauges;
-    const prepared = (channel === emailHandlersChannel ? emails : backlogs).ofLane(channel, handler);
+    const prepared = backlogs.ofLane(channel, handler);
     const incoming = backlogs.ofLane(incomingOf(channel), handler);
     const sum = (count: 'pending' | 'due'): number => (prepared?.[count] ?? 0) + (incoming?.[count] ?? 0);
     return {
@@ -53,13 +48,4 @@ export async function readHandlerCounts(run: SqlRunner, schema: string, backlogs
       oldest: Math.max(prepared?.ageSeconds ?? 0, incoming?.ageSeconds ?? 0),
     };
   });
-}
-
-/** Counts the pending emails as if each had its handler's lane. */
-async function countEmailsByDestination(run: SqlRunner, schema: string): Promise<Backlogs> {
-  const text = backlogsSql(schema, { byDestination: true, limit: maxCountedEmails });
-  const [row] = await run<{ backlogs: Backlog[] }>(text, [[emailHandlersChannel]]);
-  const emails = new Backlogs();
-  emails.add(row!.backlogs);
-  return emails;
 }

@@ -126,18 +126,11 @@ describe('what eventProgress counts', () => {
     expect((await endedProgress(operations, eventId, ['split', 'row'])).counts.row.succeeded).toBe(2);
   });
 
-  it.each([
-    ['with a lane', 'receipt'],
-    ['without a lane, as 1.3.0 records them', ''],
-  ])('counts the emails of a handler %s', async (_, lane) => {
+  it('counts the emails of a handler', async () => {
     const { withEmail } = await fixture.mail();
     const handlers = [emailHandlerOf('receipt'), emailHandlerOf('receipt-copy')];
     const { operations } = await fixture.startWith(handlers, { ...withEmail(), run: [] });
     const eventId = await emit(orderPaid({ orderId: '1' }));
-    await fixture.database.query(
-      `UPDATE deliveries.deliveries SET lane = $1, tenant = $1 WHERE destination = 'receipt (order_paid)'`,
-      [lane],
-    );
     expect((await operations.eventProgress(eventId, 'receipt')).counts).toEqual({
       receipt: countsWith({ pending: 1 }),
     });

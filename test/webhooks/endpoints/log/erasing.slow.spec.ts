@@ -124,8 +124,6 @@ describe('forget', () => {
       const tables = await tablesWith(endpoint.id);
       return ['webhook_attempts', 'delivery_lanes', 'delivery_receivers'].every((name) => tables.includes(name));
     });
-    // As 1.0.0-rc.1 stores a hold.
-    await database.query('UPDATE deliveries.delivery_lanes SET tenant = $1 WHERE lane = $2', [own.tenant, endpoint.id]);
     await own.remove(endpoint.id);
     await webhooks.forget(own.tenant);
     expect(await tablesWith(own.tenant)).toEqual([]);

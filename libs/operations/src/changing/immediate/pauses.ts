@@ -20,7 +20,6 @@ import { ReceiverFinder } from '../../reading/describe/receiver-finder';
 import { waitingSql } from '../../core/sql/pairs.sql';
 import { dayMs } from '../../../../utils/src';
 import { HandlerList } from '../../reading/processes/handler-list';
-import { describeMissedEmails } from './missed-emails';
 import type { Duration } from '../../../../options/src';
 import {
   type PauseView,
@@ -138,8 +137,6 @@ export class Pauses {
     const knownLane = requestedLane === '' ? undefined : await this.receivers.resolveLane(channel, requestedLane);
     const lane = knownLane ?? requestedLane;
     const handler = lane !== '' && hasHandlers(channel) ? await this.handlers.one(channel, lane) : undefined;
-    const missedEmailsWarning =
-      handler && (await this.database.read((run) => describeMissedEmails(run, this.queue.schema, handler)));
     const values = { channel, lane, actor, until, durationMs: length, auditEventId: uuidv7() };
     const [row] = await this.runInTransaction(pauseSql, values);
     if (!row) throw new InvalidRequestError('until', 'must be in the future');
@@ -148,7 +145,6 @@ export class Pauses {
       return {
         ...toPauseView(row),
         receiverName: knownLane === undefined ? lane : await this.receivers.readName(channel, lane),
-        ...(missedEmailsWarning !== undefined && { warning: missedEmailsWarning }),
       };
     }
     if (knownLane !== undefined) {
@@ -213,10 +209,7 @@ function checkTarget(target: PauseTarget): { channel: string; lane: string } {
 export interface PauseResult extends PauseView {
   /** The name of the paused receiver. */
   readonly receiverName?: string;
-  /**
-   * Set if no receiver with this lane or name is known. The lane is paused anyway, in case it is used later. Also set
-   * if the pause of an email handler misses emails, because 1.3.0 or an earlier release records them.
-   */
+  /** Set if no receiver with this lane or name is known. The lane is paused anyway, in case it is used later. */
   readonly warning?: string;
 }
 

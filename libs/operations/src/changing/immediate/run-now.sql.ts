@@ -1,9 +1,6 @@
-import { channelPaused, NamedSql, recordTicksSql, runsSchedule } from '../../../../queue/src';
+import { NamedSql, recordTicksSql, runsSchedule } from '../../../../queue/src';
 
-/**
- * Records an extra tick of a schedule, with an audit entry. Returns whether a live process runs the handler, and
- * whether its channel is paused.
- */
+/** Records an extra tick of a schedule, with an audit entry. Returns whether a live process runs the handler. */
 export const runNowSql = new NamedSql(
   ['channel', 'handler', 'actor', 'eventId', 'deliveryId', 'auditEventId'],
   (schema) => `
@@ -23,6 +20,5 @@ remembered AS (
     FROM tick
 )
 SELECT EXISTS (
-         SELECT FROM tick s, ${schema}.delivery_processes p WHERE p.live_until > now() AND ${runsSchedule}) AS "isRun",
-       ${channelPaused(schema, '$channel')} AS "isChannelPaused"`,
+         SELECT FROM tick s, ${schema}.delivery_processes p WHERE p.live_until > now() AND ${runsSchedule}) AS "isRun"`,
 );

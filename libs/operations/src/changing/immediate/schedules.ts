@@ -4,7 +4,7 @@ import { matchChoice, didYouMean } from '../../../../options/src';
 import { incomingOf, onlyRow, OwnDatabase, Queue, WakeUps } from '../../../../queue/src';
 import { readActor, refuseUnknownKeys } from '../../core/conditions';
 import { read } from '../../core/read';
-import { HandlerList, lacksLane } from '../../reading/processes/handler-list';
+import { HandlerList } from '../../reading/processes/handler-list';
 import type { ExtraRun, ScheduleView } from '../../reading/schedule/schedule';
 import { readSchedules } from '../../reading/schedule/schedules.sql';
 import { runNowSql } from './run-now.sql';
@@ -34,19 +34,17 @@ export class Schedules {
     const actor = readActor(options);
     refuseUnknownKeys(options, ['actor', 'channel']);
     const { channel, handler, paused } = await this.findSchedule(name, options.channel);
-    const listed = paused ? await this.handlers.one(channel, handler) : undefined;
     const eventId = uuidv7();
     const deliveryId = uuidv7();
     const values = { channel, handler, actor, eventId, deliveryId, auditEventId: uuidv7() };
-    const rows: { isRun: boolean; isChannelPaused: boolean }[] = await this.database.transaction(
+    const rows: { isRun: boolean }[] = await this.database.transaction(
       (run) => run(runNowSql, values),
       runNowTimeoutMs,
     );
     this.wakeUps.committed([{ channel: incomingOf(channel), path: 'ordered', count: 1 }]);
     const queued = { channel, handler, deliveryId };
-    const { isRun, isChannelPaused } = onlyRow(rows);
-    const isHeld = listed && lacksLane(listed) ? isChannelPaused : paused;
-    if (isHeld) return { ...queued, warning: 'The handler is paused, so the run waits until it is resumed.' };
+    const { isRun } = onlyRow(rows);
+    if (paused) return { ...queued, warning: 'The handler is paused, so the run waits until it is resumed.' };
     return isRun ? queued : { ...queued, warning: 'No worker runs the handler, so the run waits for one.' };
   }
 

@@ -1,16 +1,9 @@
 import { Injectable } from '@nestjs/common';
 import { matchChoice } from '../../../../options/src';
-import {
-  everyChannel,
-  inboxSenderOf,
-  OwnDatabase,
-  Queue,
-  scheduleDestination,
-  type SqlRunner,
-} from '../../../../queue/src';
+import { everyChannel, inboxSenderOf, OwnDatabase, Queue, type SqlRunner } from '../../../../queue/src';
 import { readPauses } from '../../reading/channels/pause-list';
 import { optionalText, refuseUnknownKeys } from '../../core/conditions';
-import { handlersSql, lacksLane, type ListedHandler } from '../../reading/processes/handler-list';
+import { handlersSql, type ListedHandler } from '../../reading/processes/handler-list';
 import { readSchedules } from '../../reading/schedule/schedules.sql';
 import { sumBy } from '../situation/lists';
 import { maxQuickDeliveries, QueueState } from '../situation/queue-state';
@@ -99,11 +92,7 @@ export class HandlerTable {
       keys.map(({ name }) => name),
     ]);
     const schedules = await readSchedules(run, schema);
-    // A pause by name doesn't hold the emails of a handler that stores no lane, but it does stop its schedule.
-    const pauses = (await readPauses(run, schema)).filter(({ channel, lane }) => {
-      const handler = lane !== null && listed.get(handlerMapKey({ channel, name: lane }));
-      return !handler || !lacksLane(handler) || handler.otherDestinations.includes(scheduleDestination(handler.name));
-    });
+    const pauses = await readPauses(run, schema);
     return keys.map(({ channel, name }, index) => ({
       name,
       channel,

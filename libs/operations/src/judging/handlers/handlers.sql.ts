@@ -2,7 +2,6 @@ import { maxCountedDeliveries } from '../../../../monitoring/src';
 import {
   handlerChannels,
   handlerNameSql,
-  hasLanePerHandler,
   inState,
   isBlocked,
   isScheduled,
@@ -18,8 +17,6 @@ import { pendingRanges, withErrorRange } from '../../core/sql/pending.sql';
 const maxRowsPerIndex = 30_000;
 /** The maximum number of rows that are read of one lane or key, so that one backlog doesn't hide what others run. */
 const maxRowsPerLane = 10_000;
-/** The maximum number of emails that are counted of one index. Only their rows, and no index, name their handler. */
-const maxCountedEmails = 200_000;
 /** The maximum number of successful deliveries that are searched for the last run of a handler. */
 const maxSearchedSuccesses = 500;
 
@@ -30,21 +27,19 @@ const handlerChannelsTable = 'unnest($1::text[]) c (channel)';
 /** The SQL columns `channel` and `name`, which identify the handler of the delivery `d` in the channel `c`. */
 const handlerColumns = `${shownChannelSql('c.channel')} AS channel, ${handlerNameSql('d.destination')} AS name`;
 
-/** Counts the pending deliveries of each handler. Where the lane names the handler, it reads only indexes. */
+/** Counts the pending deliveries of each handler. It reads only indexes. */
 function pendingSql(schema: string): string {
-  const parts = storedHandlerChannels.flatMap((channel) => {
-    const key = hasLanePerHandler(channel) ? 'd.lane' : 'd.destination';
-    const maxCounted = hasLanePerHandler(channel) ? maxCountedDeliveries : maxCountedEmails;
-    return Object.values(pendingIndexes).map(
+  const parts = storedHandlerChannels.flatMap((channel) =>
+    Object.values(pendingIndexes).map(
       ({ where }) => `
-    SELECT '${preparedOf(channel)}' AS channel, ${handlerNameSql(key)} COLLATE "default" AS name, count(*) AS total,
+    SELECT '${preparedOf(channel)}' AS channel, d.lane COLLATE "default" AS name, count(*) AS total,
            count(*) FILTER (WHERE ${isScheduled}) AS later, min(d.waiting_since) FILTER (WHERE ${isScheduled}) AS next,
-           sum(count(*)) OVER () = ${maxCounted} AS capped
-      FROM (SELECT ${key}, d.waiting_since FROM ${schema}.deliveries d
-             WHERE ${where} AND d.channel = '${channel}' LIMIT ${maxCounted}) d
-     GROUP BY ${key}`,
-    );
-  });
+           sum(count(*)) OVER () = ${maxCountedDeliveries} AS capped
+      FROM (SELECT d.lane, d.waiting_since FROM ${schema}.deliveries d
+             WHERE ${where} AND d.channel = '${channel}' LIMIT ${maxCountedDeliveries}) d
+     GROUP BY d.lane`,
+    ),
+  );
   return `SELECT channel, name, sum(total) AS total, sum(later) AS later, min(next) AS next, bool_or(capped) AS capped
     FROM (${parts.join(' UNION ALL ')}) part GROUP BY channel, name`;
 }

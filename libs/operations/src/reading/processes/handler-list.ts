@@ -2,7 +2,6 @@ import { Injectable } from '@nestjs/common';
 import { matchChoice, didYouMean } from '../../../../options/src';
 import {
   type HandlerTiming,
-  hasLaneInEveryRelease,
   KnownHandlers,
   type LocalHandler,
   OwnDatabase,
@@ -30,13 +29,6 @@ export interface ListedHandler {
   readonly timing: HandlerTiming | null;
   readonly settings: StoredHandler['settings'];
 }
-
-/**
- * Whether an older release runs this email handler and stores its emails without a lane, so that a pause by its name
- * doesn't hold them. 1.1.0 doesn't report enough to tell.
- */
-export const lacksLane = ({ channel, settings: { storesLane, shown, perSecond } }: ListedHandler): boolean =>
-  !storesLane && shown !== undefined && !hasLaneInEveryRelease(channel, { tenant: shown.tenant, perSecond });
 
 /**
  * Selects the handlers of all applications, as `ListedHandler`. A subscription outlives the code for its event type, so

@@ -1,5 +1,5 @@
 import { secondMs } from '../../../../utils/src';
-import { handlerChannels, handlerNameOf, isIncoming, preparedOf } from '../../core/delivery/handler-rows';
+import { handlerChannels, handlerNameOf, preparedOf } from '../../core/delivery/handler-rows';
 import {
   coveringReplaySql,
   type HandlerDestination,
@@ -33,20 +33,12 @@ export interface Mismatch {
   readonly destination?: string;
   /** How many deliveries wait, for `missing_handler`. From 500 on, there may be more. */
   readonly waiting?: number;
-  /** Whether some of the deliveries have not been prepared, for `missing_handler`. */
-  readonly isIncoming?: boolean;
   /** The names that have replaced the handler, for `renamed_handler`. */
   readonly successors?: readonly string[];
 }
 
 /** How long old and new processes may run side by side during a deployment without a warning, in seconds. */
 export const deploymentOverlapSeconds = 15 * 60;
-
-/**
- * A hint for warnings about unprepared deliveries. Workers of 1.0.0 don't report, so a rollback to them looks like
- * downtime.
- */
-export const oldWorkersHint = "Workers of nest-deliveries 1.0.0 can't run these deliveries.";
 
 /** SQL condition: the role may call {@link findMismatches}. */
 export const mayReadProcesses = (schema: string): string =>
@@ -413,19 +405,16 @@ function findMissingHandlers({ unattended, subscribed }: MismatchFacts): Mismatc
     const key = destinationKey({ channel, destination });
     const unsubscribeAdvice = subscriptions.has(key) ? `, run "npx nest-deliveries unsubscribe ${handler}" and` : '';
     const older = found.get(key);
-    const isUnprepared = isIncoming(stored) || older?.isIncoming === true;
-    const releaseHint = isUnprepared ? ` ${oldWorkersHint}` : '';
     found.set(key, {
       kind: 'missing_handler',
       key: `missing:${key}`,
       problem: `Deliveries wait for the handler ${quoteName(destination)}, which no running process has.`,
-      action: `Start a worker that has it.${releaseHint} If it was removed or renamed${unsubscribeAdvice || ', restore it or'} cancel its deliveries.`,
+      action: `Start a worker that has it. If it was removed or renamed${unsubscribeAdvice || ', restore it or'} cancel its deliveries.`,
       since: older?.since ?? epochSecondsToDate(since),
       channel,
       handler,
       destination,
       waiting: waiting + (older?.waiting ?? 0),
-      isIncoming: isUnprepared,
     });
   }
   return [...found.values()];

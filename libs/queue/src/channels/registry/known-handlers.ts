@@ -96,7 +96,7 @@ export interface StoredHandler {
       readonly cleansUp?: boolean;
       /** Set by `unsubscribe`, until a process runs the handler again. */
       readonly isRetired?: true;
-      /** Set for an email handler whose process stores all emails in lanes. Releases up to 1.3.0 don't. */
+      /** Set for an email handler. Only 1.9.0 reads it, which otherwise refuses to pause the handler by its name. */
       readonly storesLane?: true;
       readonly shown?: ShownSettings;
       /** The handlers of `gaveUp`. Those of `emailSent` aren't listed, because only a process with the code sends. */

@@ -8,13 +8,13 @@ import { digestOf } from './digest';
  * | ------------ | ------------------- | ----------------------- | ------------------------------ | -------------------- |
  * | channel      | handlers            | handlers                | email.handlers                 | <channel>.incoming   |
  * | destination  | crm (order_paid)    | crm (from stripe)       | crm (order_paid)               | crm (order_paid)     |
- * | lane         | crm                 | crm                     | crm, or empty up to 1.3.0      | crm                  |
- * | tenant       | crm, or crm acme    | crm, or crm acme        | the lane, or crm acme          | crm                  |
+ * | lane         | crm                 | crm                     | crm                            | crm                  |
+ * | tenant       | crm, or crm acme    | crm, or crm acme        | crm, or crm acme               | crm                  |
  * | ordering_key | null, or crm/42     | null, or crm/<digest>   | null, or crm/42                | crm, while it queues |
  *
  * With `latestOnly`, the key is `latest only:crm/42`. With `priority`, the tenant is a {@link storedLevel}. A handler's
  * name has no space and no slash. Every release reads and writes these formats, and so do the triggers in `migrations`,
- * so they can't change.
+ * so they can't change. A succeeded email of 1.3.0 or earlier can have an empty lane and tenant.
  *
  * The arguments of functions that return SQL are SQL expressions.
  */
@@ -52,20 +52,6 @@ export const isIncoming = (channel: string): boolean => preparedOf(channel) !== 
 
 /** Whether the deliveries of a channel are for handlers, prepared or not. */
 export const hasHandlers = (channel: string): boolean => handlerChannels.includes(preparedOf(channel));
-
-// Lanes
-
-/**
- * Whether every delivery of a channel has its handler's name as its lane. Emails that 1.3.0 or an earlier release has
- * recorded may have no lane, so only their destinations tell their handlers apart.
- */
-export const hasLanePerHandler = (channel: string): boolean => channel === handlersChannel || isIncoming(channel);
-
-/** Whether releases up to 1.3.0 also store the deliveries of a handler with these options in its lane. */
-export const hasLaneInEveryRelease = (
-  channel: string,
-  options: { readonly tenant?: unknown; readonly perSecond?: unknown },
-): boolean => hasLanePerHandler(channel) || options.tenant !== undefined || options.perSecond !== undefined;
 
 // Destinations
 

@@ -5,7 +5,7 @@ import { DeliveriesLogger } from '../../../../options/src';
 import { secondMs, withTimeout } from '../../../../utils/src';
 import { KnownHandlers } from '../../channels/registry/known-handlers';
 import type { Delivery } from '../../core/delivery/delivery';
-import { handlerChannels, hasLaneInEveryRelease, handlerNameOf } from '../../core/delivery/handler-rows';
+import { emailHandlersChannel, handlerChannels, handlerNameOf } from '../../core/delivery/handler-rows';
 import { durationText } from '../../core/delivery/in-words';
 import { shutdownKind } from '../../core/delivery/outcome';
 import { Queue } from '../../database/queue';
@@ -302,15 +302,13 @@ export class AttemptObserver {
   }
 
   /**
-   * Whether a cancelled delivery still counts as failed. Up to 1.3.0, the deliveries of some handlers had no lane and
-   * counted as failed. Alerts rely on that to report a receiver that was never configured.
+   * Whether a cancelled delivery counts as failed, as does an email whose handler has neither `tenant` nor `perSecond`.
+   * Alerts rely on that to report a relay that was never configured.
    */
   private countsCancelled({ channel, destination }: Delivery): boolean {
+    if (channel !== emailHandlersChannel) return false;
     const handler = this.handlers.find(channel, handlerNameOf(destination));
-    return (
-      handler !== undefined &&
-      !hasLaneInEveryRelease(channel, { tenant: handler.shown.tenant, perSecond: handler.perSecond })
-    );
+    return handler !== undefined && handler.shown.tenant === undefined && handler.perSecond === undefined;
   }
 
   /**

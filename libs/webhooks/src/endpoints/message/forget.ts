@@ -60,16 +60,9 @@ SELECT (SELECT id FROM gone ORDER BY id OFFSET ${batchSize - 1}) AS last,
        to_jsonb(ARRAY (SELECT lane FROM deliveries
                        UNION SELECT o.value->>0 FROM gone, jsonb_each(gone.outcomes) o)) AS lanes`;
 
-/**
- * Deletes what the queue knows about the tenant's endpoints as receivers, including removed ones. Only 1.0.0-rc.1 names
- * the tenant in a hold. $1 tenant
- */
+/** Deletes what the queue knows about the tenant's endpoints as receivers, including removed ones. $1 tenant */
 const deleteReceiversSql = (schema: string): string => `
-WITH lanes AS (DELETE FROM ${schema}.delivery_lanes
-                WHERE channel = '${webhooksChannel}' AND tenant = $1 RETURNING lane),
-     receivers AS (DELETE FROM ${schema}.delivery_receivers
-                    WHERE channel = '${webhooksChannel}' AND tenant = $1 RETURNING lane)
-SELECT lane FROM lanes UNION SELECT lane FROM receivers`;
+DELETE FROM ${schema}.delivery_receivers WHERE channel = '${webhooksChannel}' AND tenant = $1 RETURNING lane`;
 
 /** Selects the endpoint ids that no endpoint has now, since another tenant may have reused one. $1 lanes */
 const unusedEndpointIdsSql = (schema: string): string => `

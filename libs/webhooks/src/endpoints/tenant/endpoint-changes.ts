@@ -56,7 +56,7 @@ export async function createEndpoint(scope: TenantScope, given: NewEndpoint): Pr
   parts.examples.checkSecret({ tenant, url, ...withFormat }, secret.text);
   await scope.takePermit('changes');
   const values = {
-    event_types: storedSubscription(eventTypes, parts.rules.eventTypes),
+    event_types: storedSubscription(eventTypes),
     description,
     metadata,
     per_second: perSecond,
@@ -153,8 +153,7 @@ export async function updateEndpoint(
       ...(format && { format }),
     };
     return {
-      event_types:
-        eventTypes === undefined ? old.event_types : storedSubscription(eventTypes, scope.parts.rules.eventTypes),
+      event_types: eventTypes === undefined ? old.event_types : storedSubscription(eventTypes),
       description: description === undefined ? old.description : description,
       metadata: metadata ?? old.metadata,
       per_second: perSecond === undefined ? old.per_second : perSecond,

@@ -1,10 +1,8 @@
 import { fromFailingKeys, isRefusedAddressSql, maxCountedDeliveries } from '../../../../../monitoring/src';
 import {
-  handlerNameSql,
   inEachIndex,
   inTenantsOfHandler,
   isInFlight,
-  isWaiting,
   runningSince,
   shutdownKind,
   pendingIndexes,
@@ -16,10 +14,8 @@ import { averageMsSql } from './lagging.sql';
  * The column that tells the handlers of a channel apart. In a channel without handlers (`none`), only the deliveries
  * without a lane are the application's work.
  */
-export type HandlerGrouping = 'lane' | 'destination' | 'none';
+export type HandlerGrouping = 'lane' | 'none';
 
-/** The maximum number of pending deliveries counted by destination. It is low because no index has that column. */
-const maxCountedByDestination = 50_000;
 /** The maximum number of rows that one search for a cause reads, such as a handler's first rows in an index. */
 const maxExaminedRows = 500;
 
@@ -36,15 +32,11 @@ const runsInTime = `is_in_flight
   AND last_error IS DISTINCT FROM 'no_answer'
   AND (due_at < waiting_since + ${defaultLateInterval} OR last_error = '${shutdownKind}')`;
 
-/** Returns the column of the delivery `d` that names its handler. */
-const handlerKeyColumn = (grouping: HandlerGrouping): string =>
-  grouping === 'destination' ? 'd.destination' : 'd.lane';
-
 /** Counts the failed deliveries of each handler, with their most frequent error, as `LostWork`. $1 channels */
 export function lostWorkSql(schema: string, grouping: HandlerGrouping): string {
   const ownOnly = grouping === 'none' ? `AND d.lane = ''` : '';
   const failed = `
-    SELECT ${handlerKeyColumn(grouping)} AS key, d.settled_at
+    SELECT d.lane AS key, d.settled_at
       FROM ${schema}.deliveries d
      WHERE d.status = 'failed'
        AND d.channel = c.channel
@@ -55,7 +47,7 @@ export function lostWorkSql(schema: string, grouping: HandlerGrouping): string {
       FROM ${schema}.deliveries d
      WHERE d.status = 'failed'
        AND d.channel = c.channel
-       AND ${handlerKeyColumn(grouping)} = w.key
+       AND d.lane = w.key
      ORDER BY d.settled_at DESC
      LIMIT 50`;
   return `
@@ -79,18 +71,6 @@ SELECT c.channel, w.*, e.*
 const canHoldApplicationWork = (grouping: HandlerGrouping, index: object): boolean =>
   grouping !== 'none' || index === pendingIndexes.plain || index === pendingIndexes.ordered;
 
-/** Selects the waiting deliveries of the channel `c` with their destinations, each as a count of one. */
-const waitingByDestinationSql = (schema: string): string =>
-  inEachIndex(
-    ({ where }) => `
-      SELECT d.destination, 1, d.waiting_since, d.ordering_key, d.waiting_since, (${isOld})::integer
-        FROM ${schema}.deliveries d
-       WHERE ${where}
-         AND d.channel = c.channel
-         AND ${isWaiting}
-       LIMIT ${maxCountedByDestination}`,
-  );
-
 /** Selects the lanes of the channel `c` in which deliveries wait, as they have been counted. */
 const waitingByLaneSql = `
   SELECT *
@@ -106,9 +86,8 @@ const waitingByLaneSql = `
  * $1 the `Backlog` of each channel, as JSON
  */
 export function waitingCountsSql(schema: string, grouping: HandlerGrouping): string {
-  const counted = grouping === 'destination' ? waitingByDestinationSql(schema) : waitingByLaneSql;
   const failingKeys = `
-    SELECT ${handlerKeyColumn(grouping)}, 0, s.since, d.ordering_key, s.since,
+    SELECT d.lane, 0, s.since, d.ordering_key, s.since,
            (s.since <= now() - ${defaultLateInterval})::integer
     ${fromFailingKeys(schema, 'c.channel')}`;
   const ownOnly = grouping === 'none' ? `WHERE key = ''` : '';
@@ -123,27 +102,24 @@ SELECT jsonb_agg(w)::text AS counts
           min(first_key) AS first_key,
           max(newest) AS newest,
           sum(old) AS old
-     FROM (${counted} UNION ALL ${failingKeys}) d (key, waiting, since, first_key, newest, old)
+     FROM (${waitingByLaneSql} UNION ALL ${failingKeys}) d (key, waiting, since, first_key, newest, old)
     ${ownOnly}
     GROUP BY key) w`;
 }
 
 // In the fragments below, `w` is a row of `waitingCountsSql`, and `d` a delivery.
 
-/** The SQL expression for the name of the handler of the work `w`. */
-const handlerName = handlerNameSql('w.key');
-
 /** Selects the deliveries that workers would claim first from each index, starting where those of the handler begin. */
 function queueFrontSql(schema: string, grouping: HandlerGrouping): string {
   const starts = new Map<object, string>([
-    [pendingIndexes.inLane, inTenantsOfHandler(handlerName)],
-    [pendingIndexes.parked, `d.lane = ${handlerName}`],
+    [pendingIndexes.inLane, inTenantsOfHandler('w.key')],
+    [pendingIndexes.parked, 'd.lane = w.key'],
     [pendingIndexes.ordered, 'd.ordering_key >= w.first_key'],
   ]);
   return inEachIndex(
     (index) => `
       SELECT d.id,
-             ${handlerKeyColumn(grouping)} AS key,
+             d.lane AS key,
              d.waiting_since,
              d.due_at,
              d.last_error,
@@ -166,13 +142,13 @@ function queueFrontSql(schema: string, grouping: HandlerGrouping): string {
 const hasEndedLately = (schema: string): string => `EXISTS (
   SELECT FROM ${schema}.delivery_receivers r
    WHERE r.channel = w.channel
-     AND r.lane IN (${handlerName}, '')
+     AND r.lane IN (w.key, '')
      AND greatest(r.last_success_at, r.last_failure_at) > now() - interval '90 s')`;
 
 /** Returns the SQL condition that a delivery of the work `w` has succeeded in the last hour, after a crash. */
-const hasSucceededAfterCrash = (schema: string, grouping: HandlerGrouping): string => `w.key IN (
+const hasSucceededAfterCrash = (schema: string): string => `w.key IN (
   SELECT key
-    FROM (SELECT ${handlerKeyColumn(grouping)} AS key, d.crashes
+    FROM (SELECT d.lane AS key, d.crashes
             FROM ${schema}.deliveries d
            WHERE d.channel = w.channel
              AND d.status = 'succeeded'
@@ -204,7 +180,7 @@ SELECT w.channel,
        w.since,
        w.newest,
        f.*,
-       ${averageMsSql(schema, 'w.channel', handlerName)} AS "averageMs"
+       ${averageMsSql(schema, 'w.channel', 'w.key')} AS "averageMs"
   FROM jsonb_to_recordset($1::text::jsonb)
     AS w (channel text, key text, waiting integer, since timestamptz, first_key text, newest timestamptz, old integer)
  CROSS JOIN LATERAL (
@@ -223,7 +199,7 @@ SELECT w.channel,
           max(CASE WHEN is_dropped THEN lease_expires_at WHEN last.outcome = 'crashed' THEN last.ended_at END)
             AS "crashedAt",
           bool_or(is_dropped OR is_in_flight AND last.outcome = 'crashed') IS TRUE AS "isInterrupted",
-          CASE WHEN max(crashes) > 0 THEN ${hasSucceededAfterCrash(schema, grouping)} ELSE false END AS "hasSurvived"
+          CASE WHEN max(crashes) > 0 THEN ${hasSucceededAfterCrash(schema)} ELSE false END AS "hasSurvived"
      FROM (${queueFrontSql(schema, grouping)}) d
      LEFT JOIN LATERAL (${lastAttemptIfCrashed(schema)}) last ON true
     WHERE d.key = w.key) f`;

@@ -1,5 +1,5 @@
 import type { Backlogs } from '../../../../../monitoring/src';
-import { handlerNameOf, hasHandlers, hasLanePerHandler, preparedOf, type SqlRunner } from '../../../../../queue/src';
+import { hasHandlers, preparedOf, type SqlRunner } from '../../../../../queue/src';
 import { secondMs } from '../../../../../utils/src';
 import { lateAfterMs } from '../thresholds';
 import type { ChannelFacts, Facts, LostWork, WaitingWork, Work } from './facts';
@@ -10,11 +10,8 @@ import { type HandlerGrouping, lostWorkSql, waitingCountsSql, waitingWorkSql } f
 /** Waiting work is examined once a delivery is this old, or older than the `lateAfter` of a handler of its channel. */
 const examineAfterMs = 30 * secondMs;
 
-/** Returns the column of a delivery that tells the handlers of this channel apart. */
-export function handlerGrouping(channel: string): HandlerGrouping {
-  if (hasLanePerHandler(channel)) return 'lane';
-  return hasHandlers(channel) ? 'destination' : 'none';
-}
+/** Returns how the application's work in this channel is told apart. */
+const handlerGrouping = (channel: string): HandlerGrouping => (hasHandlers(channel) ? 'lane' : 'none');
 
 /** Reads what each handler, and each channel without lanes, has given up. A healthy queue needs no statement. */
 export function readLostWork(run: SqlRunner, schema: string, channels: readonly ChannelFacts[]): Promise<LostWork[]> {
@@ -22,15 +19,9 @@ export function readLostWork(run: SqlRunner, schema: string, channels: readonly 
   return readByGrouping(withFailed, (grouping, names) => run<LostWork>(lostWorkSql(schema, grouping), [names]));
 }
 
-/**
- * Reads the pending deliveries of each handler, and of each channel without lanes.
- *
- * @param run runs the statement that follows an index and stops early
- * @param runCount runs the statement that counts emails by their destinations
- */
+/** Reads the pending deliveries of each handler, and of each channel without lanes. */
 export async function readWaitingWork(
   run: SqlRunner,
-  runCount: SqlRunner,
   schema: string,
   { channels, now }: Pick<Facts, 'channels' | 'now'>,
   backlogs: Backlogs,
@@ -44,10 +35,7 @@ export async function readWaitingWork(
       const { lanes } = backlogs.ofChannel(channel)!;
       return { channel, lanes: lanes.filter(({ lane }) => grouping !== 'none' || lane === '') };
     });
-    const runSum = grouping === 'destination' ? runCount : run;
-    const [row] = await runSum<{ counts: string | null }>(waitingCountsSql(schema, grouping), [
-      JSON.stringify(counted),
-    ]);
+    const [row] = await run<{ counts: string | null }>(waitingCountsSql(schema, grouping), [JSON.stringify(counted)]);
     return row?.counts ? run<WaitingWork>(waitingWorkSql(schema, grouping), [row.counts]) : [];
   });
   return works.map((work) => {
@@ -66,7 +54,7 @@ async function readByGrouping<Row extends Work>(
   for (const grouping of new Set(names.map(handlerGrouping))) {
     const namesInGrouping = names.filter((name) => handlerGrouping(name) === grouping);
     const rows = await read(grouping, namesInGrouping);
-    works.push(...rows.map((row) => ({ ...row, handler: handlerNameOf(row.key) || null })));
+    works.push(...rows.map((row) => ({ ...row, handler: row.key || null })));
   }
   return works;
 }

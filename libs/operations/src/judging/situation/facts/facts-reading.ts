@@ -164,7 +164,7 @@ export class FactsReading {
         if (hasFailedWebhooks) facts.lostWebhooks = await run(lostWebhooksSql(schema));
       }),
       this.check('late work', async (run) => {
-        facts.waiting = await readWaitingWork(run, this.backlogRunner(run), schema, facts, this.backlogs);
+        facts.waiting = await readWaitingWork(run, schema, facts, this.backlogs);
       }),
       this.check('overdue ticks', async (run) => {
         const { hasDueTicks, mayReadProcesses } = this.overview;

@@ -190,7 +190,7 @@ export interface PauseFacts extends PauseView {
 /** A part of the application's work: deliveries of a handler, or those that a channel sends without a lane. */
 export interface Work {
   readonly channel: string;
-  /** The lane of the deliveries, or their destination if they belong to an email handler. */
+  /** The lane of the deliveries. */
   readonly key: string;
   readonly handler: string | null;
   readonly error: string | null;

@@ -1,7 +1,6 @@
-import { hasLanePerHandler, preparedOf } from '../../../../../queue/src';
+import { hasHandlers, preparedOf } from '../../../../../queue/src';
 import type { DeliveryConditions } from '../../../core/conditions';
 import type { WaitingWork, Work } from '../facts/facts';
-import { handlerGrouping } from '../facts/application-work';
 import { earliest, groupBy, type NonEmpty, sumBy } from '../lists';
 import { lateAfterMs } from '../thresholds';
 import { ageMs, type Finding, receiverFields } from './finding';
@@ -42,39 +41,26 @@ export function groupByHandler(works: readonly WaitingWork[]): NonEmpty<HandlerW
 /** Returns the parts of `all` whose deliveries the conditions of {@link workFields} select for `work`. */
 export function partsSelectedWith<Part extends Work>(work: Part, all: readonly Part[]): Part[] {
   const prepared = preparedOf(work.channel);
-  if (!hasLanePerHandler(prepared)) return [work];
   return all.filter(({ channel, key }) => key === work.key && preparedOf(channel) === prepared);
 }
 
 /** Returns the fields of a finding that say whose work it is about, and that select its deliveries. */
 export function workFields({ channel, key, handler }: Work, status: 'pending' | 'failed'): Partial<Finding> {
   const prepared = preparedOf(channel);
-  // A lane of handlers includes its incoming deliveries. The emails of older releases may have no lane.
-  const isReceiver = hasLanePerHandler(prepared);
-  const messages: DeliveryConditions = {
-    channel: isReceiver ? prepared : channel,
-    status,
-    ...(key !== '' && { [handlerGrouping(channel)]: key }),
-  };
+  // A lane of handlers includes its incoming deliveries.
+  const messages: DeliveryConditions = { channel: prepared, status, ...(key !== '' && { lane: key }) };
   return {
     channel: prepared,
     handler,
     messages,
-    ...(isReceiver && receiverFields({ channel: prepared, lane: handler })),
+    ...(hasHandlers(channel) && receiverFields({ channel: prepared, lane: handler })),
   };
 }
 
-/**
- * Returns the fields of a finding about all work that waits for one handler. The work of an email handler has a part
- * for each event type.
- */
+/** Returns the fields of a finding about all work that waits for one handler. */
 export function handlerFields(works: NonEmpty<HandlerWork>): Partial<Finding> {
-  const [largest] = works;
-  const wholeHandler = { channel: preparedOf(largest.channel), handler: largest.handler, status: 'pending' } as const;
-  const hasUnselectedParts = partsSelectedWith(largest, works).length < works.length;
   return {
-    ...workFields(largest, 'pending'),
-    ...(hasUnselectedParts && { messages: wholeHandler }),
+    ...workFields(works[0], 'pending'),
     since: earliest(works.map(({ since }) => since)),
     waiting: sumBy(works, ({ waiting }) => waiting),
   };

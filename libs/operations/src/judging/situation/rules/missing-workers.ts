@@ -1,5 +1,5 @@
 import { missingHandlerAdvice } from '../../../../../monitoring/src';
-import { handlersChannel, type Mismatch, preparedOf, oldWorkersHint } from '../../../../../queue/src';
+import { handlersChannel, type Mismatch, preparedOf } from '../../../../../queue/src';
 import { minuteMs } from '../../../../../utils/src';
 import type { Facts, RunnerFacts, WaitingWork } from '../facts/facts';
 import type { NonEmpty } from '../lists';
@@ -108,7 +108,7 @@ function runnerAdvice(runner: RunnerFacts | undefined, missing: Mismatch | undef
   const { application, host, state } = runner;
   const worker = `Its last worker, ${application} on ${host},`;
   if (state === 'stopped') {
-    return `${worker} was shut down. Start it again.${missing?.isIncoming ? ` ${oldWorkersHint}` : ''}`;
+    return `${worker} was shut down. Start it again.`;
   }
   if (state === 'silent') {
     return `${worker} was killed, hangs or has lost the database. Look at its log, and start it again.`;

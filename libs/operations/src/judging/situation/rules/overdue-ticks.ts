@@ -1,4 +1,3 @@
-import { hasLanePerHandler } from '../../../../../queue/src';
 import type { OverdueTick } from '../../../reading/schedule/schedules.sql';
 import type { Facts } from '../facts/facts';
 import { defaultLateAfterMs } from '../thresholds';
@@ -42,14 +41,10 @@ const overdueTickFinding = (tick: OverdueTick): Finding => ({
   kind: 'behind',
   severity: 'warning',
   harm: 'late',
-  channel: tick.channel,
   handler: tick.handler,
   since: tick.since,
   error: tickOverdue,
   advice: overdueTickAdvice(tick),
-  actions: [],
-  ...(hasLanePerHandler(tick.channel) && {
-    ...receiverFields({ channel: tick.channel, lane: tick.handler }),
-    actions: ['see_receiver'],
-  }),
+  ...receiverFields({ channel: tick.channel, lane: tick.handler }),
+  actions: ['see_receiver'],
 });
