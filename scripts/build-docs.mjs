@@ -72,25 +72,6 @@ for (const { file, title, page } of modules) {
   writeFileSync(join(site, 'api', page), text);
 }
 
-// The address that a page had in an earlier release leads to its new one, and keeps the reader's anchor.
-const redirects = JSON.parse(readFileSync(join(root, 'docs/.vitepress/redirects.json'), 'utf8'));
-for (const [oldPage, target] of Object.entries(redirects)) {
-  const [newPage, section] = target.split('#');
-  const page = posix.relative(posix.dirname(oldPage), newPage);
-  const anchor = section ? `#${section}` : '';
-  const html = `<!doctype html>
-<html lang="en">
-<meta charset="utf-8">
-<title>Moved</title>
-<script>location.replace('${page}.html' + (location.hash || '${anchor}'));</script>
-<meta http-equiv="refresh" content="0; url=${page}.html${anchor}">
-<a href="${page}.html${anchor}">This page has moved.</a>
-</html>
-`;
-  mkdirSync(join(site, 'public', dirname(oldPage)), { recursive: true });
-  writeFileSync(join(site, 'public', `${oldPage}.html`), html);
-}
-
 // See https://llmstxt.org.
 const contents = withLinks(readFileSync(join(root, 'docs/README.md'), 'utf8'), 'docs/README.md')
   .replaceAll('](/', '](')

@@ -11,7 +11,7 @@ groups:
             deliveries_queue_info or ignoring (queue, queue_id) last_over_time(deliveries_queue_info[15m]))
 
       # Each of these rules sums up the processes of a queue. "ignoring" lists the metric's own labels, so the join uses all labels that
-      # your Prometheus gives a process. The line with "or" keeps processes of 1.2.0 and earlier, which form one queue without a name.
+      # your Prometheus gives a process. The line with "or" keeps processes without deliveries_queue_info, which form one queue without a name.
       - record: queue:deliveries_situation:max
         expr: |
           max by (queue, queue_id, kind, severity, harm, channel, handler, sender) (

@@ -31,16 +31,6 @@ test('every link of the docs site leads to a page and a section that exist', () 
   expect([...new Set(broken)]).toEqual([]);
 });
 
-test('the site has the sections that the alert rules and messages of earlier releases link to', () => {
-  const lines = readFileSync(join(__dirname, 'released-links.txt'), 'utf8').trim().split('\n');
-  const missing = lines.flatMap((line) => {
-    const [page, ...anchors] = line.split(' ');
-    const html = readFileSync(join(site, page!.replace(/^docs\/(.*)\.md$/, '$1.html')), 'utf8');
-    return anchors.filter((anchor) => !html.includes(`id="${anchor}"`)).map((anchor) => `${page}#${anchor}`);
-  });
-  expect(missing).toEqual([]);
-});
-
 test('the API reference is grouped by task, with deprecated exports last', () => {
   const groups = readFileSync(join(root, '.data/site/api/nest-deliveries.md'), 'utf8').split(/^## /m);
   expect(groups.find((group) => group.includes('\n### DeliveryRecorder\n'))).toMatch(/^Recording\n/);

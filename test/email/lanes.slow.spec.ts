@@ -72,7 +72,7 @@ async function metricsOf({ module }: DeliveriesApp, registry: Registry): Promise
   return registry.metrics();
 }
 
-it('shows a lane and a tenant only to handlers with tenant or perSecond, and stores the outputs of all', async () => {
+it('shows each handler its lane and tenant, and stores its output', async () => {
   const seen = new Map<string, Delivery>();
   const { app } = await start({
     handlers: {

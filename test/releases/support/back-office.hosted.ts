@@ -1,5 +1,5 @@
 // Runs `back-office.ts` on the code of a release. It submits each note that the parent sends, and answers with the result.
-import { backOffice, senders, type Note, submit } from './back-office';
+import { backOffice, createOrdered, senders, type Note, submit } from './back-office';
 import type { Release } from '../../support/releases/checkout';
 import { redirectFixedOrigin } from './fixed-origin';
 import type { Hosted } from '../../support/releases/host.child';
@@ -11,5 +11,7 @@ export async function start([release, url, port, smtpUrl, workers]: string[]): P
   const options = apiOf(release as Release).options();
   const features = { smtpUrl: smtpUrl!, keyring: keyringOf('newer'), receive: senders, ...options };
   const shop = await startShop(url!, { migrate: true, workers: Number(workers), ...patient }, backOffice(), features);
-  return { answer: (note: Note) => submit(shop, note), stop: () => shop.module.close().then(endRedirect) };
+  const answer = (note: Note | 'endpoint') =>
+    note === 'endpoint' ? createOrdered(shop, 'ordered') : submit(shop, note);
+  return { answer, stop: () => shop.module.close().then(endRedirect) };
 }
