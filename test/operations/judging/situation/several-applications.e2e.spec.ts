@@ -52,7 +52,10 @@ it('stops warning of a script without the handler once the printed replay has ru
 it('warns that two environments share the tables', async () => {
   await site.deploy([crm]);
   const typeOrm = TypeOrmModule.forRoot({ type: 'postgres', url: site.database.url, schema: 'staging' });
-  const staging = await startApp({ imports: [typeOrm, DeliveriesModule.forRoot(testPace)], providers: [crm] });
+  const imports = [typeOrm, DeliveriesModule.forRoot(testPace)];
+  // A newcomer would be refused, so the handler comes with a later deployment.
+  await (await startApp({ imports })).close();
+  const staging = await startApp({ imports, providers: [crm] });
   try {
     await expectEverywhere('warning', '.*"public".*"staging".*option schema');
   } finally {
