@@ -43,7 +43,12 @@ beforeAll(async () => {
   await database.query('CREATE TABLE account (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), handle text NOT NULL)');
   const properties = { id: { type: 'uuid', primary: true, defaultRaw: 'gen_random_uuid()' }, handle: { type: 'text' } };
   const entities = [new EntitySchema<any>({ class: Account, tableName: 'account', properties })];
-  orm = await MikroORM.init({ clientUrl: database.url, entities, allowGlobalContext: false });
+  orm = await MikroORM.init({
+    clientUrl: database.url,
+    entities,
+    allowGlobalContext: false,
+    schemaGenerator: { ignoreSchema: ['deliveries'] },
+  });
   pool = new Pool({ connectionString: database.url });
   prisma = openPrisma(database.url, require);
 });

@@ -8,7 +8,7 @@ import {
   type OnModuleInit,
   type Provider,
 } from '@nestjs/common';
-import { DiscoveryModule } from '@nestjs/core';
+import { DiscoveryModule, DiscoveryService } from '@nestjs/core';
 import type { DataSource } from 'typeorm';
 import { warnOfOutdatedPeers } from '../../options/src';
 import type * as Admin from '../../admin/src';
@@ -40,6 +40,7 @@ import {
   schedulerClass,
 } from '../../queue/src';
 import { type DeliveriesOptions, resolveOptions } from './deliveries.options';
+import { requireIgnoredSchema, requireReplicationMode } from './orm-settings';
 import { startLogProviders } from './start-log';
 
 /** Options of `DeliveriesModule.forRootAsync`. */
@@ -72,6 +73,7 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
     private readonly transactions: CallerTransactions,
     private readonly database: OwnDatabase,
     private readonly obstacles: Obstacles,
+    private readonly discovery: DiscoveryService,
   ) {}
 
   /**
@@ -121,6 +123,8 @@ export class DeliveriesModule implements OnModuleInit, OnApplicationShutdown {
     }
     // Commands connect to the database only when they need it, and report its errors themselves.
     if (options.passive) return;
+    if (dataSource && this.channels.all().some(({ workers }) => workers > 0)) requireReplicationMode(dataSource);
+    requireIgnoredSchema(this.discovery, this.queue);
     await checkServer(this.database, this.obstacles);
     if (options.migrate) await this.schema.migrate();
     await this.schema.requireCurrent();

@@ -126,7 +126,12 @@ it('gives each attempt its own EntityManager of MikroORM, which joins a handlerâ
   await fixture.database.query('CREATE TABLE note (id text PRIMARY KEY)');
   const Note = new EntitySchema<{ id: string }>({ name: 'Note', properties: { id: { type: 'text', primary: true } } });
   const orm = fixture.keep(
-    await MikroORM.init({ clientUrl: fixture.database.url, entities: [Note], allowGlobalContext: false }),
+    await MikroORM.init({
+      clientUrl: fixture.database.url,
+      entities: [Note],
+      allowGlobalContext: false,
+      schemaGenerator: { ignoreSchema: ['deliveries'] },
+    }),
   );
   const managers = new Set<unknown>();
   const providers = ['plain', 'atomic'].map((name) =>
