@@ -226,6 +226,20 @@ import { longOnly, longTest } from '../support/long-run';
         expect(consumer.problems()).toEqual([]);
       });
 
+      longTest(
+        'keeps the message while processes take over from each other during an outage of the database',
+        async () => {
+          const { consumer, consume, endOutage } = await holdMessage('standby');
+          const [second, third] = [await consume(), await consume()];
+          await consumer.app.close();
+          await second.reports("can't store");
+          await second.app.close();
+          await third.reports("can't store");
+          await endOutage();
+          expect(await third.payloads(1)).toEqual([2]);
+        },
+      );
+
       longTest('keeps the message after the consumer timeout, and does not call the broker unreachable', async () => {
         const setTimeouts = (timeoutMs: number, tickMs: number) =>
           server.control(
