@@ -496,6 +496,8 @@ CREATE TABLE delivery_retentions (
   events_ms double precision NOT NULL,
   started_at timestamp with time zone NOT NULL,
   seen_at timestamp with time zone NOT NULL,
+  -- Its other retentions by name, such as those of each channel. Infinity for manual. Null if it has reported none
+  others_ms jsonb,
   CONSTRAINT delivery_retentions_pkey PRIMARY KEY (process_id)
 ) WITH (fillfactor=50);
 
@@ -1168,6 +1170,18 @@ BEGIN
   RETURN QUERY SELECT r.application, r.events_ms FROM "deliveries".delivery_retentions r WHERE NOT date_part('epoch', now() - r.seen_at) > greatest(r.events_ms / 1000, 30 * 86400) ORDER BY 2 DESC, 1 LIMIT 1;
 END $function$;
 
+-- For the command clean-up: the longest time that a process has reported for each name
+CREATE OR REPLACE FUNCTION deliveries.longest_retentions()
+ RETURNS TABLE(name text, ms double precision)
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  RETURN QUERY SELECT o.key, max(o.value::float8) FROM "deliveries".delivery_retentions r, jsonb_each_text(r.others_ms) o GROUP BY o.key;
+END $function$;
+
 -- Sets off_at or doubted_at, or clears skipped_at. It keeps the version, so it never delays a tick. Does nothing for a role that may not send
 CREATE OR REPLACE FUNCTION deliveries.mark_schedules(marks jsonb)
  RETURNS void
@@ -1804,6 +1818,23 @@ BEGIN
        LIMIT 1000 FOR UPDATE SKIP LOCKED));
   END IF;
   RETURN true;
+END $function$;
+
+-- Stores others_ms for a process that has called report_event_retention. Does nothing for null
+CREATE OR REPLACE FUNCTION deliveries.report_retentions(process uuid, ms jsonb)
+ RETURNS void
+ LANGUAGE plpgsql
+ STRICT SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  IF NOT ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT'))
+       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
+                     AND (has_any_column_privilege(granted.oid, '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(granted.oid, '"deliveries".deliveries', 'INSERT')))) THEN RETURN; END IF;
+  UPDATE "deliveries".delivery_retentions r SET others_ms = ms WHERE r.process_id = process AND r.others_ms IS DISTINCT FROM ms;
 END $function$;
 
 -- Stores and returns has_shutdown_hooks for a process that has called report_process. Null means none yet, and becomes false unless another process of the application had them

@@ -57,6 +57,7 @@ import { earlyAttemptsStep } from './0064-early-attempts';
 import { deliveryTimesStep } from './0065-delivery-times';
 import { oldRowsStep } from './0066-old-rows';
 import { oldestReleaseStep } from './0067-oldest-release';
+import { retentionsStep } from './0068-retentions';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -138,6 +139,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   deliveryTimesStep,
   oldRowsStep,
   oldestReleaseStep,
+  retentionsStep,
 ];
 
 /** The schema version that this release requires. */

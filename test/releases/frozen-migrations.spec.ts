@@ -79,6 +79,7 @@ const frozen: string[] = [
   '65 DeliveriesCountDeliveryTimes1770249600000 825578ee74abe5dcf0772c2c2950b7f4',
   '66 DeliveriesConvertOldRows1770336000000 fb60a6d2e8217ee5271ceba944c0f6af',
   '67 DeliveriesRequireRecentProcesses1770422400000 34ed5c9e44074fd7e81d07b1a0400db2',
+  '68 DeliveriesReportRetentions1770508800000 f22226b1d863640f98598976811104e9',
 ];
 
 it('no migration has changed, and each is frozen', () => {

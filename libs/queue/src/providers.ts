@@ -1,5 +1,6 @@
 import type { Provider, Type } from '@nestjs/common';
 import { ProcessReports } from './channels/applications/process-reports';
+import { Retentions } from './channels/applications/retentions';
 import { ChannelRegistry } from './channels/registry/channel-registry';
 import { KnownHandlers } from './channels/registry/known-handlers';
 import { UnwantedEvents } from './channels/registry/unwanted-events';
@@ -48,6 +49,7 @@ export const queueProviders: { readonly exported: readonly Type[]; readonly inte
     ChannelRegistry,
     KnownHandlers,
     ProcessReports,
+    Retentions,
     Preparer,
     Ticker,
     Reactions,

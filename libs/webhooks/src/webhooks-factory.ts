@@ -51,8 +51,9 @@ export class WebhooksFactory {
     const { seam, tables, lanes, details, operations, options } = this;
     const { eventTypes = {}, endpoints } = options;
     const catalog = await readCatalog(eventTypes);
-    this.cleaner.add(orderCleanUpStep(seam, () => seam.retentionOf(channelClass).failed));
-    for (const step of messageCleanUpSteps(seam.schema, endpoints.keep)) this.cleaner.add(step);
+    this.cleaner.add(orderCleanUpStep(seam, () => this.cleaner.retentionOf(channelClass).failed));
+    const keepMs = this.cleaner.addRetention('endpoints.keep', endpoints.keep);
+    for (const step of messageCleanUpSteps(seam.schema, keepMs)) this.cleaner.add(step);
 
     const keyring = requireKeyring(options.keyring, 'endpoints');
     const disableAfterMs = endpoints.disableAfter;

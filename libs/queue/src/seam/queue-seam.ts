@@ -1,7 +1,6 @@
-import { Injectable, type Type } from '@nestjs/common';
+import { Injectable } from '@nestjs/common';
 import { ChannelRegistry, type OperatorHooks } from '../channels/registry/channel-registry';
 import type { ChannelHandler, DeliveryChannelOptions } from '../channels/registry/channel.decorator';
-import type { Retention } from '../core/options/retention';
 import {
   type CallerTransaction,
   CallerTransactions,
@@ -173,11 +172,6 @@ export class QueueSeam {
    */
   afterStart(work: () => unknown): void {
     this.queue.start.afterwards(work);
-  }
-
-  /** How long clean-up keeps the ended deliveries of a channel. */
-  retentionOf(channelClass: Type): Retention {
-    return this.registry.of(channelClass).retention;
   }
 
   /** Writes the successes that are waiting for their batch. Call it before storing something that refers to them. */

@@ -47,6 +47,7 @@ const writingCalls: Record<string, string> = {
   report_event_retention: `'${processId}', 1000`,
   report_off_schedules: `'${processId}', '[{"name": "nightly"}]'`,
   report_process: `'${report(randomUUID())}'`,
+  report_retentions: `'${processId}', '{"mail failed": "1000"}'`,
   report_shutdown_hooks: `'${processId}', true`,
   save_schedules: `'${schedule('hourly')}', 'shop'`,
   take_seat: `'crm', 1, '${deliveryId}', gen_random_uuid(), '{}'`,
@@ -72,6 +73,7 @@ beforeAll(() =>
     CREATE ROLE ${web}; ${grantsOf('rights-of-recording', 'web', web).join(';')};
     CREATE ROLE ${gateway} NOINHERIT IN ROLE ${web}; GRANT USAGE ON SCHEMA deliveries TO ${gateway};
     SELECT deliveries.report_process('${report(processId)}');
+    SELECT deliveries.report_event_retention('${processId}', 2000);
     SELECT deliveries.save_schedules('${schedule('nightly')}', 'shop');
     INSERT INTO deliveries.delivery_handlers (channel, destination, name, type, subscribed, application, settings)
     VALUES ('handlers', 'crm (order_paid)', 'crm', 'order_paid', true, 'shop', '{}');

@@ -20,6 +20,7 @@ import { describeInterruptedWork } from './interrupted-work';
 import { findMismatches, mayReadProcesses, type Mismatch } from './mismatches';
 import { type Entry, PeerCheck } from './peer-check';
 import type { Workload } from './workloads';
+import { Retentions } from './retentions';
 
 /**
  * The time between two reports of a process in ms, unless `pollInterval` is longer. A process counts as live for three
@@ -69,10 +70,11 @@ type Refusal = DeliveriesOptionsError | undefined;
 
 /** Stores the report of a process, and returns the handlers of all applications. */
 const reportSql = new NamedSql(
-  ['report', 'processId', 'eventRetentionMs', 'hasShutdownHooks'],
+  ['report', 'processId', 'eventRetentionMs', 'retentions', 'hasShutdownHooks'],
   (schema) => `
 SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may_read,
        ${schema}.report_event_retention($processId, $eventRetentionMs),
+       ${schema}.report_retentions($processId, $retentions::text::jsonb),
        ${schema}.report_shutdown_hooks($processId, $hasShutdownHooks) AS has_hooks,
        ${schema}.note_backlogs(),
        set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true),
@@ -138,6 +140,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
     private readonly handlers: KnownHandlers,
     private readonly unwanted: UnwantedEvents,
     private readonly queue: Queue,
+    private readonly retentions: Retentions,
   ) {
     this.intervalMs = Math.max(reportIntervalMs, queue.options.pollInterval);
     handlers.onChange = () => this.reportWithin(changeReportDelayMs);
@@ -315,6 +318,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
       report: JSON.stringify(contents),
       processId: this.id,
       eventRetentionMs,
+      retentions: options.passive ? null : this.retentions.toReport(),
       hasShutdownHooks: isStart && !this.hadShutdownHooks ? null : this.hadShutdownHooks,
     });
     const offSchedules = this.handlers.local.flatMap(({ channel, name, offBy }) =>

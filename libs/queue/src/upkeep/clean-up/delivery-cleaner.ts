@@ -1,13 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap } from '@nestjs/common';
+import { type BeforeApplicationShutdown, Injectable, type OnApplicationBootstrap, type Type } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
 import { ProcessReports } from '../../channels/applications/process-reports';
+import { Retentions } from '../../channels/applications/retentions';
 import { ChannelRegistry } from '../../channels/registry/channel-registry';
 import { KnownHandlers } from '../../channels/registry/known-handlers';
 import { codeOf, isOutage } from '../../database/connections/connection-errors';
 import { onlyRow } from '../../database/connections/only-row';
 import { WorkerDatabase, type WorkerStatement } from '../../database/connections/worker-database';
 import { handlerChannels, incomingOf } from '../../core/delivery/handler-rows';
+import type { Retention } from '../../core/options/retention';
 import { Loop } from '../../core/process/loop';
 import { restoreLanesSql } from '../../channels/pause/lane-holds.sql';
 import { Queue } from '../../database/queue';
@@ -90,6 +92,7 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     private readonly queue: Queue,
     private readonly handlers: KnownHandlers,
     private readonly reports: ProcessReports,
+    private readonly retentions: Retentions,
   ) {
     const { options } = queue;
     this.tryLockSql = `SELECT pg_try_advisory_xact_lock(
@@ -140,6 +143,24 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
     this.addedBatches.push(batch);
   }
 
+  /**
+   * Registers how long added work keeps its data, and returns a function that gives the time for the running pass.
+   *
+   * @internal
+   */
+  addRetention(name: string, ms: number): () => number {
+    return this.retentions.add(name, ms);
+  }
+
+  /**
+   * Returns how long the running pass keeps the deliveries of a channel.
+   *
+   * @internal
+   */
+  retentionOf(channelClass: Type): Retention {
+    return this.retentions.of(this.channels.of(channelClass));
+  }
+
   /** What all clean-up passes since the start of this process have deleted. */
   get totals(): Omit<CleanUpReport, 'complete'> {
     return this.totalTally;
@@ -188,7 +209,11 @@ export class DeliveryCleaner implements OnApplicationBootstrap, BeforeApplicatio
       [[...handlerChannels, ...handlerChannels.map(incomingOf)]],
       { mayRepeat: true },
     );
-    return channelsToClean(this.channels.all(), onlyRow(rows), this.handlers, this.reports.application.name);
+    await this.retentions.refresh();
+    const channels = this.channels
+      .all()
+      .map((channel) => ({ name: channel.name, retention: this.retentions.of(channel) }));
+    return channelsToClean(channels, onlyRow(rows), this.handlers, this.reports.application.name);
   }
 
   /**

@@ -107,13 +107,13 @@ function keysetCleanUpStep<Key extends object>(start: Key, queryAfter: (key: Key
  *
  * @param retentionMs how long messages and attempts are kept
  */
-export const messageCleanUpSteps = (schema: string, retentionMs: number): CleanUpBatch[] => [
+export const messageCleanUpSteps = (schema: string, retentionMs: () => number): CleanUpBatch[] => [
   keysetCleanUpStep({ tenant: '', id: NIL }, ({ tenant, id }) =>
-    toQuery(schema, deleteOldMessagesSql, { retentionMs, afterTenant: tenant, afterId: id }),
+    toQuery(schema, deleteOldMessagesSql, { retentionMs: retentionMs(), afterTenant: tenant, afterId: id }),
   ),
   keysetCleanUpStep(lowestAttemptKey, (key) =>
     toQuery(schema, deleteOldAttemptsSql, {
-      retentionMs,
+      retentionMs: retentionMs(),
       afterEndpoint: key.endpoint_id,
       afterMessage: key.message_id,
       afterAt: key.started_at,
