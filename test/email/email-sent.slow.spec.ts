@@ -96,7 +96,7 @@ it('gives both reactions of a queued email its data, and each only its own outco
   ]);
   expect(lost.seen).toMatchObject([{ payload: { data: { invoiceId: 2 }, group: null }, error: '550' }]);
   expect(JSON.stringify([sent.seen, lost.seen]).length).toBeLessThan(500);
-  // Other applications and older releases give these handlers the failures that they store.
+  // Other applications give these handlers the failures that they store.
   const [stored] = await database.query<any>(
     `SELECT settings FROM deliveries.delivery_handlers WHERE name = 'email-queue'`,
   );

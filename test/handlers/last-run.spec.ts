@@ -50,7 +50,7 @@ it('shows no earlier run in place of an attempt that has stored none', async () 
   await record(await fixture.start([handlerOf(orderPaid, { name: 'crm' }, fail)]), ...orders(1));
   const retried = await until('the run is stored', async () => (await runs()).find(({ started }) => started));
   expect(retried).toMatchObject({ took: expect.any(Number), waited: null });
-  // As a process of 1.1.0 does.
+  // As in the stored rows of 1.1.0.
   await fixture.database.query(
     `UPDATE deliveries.deliveries SET attempts = attempts + 1, status = 'succeeded', settled_at = now(), claim_token = NULL`,
   );
@@ -79,7 +79,7 @@ it('tells since when an attempt runs, also after its lease was renewed', async (
     `UPDATE deliveries.deliveries SET lease_expires_at = now() + interval '1 hour', due_at = due_at - interval '1 hour'`,
   );
   const [running] = await runs();
-  // The tokens of 1.1.0 have no time.
+  // A random token has no time.
   await fixture.database.query('UPDATE deliveries.deliveries SET claim_token = gen_random_uuid()');
   const [older] = await runs();
   end!();

@@ -18,9 +18,9 @@ const promtool = findProgram('promtool');
   };
   const legacy = { target: 'job="legacy",instance="a"' };
   const neighbours: [string, Neighbour[]][] = [
-    ['a healthy queue, one of 1.2.0, and a paused one with the same name', [healthy, legacy, paused]],
+    ['a healthy queue, one without queue info, and a paused one with the same name', [healthy, legacy, paused]],
     ...longOnly<[string, Neighbour[]]>(
-      ['a healthy queue, and one of 1.2.0', [healthy, legacy]],
+      ['a healthy queue, and one without queue info', [healthy, legacy]],
       ['a paused queue with the same name, job and instance', [paused]],
     ),
   ];
@@ -57,7 +57,7 @@ const promtool = findProgram('promtool');
   it.each([
     ['is renamed', [info('new', 'billing', 'aaaaaa', replacing)]],
     ['moves to another database', [info('new', 'postgres', 'bbbbbb', replacing)]],
-    ['is rolled back to 1.2.0', []],
+    ['loses its queue info', []],
   ])('miss no metrics when a queue %s', (_, added) => {
     const old = [info('old', 'postgres', 'aaaaaa', untilReplaced), attempts('old', untilReplaced)];
     expect(firedFor('DeliveriesMetricsMissing', [], [...old, attempts('new', replacing), ...added])).toBe('');

@@ -206,6 +206,6 @@ export {
   UnknownChannelError,
 } from '../../queue/src';
 
-export { openTransaction, WakeUps } from '../../queue/src';
+export { WakeUps } from '../../queue/src';
 
 keepNames(module.exports as object);

@@ -50,7 +50,7 @@ describe('a list', () => {
     expect([page.headline, page.html.includes('<i>')]).toEqual(['No deliveries', false]);
   });
 
-  test('on the command line keeps the columns and lines that scripts for 1.1.0 read', async () => {
+  test('on the command line has the columns and lines that scripts read', async () => {
     expect(await fixture.command('list', '--channel', 'handlers')).toMatch(/ DUE +RECEIVER +TYPE +(SUBJECT +)?ID\n/);
     expect(await fixture.command('show', await idOf('export'))).toMatch(/^receiver +export$/m);
   });
@@ -81,7 +81,7 @@ describe('a run', () => {
     );
   });
 
-  test('has only its start and wait while it lasts, and nothing if an older release ran it', async () => {
+  test('has only its start and wait while it lasts, and nothing if its run was not stored', async () => {
     expect(await fixture.operations.show(await idOf('export', `status = 'pending'`))).toMatchObject({
       startedAt: expect.any(Date),
       waitedMs: expect.any(Number),

@@ -5,7 +5,6 @@ import { startDeliveriesApp } from '../../support/deliveries-app';
 import { createTestDatabase } from '../../support/test-database';
 import { countRoundTrips } from '../../support/database/round-trips';
 
-// 1.0.0, which had no gauge of the situation, took 9 and 21.
 it.each([
   [1, 9],
   [5, 9],

@@ -274,7 +274,7 @@ describe('after the only application with handlers is retired', () => {
     await record(worker, ...orders(1));
     await fixture.reach(2);
     await worker.close();
-    // Processes of 1.0.0 don't report their handlers.
+    // The stored data of 1.0.0 has no handlers.
     await fixture.database.query(`DELETE FROM deliveries.delivery_handlers WHERE name = 'points'`);
     await cleanUpAfter('200d', await fixture.start('api'));
     expect(await fixture.rows()).toMatchObject([{ lane: 'points' }]);

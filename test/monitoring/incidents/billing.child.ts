@@ -4,7 +4,8 @@ import { Registry } from 'prom-client';
 import { QueueCounter } from '../../../libs/monitoring/src';
 import { startDeliveriesApp } from '../../support/deliveries-app';
 
-// The web process of a second service, whose worker is down. It also runs on 1.2.0. It answers each message with its metrics.
+// The web process of a second service, whose worker is down. It also runs on the last release. It answers
+// each message with its metrics.
 
 const invoiceDue = deliveryEvent<{ invoice: number }>('invoice_due');
 

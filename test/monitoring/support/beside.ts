@@ -17,7 +17,7 @@ export interface RuleTest {
 export interface Neighbour {
   /** What Prometheus adds to its series. */
   readonly target: string;
-  /** The labels of its `deliveries_queue_info`, which a process of 1.2.0 lacks. */
+  /** The labels of its `deliveries_queue_info`, if it has that metric. */
   readonly queue?: string;
   readonly isPaused?: boolean;
 }

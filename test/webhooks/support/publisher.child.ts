@@ -8,7 +8,7 @@ import { eventType, WebhookKeyring, Webhooks, WebhooksModule } from 'nest-delive
 import { Client } from 'pg';
 import type { Command, Task } from './publisher-process';
 
-/** An application with default settings that runs the parent's commands. It uses only what 1.0.0-rc.1 has. */
+/** An application with default settings that runs the parent's commands. */
 async function main({ url, keys, ca, deliveries }: Task): Promise<void> {
   const eventTypes = { sale: eventType<unknown>({ description: 'A sale', example: {} }) };
   @Module({

@@ -62,7 +62,7 @@ export interface LocalHandler {
   readonly hasDedupeKey?: boolean;
   /** Whether the handler has `concurrency: 0`, so that this process records for it but never runs it. */
   readonly isOff?: boolean | undefined;
-  /** The handler's timing options. Undefined if it has none, or if a process of 1.1.0 has reported it. */
+  /** The handler's timing options. Undefined if it has none, and in the stored settings of 1.1.0. */
   readonly timing?: HandlerTiming | undefined;
   readonly perSecond?: number | undefined;
   readonly globalConcurrency?: number | undefined;
@@ -92,7 +92,7 @@ export interface StoredHandler {
   readonly settings: Pick<Channel, 'retention' | 'maxAge'> &
     Partial<Pick<Channel, 'sendTimeout'>> &
     Pick<LocalHandler, 'transactional' | 'latestOnly' | 'timing' | 'perSecond' | 'globalConcurrency' | 'lateAfter'> & {
-      /** False with `cleanUpInterval: false`. Processes of 1.1.0 don't report it. */
+      /** False with `cleanUpInterval: false`. The stored settings of 1.1.0 lack it. */
       readonly cleansUp?: boolean;
       /** Set by `unsubscribe`, until a process runs the handler again. */
       readonly isRetired?: true;

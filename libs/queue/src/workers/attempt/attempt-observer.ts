@@ -140,7 +140,7 @@ export interface SendTimes {
 export interface EndedSend {
   readonly channel: string;
   readonly lane: string | null;
-  /** The name of its handler. A delivery that an older release has recorded may have no lane. */
+  /** The name of its handler. */
   readonly handler?: string | undefined;
   readonly deliveryId: string;
   /** The number of the attempt, from 1. */

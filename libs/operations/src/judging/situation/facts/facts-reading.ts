@@ -229,7 +229,7 @@ export class FactsReading {
     return { read, onError };
   }
 
-  /** Defines a check that is skipped if the database role only has the grants of an earlier release. */
+  /** Defines a check that is skipped if the database role lacks the rights for it. */
   private optionalCheck(name: string, read: Part['read']): Part {
     const { onError } = this.check(name, read);
     return { read, onError: (error) => (isMissingRight(error) ? undefined : onError(error)) };

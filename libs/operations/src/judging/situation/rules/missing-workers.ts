@@ -91,8 +91,8 @@ function explainUnattendedHandler(works: NonEmpty<HandlerWork>, facts: Facts): F
 }
 
 /**
- * Whether work has been due for over a minute without any attempt. Processes of older releases don't report their
- * handlers, so attempts are a sign of life too.
+ * Whether work has been due for over a minute without any attempt. A process may be unable to report its handlers, so
+ * attempts are a sign of life too.
  */
 const looksAbandoned = ({ channel, dueSince, isActive }: WaitingWork, { channels, now }: Facts): boolean =>
   !isActive &&
