@@ -5,6 +5,7 @@ import { explainDuplicate } from './lost-versions';
 import { refuseOldProcesses } from './old-processes.sql';
 import { actionsOf, appliedVersions, createVersionTable, hasVersionTable, quoteSchema } from './plan';
 import { isInTransaction, limitWaits, restoreWaits, watchClient } from './settings.sql';
+import { refuseSharedTables } from './shared-tables.sql';
 import type { Execute, MigrationStep } from './step';
 import { currentVersion, migrationSteps } from './steps';
 
@@ -22,7 +23,7 @@ export const defaultSchema = 'deliveries';
  *
  * @throws the driver's error with code `55P03`, which names the blocking connections, if a lock isn't free within the
  *   session's `lock_timeout`, or else within a minute; and with code `55006`, which names the processes, while a
- *   release that can't run on the newest tables is running
+ *   release that can't run on the newest tables is running, or two environments take each other's deliveries
  */
 export function applyMigrations(
   execute: Execute,
@@ -58,6 +59,7 @@ export async function applySteps(execute: Execute, schema: string, run: Run): Pr
   const steps = await run.choose(missing);
   if (steps.length > 0) {
     await execute(refuseOldProcesses(quoted));
+    await execute(refuseSharedTables(quoted));
     await refuseDistributedSchema(execute, schema);
     await execute(keepTablesLocal);
     if (applied === undefined) for (const statement of createVersionTable(schema)) await execute(statement);

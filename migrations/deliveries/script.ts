@@ -3,6 +3,7 @@ import { isWaiting, tablesTurn, type Wait, waitForMigrations } from './locks.sql
 import { otherConnectionsSql, refuseOldProcesses } from './old-processes.sql';
 import { type Action, actionsOf, appliedVersions, createVersionTable, hasVersionTable, quoteSchema } from './plan';
 import { limitWaits, restoreWaits, stopWatchingClient, watchClient } from './settings.sql';
+import { refuseSharedTables } from './shared-tables.sql';
 import type { MigrationStep } from './step';
 import { currentVersion, migrationSteps } from './steps';
 
@@ -22,7 +23,7 @@ export function migrationScript(schema: string, from = 0): string {
     keepTablesLocal,
     when(`NOT ${hasVersionTable(schema)}`, createVersionTable(schema)),
     ...(from === 0 ? [] : [requireVersion(quoted, from)]),
-    when(lacksStep(quoted), [refuseOldProcesses(quoted), warnOfConnections(quoted)]),
+    when(lacksStep(quoted), [refuseOldProcesses(quoted), refuseSharedTables(quoted), warnOfConnections(quoted)]),
     ...applyMissing(quoted, steps),
     distributeTablesAgain,
     restoreWaits,

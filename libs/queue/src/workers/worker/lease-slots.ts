@@ -14,7 +14,7 @@ export class LeaseSlots implements HandlerSlots {
   /** @param workers the workers of the handlers' channel, at least one */
   constructor(
     private readonly workers: readonly ChannelWorker[],
-    private readonly parts: Pick<WorkerParts, 'claimer' | 'settler' | 'handlers'>,
+    private readonly parts: WorkerParts,
     private readonly isDraining: () => boolean,
   ) {
     // All workers share the channel and its scheduler.
