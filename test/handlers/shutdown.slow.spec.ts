@@ -102,7 +102,7 @@ it('does not report an interrupted delivery as failing while others of its key w
 });
 
 describe('a handler that returns when its signal aborts', () => {
-  it('succeeds at a shutdown with a warning, unless it is rolled back or never looked at the signal', async () => {
+  it('runs again after a shutdown, unless it never looked at the signal', async () => {
     let runs = 0;
     const aborted = gate();
     const givesUp = async (_: unknown, { signal }: Handling): Promise<void> => {
@@ -121,20 +121,7 @@ describe('a handler that returns when its signal aborts', () => {
     await record(app, ...orders(1));
     await until('all run', () => runs === 3);
     await app.close();
-    expect((await fixture.deliveries()).map(({ status }) => status)).toEqual(['succeeded', 'pending', 'succeeded']);
-    expect(fixture.warnings).toEqual([
-      expect.stringMatching(/^Handler "export" .*shutdown.*signal\.throwIfAborted\(\)/),
-    ]);
-  });
-
-  it('succeeds at its timeout with a warning', async () => {
-    const app = await fixture.start([
-      handlerOf(orderPaid, { name: 'export', sendTimeout: 100 }, (_, { signal }) => once(signal, 'abort')),
-    ]);
-    await record(app, ...orders(1));
-    expect(await fixture.ended()).toMatchObject([{ status: 'succeeded' }]);
-    expect(fixture.warnings).toEqual([
-      expect.stringMatching(/^Handler "export" .*timeout.*signal\.throwIfAborted\(\)/),
-    ]);
+    expect((await fixture.deliveries()).map(({ status }) => status)).toEqual(['pending', 'pending', 'succeeded']);
+    expect(fixture.warnings).toEqual([]);
   });
 });

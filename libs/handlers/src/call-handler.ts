@@ -1,10 +1,10 @@
 import { isObservable, lastValueFrom, type Observable } from 'rxjs';
 import { takeUntil } from 'rxjs/operators';
-import { DeliveriesLogger } from '../../options/src';
 import {
   abortOfOpenAttempt,
   asCause,
   type Attempt,
+  type AttemptAbortedError,
   cancelled,
   claimLostKind,
   deliveriesOfCall,
@@ -22,6 +22,7 @@ import {
 } from '../../queue/src';
 import type { Handler } from './find-handlers';
 import type { BatchHandling, Handling } from './handler.decorator';
+import { WatchedSignal } from './watched-signal';
 
 /** The payload that a handler is called with, and the event or inbox message that it came from. */
 export interface OpenedMessage extends Pick<Handling, 'message' | 'event'> {
@@ -49,17 +50,7 @@ export async function callHandler(
 ): Promise<Outcome> {
   const result = await resultOfHandler(handler, opened, delivery, attempt, tx);
   const isListed = handler.batchSize !== undefined && isOutcomeList(result);
-  const outcome = isListed ? outcomeOfList(handler, result, delivery, attempt) : toOutcome(result);
-  // An abort rolls a transactional handler back, regardless of its result.
-  if (outcome.type !== 'succeeded' || handler.transactional || !attemptsThatReadSignal.has(attempt)) return outcome;
-  const abortKind = abortOfOpenAttempt(attempt);
-  const isShared = deliveriesOfCall(delivery, attempt).length > 1;
-  if (abortKind === claimLostKind) {
-    // The method may have stopped early, and the other deliveries of its batch still have their claims.
-    return isShared && !isListed ? retry(claimLostKind) : outcome;
-  }
-  if (abortKind !== undefined) warnOfSuccessAfterAbort(handler, delivery, abortKind, isShared);
-  return outcome;
+  return isListed ? outcomeOfList(handler, result, delivery, attempt) : toOutcome(result);
 }
 
 /** Returns the name of the function, if a handler has returned one such as `retry` without calling it. */
@@ -75,10 +66,13 @@ function toOutcome(result: unknown): Outcome {
   return isOutcome(result) ? result : succeeded();
 }
 
+/** Whether a result says what has become of a delivery, so that it doesn't count as a success by default. */
+const isExplicit = (result: unknown): boolean =>
+  isOutcome(result) || isError(result) || uncalledFactoryName(result) !== undefined;
+
 /** Whether a result lists outcomes or errors. Any other list, such as the rows of a bulk insert, is a success. */
 const isOutcomeList = (result: unknown): result is readonly unknown[] =>
-  Array.isArray(result) &&
-  result.some((item) => isOutcome(item) || isError(item) || uncalledFactoryName(item) !== undefined);
+  Array.isArray(result) && result.some(isExplicit);
 
 /**
  * Turns a method's list into the outcome of its call, whose details have the outcome of each delivery. An error in the
@@ -110,19 +104,11 @@ function outcomeOfList(handler: Handler, list: readonly unknown[], delivery: Del
   return withDetails(succeeded(), { listed, listedErrors });
 }
 
-/** The attempts whose handler has read its signal. No other handler can have stopped because of it. */
-const attemptsThatReadSignal = new WeakSet<Attempt>();
-
-/** Warns that a handler returned after its signal was aborted, because its unfinished work counts as a success. */
-function warnOfSuccessAfterAbort({ name }: Handler, delivery: Delivery, kind: string, isShared: boolean): void {
-  const which = `${isShared ? 'the batch of ' : ''}delivery ${delivery.id}`;
-  new DeliveriesLogger().warn(
-    `Handler "${name}" returned after a ${kind} had aborted its signal, so ${which} counts as succeeded. If the handler stopped ` +
-      'early, the rest of its work is not done. To stop and run again, call signal.throwIfAborted() instead of returning.',
-  );
-}
-
-/** Calls a handler's method, and returns its raw result, or the last value of an observable. */
+/**
+ * Calls a handler's method, and returns its raw result, or the last value of an observable.
+ *
+ * @throws the reason of the abort, if the method may have stopped because of it and returns no outcome
+ */
 export function resultOfHandler(
   handler: Handler,
   { payload, message, event }: OpenedMessage,
@@ -136,8 +122,17 @@ export function resultOfHandler(
       ? handler.call(payload, handling)
       : callWithBatch(handler, handling, deliveriesOfCall(delivery, attempt)));
     // An observable does nothing until it is subscribed to.
-    return isObservable(result) ? lastValueOf(result, attempt) : result;
+    const last = isObservable(result) ? await lastValueOf(result, attempt) : result;
+    return HandlerCall.mayHaveStopped(handling) ? resultAfterAbort(handler, last, attempt) : last;
   });
+}
+
+/** Keeps only the outcomes in the result of a method that may have stopped early. All other work runs again. */
+function resultAfterAbort({ batchSize }: Handler, result: unknown, { signal }: Attempt): unknown {
+  if (isOutcome(result)) return result;
+  const abort = signal.reason as AttemptAbortedError;
+  if (batchSize === undefined || !isOutcomeList(result)) throw abort;
+  return Array.from(result, (item) => (isExplicit(item) ? item : retry(abort.kind)));
 }
 
 /** Calls the method of a handler with `batchSize`. It always gets a list, also for a delivery that runs alone. */
@@ -184,6 +179,7 @@ class HandlerCall implements Handling<unknown> {
   readonly attempt: number;
   /** The attempt in progress, which provides the abort signal. */
   readonly #running: Attempt;
+  #watched: WatchedSignal | undefined;
 
   constructor(
     readonly tx: unknown,
@@ -196,8 +192,17 @@ class HandlerCall implements Handling<unknown> {
     this.#running = running;
   }
 
+  /** Whether the method that got `call` may have returned before its work was done, because its signal had aborted. */
+  static mayHaveStopped(call: HandlerCall): boolean {
+    if (!call.#watched) return false;
+    if (call.#watched.isAbortNoticed) return true;
+    // A claim is lost only once, so a doubt costs the other deliveries of a batch no more than one further call.
+    const isShared = deliveriesOfCall(call.delivery, call.#running).length > 1;
+    return isShared && abortOfOpenAttempt(call.#running) === claimLostKind;
+  }
+
   get signal(): AbortSignal {
-    attemptsThatReadSignal.add(this.#running);
-    return this.#running.signal;
+    this.#watched ??= new WatchedSignal(this.#running.signal);
+    return this.#watched.signal;
   }
 }
