@@ -6,6 +6,7 @@ import type { Handler } from './find-handlers';
 export function rulesByHandler(handlers: readonly Handler[]): Map<string, HandlerRules> {
   const batchTenants = new BatchTenants();
   const rulesOf = (handler: Handler): HandlerRules => ({
+    eventTypes: handler.schedule ? [] : handler.sources.flatMap(({ type }) => type ?? []),
     perSecond: handler.perSecond,
     globalConcurrency: handler.globalConcurrency,
     batchSize: handler.batchSize,

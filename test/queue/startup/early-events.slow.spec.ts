@@ -118,12 +118,29 @@ describe('an event that a factory records', () => {
   });
 
   it.each([
-    ['notes', Notes, 'handlers'],
-    ['board', Board, 'board'],
-  ])('is reported if a factory turns out to provide "%s"', async (name, Class, channel) => {
-    await run({ providers: [recordsEarly, made('unforeseeable', Class)] }, { run: [channel] });
-    expect(handled).toEqual(['later']);
-    expect(warnings).toContainEqual(expect.stringMatching(new RegExp(`"noted".*"${name}".*onApplicationBootstrap`)));
+    ['notes', Notes],
+    ['board', Board],
+  ])('stops the start if a factory turns out to provide "%s"', async (name, Class) => {
+    await expect(run({ providers: [recordsEarly, made('unforeseeable', Class)] })).rejects.toThrow(
+      new RegExp(`"noted".*"${name}".*onApplicationBootstrap`),
+    );
+  });
+
+  const seeded = deliveryEvent('seeded');
+
+  it('stops the start if it is not the first one', async () => {
+    const recordsTwo = factory(DeliveryRecorder, (recorder: DeliveryRecorder) =>
+      recorder.transaction((tx) => recorder.record(tx, [seeded(), noted('early')])),
+    );
+    await expect(run({ providers: [recordsTwo, made('unforeseeable', Notes)] })).rejects.toThrow(/"noted".*"notes"/);
+  });
+
+  it('is accepted if the later handler listens to other events', async () => {
+    const recordsOther = factory(DeliveryRecorder, (recorder: DeliveryRecorder) =>
+      recorder.transaction((tx) => recorder.record(tx, seeded())),
+    );
+    await run({ providers: [recordsOther, made('unforeseeable', Notes)] });
+    expect({ handled, refusal }).toEqual({ handled: ['later'] });
   });
 });
 

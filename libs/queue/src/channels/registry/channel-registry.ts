@@ -124,7 +124,7 @@ export class ChannelRegistry {
     if (this.uncreatedClassNames.length > 0) this.scanProviders(this.discovery.getProviders());
     this.requireKnownChannels('run', this.options.run ?? []);
     this.requireKnownChannels('channels', Object.keys(this.options.channels));
-    this.earlyEvents.warnOfMissedReceivers(this.eventReceiverNames());
+    this.earlyEvents.refuseMissedEvents((type) => this.eventReceiverNames(type));
     for (const work of this.onCompleteCallbacks.splice(0)) work();
   }
 
@@ -140,7 +140,7 @@ export class ChannelRegistry {
    * @throws ChannelDefinitionError if a channel or handler that doesn't exist yet would miss an event of this type
    */
   checkEarlyEvent(type: string): void {
-    if (!this.isComplete) this.earlyEvents.admit(type, this.eventReceiverNames());
+    if (!this.isComplete) this.earlyEvents.admit(type, this.eventReceiverNames(type));
   }
 
   /**
@@ -165,12 +165,16 @@ export class ChannelRegistry {
     }
   }
 
-  /** Returns the names of the handlers, and of the other channels that get events. */
-  private eventReceiverNames(): string[] {
+  /** Returns the names of the handlers of an event type, and of the other channels that get events. */
+  private eventReceiverNames(type: string): string[] {
     const declared = [...this.byName.values()].filter(
       ({ opened, instance }) => !opened && !instance[tuning]?.ignoresEvents,
     );
-    return declared.flatMap(({ name, lanes }) => [...(lanes?.keys() ?? [name])]);
+    return declared.flatMap(({ name, instance }) => {
+      const handlers = instance[tuning]?.handlers?.rules;
+      if (!handlers) return name;
+      return [...handlers].filter(([, { eventTypes }]) => eventTypes.includes(type)).map(([handler]) => handler);
+    });
   }
 
   /** Rebuilds the list of declared channels from Nest's providers. Channels that were opened at run time stay. */

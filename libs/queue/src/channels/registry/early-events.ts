@@ -1,5 +1,5 @@
 import type { DiscoveryService } from '@nestjs/core';
-import { DeliveriesLogger, formatForError } from '../../../../options/src';
+import { formatForError } from '../../../../options/src';
 import { ChannelDefinitionError } from '../../core/errors';
 
 /** Nest's wrapper around a provider or controller, as `DiscoveryService` returns it. */
@@ -21,8 +21,8 @@ const recordLaterAdvice = 'Record it in onApplicationBootstrap instead.';
 export class EarlyEvents {
   /** Functions that each return the name of a channel or handler that Nest has not created yet, if there is one. */
   private readonly missingProviderFinders: (() => string | undefined)[] = [];
-  /** The first event that was recorded during startup, with the channels and handlers that existed then. */
-  private firstEvent: { readonly type: string; readonly receivers: readonly string[] } | undefined;
+  /** For each type of event that was recorded during startup, the channels and handlers that its first one reached. */
+  private readonly receiversByType = new Map<string, readonly string[]>();
 
   /**
    * Adds a check that must pass before an event can be recorded during startup.
@@ -46,20 +46,24 @@ export class EarlyEvents {
         `Event ${formatForError(type)} can't be recorded before Nest has created ${missing}, which would get no delivery for it. ${recordLaterAdvice}`,
       );
     }
-    this.firstEvent ??= { type, receivers };
+    if (!this.receiversByType.has(type)) this.receiversByType.set(type, receivers);
   }
 
   /**
-   * Warns of channels and handlers that missed the first early event. `admit` can't foresee them all, because a factory
-   * may return a channel or handler under any token.
+   * Throws if a channel or handler has missed an early event. `admit` can't foresee them all, because a factory may
+   * return a channel or handler under any token.
+   *
+   * @param receiversOf returns the channels and handlers that now get the events of a type
+   * @throws ChannelDefinitionError
    */
-  warnOfMissedReceivers(receivers: readonly string[]): void {
-    const { firstEvent } = this;
-    const missed = firstEvent && receivers.filter((name) => !firstEvent.receivers.includes(name));
-    if (!firstEvent || !missed?.length) return;
-    new DeliveriesLogger().warn(
-      `Event ${formatForError(firstEvent.type)} was recorded before a factory had provided ${missed.map((name) => formatForError(name)).join(', ')}, ` +
-        `which got no delivery for it. ${recordLaterAdvice}`,
-    );
+  refuseMissedEvents(receiversOf: (type: string) => readonly string[]): void {
+    for (const [type, reached] of this.receiversByType) {
+      const missed = receiversOf(type).filter((name) => !reached.includes(name));
+      if (missed.length === 0) continue;
+      throw new ChannelDefinitionError(
+        `Event ${formatForError(type)} was recorded before a factory had provided ${missed.map((name) => formatForError(name)).join(', ')}, ` +
+          `which got no delivery for it. ${recordLaterAdvice}`,
+      );
+    }
   }
 }

@@ -64,6 +64,8 @@ export interface HandlersTuning {
 
 /** What the workers know of one handler. A field with the name of an option has that option's value. */
 export interface HandlerRules {
+  /** The types of the recorded events that the handler listens to. */
+  readonly eventTypes: readonly string[];
   readonly perSecond: number | undefined;
   readonly globalConcurrency: number | undefined;
   readonly batchSize: number | undefined;
