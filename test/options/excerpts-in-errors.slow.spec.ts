@@ -1,4 +1,3 @@
-import { Logger } from '@nestjs/common';
 import { Webhooks, WebhooksModule } from 'nest-deliveries/webhooks';
 import { handlerOf, orderPaid, useHandlers } from '../support/handlers/handlers';
 import { newKeyring, oneEventType } from '../support/webhooks/webhooks-app';
@@ -84,10 +83,9 @@ test.each([
   ['handlers.byName', { handlers: { byName: new Map([['charge', { concurrency: 1 }]]) } }],
   ['channels', { channels: new Map([['handlers', { maxAttempts: 1 }]]) }],
   ['health', { health: new Map([['timeout', '1s']]) }],
-])('a Map as %s causes one warning, and the application starts', async (path, options) => {
-  const warn = jest.spyOn(Logger.prototype, 'warn').mockClear();
-  await fixture.start([handlerOf(orderPaid, { name: 'charge' })], options as never);
-  expect(warn.mock.calls.flat().filter((text) => String(text).includes('Map'))).toEqual([
-    `DeliveriesModule: ${path} is a Map, so its entries are ignored. Pass a plain object, such as Object.fromEntries(map).`,
-  ]);
+  ['handlers', { handlers: new Map() }],
+])('a Map as %s stops the start', async (path, options) => {
+  await expect(fixture.start([handlerOf(orderPaid, { name: 'charge' })], options as never)).rejects.toThrow(
+    `DeliveriesModule: ${path} is a Map. Pass a plain object, such as Object.fromEntries(map).`,
+  );
 });

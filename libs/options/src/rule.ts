@@ -1,6 +1,5 @@
 import { closest } from 'fastest-levenshtein';
 import { types } from 'node:util';
-import { DeliveriesLogger } from './deliveries-logger';
 import { excerpt } from './excerpt';
 import { formatForError, hideTexts } from './format-value';
 import { isObject } from './values';
@@ -52,9 +51,6 @@ export type Resolved<S extends Shape> = {
     | (S[K] extends { readonly byDefault: {} } | { readonly isRequired: true } ? never : undefined);
 };
 
-/** The maps that `OptionPath.warnIfMap` has warned of, so that each is reported once. */
-const reportedMaps = new WeakSet<object>();
-
 /**
  * The location of an option, such as `session.guards` of a module. It checks the values there, and throws errors that
  * name the option, the rule, the given value and what to do.
@@ -84,7 +80,7 @@ export class OptionPath {
         `${this.location()}: options must be an object; got ${formatForError(hideTexts(given))}. Write { … }.`,
       );
     }
-    this.warnIfMap(given);
+    this.refuseMap(given);
     this.refuseUnknownNames(given, [...Object.keys(shape), ...otherNames]);
     const values = Object.entries(shape).map(([name, rule]) => {
       const value: unknown = (given as Record<string, unknown>)[name];
@@ -95,17 +91,11 @@ export class OptionPath {
     return Object.fromEntries(values) as Resolved<S>;
   }
 
-  /**
-   * Warns if options are passed as a `Map`, which has no own properties and so reads like an empty object. This is not
-   * an error, because earlier releases accepted it.
-   */
-  warnIfMap(given: unknown): void {
-    if (!types.isMap(given) || given.size === 0 || reportedMaps.has(given)) {
-      return;
-    }
-    reportedMaps.add(given);
-    new DeliveriesLogger().warn(
-      `${this.subject}: ${this.path || 'the object of options'} is a Map, so its entries are ignored. Pass a plain object, such as Object.fromEntries(map).`,
+  /** Throws if options are passed as a `Map`, which has no own properties and so would read like an empty object. */
+  refuseMap(given: unknown): void {
+    if (!types.isMap(given)) return;
+    throw new this.ErrorClass(
+      `${this.subject}: ${this.path || 'the object of options'} is a Map. Pass a plain object, such as Object.fromEntries(map).`,
     );
   }
 

@@ -102,7 +102,7 @@ export const instanceOf = <T>(type: (abstract new (...args: never[]) => T) & { r
 /** Creates a rule for an object that is passed on unchanged. */
 export const object = <T extends object>(advice: string): Rule<T, T> => ({
   read(value, at) {
-    at.warnIfMap(value);
+    at.refuseMap(value);
     return secretLike<T>(isObject, 'must be an object', advice).read(value, at);
   },
 });
