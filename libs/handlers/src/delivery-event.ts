@@ -1,5 +1,5 @@
 import { isObject, formatForError } from '../../options/src';
-import { declareEventType, type DeliveryEvent, warnOfJobOptions } from '../../queue/src';
+import { adviceForJobOption, declareEventType, type DeliveryEvent, jobOptionError } from '../../queue/src';
 import { HandlerDefinitionError } from './errors';
 
 /** A value after it was stored as JSON. A `Date`, for example, has become a string. */
@@ -70,9 +70,10 @@ export function deliveryEvent<Payload = void>(
   const declared = typeof options === 'number' ? {} : options;
   checkOptions(type, declared);
   declareEventType(type);
-  const place = `the event ${formatForError(type)}`;
+  const place = `The event ${formatForError(type)}`;
   const create = (payload: Payload, eventOptions: Pick<DeliveryEvent, 'actor' | 'subject'> = {}): DeliveryEvent => {
-    warnOfJobOptions(eventOptions, place);
+    const jobOption = Object.keys(eventOptions).find(adviceForJobOption);
+    if (jobOption !== undefined) throw jobOptionError(place, jobOption);
     const { actor, subject = declared.subject?.(payload) } = eventOptions;
     return { type, payload, ...(actor !== undefined && { actor }), ...(subject !== undefined && { subject }) };
   };

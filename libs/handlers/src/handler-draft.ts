@@ -10,6 +10,7 @@ import {
   storedKey,
   storedLevel,
   storedTenant,
+  withGetters,
 } from '../../queue/src';
 import type { Handler, Source } from './find-handlers';
 import { callOption, type Placement } from './placement';
@@ -35,9 +36,10 @@ export const draftsOf = (
 export function draftForEvent(
   handler: Handler,
   source: Source,
-  { payload = null }: DeliveryEvent,
+  event: DeliveryEvent,
   occurredAt?: Date,
 ): DeliveryDraft {
+  const payload = withGetters(event.payload ?? null);
   // The handler's functions get the payload in the same form as the handler.
   const stored = (): unknown => JSON.parse(JSON.stringify(payload));
   const placement: Placement = {

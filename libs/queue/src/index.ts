@@ -282,9 +282,12 @@ export type { BuiltInEvents } from './recording/reactions/built-in-events';
 export { jsonText, maxPayloadBytes, optionalSubject } from './recording/record/check-draft';
 export type { RecordedDelivery } from './recording/record/delivery-inserter';
 export { DeliveryRecorder, type DraftOf, type RecordedEvent } from './recording/record/delivery-recorder';
-export { adviceForJobOption, warnOfJobOptions } from './recording/record/job-options';
-export { refuseSecondEvent } from './recording/record/second-event';
+export { adviceForJobOption, jobOptionError } from './recording/record/job-options';
+export { refuseSurplusArgument } from './recording/record/surplus-argument';
+export { applyClassRules } from './recording/record/instances/class-rules';
+export { getterNamesOf, hasToJson } from './recording/record/instances/reflection';
 export { storableText, strictJson } from './recording/record/strict-json';
+export { withGetters } from './recording/record/instances/with-getters';
 export { asCause, currentCause } from './recording/story/cause';
 export { nameDeliveries, type Names, storedName } from './recording/story/names';
 export { callWithStory, storyCall, wholeEvent } from './recording/story/story.sql';
@@ -341,6 +344,7 @@ export {
   noteThrown,
   prolong,
   readWithClaim,
+  storedNumberOf,
 } from './workers/send/running-attempt';
 export { adviceForThrownOutcome } from './workers/send/thrown-outcome';
 export { TransactionalSends } from './workers/send/transactional-sends';

@@ -8,7 +8,7 @@ import type {
   RecordedDelivery,
   RecordedEvent,
 } from '../../deliveries/src';
-import { channelOptionsOf, refuseSecondEvent } from '../../queue/src';
+import { channelOptionsOf, refuseSurplusArgument } from '../../queue/src';
 
 /** The events and drafts that a {@link stubRecorder} was asked to record, for assertions. */
 export interface StubbedRecords {
@@ -32,18 +32,20 @@ export function stubRecorder(tx: object = {}): DeliveryRecorder & StubbedRecords
     given: Given | readonly Given[],
     one: (item: Given) => Result,
   ): Result | Result[] => (Array.isArray(given) ? given.map(one) : one(given as Given));
-  const emit = async (
+  const store = async (
     given: DeliveryEvent | readonly DeliveryEvent[],
-    surplus?: unknown,
+    surplus: unknown,
+    call: string,
   ): Promise<RecordedEvent | RecordedEvent[]> =>
-    refuseSecondEvent(surplus) ??
+    refuseSurplusArgument(surplus, call) ??
     mapOneOrMany(given, (event): RecordedEvent => {
       records.events.push(event);
       return { eventId: randomUUID(), deliveries: [], queried: 0 };
     });
   const methods = {
-    emit,
-    record: (_: object, given: DeliveryEvent | readonly DeliveryEvent[], surplus?: unknown) => emit(given, surplus),
+    emit: (given: DeliveryEvent | readonly DeliveryEvent[], surplus?: unknown) => store(given, surplus, 'emit(…)'),
+    record: (_: object, given: DeliveryEvent | readonly DeliveryEvent[], surplus?: unknown) =>
+      store(given, surplus, 'record(…)'),
     outside: (work: () => unknown) => work(),
     enqueue: async (_: object, channel: Type<unknown>, given: DeliveryDraft | readonly DeliveryDraft[] | DraftQuery) =>
       mapOneOrMany<DeliveryDraft | DraftQuery, RecordedDelivery | number>(given, (draft) => {

@@ -38,7 +38,6 @@ it.each<[string, unknown, string]>([
   ['a BigInt', { n: { m: 1n } }, 'payload.n.m must be JSON; got a bigint'],
   ['a function', [() => 1], 'payload[0] must be JSON; got a function'],
   ['a symbol', Symbol('a'), 'payload must be JSON; got a symbol'],
-  ['a symbol as a key', { a: { [Symbol('kind')]: 1 } }, 'payload.a must not have symbols as keys'],
   ['NaN', { a: [NaN] }, 'payload.a[0] must be a finite number; got NaN'],
   ['Infinity', -Infinity, 'payload must be a finite number; got -Infinity'],
   ['an invalid date', { at: new Date(NaN) }, 'payload.at must be a valid date'],
@@ -79,6 +78,7 @@ it.each<[string, unknown, string]>([
   ['a date', { at: new Date(0) }, '{"at":"1970-01-01T00:00:00.000Z"}'],
   ['a URL', [new URL('https://example.test/a')], '["https://example.test/a"]'],
   ['a class’s own fields', new Money(5), '{"amount":5}'],
+  ['symbols as keys, which it leaves out', { a: 1, [Symbol('kind')]: 2 }, '{"a":1}'],
   ['an object without a prototype', Object.assign(Object.create(null), { a: 1 }), '{"a":1}'],
   [
     'a key that means something to objects',

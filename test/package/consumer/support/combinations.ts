@@ -46,6 +46,7 @@ export const testedPeers = {
   '@opentelemetry/api': '>=1.0.0',
   '@prometheus-io/client': '>=0.16.0',
   amqplib: '>=0.10.0',
+  'class-transformer': '>=0.5.1',
   jose: '>=4.15.0',
   nodemailer: '>=6.9.0',
   pg: '^8.11.0',

@@ -1,6 +1,9 @@
+import { Decimal } from '@prisma/client-runtime-utils';
+import { Exclude, Expose, instanceToPlain, Transform, Type } from 'class-transformer';
 import { eventType, Webhooks } from 'nest-deliveries/webhooks';
 import { v7 } from 'uuid';
 import { createTestCa } from '../../../support/certificates';
+import { readComputedRow } from '../../../support/clients/computed-row';
 import { useApp } from '../../../support/fixture';
 import { gate, until } from '../../../support/until';
 import { startTestReceiver, type TestReceiver } from '../../../support/receiver';
@@ -43,6 +46,122 @@ const refusal = (given: any): Promise<any> =>
     await tx.query('SELECT 1');
     return error;
   });
+
+describe('data with instances of classes', () => {
+  const sent = async (data: unknown): Promise<unknown> =>
+    JSON.parse((await bodyOf((await publish(sale({ data }))).id)).toString()).data;
+
+  class User {
+    name = 'Ada';
+    @Exclude() passwordHash = 'hash';
+  }
+  class Admin extends User {
+    @Exclude({ toPlainOnly: true }) recoveryCode = 'code';
+    @Expose({ groups: ['staff'] }) note = 'internal';
+  }
+  class Card {
+    @Transform(({ value }: { value: string }) => value.slice(-4)) number = '4242424242420005';
+    @Transform(({ value }: { value: number }) => value / 100) limit = 50_000;
+  }
+  @Exclude()
+  class Profile {
+    @Expose() city = 'London';
+    birthday = '1815-12-10';
+  }
+  class Order {
+    user = new User();
+  }
+  class Review {
+    @Type(() => User) author = { name: 'Ada', passwordHash: 'hash' };
+  }
+  class SpreadUser extends Card {
+    @Exclude() passwordHash = 'hash';
+    pin = '1234';
+    toJSON(): object {
+      const { pin: _pin, ...shown } = this;
+      return { ...shown, kind: 'card' };
+    }
+  }
+  class PlainCard extends Card {
+    toJSON(): object {
+      return instanceToPlain(this);
+    }
+  }
+  const ada = { name: 'Ada' };
+  const card = { number: '0005', limit: 500 };
+
+  it.each<[string, unknown, unknown]>([
+    ['@Exclude() in a nested entity', new Order(), { user: ada }],
+    ['a base class, toPlainOnly and groups', new Admin(), ada],
+    ['@Transform', { cards: [new Card()] }, { cards: [card] }],
+    ['@Exclude() on a class', [new Profile()], [{ city: 'London' }]],
+    ['@Type on a plain object', new Review(), { author: ada }],
+    ['an entity in the result of toJSON', { toJSON: () => ({ items: [new User()] }) }, { items: [ada] }],
+    ['both the decorators and toJSON', new SpreadUser(), { ...card, kind: 'card' }],
+    ['a toJSON that applies the decorators itself', new PlainCard(), card],
+  ])('hides what the API hides by %s', async (_, data, expected) => {
+    expect(await sent(data)).toEqual(expected);
+  });
+
+  it('keeps what toJSON gives inside a class with decorators', async () => {
+    class Line {
+      @Exclude() cost = new Decimal('3');
+      price = new Decimal('4.5');
+    }
+    class Invoice {
+      @Expose({ name: 'line_items' }) @Type(() => Line) lines = [new Line()];
+      @Expose({ name: 'link' }) url = new URL('https://shop.example/7');
+      @Transform(({ value }: { value: Decimal }) => value.toFixed(2)) tax = new Decimal('0.9');
+      @Transform(({ value }: { value: Decimal }) => value ?? null) tip = new Decimal('1');
+      at = new Date(0);
+      @Expose() get total(): Decimal {
+        return this.tax.plus('4.5');
+      }
+    }
+    expect(await sent(new Invoice())).toEqual({
+      line_items: [{ price: '4.5' }],
+      link: 'https://shop.example/7',
+      tax: '0.90',
+      tip: '1',
+      at: '1970-01-01T00:00:00.000Z',
+      total: '5.4',
+    });
+  });
+
+  it('sends a row of Prisma with its computed field', async () => {
+    const row = await readComputedRow(database);
+    expect(await sent({ row })).toEqual({ row: { id: expect.any(String), handle: 'ada', mention: '@ada' } });
+  });
+
+  class Money {
+    readonly #cents = 100;
+    get cents(): number {
+      return this.#cents;
+    }
+  }
+  class Address {
+    street?: string;
+  }
+
+  it.each([
+    ['data', new Money()],
+    ['data', new (class Price extends Money {})()],
+    ['data.total', { total: new Money() }],
+    ['data[0]', [new Money()]],
+  ])('refuses %s if its getters would be lost in {}', async (path, data) => {
+    expect((await refusal(sale({ data }))).message).toMatch(`${path} must have fields or a toJSON method`);
+  });
+
+  it('sends an instance whose optional fields are not set', async () => {
+    expect(await sent({ address: new Address() })).toEqual({ address: {} });
+  });
+
+  it('refuses an entity that contains itself', async () => {
+    const user = new User();
+    Object.assign(user, { team: { members: [user] } });
+    expect((await refusal(sale({ data: user }))).message).toMatch('data.team.members[0] must not contain itself');
+  });
+});
 
 describe('content', () => {
   const envelope = '{"type":"sale","timestamp":"2026-01-01T00:00:00.000Z","data":""}'.length;

@@ -2,6 +2,7 @@ import { validate, version } from 'uuid';
 import { InvalidDraftError } from '../../core/errors';
 import type { DeliveryDraft, DeliveryEvent } from '../../core/delivery/delivery';
 import { storableText, strictJson } from './strict-json';
+import { withGetters } from './instances/with-getters';
 import { hasLatestOnlyKey } from '../../core/delivery/handler-rows';
 
 /**
@@ -73,10 +74,10 @@ export function checkEvent(event: DeliveryEvent): CheckedEvent {
   const subject = 'Event';
   const fields = requireObject(event, 'event', subject);
   refuseUnknownKeys(fields, ['type', 'payload', 'actor', 'subject'], 'event', subject);
+  const payload = withGetters(fields['payload']);
   return {
     type: requiredText(fields['type'], 'event.type', 200, subject),
-    payload:
-      fields['payload'] === undefined ? null : jsonText(fields['payload'], 'event.payload', maxPayloadBytes, subject),
+    payload: payload === undefined ? null : jsonText(payload, 'event.payload', maxPayloadBytes, subject),
     actor: optionalText(fields['actor'], 'event.actor', 200, subject),
     subject: optionalSubject(fields['subject'], 'event.subject', subject),
   };

@@ -1,4 +1,4 @@
-import { DeliveriesLogger } from '../../../../options/src';
+import { excerpt } from '../../../../options/src';
 
 // These texts tell users what to write instead of an option of another job queue.
 const retryAdvice =
@@ -49,22 +49,12 @@ const adviceByJobOption = new Map(
 /** Returns what to write instead of a common option of another job queue, or undefined for any other name. */
 export const adviceForJobOption = (name: string): string | undefined => adviceByJobOption.get(name);
 
-/** The names of the ignored job options that this process has already warned of. */
-const warnedOptions = new Set<string>();
-
 /**
- * Warns, once per option, that job options passed with a single event are ignored. This is not an error, because
- * earlier releases ignored such arguments.
+ * Creates the error for an option that was passed with a single event.
  *
- * @param place the call that got the options, such as `emit(…)`
+ * @param place what got the option, such as `emit(…)`
  */
-export function warnOfJobOptions(options: unknown, place: string): void {
-  if (typeof options !== 'object' || options === null) return;
-  for (const name of Object.keys(options)) {
-    if (!adviceByJobOption.has(name) || warnedOptions.has(name)) continue;
-    warnedOptions.add(name);
-    new DeliveriesLogger().warn(
-      `The option "${name}" of ${place} is ignored, because a single event takes no such options. ${adviceByJobOption.get(name)}.`,
-    );
-  }
+export function jobOptionError(place: string, name: string): TypeError {
+  const advice = adviceForJobOption(name) ?? 'Remove it. The options of a job belong in @DeliveryHandler';
+  return new TypeError(`${place} has no option "${excerpt(name)}", so nothing was recorded. ${advice}.`);
 }

@@ -1,4 +1,5 @@
 import { excerpt } from '../../../../options/src';
+import { hasToJson, isClassInstance } from './instances/reflection';
 
 /**
  * The maximum nesting depth of a JSON value. It is far above any real payload, and far below what overflows the stack
@@ -25,6 +26,8 @@ export interface JsonRules {
    * so that `1e308` has 309 digits.
    */
   readonly isJsonb: boolean;
+  /** Returns what to serialize instead of an instance of a class, or the instance itself. */
+  readonly replaceInstance?: (instance: object, path: string) => unknown;
 }
 
 /**
@@ -32,7 +35,8 @@ export interface JsonRules {
  * value is.
  *
  * `JSON.stringify` drops functions and symbols, and changes other values (NaN becomes null, a Map becomes `{}`). Dates
- * and other values with a `toJSON` are serialized as what that returns.
+ * and other values with a `toJSON` are serialized as what that returns. Symbols as keys are left out, because libraries
+ * such as Prisma mark their objects with them.
  *
  * @param path how errors name the value, for example `payload`
  */
@@ -131,11 +135,12 @@ const emptyPrototype = Object.create(null) as object;
 
 /** Validates and copies the elements or properties of an object, or the result of its `toJSON`. */
 function copyMembers(value: object, path: string, traversal: Traversal): unknown {
-  const { refuse, mayLeaveOut, isJsonb } = traversal.rules;
+  const { refuse, mayLeaveOut, isJsonb, replaceInstance } = traversal.rules;
   // The length is checked before `toJSON`, which turns each byte of a Buffer into an element.
   if (Array.isArray(value) || Buffer.isBuffer(value)) requireBytesLeft(traversal, value.length);
-  const { toJSON } = value as { toJSON?: unknown };
-  if (typeof toJSON === 'function') return copyValue(toJSON.call(value, ''), path, traversal);
+  const replacement = replaceInstance && isClassInstance(value) ? replaceInstance(value, path) : value;
+  if (replacement !== value) return copyValue(replacement, path, traversal);
+  if (hasToJson(value)) return copyValue(value.toJSON(''), path, traversal);
   countBytes(traversal, 1);
   if (Array.isArray(value)) {
     traversal.extraStoredBytes += Math.max(0, value.length - 1);
@@ -157,7 +162,6 @@ function copyMembers(value: object, path: string, traversal: Traversal): unknown
     copy[key] = copyValue(element, isName ? `${path}.${shownKey}` : `${path}[${JSON.stringify(shownKey)}]`, traversal);
     properties += 1;
   }
-  if (Object.getOwnPropertySymbols(value).length > 0) return refuse(path, 'must not have symbols as keys');
   traversal.extraStoredBytes += Math.max(0, 2 * properties - 1);
   return copy;
 }

@@ -13,6 +13,9 @@ import type { Call } from './call';
 export const callOf = (attempt: Attempt): Call | undefined =>
   attempt instanceof AttemptInFlight ? AttemptInFlight.callOf(attempt) : undefined;
 
+/** Returns the number under which an attempt is stored and logged. Unlike `number`, it counts early attempts. */
+export const storedNumberOf = (attempt: Attempt): number => callOf(attempt)?.first.attempt ?? attempt.number;
+
 /** Returns the delivery that a channel has received, followed by the others of its batch. */
 export function deliveriesOfCall(delivery: Delivery, attempt: Attempt): Delivery[] {
   const call = callOf(attempt);

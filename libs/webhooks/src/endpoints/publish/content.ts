@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { strictJson } from '../../../../queue/src';
+import { applyClassRules, getterNamesOf, hasToJson, strictJson } from '../../../../queue/src';
 import { WebhookInputError } from '../../core/errors';
 import { isJson } from '../../core/sign/values';
 import { buildEnvelope, startsLikeEnvelope } from '../message/envelope';
@@ -62,7 +62,12 @@ export function checkContent(content: Content, limit: number, path = ''): Checke
   if (data === undefined) refuse(`${path}data`, 'given; use null for no data');
   const envelope = (time: number, json: string): string => buildEnvelope(type, time, test, json);
   const envelopeBytes = envelope(0, '').length;
-  const rules = { limit: limit - envelopeBytes, refuse, tooLarge, mayLeaveOut: true, isJsonb: false };
+  const replaceInstance = (instance: object, at: string): unknown => {
+    const shown = applyClassRules(instance);
+    if (shown !== instance || !losesAllData(instance, instance === data)) return shown;
+    return refuse(at, 'must have fields or a toJSON method, because private fields and getters are not sent');
+  };
+  const rules = { limit: limit - envelopeBytes, refuse, tooLarge, mayLeaveOut: true, isJsonb: false, replaceInstance };
   const json = replaceLoneSurrogates(strictJson(data, `${path}data`, rules));
   return {
     type,
@@ -73,6 +78,13 @@ export function checkContent(content: Content, limit: number, path = ''): Checke
       isDeepStrictEqual(JSON.parse(json), Object(JSON.parse(replaceLoneSurrogates(other.toString('utf8')))).data),
   };
 }
+
+/**
+ * Whether an instance would be sent as `{}` although it has data. A nested one without getters may just have no
+ * optional field set.
+ */
+const losesAllData = (instance: object, isWholeData: boolean): boolean =>
+  !hasToJson(instance) && Object.keys(instance).length === 0 && (isWholeData || getterNamesOf(instance).length > 0);
 
 /**
  * Replaces unpaired surrogates in JSON, which strict parsers refuse, by U+FFFD. `JSON.stringify` escapes only the

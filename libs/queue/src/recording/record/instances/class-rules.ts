@@ -1,0 +1,94 @@
+// Applies the decorators of `class-transformer`, with which an application hides fields from its API.
+import { isDeepStrictEqual } from 'node:util';
+import { isObject } from '../../../../../options/src';
+import { loadTransformer, type Transformer } from './class-transformer';
+import { hasToJson, isClassInstance } from './reflection';
+
+type Members = Record<string, unknown>;
+
+/**
+ * Returns what the application's API shows of an instance, or the instance itself if its class has no decorators. The
+ * caller must do the same for the instances inside the result.
+ */
+export function applyClassRules(instance: object): unknown {
+  const transformer = loadTransformer();
+  if (!transformer || !mayHaveRules(instance, transformer)) return instance;
+  if (!hasToJson(instance)) return shownMembers(instance, transformer);
+  const json = instance.toJSON('');
+  return isObject(json) && !isClassInstance(json) ? restrictJson(json, instance, transformer) : json;
+}
+
+/** Whether `@Exclude()` hides a getter, on the getter itself or on a class that doesn't expose it. */
+export function isExcludedGetter({ constructor: type }: object, name: string): boolean {
+  const metadata = loadTransformer()?.metadata;
+  if (!metadata) return false;
+  const exclusion = metadata.findExcludeMetadata(type, name);
+  if (exclusion) return !exclusion.options.toClassOnly || exclusion.options.toPlainOnly === true;
+  return metadata.getStrategy(type) === 'excludeAll' && !metadata.findExposeMetadata(type, name);
+}
+
+/** Whether an instance's class has decorators. Without their metadata, any class may have some. */
+function mayHaveRules(instance: object, transformer: Transformer): boolean {
+  const { metadata } = transformer;
+  const type = instance.constructor;
+  return (
+    !metadata ||
+    metadata.getStrategy(type) === 'excludeAll' ||
+    metadata.getExcludedMetadatas(type).length > 0 ||
+    metadata.getExposedMetadatas(type).length > 0 ||
+    Object.keys(instance).some((key) => mayBeConverted(instance, key, transformer))
+  );
+}
+
+/** Whether a property has `@Transform()` or `@Type()`. Without the metadata, any property may have them. */
+function mayBeConverted({ constructor: type }: object, key: string, { api, metadata }: Transformer): boolean {
+  return (
+    !metadata ||
+    metadata.findTransformMetadatas(type, key, api.TransformationType.CLASS_TO_PLAIN).length > 0 ||
+    metadata.findTypeMetadata(type, key) !== undefined
+  );
+}
+
+const toPlain = (value: object, { api }: Transformer): Members =>
+  api.instanceToPlain(value, { enableCircularCheck: true });
+
+/**
+ * Returns the members that `instanceToPlain` gives. That function ignores `toJSON`, and so takes a `Decimal` apart.
+ * Values that no decorator converts therefore stay as they are.
+ */
+function shownMembers(instance: object, transformer: Transformer): Members {
+  const members = Object.entries(toPlain(instance, transformer)).map(([name, plain]) => {
+    const key = transformer.metadata?.findExposeMetadataByCustomName(instance.constructor, name)?.propertyName ?? name;
+    if (typeof plain !== 'object' || plain === null) return [name, plain];
+    const original = (instance as Members)[key];
+    const isConverted = typeof original === 'function' || mayBeConverted(instance, key, transformer);
+    return [name, isConverted ? restoreToJson(plain, original, transformer) : original];
+  });
+  return Object.fromEntries(members) as Members;
+}
+
+/** Puts the values with a `toJSON` back into a converted value, where `instanceToPlain` has only taken them apart. */
+function restoreToJson(plain: unknown, original: unknown, transformer: Transformer): unknown {
+  if (typeof original !== 'object' || original === null) return plain;
+  const restoreMember = (member: unknown, key: string | number): unknown =>
+    restoreToJson(member, (original as Members)[key], transformer);
+  if (Array.isArray(plain)) return plain.map(restoreMember);
+  if (Object.prototype.toString.call(plain) !== '[object Object]') return plain;
+  if (hasToJson(original) && isDeepStrictEqual(plain, toPlain(original, transformer))) return original;
+  return Object.fromEntries(Object.entries(plain as Members).map(([key, member]) => [key, restoreMember(member, key)]));
+}
+
+/**
+ * Applies the decorators to the result of an instance's `toJSON`, because either may hide a secret. A value that
+ * `toJSON` has changed stays, since that method may have applied the decorators itself.
+ */
+function restrictJson(json: object, instance: object, transformer: Transformer): Members {
+  const shown = shownMembers(instance, transformer);
+  const members = Object.entries(json).flatMap(([key, value]: [string, unknown]) => {
+    if (!Object.hasOwn(instance, key)) return [[key, value]];
+    const name = transformer.metadata?.findExposeMetadata(instance.constructor, key)?.options.name ?? key;
+    if (!Object.hasOwn(shown, name)) return [];
+    return [[key, value === (instance as Members)[key] ? shown[name] : value]];
+  });
+  return Object.fromEntries(members) as Members;
+}

@@ -1,0 +1,38 @@
+// `class-transformer` is optional, and a bundle may have two copies of the file that holds its metadata.
+import type * as Content from '../../../../libs/webhooks/src/endpoints/publish/content';
+
+beforeEach(() => jest.resetModules());
+afterEach(() => jest.dontMock('class-transformer').dontMock('class-transformer/cjs/storage'));
+
+function sent(data: unknown): unknown {
+  const { checkContent } = require('../../../../libs/webhooks/src/endpoints/publish/content') as typeof Content;
+  return JSON.parse(checkContent({ type: 'sale', data }, 1_024).bodyAt(0).toString()).data;
+}
+
+const failToLoad = (): never => {
+  throw Object.assign(new Error("Cannot find module 'class-transformer'"), { code: 'MODULE_NOT_FOUND' });
+};
+
+it('sends the fields of an instance if the package is not installed', () => {
+  jest.doMock('class-transformer', failToLoad);
+  class User {
+    name = 'Ada';
+  }
+  expect(sent(new User())).toEqual({ name: 'Ada' });
+});
+
+it.each([
+  [
+    'is another copy',
+    () => ({ defaultMetadataStorage: new (require('class-transformer/cjs/MetadataStorage').MetadataStorage)() }),
+  ],
+  ['is missing', failToLoad],
+])('still hides excluded fields if the file with the metadata %s', (_, loadStorage) => {
+  const { Exclude } = require('class-transformer') as typeof import('class-transformer');
+  class User {
+    homepage = new URL('https://ada.example/');
+    @Exclude() passwordHash = 'hash';
+  }
+  jest.doMock('class-transformer/cjs/storage', loadStorage);
+  expect(sent({ user: new User() })).toEqual({ user: { homepage: 'https://ada.example/' } });
+});
