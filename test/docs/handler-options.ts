@@ -43,7 +43,8 @@ const validValues: Required<BatchHandlerOptions> = {
 
 /** Whether the check at startup accepts the option on a handler of this event. */
 function isAccepted(event: Handled, option: Option): boolean {
-  const options: DeliveryHandlerOptions = { name: 'example', transactional: true, [option]: validValues[option] };
+  const needed = { name: 'example', transactional: true, batchRetries: false };
+  const options: DeliveryHandlerOptions = { ...needed, [option]: validValues[option] };
   class Example {
     @DeliveryHandler(event, options)
     handle(): void {}

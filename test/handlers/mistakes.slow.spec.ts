@@ -48,21 +48,23 @@ describe('an option of another queue', () => {
     await expect(start).rejects.toThrow(advice);
   });
 
-  it('gets one warning as an argument of emit, record or the event, and the event still runs', async () => {
+  it('is refused as an argument of emit, record or the event, and the transaction stays usable', async () => {
     const { recorder } = await fixture.start([crm]);
     const loose: any = recorder;
-    await loose.emit(order, { delay: 60_000 });
-    await loose.emit(order, { delay: 60_000 });
-    await recorder.transaction((tx) => loose.record(tx, order, { jobId: 'a' }));
-    await recorder.emit(orderPaid({ orderId: '1' }, { attempts: 3 } as object));
-    expect(await fixture.ended()).toHaveLength(4);
-    expect(warnings(/ignored/)).toEqual([
-      expect.stringMatching(
-        /^The option "delay" of emit\(…\) is ignored.* Write delay or notBefore in @DeliveryHandler/,
-      ),
-      expect.stringMatching(/^The option "jobId" of record\(…\) is ignored.*latestOnly/),
-      expect.stringMatching(/^The option "attempts" of the event "order_paid" is ignored.* Write maxAttempts/),
-    ]);
+    await expect(loose.emit(order, { delay: 60_000 })).rejects.toThrow(
+      /^emit\(…\) has no option "delay".* Write delay or notBefore in @DeliveryHandler/,
+    );
+    await expect(loose.emit([order], { runAt: new Date() })).rejects.toThrow('emit(…) has no option "runAt"');
+    expect(() => orderPaid({ orderId: '1' }, { attempts: 3 } as object)).toThrow(
+      /^The event "order_paid" has no option "attempts".* Write maxAttempts/,
+    );
+    await recorder.transaction(async (tx) => {
+      await expect(loose.record(tx, order, { jobId: 'a' })).rejects.toThrow(
+        /^record\(…\) has no option "jobId".*latestOnly/,
+      );
+      await recorder.record(tx, order);
+    });
+    expect(await fixture.ended()).toHaveLength(1);
   });
 
   it('is not seen in the further arguments of map, nor in an actor or a subject', async () => {
@@ -70,7 +72,7 @@ describe('an option of another queue', () => {
     await Promise.all([order].map((...all) => (recorder as any).emit(...all)));
     await recorder.emit([{ orderId: '2' }].map(orderPaid as (payload: { orderId: string }) => typeof order));
     await recorder.emit(orderPaid({ orderId: '3' }, { actor: 'ada', subject: '3' }));
-    expect(warnings(/ignored/)).toEqual([]);
+    expect(await fixture.ended()).toHaveLength(3);
   });
 });
 
@@ -146,7 +148,7 @@ it.each([false, true])('the recipe for final errors fails at once, with transact
 });
 
 it("the recipe for final errors doesn't fail the other payloads of a batch", async () => {
-  const { provider, calls } = batchHandler({ batchSize: 10 }, (payloads) => {
+  const { provider, calls } = batchHandler({ batchSize: 10, tenant: 'all' }, (payloads) => {
     if (payloads.some(({ n }) => n === 1)) throw new UnrecoverableError('no_account');
   });
   const { recorder } = await fixture.start([provider], { handlers: { around: withFinalErrors } });

@@ -489,7 +489,7 @@ describe('NestJS', () => {
     expect([await read('library'), await read('application')]).toEqual(['ours(theirs(ours(route)))', 'theirs(route)']);
   });
 
-  it('the token SCHEDULE_MODULE_OPTIONS has the options of ScheduleModule (cron-switch.ts)', async () => {
+  it('the token SCHEDULE_MODULE_OPTIONS has the options of ScheduleModule (cron-differences.ts)', async () => {
     const app = await startNest(ScheduleModule.forRoot({ cronJobs: false }));
     expect(app.get('SCHEDULE_MODULE_OPTIONS')).toMatchObject({ cronJobs: false });
   });

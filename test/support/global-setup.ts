@@ -37,6 +37,8 @@ declare global {
 }
 
 export default async function globalSetup(run: Run, project: Project): Promise<void> {
+  // Elsewhere, the schedules of the tests would each need a `timeZone`.
+  process.env.TZ = 'UTC';
   // Jest starts its workers with the flags of this process.
   process.execArgv.push(...workerFlags);
   await Promise.all([provideServers(run), run.collectCoverage ? addCounters(run, project) : undefined]);

@@ -51,6 +51,7 @@ export function overrideSchedule(handler: Handler, byName: OverridesByName = {})
   return {
     ...handler,
     schedule: parseSchedule(cron, zone, (problem) => refuse('cron', problem)),
+    hasTimeZone: handler.hasTimeZone || timeZone !== undefined,
     // The module has already read text as a boolean.
     isDisabled: disabled as boolean | undefined,
   };

@@ -21,7 +21,7 @@ import {
   TransactionalSends,
 } from '../../queue/src';
 import { handlerNamesOnTokens, applyOverrides, checkOverrides, overrideSchedule } from './by-name';
-import { cronJobsDisabledWarning } from './cron-switch';
+import { refuseDisabledCronJobs, requireTimeZone } from './cron-differences';
 import { HandlerDefinitionError } from './errors';
 import { type BuiltInHandler, findHandlers, type Handler, sendersOf } from './find-handlers';
 import { deliveryHandlerKind, type HandlerKind, handlerKinds } from './handler.decorator';
@@ -155,9 +155,8 @@ export class DeliveryHandlers implements OnModuleInit {
     this.refuseSubscribedDedupeKeys();
     const { name, handlers: { byName = {} } = {} } = this.queue.options;
     checkOverrides(byName, this.known.local, () => handlerNamesOnTokens(this.discovery, name));
-    this.warnIfCronJobsDisabled();
-    this.warnOfBatchesWithoutTenant();
-    this.warnOfSingleRetries();
+    this.checkSchedules();
+    this.requireBatchTenants();
     this.requireInbox();
     if (this.known.local.length === 0) return;
     const metric = new HandlerMetric(this.known.local);
@@ -209,50 +208,33 @@ export class DeliveryHandlers implements OnModuleInit {
     }
   }
 
-  /**
-   * Warns if `@nestjs/schedule` has `cronJobs: false` while this process runs scheduled handlers, which ignore that
-   * option.
-   */
-  private warnIfCronJobsDisabled(): void {
+  /** Throws if a schedule would tick when its author may not expect it. A passive process records no ticks. */
+  private checkSchedules(): void {
     const { name: module, handlers, passive } = this.queue.options;
-    if (passive || handlers?.schedules !== undefined || !this.known.local.some(({ schedule }) => schedule)) return;
-    const names = [...this.servedKinds].flatMap((kind) =>
+    if (passive || !this.known.local.some(({ schedule }) => schedule)) return;
+    const scheduled = [...this.servedKinds].flatMap((kind) =>
       [...findHandlers(this.discovery, module, kind).values()]
-        .map((handler) => overrideSchedule(handler, handlers?.byName))
-        .filter(
-          ({ name, schedule, isDisabled }) =>
-            schedule && isDisabled === undefined && this.known.mayRun(kind.channel, name),
-        )
-        .map(({ name }) => name),
+        .filter(({ name, schedule }) => schedule && !this.known.find(kind.channel, name)?.isOff)
+        .map((handler) => overrideSchedule(handler, handlers?.byName)),
     );
-    const warning = cronJobsDisabledWarning(this.discovery, names);
-    if (warning) new DeliveriesLogger().warn(warning);
+    for (const handler of scheduled) requireTimeZone(handler);
+    if (handlers?.schedules !== undefined) return;
+    const withoutSwitch = scheduled.filter(({ isDisabled }) => isDisabled === undefined);
+    refuseDisabledCronJobs(this.discovery, withoutSwitch);
   }
 
-  /** Warns of the handlers whose batches could run one customer's payloads in the context of another. */
-  private warnOfBatchesWithoutTenant(): void {
+  /** Throws if a handler's batches could run one customer's payloads in the context of another. */
+  private requireBatchTenants(): void {
     if (!this.queue.options.handlers?.around) return;
-    for (const { name, batchSize, tenant, priority } of this.all()) {
-      if (batchSize === undefined || tenant) continue;
-      const cure = priority
-        ? 'If it sets a context for a customer, replace priority with the option tenant, or remove batchSize.'
-        : "If it sets a context for a customer, return that customer from the option tenant. Otherwise, write tenant: () => 'all'.";
-      new DeliveriesLogger().warn(
-        `Handler "${name}" has a batchSize but no tenant, and handlers.around sees only the first payload of a batch. ${cure}`,
-      );
-    }
-  }
-
-  /** Warns of the batch handlers that don't set `batchRetries`, because one failed call can leave them far behind. */
-  private warnOfSingleRetries(): void {
-    if (this.queue.options.passive) return;
-    for (const { name, batchSize, batchRetries, lane } of this.all()) {
-      if (batchSize === undefined || batchRetries !== undefined || lane.isOff) continue;
-      new DeliveriesLogger().warn(
-        `Handler "${name}" runs each retry alone, so one failed batch takes up to ${batchSize} calls, and a backlog can grow, above all ` +
-          'with perSecond. If it handles all payloads in every attempt, set batchRetries: true. Otherwise, set batchRetries: false to end this warning.',
-      );
-    }
+    const handler = this.all().find(({ batchSize, tenant, mixesTenants }) => batchSize && !tenant && !mixesTenants);
+    if (!handler) return;
+    const cure = handler.priority
+      ? 'replace priority with the option tenant, or remove batchSize'
+      : 'return that customer from the option tenant';
+    throw new HandlerDefinitionError(
+      `Handler "${handler.name}" (${handler.place}): batchSize needs a tenant, because handlers.around sees only the first payload of ` +
+        `a batch. If it sets a context for a customer, ${cure}. Otherwise, write tenant: 'all'.`,
+    );
   }
 
   /** Throws if a handler has a `dedupeKey` in an application that subscribes. */

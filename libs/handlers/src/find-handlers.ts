@@ -51,6 +51,8 @@ export interface Handler {
   readonly sources: readonly Source[];
   /** The schedule of a scheduled handler, whose only source is its ticks. */
   readonly schedule: Schedule | undefined;
+  /** Whether the application has named its schedule's time zone. */
+  readonly hasTimeZone: boolean | undefined;
   /** The option `disabled` of its schedule. */
   readonly isDisabled: boolean | undefined;
   readonly lane: DeclaredLane;
@@ -63,12 +65,14 @@ export interface Handler {
   readonly delay: number | undefined;
   readonly notBefore: ((payload: unknown) => unknown) | undefined;
   readonly tenant: ((payload: unknown) => unknown) | undefined;
+  /** Whether the option `tenant` is `'all'`, which lets customers share a call. Nothing is stored for it. */
+  readonly mixesTenants: boolean;
   readonly priority: ((payload: unknown) => unknown) | undefined;
   readonly perSecond: number | undefined;
   readonly globalConcurrency: number | undefined;
   /** The most payloads per call. If it is set, `call` takes a list. */
   readonly batchSize: number | undefined;
-  /** Whether several retries may share a call. It is undefined if the decorator doesn't say, and they then don't. */
+  /** Whether several retries may share a call. It is set if `batchSize` is. */
   readonly batchRetries: boolean | undefined;
   /** How long after its event or scheduled time a delivery counts as late, in ms. */
   readonly lateAfter: number | undefined;
@@ -167,19 +171,20 @@ function buildHandler(
   { method, event, options: declaredOptions }: HandlerDeclaration,
   className: string,
   instance: object,
-  { decorator }: HandlerKind,
+  kind: HandlerKind,
 ): Handler {
   const options: Partial<DeliveryHandlerOptions<never>> = declaredOptions ?? {};
   const place = `${className}.${String(method)}`;
   const subject =
     typeof options.name === 'string'
       ? `Handler ${formatForError(options.name)} (${place})`
-      : `@${decorator} on ${place}`;
+      : `@${kind.decorator} on ${place}`;
   const optionPath = new OptionPath(subject, HandlerDefinitionError);
   refuseJobOptions(options, subject);
-  const read = optionPath.read(handlerOptions, options, undefined, laneSettingNames);
+  const { tenant, ...others } = optionPath.read(handlerOptions, options, undefined, laneSettingNames);
+  const read = { ...others, tenant: tenant === 'all' ? undefined : tenant, mixesTenants: tenant === 'all' };
   const sources = parseSources(event, read.name, subject);
-  const { schedule, isDisabled } =
+  const { schedule, hasTimeZone, isDisabled } =
     event instanceof Scheduled ? readSchedule(event, options, definitionErrorThrower(subject)) : {};
   if (read.recipient && sources.some(({ messages }) => messages)) {
     throw new HandlerDefinitionError(
@@ -212,6 +217,7 @@ function buildHandler(
       throw new HandlerDefinitionError(`${subject}: ${one} cannot be combined with ${other}, because ${reason}.`);
     }
   }
+  if (kind === deliveryHandlerKind) requireBatchRetries(read, subject);
   const methods = instance as Record<string | symbol, Handler['call']>;
   if (typeof methods[method] !== 'function') {
     throw new HandlerDefinitionError(`${subject}: this is not a method. Move the decorator to one.`);
@@ -220,11 +226,11 @@ function buildHandler(
   const laneDefaults = read.batchSize ? { concurrency: options.concurrency ?? 1 } : {};
   return {
     ...read,
-    batchRetries: Reflect.get(options, 'batchRetries') === undefined ? undefined : read.batchRetries,
     ...(schedule && !read.orderingKey && { latestOnly: () => read.name }),
     place,
     sources,
     schedule,
+    hasTimeZone,
     isDisabled,
     lane: {
       name: read.name,
@@ -238,6 +244,18 @@ function buildHandler(
     // Looked up for each call, so that spies and decorators that wrap the method later take effect.
     call: (payload, handling) => methods[method]!(payload, handling),
   };
+}
+
+/** Throws if a handler with `batchSize` doesn't say whether retries share calls. Either default could harm it. */
+function requireBatchRetries(
+  { batchSize, batchRetries }: Pick<Handler, 'batchSize' | 'batchRetries'>,
+  subject: string,
+): void {
+  if (batchSize === undefined || batchRetries !== undefined) return;
+  definitionErrorThrower(subject)(
+    'batchSize needs batchRetries. Write batchRetries: true, so that retries share calls too. If the method expects one ' +
+      `payload in a retry, write batchRetries: false. A failed batch then takes up to ${batchSize} calls`,
+  );
 }
 
 /** Throws if a handler with `dedupeKey` listens to anything but the events that the application records. */

@@ -21,6 +21,7 @@ import {
   type ResolvedOptions,
   retry,
   describeSettingSource,
+  storedNumberOf,
 } from '../../queue/src';
 import type { OpenedMessage } from './call-handler';
 import type { Handler } from './find-handlers';
@@ -164,7 +165,8 @@ export class HandlerRunner {
     const delivery = failed[0]!;
     const otherCount = failed.length - 1;
     const batch = otherCount > 0 ? ` and ${otherCount} more in its batch` : '';
-    const which = `delivery ${delivery.id}${batch}, attempt ${attempt.number}`;
+    const number = storedNumberOf(attempt);
+    const which = `delivery ${delivery.id}${batch}, attempt ${number}`;
     const abort = attempt.signal.reason as AttemptAbortedError | undefined;
     if (isPoolTimeout(error)) {
       this.logger.warn(
@@ -179,7 +181,7 @@ export class HandlerRunner {
     }
     if (abort && (error === abort || propertyOf(error, 'cause') === abort)) return;
     const culprit = isFromAround ? `handlers.around of handler "${name}"` : `Handler "${name}"`;
-    const fields = { handler: name, deliveryId: delivery.id, eventId: delivery.eventId, attempt: attempt.number };
+    const fields = { handler: name, deliveryId: delivery.id, eventId: delivery.eventId, attempt: number };
     const advice = adviceForThrownOutcome(error);
     if (advice) {
       this.logger.error(`${culprit} threw an outcome on ${which}, so it is retried like an error. ${advice}.`);

@@ -18,11 +18,14 @@ import { HandlerDefinitionError } from './errors';
 export interface Handling<Tx = undefined> {
   /** The transaction that commits together with the delivery's success, if the handler has `transactional: true`. */
   readonly tx: Tx;
-  /** Aborts after `sendTimeout`, and at the end of the grace period when the application shuts down. */
+  /**
+   * Aborts after `sendTimeout`, and at the end of the grace period when the application shuts down. A handler that
+   * notices this runs again, unless it returns an outcome such as `succeeded()`.
+   */
   readonly signal: AbortSignal;
   /** The delivery being handled. Its `id` is the same on every attempt, so it can serve as an idempotency key. */
   readonly delivery: Delivery;
-  /** Number of the attempt, from 1. */
+  /** Number of the attempt, from 1. Early retries after an outage don't count, but a retry never has 1. */
   readonly attempt: number;
   /** The recorded event, if the handler runs for one. `orderPaid.is(event)` gives its payload a type. */
   readonly event?: StoredEvent | undefined;
@@ -37,7 +40,7 @@ export interface Handling<Tx = undefined> {
 
 /**
  * The second parameter of a handler with `batchSize`. Its `delivery` and `event` are those of the first payload, and
- * all payloads of a call have the same event type and `attempt`.
+ * all payloads of a call have the same event type. `attempt` is the lowest among them.
  */
 export interface BatchHandling<Tx = undefined> extends Handling<Tx> {
   /**
@@ -84,12 +87,12 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
   readonly notBefore?: (payload: Payload) => Date | null | undefined;
   /**
    * The customer that an event belongs to, in up to 150 characters. Tenants share the handler's slots, and operators
-   * search for them.
+   * search for them. With `batchSize` and `handlers.around`, it is required, and `'all'` lets customers share a call.
    */
-  readonly tenant?: (payload: Payload) => string | number | null | undefined;
+  readonly tenant?: ((payload: Payload) => string | number | null | undefined) | 'all';
   /**
    * Orders the handler's due deliveries: a whole number from 1 (first) to 10, or null for 5. Later levels wait for as
-   * long as earlier ones have work. Not with `tenant` or `scheduled`.
+   * long as earlier ones have work. Not with a `tenant` function or `scheduled`.
    */
   readonly priority?: (payload: Payload) => number | null | undefined;
   /** Maximum number of attempts that begin per second, over all processes and tenants. Waiting uses up no attempt. */
@@ -134,8 +137,8 @@ export interface BatchHandlerOptions<Payload = unknown> extends DeliveryHandlerO
    */
   readonly batchSize: number;
   /**
-   * Lets retries share calls too, so the method must handle all payloads in every attempt. Otherwise, each retry has
-   * its own call. Only with `batchSize`, which warns at startup unless this is set. Default: false.
+   * Required with `batchSize`. With true, retries share calls too, so the method must handle all payloads in every
+   * attempt. With false, each retry has its own call.
    */
   readonly batchRetries?: boolean;
 }
@@ -163,11 +166,15 @@ export const handlerOptions = {
   dedupeKey: payloadFunctionRule('dedupeKey: (payload) => payload.orderId'),
   delay: duration(0, '3650d'),
   notBefore: payloadFunctionRule('notBefore: (payload) => new Date(payload.startsAt)'),
-  tenant: payloadFunctionRule('tenant: (payload) => payload.shopId'),
+  tenant: like<((payload: unknown) => unknown) | 'all'>(
+    (value) => typeof value === 'function' || value === 'all',
+    "must be a function, or 'all'",
+    'Write, for example, tenant: (payload) => payload.shopId',
+  ),
   priority: payloadFunctionRule('priority: (payload) => (payload.isUrgent ? 1 : 5)'),
   ...handlerLimits,
   batchSize: count(2, 1_000),
-  batchRetries: byDefault(false, flag),
+  batchRetries: flag,
   recipient: payloadFunctionRule('recipient: ({ accountId }) => ({ accountId })'),
   module: text(/./, 'must be the name of a DeliveriesModule', 'Leave it out for the one without a name'),
 };

@@ -19,7 +19,7 @@ recognizeAcrossCopies(Scheduled, 'Scheduled');
  *   scheduled('0 6 * * *', { timeZone: 'Europe/Berlin' });
  *
  * @param expression as for `@Cron()`: five fields, or six with the seconds first
- * @param options.timeZone default: UTC
+ * @param options.timeZone default: UTC. A host that is not on UTC needs it, if the expression fixes an hour or a day
  * @param options.disabled with true, this process records no ticks. It still runs the handler, as after _Run now_
  */
 export function scheduled(
@@ -79,7 +79,7 @@ export function readSchedule(
   { expression, options }: Scheduled,
   handlerOptions: object,
   refuse: Refuse,
-): { schedule: Schedule; isDisabled: boolean | undefined } {
+): { schedule: Schedule; hasTimeZone: boolean; isDisabled: boolean | undefined } {
   for (const [option, reason] of Object.entries(conflictingOptions)) {
     const value: unknown = Reflect.get(handlerOptions, option);
     if (value === undefined || value === null) continue;
@@ -94,7 +94,8 @@ export function readSchedule(
     return refuse(`scheduled(…) needs a cron expression; got ${formatForError(expression)}. ${advice}`);
   }
   const schedule = parseSchedule(expression, readZone(options, refuse), refuse);
-  return { schedule, isDisabled: readDisabled(Object(options).disabled, refuse) };
+  const { timeZone, disabled } = options as Record<string, unknown>;
+  return { schedule, hasTimeZone: timeZone !== undefined, isDisabled: readDisabled(disabled, refuse) };
 }
 
 /** Validates a cron expression, and returns its schedule in a time zone. */

@@ -80,8 +80,13 @@ function handlers(app: () => INestApplication): Type[] {
       if (attempt === 1) throw new Error('Once.');
     }),
     handlerOf(followed, { name: 'follower' }),
-    handlerOf(viewed, { name: 'batch', batchSize: 100, recipient } as never),
-    handlerOf(viewed, { name: 'batch-in-transaction', batchSize: 100, transactional: true } as never),
+    handlerOf(viewed, { name: 'batch', batchSize: 100, batchRetries: false, recipient } as never),
+    handlerOf(viewed, {
+      name: 'batch-in-transaction',
+      batchSize: 100,
+      batchRetries: false,
+      transactional: true,
+    } as never),
     handlerOf(imported, { name: 'keys', orderingKey: byId }),
     handlerOf(imported, { name: 'latest-keys', latestOnly: byId, recipient, delay: '1h' }),
     handlerOf(broke, { name: 'broken' }, failUnlessRetried),

@@ -33,6 +33,6 @@ const isProduction = process.env.NODE_ENV === 'production';
 DeliveriesModule.forRoot({ handlers: { schedules: isProduction } });
 
 export class Reminders {
-  @DeliveryHandler(scheduled('0 9 * * *', { disabled: !isProduction }), { name: 'payment-reminders' })
+  @DeliveryHandler(scheduled('0 9 * * *', { timeZone: 'UTC', disabled: !isProduction }), { name: 'payment-reminders' })
   remind(): void {}
 }

@@ -15,7 +15,7 @@ it.each([
 ])('around gets an ordinary outcome for %s', async (_, count, options, result, expected) => {
   const seen: Outcome[] = [];
   const around: AroundHandler = async (_attempt, run) => void seen.push(await run());
-  const { provider } = batchHandler({ batchSize: 10, ...options }, () => result);
+  const { provider } = batchHandler({ tenant: 'all', batchSize: 10, ...options }, () => result);
   const app = await fixture.start([provider], { ...noWorkers, handlers: { around } });
   await record(app, ...views(count));
   await sendAll(app);
@@ -27,7 +27,7 @@ it.each([
   ['another outcome replaces', failed('refused'), ['failed', 'failed']],
 ])('%s the list of outcomes, if around returns it', async (_, returned, expected) => {
   const around: AroundHandler = (_attempt, run) => run().then(() => returned);
-  const { provider } = batchHandler({ batchSize: 10 }, () => [failed('schema'), undefined]);
+  const { provider } = batchHandler({ tenant: 'all', batchSize: 10 }, () => [failed('schema'), undefined]);
   const app = await fixture.start([provider], { ...noWorkers, handlers: { around } });
   await record(app, ...views(2));
   await sendAll(app);
@@ -40,7 +40,7 @@ it.each([
 ])('around may answer a later call with the outcome that it has cached after %s', async (_, options, result) => {
   let cached: Promise<Outcome> | undefined;
   const around: AroundHandler = (_attempt, run) => (cached ??= run());
-  const { provider } = batchHandler({ batchSize: 2, ...options }, () => result);
+  const { provider } = batchHandler({ tenant: 'all', batchSize: 2, ...options }, () => result);
   const app = await fixture.start([provider], { ...noWorkers, handlers: { around } });
   await record(app, ...views(4));
   await sendAll(app);

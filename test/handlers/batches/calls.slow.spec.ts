@@ -1,6 +1,6 @@
 // What the method of a handler with `batchSize` gets, and what becomes of each delivery.
 import { setTimeout as delay } from 'node:timers/promises';
-import { cancelled, deliveryEvent, failed, postponed, retry, skipped } from 'nest-deliveries';
+import { cancelled, deliveryEvent, failed, postponed, retry, skipped, succeeded } from 'nest-deliveries';
 import { Claimer } from '../../../libs/queue/src/workers/claim/claimer';
 import { shortLease, type TestOptions } from '../../support/deliveries-app';
 import { record } from '../../support/fixture';
@@ -133,7 +133,7 @@ describe('a call', () => {
 
   it('runs inside handlers.around once, which sees the first delivery', async () => {
     const around = jest.fn((_: unknown, run: () => Promise<unknown>) => run());
-    const { provider, calls } = batchHandler({ batchSize: 10 });
+    const { provider, calls } = batchHandler({ batchSize: 10, tenant: 'all' });
     await sendAll(await startWith(views(3), provider, { handlers: { around } }));
     expect(calls).toEqual([[0, 1, 2]]);
     expect(around.mock.calls).toMatchObject([[{ handler: 'analytics', payload: { n: 0 } }, expect.anything()]]);
@@ -225,7 +225,10 @@ describe('the result of a call', () => {
 
   it('gives way to an error that handlers.around throws afterwards', async () => {
     const around = (_: unknown, run: () => Promise<unknown>) => run().then(() => Promise.reject(new RangeError('no')));
-    const { provider } = batchHandler({ batchSize: 10, ...noRetrySoon }, () => [undefined, failed('schema')]);
+    const { provider } = batchHandler({ batchSize: 10, tenant: 'all', ...noRetrySoon }, () => [
+      undefined,
+      failed('schema'),
+    ]);
     await sendAll(await startWith(views(2), provider, { handlers: { around } }));
     expect(await states()).toEqual(Array(2).fill('pending 1 RangeError'));
   });
@@ -312,7 +315,7 @@ describe('a long call', () => {
   it('that a shutdown interrupts leaves all its deliveries due, even with maxAttempts: 1', async () => {
     const { provider, calls } = batchHandler({ ...long, maxAttempts: 1 }, async (_, { signal }) => {
       await delay(60_000, undefined, { signal }).catch(() => undefined);
-      return [undefined, retry('aborted'), retry('aborted')];
+      return [succeeded(), retry('aborted'), retry('aborted')];
     });
     const app = await fixture.start([provider], { shutdownGrace: 10 });
     await record(app, ...views(3));

@@ -1,4 +1,3 @@
-import { Logger } from '@nestjs/common';
 import { MailerModule } from '@nestjs-modules/mailer';
 import { scheduled } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
@@ -33,20 +32,15 @@ it.each([
 });
 
 it.each([
-  [{ perSecond: 2 }, {}, 1],
-  [{}, {}, 1],
-  [{ batchRetries: undefined }, { handlers: { byName: { analytics: { perSecond: 2 } } } }, 1],
-  [{ perSecond: 2, batchRetries: true }, {}, 0],
-  [{ perSecond: 2, batchRetries: false }, {}, 0],
-  [{ perSecond: 2 }, { handlers: { byName: { analytics: { concurrency: 0 } } } }, 0],
-])('with %j and the options %j, the start warns of single retries %i times', async (options, moduleOptions, count) => {
-  const warn = jest.spyOn(Logger.prototype, 'warn');
-  fixture.onCleanup(() => warn.mockRestore());
-
-  await fixture.start([batchHandler({ batchSize: 100, ...options }).provider], moduleOptions);
-
-  const advice = /^Handler "analytics" .*100 calls.*backlog.*batchRetries: true.*batchRetries: false/;
-  expect(warn.mock.calls.filter(([text]) => advice.test(String(text)))).toHaveLength(count);
+  [{ perSecond: 1 }, {}],
+  [{ transactional: true }, {}],
+  [{ batchRetries: undefined }, { workers: 0 }],
+  [{}, { handlers: { byName: { analytics: { concurrency: 0 } } } }],
+])('batchSize without batchRetries is refused with %j and the options %j', async (options, moduleOptions) => {
+  const provider = handlerOf(pageViewed, { name: 'analytics', batchSize: 200, ...options } as never);
+  await expect(fixture.start([provider], moduleOptions).then(() => 'started')).rejects.toThrow(
+    /^Handler "analytics" .*batchSize needs batchRetries.*batchRetries: true.*batchRetries: false.*200 calls/,
+  );
 });
 
 it('an email handler refuses batchSize at the start', async () => {

@@ -146,7 +146,7 @@ describe('a shared retry', () => {
 
   it('fails only the bad payload if around turns the errors of all retries into failures', async () => {
     const around: AroundHandler = ({ attempt }, run) => (attempt === 1 ? run() : run().catch(() => failed('final')));
-    const { provider } = withBatchRetries({ batchSize: 10 }, (payloads) => {
+    const { provider } = withBatchRetries({ batchSize: 10, tenant: 'all' }, (payloads) => {
       if (has(payloads, 4)) throw new RangeError('bad');
     });
     await recordRetries(8);

@@ -1,4 +1,4 @@
-// Without `batchRetries`, each retry has its own call, and a method may rely on that in any way.
+// With `batchRetries: false`, each retry has its own call, and a method may rely on that in any way.
 import { type BatchHandling, DeliveryHandler, failed, retry } from 'nest-deliveries';
 import { record } from '../../support/fixture';
 import { noWorkers } from '../../support/handlers/jobs';
@@ -17,7 +17,7 @@ async function runRetries(
   options = {},
 ) {
   class Analytics {
-    @DeliveryHandler(pageViewed, { name: 'analytics', batchSize: 100, ...options })
+    @DeliveryHandler(pageViewed, { name: 'analytics', batchSize: 100, batchRetries: false, ...options })
     store(payloads: View[], handling: BatchHandling) {
       return handling.attempt === 1 ? retry(503) : onRetry(payloads, handling);
     }

@@ -20,7 +20,7 @@ export const views = (count: number, from = 0, more: Partial<View> = {}): Delive
   Array.from({ length: count }, (_, index) => pageViewed({ n: from + index, ...more }));
 
 /**
- * A provider with the handler `analytics`.
+ * A provider with the handler `analytics`. By default, each of its retries runs alone.
  *
  * @returns the provider, and the `n` of the payloads in each call
  */
@@ -31,7 +31,7 @@ export function batchHandler(
 ): { provider: Type; calls: number[][] } {
   const calls: number[][] = [];
   class Analytics {
-    @DeliveryHandler(events, { name: 'analytics', ...options })
+    @DeliveryHandler(events, { name: 'analytics', batchRetries: false, ...options })
     store(payloads: View[], handling: BatchHandling<any>) {
       calls.push(payloads.map(({ n }) => n));
       return run(payloads, handling);

@@ -37,7 +37,7 @@ it.each([
   ['returns nothing', () => currentShop.getStore()],
   ['throws', () => currentShop.getStore()!.toLowerCase()],
 ])('the stored tenant counts if the tenant function %s outside a request', async (_, tenant) => {
-  const { provider, calls } = batchHandler({ batchSize: 10, batchRetries: false, tenant });
+  const { provider, calls } = batchHandler({ batchSize: 10, tenant });
   const app = await fixture.start([provider], noWorkers);
   await currentShop.run('a', () => record(app, ...viewsOfShops('aa')));
   await currentShop.run('b', () => record(app, ...viewsOfShops('bb', 2)));
@@ -51,7 +51,7 @@ it.each([
   ['is random', () => randomUUID(), /must depend on the event alone/],
   ['returns nothing for these events', () => null, /stored without a tenant/],
 ])('one warning explains the calls with one payload if the tenant function %s', async (_, tenant, warning) => {
-  const { provider, calls } = batchHandler({ batchSize: 10, batchRetries: false, tenant });
+  const { provider, calls } = batchHandler({ batchSize: 10, tenant });
   const app = await fixture.start([provider], noWorkers);
   await currentShop.run('a', () => record(app, ...viewsOfShops('aaa')));
   await sendAll(app);
@@ -60,12 +60,25 @@ it.each([
 });
 
 it.each([
-  ['warns of a batch handler without a tenant', { around }, {}, 1],
-  ['is silent if the handler has a tenant', { around }, { tenant: () => 'all' }, 0],
-  ['is silent without handlers.around', {}, {}, 0],
-])('the start %s', async (_, handlers, options, count) => {
-  await fixture.start([batchHandler({ batchSize: 10, batchRetries: false, ...options }).provider], { handlers });
-  expect(fixture.warnings).toEqual(
-    Array(count).fill(expect.stringMatching(/"analytics" has a batchSize but no tenant/)),
-  );
+  ['no tenant', {}, /return that customer from the option tenant.*tenant: 'all'/],
+  ['a transaction', { transactional: true }, /return that customer from the option tenant/],
+  ['a priority', { priority: () => 1 }, /replace priority with the option tenant.*tenant: 'all'/],
+  ['a priority and a tenant function', { priority: () => 1, tenant: () => 'all' }, /priority cannot be combined/],
+  ['another text as its tenant', { tenant: 'acme' as never }, /tenant must be a function, or 'all'/],
+])('beside handlers.around, a batch handler with %s stops the start', async (_, options, message) => {
+  const { provider } = batchHandler({ batchSize: 10, ...options });
+  await expect(fixture.start([provider], { handlers: { around } })).rejects.toThrow(message);
+});
+
+it.each([
+  ['alone', {}, ['0,1,2,3']],
+  ['beside a priority', { priority: ({ n }: View) => (n < 2 ? 9 : 1) }, ['0,1', '2,3']],
+])("tenant: 'all' %s lets customers share a call, and isn't stored", async (_, options, expectedCalls) => {
+  const { provider, calls } = batchHandler({ batchSize: 10, tenant: 'all', ...options });
+  const app = await fixture.start([provider], { ...noWorkers, handlers: { around } });
+  await record(app, ...viewsOfShops('abab'));
+  await sendAll(app);
+  expect(calls.map(String).toSorted()).toEqual(expectedCalls);
+  expect(await fixture.rows(`tenant LIKE '%all%'`)).toEqual([]);
+  expect(fixture.warnings).toEqual([]);
 });

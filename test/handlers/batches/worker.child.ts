@@ -13,7 +13,12 @@ async function main() {
   const [batchSize, lastCall, killDelayMs] = process.argv.slice(4).map(Number);
   let calls = 0;
   const client = await openers(require)[clientName](url);
-  const options = { name: 'analytics', transactional: true, concurrency: 1, ...(batchSize && { batchSize }) };
+  const options = {
+    name: 'analytics',
+    transactional: true,
+    concurrency: 1,
+    ...(batchSize && { batchSize, batchRetries: false }),
+  };
   const handler = handlerOf(pageViewed, options, async (payloads: View | View[], { tx }) => {
     await runIn(tx, insertViews([payloads].flat()));
     process.send!('ran');

@@ -51,7 +51,12 @@ it('gives reactions and batches their tenant, and sends queued emails, under row
   const seen: string[] = [];
   const note = (handler: string, tenantId: string) =>
     void seen.push(`${handler} of ${tenantId} as ${app.get(ClsService).get<string>('tenantId')}`);
-  const inBatches = { name: 'batch', batchSize: 10, tenant: ({ tenantId }: { tenantId: string }) => tenantId };
+  const inBatches = {
+    name: 'batch',
+    batchSize: 10,
+    batchRetries: false,
+    tenant: ({ tenantId }: { tenantId: string }) => tenantId,
+  };
   const sendMail = jest.fn(async () => ({}));
   const email = EmailModule.forRoot({
     encryptionKeys: `1:${randomBytes(32).toString('base64')}`,

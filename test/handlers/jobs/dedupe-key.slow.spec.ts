@@ -21,7 +21,7 @@ const companions = {
   delay: { delay: '1h' },
   tenant: { tenant: ({ n }: Job) => n },
   priority: { priority: () => 1 },
-  batchSize: { batchSize: 10 },
+  batchSize: { batchSize: 10, batchRetries: false },
 };
 
 let runs: Record<string, unknown[]>;

@@ -32,7 +32,7 @@ export const optionsByRow = {
   latestOnly: { ...common, latestOnly: keyOf, notBefore: () => new Date(Date.now() + 600_000) },
   delay: { ...common, delay: '1h', priority: () => 1 },
   dedupeKey: { ...common, dedupeKey: keyOf },
-  batchSize: { ...common, batchSize: 10 },
+  batchSize: { ...common, batchSize: 10, batchRetries: false },
 } satisfies Record<string, Options>;
 
 /** The tables that are emptied before each test. Triggers and foreign keys empty the others. */

@@ -1,5 +1,6 @@
+import { runInThisContext } from 'node:vm';
 import { Injectable, type OnApplicationBootstrap, type Type } from '@nestjs/common';
-import { ScheduleModule } from '@nestjs/schedule';
+import { CronExpression, ScheduleModule } from '@nestjs/schedule';
 import { DeliveriesModule, type DeliveriesOptions, DeliveryOperations, gaveUp, scheduled } from 'nest-deliveries';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { startDashboardApp } from '../../support/operators/dashboard-app';
@@ -30,22 +31,71 @@ describe('ScheduleModule with cronJobs: false', () => {
     return fixture.keep(app).get(DeliveriesTester);
   }
 
-  it('causes a warning that names both switches, and the handler keeps running', async () => {
-    await (await startWith({ cronJobs: false }, report())).drain({ until: '1d' });
-    expect(runs).toEqual([tick(0)]);
-    expect(fixture.warnings).toEqual([
-      expect.stringMatching(/cronJobs: false.*"report".*schedules: false.*disabled: true/),
-    ]);
+  it.each([false, undefined, 0, ''])(
+    'stops the start if it is %j, and the error names the switch',
+    async (cronJobs) => {
+      await expect(startWith({ cronJobs }, report())).rejects.toThrow(
+        /cronJobs: false.*"report".*schedules: false.*schedules: true/,
+      );
+    },
+  );
+
+  it.each([
+    [true, [tick(0)]],
+    [false, []],
+  ])('leaves the decision to handlers.schedules: %j', async (schedules, ticks) => {
+    await (await startWith({ cronJobs: false }, report(), { schedules })).drain({ until: '1d' });
+    expect(runs).toEqual(ticks);
   });
 
-  it('causes none once a switch is set, or without a schedule, and none is logged without the option', async () => {
-    await startWith({ cronJobs: false }, report(), { schedules: false });
-    await startWith({ cronJobs: false }, report(), { schedules: true });
+  it('is accepted beside disabled, and without a schedule', async () => {
     await startWith({ cronJobs: false }, report({}, undefined, scheduled(daily(), { disabled: true })));
     await startWith({ cronJobs: false }, handlerOf(orderPaid, { name: 'crm' }));
     await startWith({ cronJobs: false }, report(), { byName: { report: { schedule: { disabled: true } } } });
     await startWith({ intervals: false }, report());
     expect(fixture.warnings).toEqual([]);
+  });
+});
+
+describe('a schedule without timeZone', () => {
+  // Jest gives each file a copy of `process.env`, which the clock doesn't read.
+  const { env } = runInThisContext('process') as NodeJS.Process;
+  const { TZ } = env;
+  afterEach(() => void (env.TZ = TZ));
+  const jobs = (...expressions: string[]) =>
+    expressions.map((each, n) => handlerOf(scheduled(each), { name: `job-${n}` }));
+
+  it.each([
+    ['America/New_York', '0 9 * * *'],
+    ['Europe/London', '@daily'],
+    ['Asia/Tokyo', '*/5 * * * MON-FRI'],
+    ['Europe/Berlin', '0 0 */2 * * *'],
+  ])('stops the start on a host in %s, if it is %s', async (zone, expression) => {
+    env.TZ = zone;
+    await expect(start(jobs(expression))).rejects.toThrow(
+      new RegExp(`^Handler "job-0".*timeZone: '${zone}'.*timeZone: 'UTC' keeps`),
+    );
+  });
+
+  it('stops it if handlers.byName fixes the hour', async () => {
+    env.TZ = 'America/New_York';
+    const handlers = { byName: { 'job-0': { schedule: { cron: '0 9 * * *' } } } };
+    await expect(start(jobs('@hourly'), { handlers })).rejects.toThrow('needs a timeZone');
+  });
+
+  it('starts if it ticks every hour, or gets its zone from handlers.byName', async () => {
+    env.TZ = 'America/New_York';
+    const handlers = { byName: { 'job-0': { schedule: { timeZone: 'UTC' } } } };
+    const inUtc = handlerOf(scheduled('0 9 * * *', { timeZone: 'UTC' }), { name: 'in-utc' });
+    const providers = [...jobs('0 9 * * *', '@hourly', '*/5 * * * *', CronExpression.EVERY_HOUR), inUtc];
+    const { operations } = await start(providers, { handlers });
+    expect(await operations.schedules()).toHaveLength(5);
+  });
+
+  it('starts on a host whose clocks show UTC all year', async () => {
+    env.TZ = 'Atlantic/Reykjavik';
+    const { operations } = await start(jobs('0 9 * * *'));
+    expect(await operations.schedules()).toHaveLength(1);
   });
 });
 

@@ -14,7 +14,14 @@ async function runBatches(
   { transactional = false, ...options }: AppOptions & { transactional?: boolean } = {},
 ): Promise<string[]> {
   class Analytics {
-    @DeliveryHandler(pageViewed, { name: 'analytics', batchSize: 100, retry: [50, 50], transactional } as never)
+    @DeliveryHandler(pageViewed, {
+      name: 'analytics',
+      batchSize: 100,
+      batchRetries: false,
+      tenant: () => 'all',
+      retry: [50, 50],
+      transactional,
+    } as never)
     store(payloads: any, handling: any) {
       return handle(payloads, handling);
     }
@@ -87,6 +94,7 @@ export const batchCases = {
       @DeliveryHandler(pageViewed, {
         name: 'analytics',
         batchSize: 100,
+        batchRetries: false,
         tenant: () => currentShop.getStore() ?? 'system',
       })
       store() {
@@ -117,7 +125,7 @@ export const batchCases = {
   'the calls of a batch handler in the testing kit': async () => {
     const sizes: number[] = [];
     class Analytics {
-      @DeliveryHandler(pageViewed, { name: 'analytics', batchSize: 5 })
+      @DeliveryHandler(pageViewed, { name: 'analytics', batchSize: 5, batchRetries: false })
       store(payloads: number[]) {
         return sizes.push(payloads.length) === 1 ? retry(503) : undefined;
       }

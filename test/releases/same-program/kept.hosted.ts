@@ -123,7 +123,13 @@ export const shortPrograms = {
       const pageViewed = deliveryEvent<number>('page_viewed');
       const sizes: number[] = [];
       class Analytics {
-        @DeliveryHandler(pageViewed, { name: 'analytics', batchSize: 100, perSecond: 2, retry: [50] })
+        @DeliveryHandler(pageViewed, {
+          name: 'analytics',
+          batchSize: 100,
+          batchRetries: true,
+          perSecond: 2,
+          retry: [50],
+        })
         store(payloads: number[]) {
           return sizes.push(payloads.length) === 1 ? retry(503) : undefined;
         }

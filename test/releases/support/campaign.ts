@@ -49,6 +49,7 @@ export function viewCounter(handled: Message[], calls: View[][], { leavesWorkOpe
     @DeliveryHandler(pageViewed, {
       name: 'views',
       batchSize: viewsPerBatch,
+      batchRetries: false,
       concurrency: 1,
       tenant: ({ site }) => site,
     })

@@ -35,7 +35,13 @@ export async function fillFailedBatch(url: string, query: Query, { later }: Expe
   const sizes: number[] = [];
   @Injectable()
   class FailingCounter {
-    @DeliveryHandler(pageViewed, { name: 'views', batchSize: viewsPerBatch, retry, tenant: ({ site }) => site })
+    @DeliveryHandler(pageViewed, {
+      name: 'views',
+      batchSize: viewsPerBatch,
+      batchRetries: false,
+      retry,
+      tenant: ({ site }) => site,
+    })
     count(views: View[]): void {
       sizes.push(views.length);
       throw new Error('The warehouse is down.');

@@ -112,7 +112,7 @@ function transactionalHandlerOf(handle: Handle, n: number, type: typeof updated)
 
 function batchHandlerOf(handle: Handle, batchSize: number, transactional = false): Type {
   class Handler {
-    @DeliveryHandler(updated, { name: 'bench-0', batchSize, transactional })
+    @DeliveryHandler(updated, { name: 'bench-0', batchSize, batchRetries: false, transactional })
     async run(jobs: PayloadOf<typeof updated>[], { tx }: BatchHandling<any>) {
       await Promise.all(jobs.map(async ({ seq }) => handle(seq)));
       if (transactional) await tx.query(creditAllSql, [jobs.map(({ seq }) => seq % accounts)]);

@@ -10,7 +10,7 @@ const names = ['split', 'row', 'picture'] as const;
 /** Runs two imports of five rows, until only the rows' pictures wait. */
 async function importTwice(batchSize: number) {
   const calls: number[] = [];
-  const row = handlerOf(rowRead, { name: 'row', batchSize } as never, async (rows: unknown) => {
+  const row = handlerOf(rowRead, { name: 'row', batchSize, batchRetries: false } as never, async (rows: unknown) => {
     calls.push((rows as Row[]).length);
     for (const { n } of rows as Row[]) await fixture.emit(pictureFound({ n }));
   });

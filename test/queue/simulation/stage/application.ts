@@ -109,7 +109,7 @@ function handlerOf(lane: LanePlan, settings: ApplicationSettings): Type {
     perSecond: lane.perSecond,
     transactional: lane.transactional,
     batchSize: lane.jobsPerCall,
-    batchRetries: lane.batchRetries,
+    batchRetries: lane.jobsPerCall === undefined ? undefined : (lane.batchRetries ?? false),
     sendTimeout: lane.sendTimeoutMs,
     orderingKey: lane.latestOnly ? undefined : keyOf,
     latestOnly: lane.latestOnly ? keyOf : undefined,

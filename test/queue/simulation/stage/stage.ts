@@ -16,7 +16,7 @@ const delaySlackMs = 200;
 const pollSlackMs = 1_500;
 /** How long a handler with `batchSize` rests after two failures in a row. */
 const batchRestMs = 1_000;
-const expectedLogs = /on purpose|enableShutdownHooks|data source with the default name|runs each retry alone/;
+const expectedLogs = /on purpose|enableShutdownHooks|data source with the default name/;
 
 export interface RunningProcess extends Process, Owner {
   app: INestApplicationContext;

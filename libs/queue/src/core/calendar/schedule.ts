@@ -20,7 +20,7 @@ export class Schedule {
    * Whether the expression matches in every hour of a day. Such an expression keeps its interval when the clocks
    * change. Any other names fixed times, each of which runs once a day.
    */
-  private readonly matchesEveryHour: boolean;
+  readonly matchesEveryHour: boolean;
 
   /** @throws the error of `cron` if the expression is invalid or never matches */
   constructor(

@@ -29,7 +29,10 @@ export interface Delivery<Payload = unknown, Recipient = unknown> {
 
 /** One attempt to send a delivery. */
 export interface Attempt {
-  /** Number of the attempt, from 1. An operator's retry doesn't reset it. */
+  /**
+   * Number of the attempt, from 1. An operator's retry doesn't reset it. Early retries after an outage don't count, but
+   * a retry never has 1.
+   */
   readonly number: number;
   /** Whether a person asked for this attempt, with `sendNow` or a retry. Later automatic attempts are not manual. */
   readonly manual?: boolean;

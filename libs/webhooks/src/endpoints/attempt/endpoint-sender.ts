@@ -7,7 +7,15 @@ import {
   postponed,
   retry,
 } from '../../../../deliveries/src';
-import { BatchLoader, isProbe, isSubjectKey, QueueSeam, readWithClaim, webhookErrors } from '../../../../queue/src';
+import {
+  BatchLoader,
+  isProbe,
+  isSubjectKey,
+  QueueSeam,
+  readWithClaim,
+  storedNumberOf,
+  webhookErrors,
+} from '../../../../queue/src';
 import { validate } from 'uuid';
 import type { OutboundHttp } from '../../../../outbound-http/src';
 import { FilteredBacklog } from '../endpoint/filtered-backlog';
@@ -174,7 +182,10 @@ export class EndpointSender {
   ): Promise<StageResult<EndpointRequest>> {
     const message = opened ? continueWith(opened) : await this.openMessage(shipment);
     if (message.isEnd) return message;
-    const facts = { number: attempt.number, isOutOfOrder: shipment.expects_order && delivery.orderingKey === null };
+    const facts = {
+      number: storedNumberOf(attempt),
+      isOutOfOrder: shipment.expects_order && delivery.orderingKey === null,
+    };
     return this.runOrRetry(shipment, () =>
       this.requests.build(this.endpointCache.open(shipment), message.value, facts),
     );
