@@ -154,15 +154,11 @@ const expectationOf = ({ expected }: Situation) => ({
   end: expected.isRetried ? 'succeeded, 1' : 'failed, 0',
 });
 
-/** CI has each version of nodemailer once. */
-const testedWays = Object.entries(ways).filter(
-  ([name]) => isLongRun || !['nodemailer 8 with kinds', 'nodemailer 11'].includes(name),
-);
 /** CI lets one transport of each kind time out. */
 const timedOutInCi = ['the relay in url', 'MailerService', 'the SDK of ses', '@nestjs/mail with resend'];
 const timedOutWays = Object.entries(ways).filter(([name]) => isLongRun || timedOutInCi.includes(name));
 
-describe.each(testedWays)('%s', (_, way) => {
+describe.each(Object.entries(ways))('%s', (_, way) => {
   it('accepts an email, and meets each refusal as all other transports do', async () => {
     const { meet, send, accepted } = await start(way, 10_000);
     const known = Object.entries(situations).filter(([, situation]) => situation[way.server]);

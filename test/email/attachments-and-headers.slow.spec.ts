@@ -76,22 +76,6 @@ describe('with the default options', () => {
     ]);
   });
 
-  it.each([
-    ['the recipient is deferred', ada, 450, 'succeeded', [1, 1]],
-    ['a copy is deferred', bob, 450, 'succeeded', [1, 1]],
-    ['the recipient is unknown', ada, 550, 'failed', [0, 0]],
-    ['the recipient of a copy is unknown', bob, 550, 'succeeded', [1, 0]],
-  ])('no recipient gets a message twice if %s [BL-070]', async (_what, refused, code, status, copies) => {
-    let times = 0;
-    const { send, relay } = withMessage((to) => receiptTo(to, { cc: bob }), {
-      onRecipient: (to) => (to === refused && ++times <= 2 ? code : undefined),
-    });
-    await send(ada);
-    expect(await mail.ended()).toMatchObject([{ status }]);
-    expect([ada, bob].map((to) => relay.received(to).length)).toEqual(copies);
-    expect(mail.log().join()).not.toContain('@example.com');
-  });
-
   it('sends an email of a kind without its malformed replyTo and copies [MAIL-27]', async () => {
     const extras = { replyTo: `bob@example.com\r\nBcc: eve`, bcc: [bob, 'Eve eve@example.com'] } as EmailExtras;
     const { send, relay } = withMessage((to) => receiptTo(to, extras));

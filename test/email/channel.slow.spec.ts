@@ -150,24 +150,18 @@ it('slow announcements do not delay a message of another channel', async () => {
   expect(held).toBe(20);
 });
 
-describe('non-ASCII addresses', () => {
-  it('encodes the domain; other non-ASCII characters need a relay with SMTPUTF8, and fail with an error code without one', async () => {
-    // This relay doesn't support SMTPUTF8.
-    const relay = await rawRelay();
-    const app = await start(relay.port);
-    await record(app, 'ada@bücher.example', 'jörg@example.com', 'jörg@bücher.example');
-    for (const to of ['jörg@example.com', 'jörg@bücher.example']) {
-      expect(await untilAttempted(to, 1)).toMatchObject({ status: 'failed', error: 'smtputf8_unsupported' });
-    }
-    await until('the other arrived', () => relay.messages.length === 1);
-    expect(relay.recipients).toEqual(['ada@xn--bcher-kva.example']);
-
-    const modern = await relayWith();
-    const other = await start(modern.port);
-    await app.close();
-    await other.operations.begin('retry', { channel: 'email', error: 'smtputf8_unsupported' }, { actor: 'ops' });
-    await until('both arrived', () => modern.mailboxes.size === 2);
-  });
+it('encodes a domain as ASCII, and sends other non-ASCII addresses with SMTPUTF8', async () => {
+  const extensions: unknown[] = [];
+  const relay = await relayWith({}, { onMailFrom: ({ args }, _, done) => (extensions.push(args), done()) });
+  const withoutSmtpUtf8 = await rawRelay();
+  const first = await start(withoutSmtpUtf8.port);
+  await record(first, 'ada@bücher.example');
+  await ended();
+  await first.close();
+  await record(await start(relay.port), 'jörg@example.com');
+  await ended();
+  expect(withoutSmtpUtf8.recipients).toEqual(['ada@xn--bcher-kva.example']);
+  expect([[...relay.mailboxes.keys()], extensions]).toEqual([['jörg@example.com'], [{ SMTPUTF8: true }]]);
 });
 
 it('uses the domain of the sender in EHLO, or the option ehloName', async () => {

@@ -1,17 +1,18 @@
 import { EmailHealthIndicator } from '../../libs/email/src/breaker/email-health';
-import type { Relay } from '../../libs/email/src/smtp/relay';
+import { relayVerifier } from '../../libs/email/src/smtp/verify-relay';
 import { stopClock } from '../support/waits';
 
 beforeEach(stopClock);
 afterEach(() => jest.useRealTimers());
 
-const indicatorOf = (verify: Relay['verify']) => new EmailHealthIndicator({ verify } as Relay);
+const indicatorOf = (verify: () => Promise<unknown>) =>
+  new EmailHealthIndicator(relayVerifier({ verify } as never, {}));
 
-it('the health check reports the last state of the relay for 30 seconds, and then probes it again', async () => {
-  const verify = jest.fn().mockResolvedValue({ reached: true, isConclusive: true });
+it('the health check reports the last state of the relay for 30 seconds, and then verifies it again', async () => {
+  const verify = jest.fn().mockResolvedValue(true);
   const indicator = indicatorOf(verify);
   await indicator.check();
-  verify.mockResolvedValue({ reached: false, reason: 'ECONNREFUSED' });
+  verify.mockRejectedValue({ code: 'ECONNREFUSED' });
   jest.advanceTimersByTime(29_999);
   expect((await indicator.check()).email.status).toBe('up');
   jest.advanceTimersByTime(1);

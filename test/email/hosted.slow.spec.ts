@@ -46,11 +46,14 @@ describe('the guide’s set-up', () => {
     const withoutSender = await start({ SMTP_URL, MAIL_FROM: '' });
     expect(warnings()).toContain('the option from is empty');
     await withoutSender.mail.sendInvitation(ada);
-    await fixture.reach(2, 'cancelled');
+    await until('it waits', async () => (await fixture.rows(`status = 'pending' AND last_error = 'no_sender'`))[0]);
+    expect(relay.mailboxes.size).toBe(0);
     await withoutSender.close();
 
     const on = await start({ SMTP_URL, MAIL_FROM: 'Wiki <wiki@wiki.example>' });
-    for (const { id } of await fixture.rows()) await on.module.get(DeliveryOperations).retry(id, { actor: 'test' });
+    const [cancelled] = await fixture.rows();
+    await on.module.get(DeliveryOperations).retry(cancelled.id, { actor: 'test' });
+    await fixture.database.query(`UPDATE deliveries.deliveries SET due_at = now() WHERE status = 'pending'`);
     await fixture.reach(2);
     await on.mail.sendTestEmail(ada);
     expect(relay.received(ada)).toEqual(Array(3).fill(expect.stringContaining('From: Wiki <wiki@wiki.example>')));

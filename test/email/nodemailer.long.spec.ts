@@ -15,27 +15,32 @@ import { startRelay } from '../support/servers/relay';
 
 let mockNodemailer: string;
 
-jest.mock('../../libs/email/src/smtp/packages', () => ({
-  loadMailer: () => {
-    const load = require('node:module').createRequire(`${mockNodemailer}/package.json`);
-    return {
-      MailerService: require('@nestjs-modules/mailer').MailerService,
-      createTransport: load('nodemailer').createTransport,
-      SMTPConnection: load('nodemailer/lib/smtp-connection'),
-      XOAuth2: load('nodemailer/lib/xoauth2'),
-    };
-  },
+jest.mock('../../libs/email/src/smtp/load-nodemailer', () => ({
+  loadNodemailer: () => require('node:module').createRequire(`${mockNodemailer}/package.json`)('nodemailer'),
 }));
 
-describe.each([peerDependencies.nodemailer.replace('>=', ''), '8', 'latest'])('with nodemailer %s', (version) => {
-  const mail = useMail();
-
+/** Makes the module use this version of nodemailer in the tests of a `describe` block. */
+function useNodemailer(version: string): void {
   beforeAll(async () => {
     mockNodemailer = mkdtempSync(join(tmpdir(), 'nodemailer-'));
     await promisify(execFile)('npm', ['install', '--prefix', mockNodemailer, '--no-audit', `nodemailer@${version}`]);
   });
 
   afterAll(() => rmSync(mockNodemailer, { recursive: true }));
+}
+
+describe('with a nodemailer whose pool repeats a message by itself', () => {
+  const mail = useMail();
+  useNodemailer('6.4.5');
+
+  it('refuses to start with url', async () => {
+    await expect(mail.start(2525)).rejects.toThrow('url needs nodemailer 6.4.6 or newer, but 6.4.5 is installed');
+  });
+});
+
+describe.each([peerDependencies.nodemailer.replace('>=', ''), '8', 'latest'])('with nodemailer %s', (version) => {
+  const mail = useMail();
+  useNodemailer(version);
 
   it('60 emails over three connections, at two seconds each, arrive once', async () => {
     const relay = mail.keep(await startRelay({ onMessage: () => sleep(2_000, undefined) }));
@@ -44,17 +49,24 @@ describe.each([peerDependencies.nodemailer.replace('>=', ''), '8', 'latest'])('w
     expect([...relay.mailboxes.values()].flat()).toHaveLength(60);
   });
 
-  it('an attempt that times out closes its connection, and a refusal of the account pauses', async () => {
+  it('a silent relay loses its connection, and a refusal of the account pauses', async () => {
     const relay = mail.keep(
       await startRawRelay({ RCPT: 'silence', DATA: '550 5.4.5 Daily user sending limit exceeded' }),
     );
-    await (await mail.start(relay.port, { sendTimeout: '2s' })).send('ada@example.com');
+    await (await mail.start(relay.port, { sendTimeout: '2s', email: { timeout: 500 } })).send('ada@example.com');
     await until('it was retried', () => relay.opened >= 2 && relay.sessions <= 1);
     relay.behaviours.delete('RCPT');
     await mail.paused();
     relay.behaviours.delete('DATA');
     expect(await mail.ended()).toMatchObject([{ status: 'succeeded' }]);
     expect(relay.messages).toHaveLength(1);
+  });
+
+  it('sends one copy for each attempt if the connection breaks after the message', async () => {
+    const relay = mail.keep(await startRawRelay({ dot: 'close' }));
+    await (await mail.start(relay.port, { channels: { email: { maxAttempts: 3 } } })).send('ada@example.com');
+    expect(await mail.ended()).toMatchObject([{ status: 'failed', attempts: 3 }]);
+    expect(relay.messages).toHaveLength(3);
   });
 
   it('signs both headers of one-click unsubscribing with DKIM', async () => {

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { MailerModule, MailerService } from '@nestjs-modules/mailer';
+import { MailerModule } from '@nestjs-modules/mailer';
 import { simpleParser } from 'mailparser';
 import { deliveryEvent } from 'nest-deliveries';
 import { EmailHandler, EmailHealthIndicator, EmailModule, nodemailerTransport } from 'nest-deliveries/email';
@@ -13,7 +13,6 @@ import { startRelay, smtp } from '../support/servers/relay';
 
 const mail = useMail();
 const wanted = deliveryEvent<object>('wanted');
-const recipe = 'docs/guide/email.md#plain-nodemailer';
 const hello = { subject: 'Hello', html: '<p>Hello.</p>', text: 'Hello.' };
 
 class Letters {
@@ -111,32 +110,19 @@ it.each([
   expect([ofTransport.mailboxes.size, ofMailer.mailboxes.size]).toEqual(expected);
 });
 
-it('cancels options of sendMail beside kinds, and logs that with what to do', async () => {
-  const relay = mail.keep(await startRelay());
-  const options = { transport: transportTo(relay), from, kinds: [receipt], templates };
-  const { send, log } = await start(EmailModule.forRoot(options));
-
-  await send({ ...hello, to: 'ada@example.com' });
-
-  expect(await ended()).toMatchObject([{ status: 'cancelled', error: 'no_mailer' }]);
-  const attemptLine = await until('the attempt is logged', () => log.find((line) => line.includes('attempt 1')));
-  expect(attemptLine).toContain('The delivery was cancelled.');
-  const advice = log.find((line) => line.includes('is cancelled (no_mailer)'));
-  expect(advice).toContain(recipe);
-  expect(advice).toContain('retry --status cancelled --error no_mailer');
-  expect(relay.mailboxes.size).toBe(0);
-});
-
 const transport = nodemailerTransport(createTransport({ jsonTransport: true }));
-const mailerService = new MailerService({ transport: { jsonTransport: true } }, undefined as never);
 
 it.each([
-  ['url without kinds', { url: 'smtp://127.0.0.1:2525', from }, recipe],
-  ['another transport without kinds', { transport: { send() {} }, from }, recipe],
-  ['a MailerService as the transport', { transport: nodemailerTransport(mailerService), from }, recipe],
-  ['empty kinds without a folder', { transport, from, kinds: [], templates: join(templates, 'missing') }, recipe],
+  ['a sender without a transport', { from }, 'from needs url, transport or kinds'],
+  ['url without a sender', { url: 'smtp://127.0.0.1:2525' }, 'from'],
+  [
+    'empty kinds without a folder',
+    { transport, from, kinds: [], templates: join(templates, 'missing') },
+    'leave out kinds',
+  ],
   ['a sender that is no address', { transport, from: 'Shop' }, 'from'],
-  ['an option that only kinds use', { transport, from, returnPath: from.address }, 'returnPath needs the option kinds'],
+  ['an option that only kinds use', { transport, from, language: 'de' }, 'language needs the option kinds'],
+  ['an option that only url uses', { transport, from, ehloName: 'shop.example' }, 'ehloName applies only to the relay'],
 ])('refuses to start with %s, and says what to do', async (_what, options: object, advice) => {
   await expect(start(EmailModule.forRoot(options))).rejects.toThrow(advice);
 });

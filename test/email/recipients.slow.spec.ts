@@ -9,18 +9,12 @@ import { receiptTo, statuses, useMail } from './support/harness';
 import { from } from '../support/channels/email-kinds';
 import { expectedCopies, mixes, mixLetters } from './support/mixes';
 import { startRelay, type TestRelay } from '../support/servers/relay';
-import { letter, nodemailers, smtpWays } from './support/transports';
-import { isLongRun } from '../support/long-run';
+import { nodemailers, smtpWays } from './support/transports';
 
 const deferral = '450 4.1.2 Recipient address rejected: Domain not found';
 const refusal = '550 5.1.1 User unknown';
 
-/** CI has each version of nodemailer once. */
-const ways = Object.entries(smtpWays).filter(
-  ([name]) => isLongRun || !['nodemailer 8 with kinds', 'nodemailer 11'].includes(name),
-);
-
-describe.each(ways)('%s', (name, way) => {
+describe.each(Object.entries(smtpWays))('%s', (_, way) => {
   const mail = useMail();
 
   it('gives each recipient one copy in every mix, also in another process and after an operator’s retry', async () => {
@@ -45,7 +39,7 @@ describe.each(ways)('%s', (name, way) => {
     const second = await mail.start(undefined, await way.options(relay.port, 10_000));
     const rows = await mail.ended();
     expect(statuses(rows)).toEqual({ succeeded: 18, failed: 9 });
-    expect(copies()).toEqual(expectedCopies(isRefused, name === 'the relay in url'));
+    expect(copies()).toEqual(expectedCopies(isRefused));
 
     state.refusesTo = false;
     for (const { id, status } of rows) {
@@ -62,32 +56,6 @@ describe.each(ways)('%s', (name, way) => {
       }
     }
     expect(mail.log().join()).not.toContain('@example.com');
-  });
-});
-
-describe('the relay in url', () => {
-  const mail = useMail();
-
-  it('retries a deferred copy for longer than ten minutes', async () => {
-    const deferred = new Set(['cleo@example.com']);
-    const onRecipient = (address: string) => (deferred.has(address) ? deferral : undefined);
-    const relay = mail.keep(await startRelay({ onRecipient, onLogin: () => undefined }));
-    const { send } = await mail.start(undefined, await smtpWays['the relay in url']!.options(relay.port, 10_000));
-    await send(letter({ to: 'ada@example.com', cc: ['cleo@example.com'] }));
-    const row = async () => (await mail.rows())[0]!;
-    await until('only the copy remains', async () => (await row()).error === 'copy_deferred');
-    await mail.database.query(
-      `UPDATE deliveries.deliveries SET email_progress = email_progress || '{"copiesSince": 1}'`,
-    );
-    const { attempts } = await row();
-    await until('it was retried or has ended', async () => {
-      const now = await row();
-      return now.attempts > attempts + 1 || now.status !== 'pending';
-    });
-
-    deferred.clear();
-    expect(statuses(await mail.ended())).toEqual({ succeeded: 1 });
-    expect(['ada', 'cleo'].map((name) => relay.received(`${name}@example.com`).length)).toEqual([1, 1]);
   });
 });
 
@@ -262,23 +230,6 @@ describe('an email handler', () => {
       expect(statuses(await fixture.ended())).toEqual({ succeeded: 1, failed: 1 });
       expect(reactions).toEqual(['lost']);
     });
-  });
-
-  it('gives a copy up after ten minutes, and not before', async () => {
-    const { app, log } = await start(() => ({ to: ada, cc: bob }), { retry: { first: 100, max: 100 } });
-    await record(app, wanted({ n: 1 }));
-    await retried(1);
-    const age = (minutes: number) =>
-      fixture.database.query(
-        `UPDATE deliveries.deliveries SET email_progress = email_progress || $1 WHERE email_progress IS NOT NULL`,
-        [{ copiesSince: Date.now() - minutes * 60_000 }],
-      );
-    await age(8);
-    await retried((await emails())[0].attempts + 1);
-    await age(10);
-    expect(statuses(await fixture.ended())).toEqual({ succeeded: 2 });
-    expect([copies(), reactions]).toEqual([[1, 0], ['sent 1']]);
-    expect(log.join()).toContain('the relay rejected the recipient of a copy (451)');
   });
 
   it('knows its recipients after they were reordered and the key was changed, and stores no address', async () => {

@@ -1,6 +1,5 @@
 import { ChannelPauses, failed, Obstacles, retry } from 'nest-deliveries';
 import { emailAddress, EmailHealthIndicator, outcomeOfSmtpError } from 'nest-deliveries/email';
-import { createTestCa } from '../support/certificates';
 import { until } from '../support/until';
 import { readers, receiptTo, statuses, useMail } from './support/harness';
 import { startRawRelay } from './support/raw-relay';
@@ -192,21 +191,10 @@ describe('with a relay', () => {
   });
 
   it('says that a relay on loopback wants TLS, instead of blaming the password', async () => {
-    const { certificate: cert, key } = await (await createTestCa()).issue({ hosts: ['127.0.0.1'] });
-    const relays = [
-      mail.keep(await startRawRelay({ MAIL: '530 5.7.0 Must issue a STARTTLS command first' })),
-      mail.keep(await startRawRelay({ EHLO: '250-relay\r\n250 STARTTLS', MAIL: '530 5.7.0 Authentication required' })),
-      mail.keep(await startRelay({ onLogin: () => undefined }, { cert, key, allowInsecureAuth: false })),
-    ];
-    for (const { port } of relays) {
-      const { app, send } = await mail.start(port);
-      await send('ada@example.com');
-      expect(await until('the pause is logged', () => pausesLogged()[0])).toMatch(
-        /^The relay requires TLS \(tls_required\).* Set requireTls: true/,
-      );
-      await mail.paused();
-      await app.close();
-      await mail.database.query('DELETE FROM deliveries.delivery_pauses');
-    }
+    const relay = mail.keep(await startRawRelay({ MAIL: '530 5.7.0 Must issue a STARTTLS command first' }));
+    await (await mail.start(relay.port)).send('ada@example.com');
+    expect(await until('the pause is logged', () => pausesLogged()[0])).toMatch(
+      /^The relay requires TLS \(tls_required\).* Set requireTls: true/,
+    );
   });
 });

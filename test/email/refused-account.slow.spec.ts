@@ -102,15 +102,12 @@ describe('with a relay', () => {
     },
   );
 
-  it('stays paused while the relay refuses DATA, and tests it without a message', async () => {
-    const relay = mail.keep(await startRawRelay({ DATA: quota }));
+  it('keeps a refusal after the login until a real email is accepted, although the login works', async () => {
+    const relay = mail.keep(await startRawRelay({ MAIL: 530 }));
     await (await mail.start(relay.port)).send('ada@example.com');
-    await mail.paused();
-    const since = () => mail.database.query('SELECT since FROM deliveries.delivery_pauses');
-    const before = await since();
-    await until('it was tested several times', () => relay.recipients.length >= 5);
-    expect(await since()).toEqual(before);
-    expect(relay.recipients.filter((to) => to !== 'hello@shop.example')).toEqual(['ada@example.com']);
+    await until('it was tested several times', () => relay.commands.filter((name) => name === 'MAIL').length >= 4);
+    expect(await mail.rows()).toMatchObject([{ status: 'pending', attempts: 1 }]);
+    expect(mail.log().join()).not.toContain('accepts the login again');
   });
 
   it('unknown recipients among good ones fail alone [MAIL-19]', async () => {
@@ -146,19 +143,14 @@ describe('with a relay', () => {
     },
   );
 
-  it('a refused sender of one message fails that message, unless every sender is refused', async () => {
-    let isAll = false;
-    const relay = mail.keep(
-      await startRelay(
-        {},
-        { onMailFrom: ({ address }, _, done) => done(isAll || address.endsWith('.test') ? reply(550) : null) },
-      ),
-    );
-    const message = (to: string) => receiptTo(to, { from: { name: 'Customer', address: 'hello@customer.test' } });
-    const { send } = await mail.start(relay.port, { message });
+  it('a refused sender of one message fails that message, and the module’s sender pauses', async () => {
+    const relay = mail.keep(await startRelay({}, { onMailFrom: (_address, _session, done) => done(reply(550)) }));
+    const customer = { from: { name: 'Customer', address: 'hello@customer.test' } };
+    const { send } = await mail.start(relay.port, {
+      message: (to) => receiptTo(to, to.startsWith('reader') ? customer : {}),
+    });
     await send(...readers(3));
     expect(statuses(await mail.ended())).toEqual({ failed: 3 });
-    isAll = true;
     await send('ada@example.com');
     await mail.paused();
     expect((await mail.rows())[0]).toMatchObject({ status: 'pending' });

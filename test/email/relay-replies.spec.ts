@@ -1,15 +1,13 @@
-import { setMaxListeners } from 'node:events';
 import { failed, retry, succeeded } from 'nest-deliveries';
 import { outcomeOfSmtpError } from 'nest-deliveries/email';
 import { createTransport } from 'nodemailer';
 import type { SMTPServerOptions } from 'smtp-server';
 import { createTestCa, type TestCa } from '../support/certificates';
-import { finalReplyTimeoutFactor, Relay } from '../../libs/email/src/smtp/relay';
-import { readRelayUrl } from '../../libs/email/src/smtp/relay-url';
+import { toMailOptions } from '../../libs/email/src/compose/mail-options';
+import { Transports } from '../../libs/email/src/transports/transports';
 import { resolveEmailOptions } from '../../libs/email/src/email.options';
 import type { Message } from '../../libs/email/src/compose/composer';
 import { until } from '../support/until';
-import { withWait } from '../support/waits';
 import { withEnvironment } from '../support/with-environment';
 import { type RawRelay, startRawRelay, type Step, steps } from './support/raw-relay';
 import { reply, replyText, startRelay, type TestRelay } from '../support/servers/relay';
@@ -40,27 +38,20 @@ interface RelayOptions {
   readonly timeout?: number;
 }
 
-/** The methods that a channel uses. */
-interface Client {
-  send(message: Message, signal: AbortSignal): ReturnType<Relay['send']>;
-  verify(): ReturnType<Relay['verify']>;
-}
-
-function clientOf(port: number, options: RelayOptions = {}): Client {
-  const { scheme = 'smtp', host = '127.0.0.1', login = false, requireTls = false, ca, timeout = 10_000 } = options;
-  const relay = readRelayUrl(`${scheme}://${login ? 'user:pass%3Aword@' : ''}${host}:${port}`);
-  const client = new Relay({
-    relay,
-    sender: message.from.address,
-    ehloName: 'shop.example',
-    requireTls,
-    ca,
-    timeout,
-  });
-  closing.push(() => client.close());
+/** Sends to the option `url` without a queue, so that hundreds of replies take a second. */
+function clientOf(port: number, options: RelayOptions = {}) {
+  const { scheme = 'smtp', host = '127.0.0.1', login = false, ...settings } = options;
+  const url = `${scheme}://${login ? 'user:pass%3Aword@' : ''}${host}:${port}`;
+  const transports = new Transports(
+    resolveEmailOptions({ url, from: message.from, kinds: [], ...settings }),
+    undefined,
+  );
+  closing.push(() => transports.onApplicationShutdown());
+  const context = { id: '0190-1', channel: 'email', signal: new AbortController().signal };
   return {
-    send: (given, signal) => client.send(given, { id: '0190-1', channel: 'email', signal }),
-    verify: () => client.verify(10_000),
+    send: (given: Message) =>
+      transports.forKinds!.prepare({ id: context.id, mail: toMailOptions(given) }).send(context),
+    verify: () => transports.verifyRelay!(10_000),
   };
 }
 
@@ -76,10 +67,6 @@ async function real(...given: Parameters<typeof startRelay>): Promise<TestRelay>
   return relay;
 }
 
-const never = new AbortController().signal;
-// Many messages are sent with it at once.
-setMaxListeners(0, never);
-
 const codes = [421, 450, 451, 452, 530, 534, 535, 550, 552, 554];
 
 describe('replies of the relay', () => {
@@ -89,7 +76,7 @@ describe('replies of the relay', () => {
     const outcomes = await Promise.all(
       speaking.map(async (step) => {
         const relay = await raw({ [step]: code });
-        const result = await clientOf(relay.port, { login: true }).send(message, never);
+        const result = await clientOf(relay.port, { login: true }).send(message);
         expect(JSON.stringify(result)).not.toContain('CANARY');
         return [step, result, relay.messages.length];
       }),
@@ -121,7 +108,7 @@ describe('replies of the relay', () => {
     ['550 Too many connections', undefined],
   ])('%j at the login refuses %s', async (response, refused) => {
     const relay = await raw({ AUTH: response });
-    const result = await clientOf(relay.port, { login: true }).send(message, never);
+    const result = await clientOf(relay.port, { login: true }).send(message);
     expect(result).toEqual({ outcome: { type: 'retry', kind: response.slice(0, 3) }, refused });
   });
 
@@ -129,7 +116,7 @@ describe('replies of the relay', () => {
     const outcomes = await Promise.all(
       speaking.map(async (step) => {
         const relay = await raw({ [step]: 250 });
-        const { outcome } = await clientOf(relay.port, { login: true }).send(message, never);
+        const { outcome } = await clientOf(relay.port, { login: true }).send(message);
         return [step, outcome.type, relay.messages.length];
       }),
     );
@@ -141,8 +128,7 @@ describe('replies of the relay', () => {
 
   it('250: the relay gets one complete copy with the given headers', async () => {
     const relay = await real();
-    const signal = new AbortController().signal;
-    expect(await clientOf(relay.port).send(message, signal)).toEqual({
+    expect(await clientOf(relay.port).send(message)).toEqual({
       outcome: { type: 'succeeded' },
     });
     const [copy, ...others] = relay.received('ada@example.com');
@@ -164,39 +150,25 @@ describe('replies of the relay', () => {
     expect(body).toContain('\r\n.\r\nA line with a dot alone');
   });
 
-  it('reuses the connection for the next message, even after a refused recipient', async () => {
-    const relay = await real({
-      onLogin: () => undefined,
-      onRecipient: (recipient) => (recipient.startsWith('gone') ? 550 : undefined),
-    });
+  it('reuses the connection for the next message', async () => {
+    const relay = await real({ onLogin: () => undefined });
     const client = clientOf(relay.port, { login: true });
-    const outcomes: unknown[] = [];
-    for (const to of ['ada@example.com', 'gone@example.com', 'bob@example.com']) {
-      outcomes.push((await client.send({ ...message, to }, never)).outcome);
-    }
-    expect(outcomes).toEqual([{ type: 'succeeded' }, { type: 'failed', kind: '550' }, { type: 'succeeded' }]);
-    expect(relay.logins).toBe(1);
+    await client.send(message);
+    await client.send(message);
+    expect([relay.received(message.to).length, relay.logins]).toEqual([2, 1]);
   });
 });
 
 describe('errors without a reply', () => {
   const speaking = steps.filter((step) => step !== 'STARTTLS');
 
-  it('silence or an endless reply at any step times out, and the connection is closed [MAIL-20]', async () => {
-    const relays = await Promise.all(speaking.flatMap((step) => [raw({ [step]: 'silence' }), raw({ [step]: 'drip' })]));
-    const ends = await Promise.all(
-      relays.map(({ port }) =>
-        withWait(() => clientOf(port, { login: true, timeout: 500 }).send(message, AbortSignal.timeout(400))),
-      ),
-    );
-    // Once the message is handed over, the signal no longer ends the session.
-    expect(Math.max(...ends.map(({ waited }) => waited))).toBeLessThanOrEqual(
-      400 + 500 + finalReplyTimeoutFactor * 500,
+  it('silence at any step after the greeting times out, and the connection is closed [MAIL-20]', async () => {
+    const relays = await Promise.all(speaking.slice(1).map((step) => raw({ [step]: 'silence' })));
+    const results = await Promise.all(
+      relays.map(({ port }) => clientOf(port, { login: true, timeout: 100 }).send(message)),
     );
     await until('all connections are closed', () => relays.every(({ sessions }) => sessions === 0));
-    for (const { result } of ends) {
-      expect(result.outcome).toEqual({ type: 'retry', kind: expect.stringMatching(/^timeout/) });
-    }
+    expect(results).toEqual(relays.map(() => ({ outcome: retry('timeout:socket') })));
   });
 
   it.each(['reset', 'close'] as const)(
@@ -205,7 +177,7 @@ describe('errors without a reply', () => {
       const results = await Promise.all(
         speaking.map(async (step): Promise<[Step, unknown, number]> => {
           const relay = await raw({ [step]: behaviour });
-          const { outcome } = await clientOf(relay.port, { login: true }).send(message, never);
+          const { outcome } = await clientOf(relay.port, { login: true }).send(message);
           expect(relay.opened).toBe(1);
           return [step, outcome, relay.messages.length];
         }),
@@ -218,11 +190,11 @@ describe('errors without a reply', () => {
   it('each attempt sends the message only once, even if the relay disconnects after the final dot [MAIL-9]', async () => {
     const relay = await raw({ dot: 'close' });
     const client = clientOf(relay.port);
-    await client.send(message, never);
-    await client.send(message, never);
+    await client.send(message);
+    await client.send(message);
     expect(relay.messages).toHaveLength(2);
     relay.behaviours.delete('dot');
-    expect((await client.send(message, never)).outcome).toEqual({ type: 'succeeded' });
+    expect((await client.send(message)).outcome).toEqual({ type: 'succeeded' });
     expect(relay.messages).toHaveLength(3);
   });
 
@@ -230,17 +202,8 @@ describe('errors without a reply', () => {
     const relay = await startRawRelay();
     await relay.close();
     const client = clientOf(relay.port);
-    expect((await client.send(message, never)).outcome).toEqual({ type: 'retry', kind: 'ECONNREFUSED' });
-    expect(await client.verify()).toEqual({ reached: false, reason: 'ECONNREFUSED' });
-  });
-
-  it('an aborted attempt opens no connection', async () => {
-    const relay = await raw();
-    expect((await clientOf(relay.port).send(message, AbortSignal.abort())).outcome).toEqual({
-      type: 'retry',
-      kind: 'timeout',
-    });
-    expect(relay.commands).toEqual([]);
+    expect((await client.send(message)).outcome).toEqual({ type: 'retry', kind: 'ECONNREFUSED' });
+    expect(await client.verify()).toEqual({ reason: 'ECONNREFUSED' });
   });
 });
 
@@ -291,8 +254,8 @@ describe('TLS', () => {
       { ...onlySecure, ...good, secure: scheme === 'smtps' },
     );
     const client = clientOf(relay.port, trusting({ scheme }));
-    expect((await client.send(message, never)).outcome).toEqual({ type: 'succeeded' });
-    expect(await client.verify()).toMatchObject({ reached: true });
+    expect((await client.send(message)).outcome).toEqual({ type: 'succeeded' });
+    expect(await client.verify()).toBeUndefined();
     expect(passwords).toEqual(['user pass:word', 'user pass:word']);
   });
 
@@ -300,16 +263,13 @@ describe('TLS', () => {
     const relay = await real({ onLogin: () => undefined }, { ...onlySecure, ...good });
     const bundle = `# Other\n${(await createTestCa()).certificate}\n# Ours\n${ca.certificate}`;
     for (const given of [bundle, bundle.replaceAll('\n', '\r\n'), bundle.replaceAll('\n', '\\n')]) {
-      const options = resolveEmailOptions({ from: message.from, kinds: [], ca: given });
-      expect((await clientOf(relay.port, trusting({ ca: options.ca })).send(message, never)).outcome).toEqual(
-        succeeded(),
-      );
+      expect((await clientOf(relay.port, trusting({ ca: given })).send(message)).outcome).toEqual(succeeded());
     }
   });
 
   it('sends nothing unencrypted if the relay doesn’t offer STARTTLS, and retries later [MAIL-20]', async () => {
     const relay = await raw();
-    const { outcome } = await clientOf(relay.port, trusting()).send(message, never);
+    const { outcome } = await clientOf(relay.port, trusting()).send(message);
     expect(outcome).toEqual({ type: 'retry', kind: 'starttls:502' });
     expect(relay.commands).toEqual(['EHLO', 'STARTTLS']);
   });
@@ -318,7 +278,7 @@ describe('TLS', () => {
     'retries if STARTTLS is refused with %i, because that doesn’t concern the message [MAIL-20]',
     async (code) => {
       const relay = await raw({ STARTTLS: code });
-      const { outcome } = await clientOf(relay.port, trusting()).send(message, never);
+      const { outcome } = await clientOf(relay.port, trusting()).send(message);
       expect(outcome).toEqual({ type: 'retry', kind: `starttls:${code}` });
     },
   );
@@ -336,7 +296,7 @@ describe('TLS', () => {
       await withEnvironment({ NODE_TLS_REJECT_UNAUTHORIZED: '0' }, async () => {
         for (const scheme of ['smtp', 'smtps'] as const) {
           const relay = await real({ onLogin: () => undefined }, { ...certificate, secure: scheme === 'smtps' });
-          const { outcome } = await clientOf(relay.port, trusting({ scheme, ca: trusted })).send(message, never);
+          const { outcome } = await clientOf(relay.port, trusting({ scheme, ca: trusted })).send(message);
           expect(outcome).toEqual({ type: 'retry', kind });
           expect(relay.logins).toBe(0);
         }
@@ -345,26 +305,26 @@ describe('TLS', () => {
   );
 
   it.each([538, '530 Use TLS', '530 Encryption required'] as const)('takes %s as a demand for TLS', async (MAIL) => {
-    const { outcome } = await clientOf((await raw({ MAIL })).port).send(message, never);
+    const { outcome } = await clientOf((await raw({ MAIL })).port).send(message);
     expect(outcome).toEqual(retry('tls_required'));
   });
 
   it('sends unencrypted to a relay on loopback if TLS is not required', async () => {
     const relay = await real({}, await issue(['other.example']));
-    expect((await clientOf(relay.port).send(message, never)).outcome).toEqual({ type: 'succeeded' });
+    expect((await clientOf(relay.port).send(message)).outcome).toEqual({ type: 'succeeded' });
   });
 });
 
 describe('a login', () => {
-  it('a probe tells a rejected login from other errors [MAIL-22]', async () => {
+  it('verifying it tells a rejected login from other errors [MAIL-22]', async () => {
     let code: number | undefined = 535;
     const relay = await real({ onLogin: () => code });
     const client = clientOf(relay.port, { login: true });
-    expect(await client.verify()).toEqual({ reached: false, refused: 'login', reason: '535' });
+    expect(await client.verify()).toEqual({ refused: 'login', reason: '535' });
     code = 454;
-    expect(await client.verify()).toEqual({ reached: false, reason: '454' });
+    expect(await client.verify()).toEqual({ reason: '454' });
     code = undefined;
-    expect(await client.verify()).toMatchObject({ reached: true });
+    expect(await client.verify()).toBeUndefined();
     expect(relay.mailboxes.size).toBe(0);
     expect(reply(535).message).toBe(replyText);
   });

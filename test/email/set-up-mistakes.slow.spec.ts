@@ -1,5 +1,4 @@
 import { generateKeyPairSync } from 'node:crypto';
-import { Logger } from '@nestjs/common';
 import { MailerModule } from '@nestjs-modules/mailer';
 import { simpleParser } from 'mailparser';
 import { deliveryEvent } from 'nest-deliveries';
@@ -65,14 +64,23 @@ describe('dkim', () => {
   });
 
   it.each([
-    ['without kinds', () => ({ url, kinds: [], templates: __dirname }), 1],
-    ['without url', () => ({ kinds: [receipt], templates }), 1],
-    ['not with both', () => ({ url, kinds: [receipt], templates }), 0],
-  ])('warns that it signs nothing: %s', async (_, options, count) => {
-    const warn = jest.spyOn(Logger.prototype, 'warn').mockImplementation();
-    await start(mailer(), EmailModule.forRoot({ from, dkim, ...options() }));
+    ['there are no kinds', () => ({ url, kinds: [], templates: __dirname })],
+    ['there is no url', () => ({ kinds: [receipt], templates })],
+  ])('is refused if the mailer sends every email, because %s', async (_, options) => {
+    await expect(start(mailer(), EmailModule.forRoot({ from, dkim, ...options() }))).rejects.toThrow(
+      /dkim.*transport of your mailer/,
+    );
+  });
 
-    expect(warn.mock.calls.filter(([text]) => /dkim signs no email/.test(text))).toHaveLength(count);
+  it('signs options of sendMail that go to url, and sends their bounces to returnPath', async () => {
+    let sender: string | undefined;
+    const onMailFrom = ({ address }: { address: string }, _: unknown, done: () => void) => ((sender = address), done());
+    relay = fixture.keep(await startRelay({}, { onMailFrom }));
+    const options = { url: `smtp://127.0.0.1:${relay.port}`, from, dkim, returnPath: 'bounces@shop.example' };
+    const { headerLines } = await send('options', EmailModule.forRoot(options));
+
+    expect(headerLines.find(({ key }) => key === 'dkim-signature')!.line).toContain('d=shop.example');
+    expect(sender).toBe('bounces@shop.example');
   });
 });
 
@@ -102,22 +110,22 @@ describe('from as a string', () => {
   });
 });
 
-it('names the cause if a handler returns the email of a kind, and the module has only a transporter', async () => {
+it('names the cause if a handler returns the email of a kind that the module lacks', async () => {
   const transport = nodemailerTransport(createTransport(url));
   const { recorder } = await start(EmailModule.forRoot({ transport, from }));
   const log = captureLog();
   await recorder.emit(wanted('kind'));
 
-  expect(await fixture.ended()).toMatchObject([{ status: 'cancelled', error: 'no_relay' }]);
-  expect(log.join('\n')).toMatch(/email\(kind, …\).*Return \{ to, subject, text \}.*kinds/);
+  expect(await fixture.ended()).toMatchObject([{ status: 'failed', error: 'invalid_email' }]);
+  expect(log.join('\n')).toContain('kind must be one of the kinds in the options; "receipt" is not');
 });
 
 it.each([
-  ['no_mailer', 'options', () => ({ url })],
-  ['no_relay', 'kind', () => ({})],
+  ['no_mailer', 'options', {}],
+  ['no_relay', 'kind', { from, kinds: [receipt], templates }],
 ] as const)('doctor names the emails that were cancelled with %s', async (error, form, options) => {
   const doctor = () => runCommand(['doctor'], fixture.database.url);
-  const app = await start(EmailModule.forRoot({ from, kinds: [receipt], templates, ...options() }));
+  const app = await start(EmailModule.forRoot(options));
   const before = await doctor();
   await app.recorder.emit(wanted(form));
   await fixture.reach(1, 'cancelled');
@@ -131,7 +139,7 @@ it.each([
 });
 
 it('does not say that everything is delivered after an email was cancelled with no_relay', async () => {
-  const app = await start(EmailModule.forRoot({ transport: nodemailerTransport(createTransport(url)), from }));
+  const app = await start(EmailModule.forRoot({ from, kinds: [receipt], templates }));
   await app.recorder.emit(wanted('kind'));
   await fixture.reach(1, 'cancelled');
 

@@ -8,7 +8,6 @@ import { UsedKeys } from '../../libs/email/src/channel/used-keys';
 import { EarlyFailures } from '../../libs/email/src/breaker/early-failures';
 import { resultOf } from '../../libs/email/src/answers/results';
 import { RecipientTracker } from '../../libs/email/src/recipients/recipient-tracker';
-import { SessionPool } from '../../libs/email/src/smtp/session-pool';
 import { TransportBreaker } from '../../libs/email/src/breaker/transport-breaker';
 
 beforeEach(() => jest.useFakeTimers());
@@ -69,18 +68,6 @@ it.each([
 
   expect(await outcomes).toMatchObject([{ type: 'succeeded' }, { type }]);
   expect(send).toHaveBeenCalledTimes(sendCount);
-});
-
-it.each([
-  [99, 4_999, true],
-  [100, 0, false],
-  [1, 5_000, false],
-])('an SMTP session that has sent %i messages and was idle for %i ms is reused: %s', (messages, idleMs, isReused) => {
-  const pool = new SessionPool(() => ({ isOpen: true, quit: jest.fn() }) as never);
-  pool.release(pool.create());
-  Array.from({ length: messages - 1 }).forEach(() => pool.release(pool.takeIdle()!));
-  jest.advanceTimersByTime(idleMs);
-  expect(pool.takeIdle() !== undefined).toBe(isReused);
 });
 
 it('postpones the email of a missing handler by a twentieth of its age, from half a second to 30 seconds', async () => {

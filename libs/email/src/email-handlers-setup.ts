@@ -4,7 +4,7 @@ import { emailHandlerKind } from './channel/email-handler.decorator';
 import { EmailHandlersChannel, emailHandlersOptions } from './channel/email-handlers.channel';
 import { EmailSender } from './channel/email-sender';
 import { emailOptionDefaults, type ResolvedEmailOptions } from './email.options';
-import { Transports } from './transports';
+import { Transports } from './transports/transports';
 import type { Queue } from './queue-providers';
 import { EmailQueue } from './queue/email-queue';
 import { setUpQueue } from './queue/set-up-queue';
@@ -18,12 +18,12 @@ export class EmailHandlersSetup {
     sender: EmailSender,
     emailQueue: EmailQueue,
     recipients: RecipientTracker,
-    { mailer }: Transports,
+    transports: Transports,
     @Inject(queueToken) queue: Queue,
     @Inject(optionsToken) options: ResolvedEmailOptions,
     @Inject(pausedChannelsToken) paused: string[],
   ) {
-    const queued = setUpQueue(options, mailer, queue.seam, queue.name);
+    const queued = setUpQueue(options, transports.forOptions, queue.seam, queue.name);
     const channelFor: Parameters<DeliveryHandlers['serve']>[1] = (handlers, others) => {
       // The default names a channel that an application with only handlers doesn't have.
       if (options.channels === emailOptionDefaults.channels && !others.includes('email')) paused.length = 0;

@@ -4,12 +4,9 @@ import {
   Inject,
   Module,
   type ModuleMetadata,
-  type OnApplicationShutdown,
   type OnModuleInit,
-  Optional,
   type Provider,
 } from '@nestjs/common';
-import { DeliveriesLogger } from '../../options/src';
 import { DeliveriesLifecycleModule } from '../../queue/src';
 import { Dispatcher } from './channel/dispatcher';
 import { EmailRates } from './channel/email-rates';
@@ -24,23 +21,22 @@ import {
   checkDeliveriesName,
   type EmailOptions,
   type MailerOnlyOptions,
-  type NodemailerOptions,
+  type OptionsWithoutKinds,
   type OptionalTransportOptions,
   type OptionsWithSenderText,
   type ResolvedEmailOptions,
   resolveEmailOptions,
   resolveFactoryOptions,
+  type Without,
 } from './email.options';
-import { plainNodemailerAdvice } from './errors';
-import type { NodemailerMailer } from './providers/nodemailer-transport';
-import { ApplicationMailer, asMailerService, mailerServiceClass } from './providers/application-mailer';
+import type { NodemailerMailer } from './transports/mailer-transport';
+import { mailerServiceClass } from './transports/mailer-versions';
 import { EmailQueue } from './queue/email-queue';
 import { RecipientTracker } from './recipients/recipient-tracker';
 import { EmailHealthIndicator } from './breaker/email-health';
-import { Relay } from './smtp/relay';
 import { TransportBreakers } from './breaker/transport-breakers';
 import { EmailHandlersSetup } from './email-handlers-setup';
-import { lacksSender, Transports } from './transports';
+import { Transports } from './transports/transports';
 import { type Queue, queueProviders } from './queue-providers';
 import { optionsToken, pausedChannelsToken, queueToken } from './tokens';
 
@@ -55,10 +51,7 @@ export interface EmailAsyncOptions extends Pick<ModuleMetadata, 'imports'>, Pick
 }
 
 /** The options that the factory of `forRootAsync` may return. */
-type LateOptions =
-  | Omit<EmailOptions, 'deliveries'>
-  | Omit<MailerOnlyOptions, 'deliveries'>
-  | Omit<NodemailerOptions, 'deliveries'>;
+type LateOptions = Without<EmailOptions | MailerOnlyOptions | OptionsWithoutKinds, 'deliveries'>;
 
 /** The options whose sender may be a text, or whose sender and transport may be missing. */
 type LooseOptions = OptionsWithSenderText | OptionalTransportOptions;
@@ -74,12 +67,11 @@ interface AsyncOptionsWithSenderText extends Omit<EmailAsyncOptions, 'useFactory
  * `EmailChannel` inject, and `EmailHealthIndicator` globally.
  */
 @Module({})
-export class EmailModule implements OnModuleInit, OnApplicationShutdown {
+export class EmailModule implements OnModuleInit {
   constructor(
     @Inject(optionsToken) private readonly options: ResolvedEmailOptions,
     @Inject(queueToken) private readonly queue: Queue,
-    @Optional() @Inject(Relay) private readonly relay: Relay | undefined,
-    @Optional() @Inject(ApplicationMailer) private readonly mailer?: ApplicationMailer,
+    private readonly transports: Transports,
   ) {}
 
   /**
@@ -89,11 +81,11 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
    */
   static forRoot(options: LooseOptions): DynamicModule;
   /**
-   * Sets up email through plain nodemailer.
+   * Sets up email through `url` or `transport`, without kinds.
    *
    * @throws EmailOptionsError at startup
    */
-  static forRoot(options: NodemailerOptions): DynamicModule;
+  static forRoot(options: OptionsWithoutKinds): DynamicModule;
   /**
    * Sets up email with fixed options.
    *
@@ -129,53 +121,33 @@ export class EmailModule implements OnModuleInit, OnApplicationShutdown {
     });
   }
 
-  /** Tells operators if no relay, mailer or sender is configured, or the option `dkim` has no effect. */
+  /** Tells operators if emails can't be sent. It doesn't stop the start, because email may be turned off on purpose. */
   onModuleInit(): void {
-    if (this.options.dkim && (!this.relay || this.options.kinds.length === 0)) {
-      new DeliveriesLogger('Email').warn(
-        "The option dkim signs no email, because it applies only to the emails of kinds that go to url. To sign your mailer's emails, set dkim in its transport.",
+    const { options, transports } = this;
+    const note = (problem: string, action: string): void =>
+      this.queue.obstacles.report('email:transport', { problem, action, isNote: true });
+    if (transports.lacksSender) {
+      note(
+        'Emails without their own sender are not sent: the option from is empty. They are retried (no_sender).',
+        "Set the sender's address, which the application passes to EmailModule as from.",
+      );
+    } else if (transports.isEmpty && options.hasKinds) {
+      note(
+        `Emails are not sent: no relay is set. Deliveries of ${options.channels.join(', ')} are cancelled.`,
+        'Set the option url, then retry the deliveries with the error no_relay.',
+      );
+    } else if (transports.isEmpty) {
+      note(
+        'Emails are not sent: the application has no mailer. They are cancelled (no_mailer).',
+        'If email is meant to be on, set url or transport in EmailModule, or import MailerModule of @nestjs-modules/mailer. ' +
+          'Then send them with: nest-deliveries retry --status cancelled --error no_mailer',
       );
     }
-    this.reportMissingMailer();
-    if (this.relay || this.options.transport || this.options.isMailerOnly) return;
-    const channels = this.options.channels.join(', ');
-    this.queue.obstacles.report('email:relay', {
-      problem: `Emails are not sent: no relay is set. Deliveries of ${channels} are cancelled.`,
-      action: 'Set the option url, then retry the deliveries with the error no_relay.',
-      // Only a note: a missing relay may be intended, for example in development.
-      isNote: true,
-    });
-  }
-
-  /** Notes that options of `sendMail` can't be sent. It doesn't stop the start, because email may be turned off. */
-  private reportMissingMailer(): void {
-    const { options, mailer } = this;
-    const retryAdvice = 'Then send them with: nest-deliveries retry --status cancelled --error no_mailer';
-    if (!mailer && (options.isMailerOnly || options.encryptionKeys)) {
-      this.queue.obstacles.report('email:mailer', {
-        problem: 'Emails are not sent: the application has no mailer. They are cancelled (no_mailer).',
-        action: `If email is meant to be on, import MailerModule of @nestjs-modules/mailer. ${plainNodemailerAdvice}. ${retryAdvice}`,
-        isNote: true,
-      });
-    } else if (lacksSender(options, mailer)) {
-      this.queue.obstacles.report('email:mailer', {
-        problem:
-          'Emails without their own sender are not sent: the option from is empty. They are cancelled (no_mailer).',
-        action: `Set the sender's address, which the application passes to EmailModule as from. ${retryAdvice}`,
-        isNote: true,
-      });
-    }
-  }
-
-  /** Closes the connections to the relay. This hook runs after the one in which workers finish their sends. */
-  onApplicationShutdown(): void {
-    this.relay?.close();
   }
 }
 
 /** The providers that depend neither on the name of the queue nor on an optional package. */
 const providers: Provider[] = [
-  Transports,
   TransportBreakers,
   LateAnswers,
   RecipientTracker,
@@ -184,18 +156,12 @@ const providers: Provider[] = [
   Dispatcher,
   EmailHandlersSetup,
   {
-    provide: Relay,
-    inject: [optionsToken],
-    useFactory: ({ relay, from, ...settings }: ResolvedEmailOptions) =>
-      relay && new Relay({ relay, sender: from.address, ...settings }),
-  },
-  {
     provide: Composer,
     inject: [optionsToken],
     useFactory: ({ kinds, templates, from, ...settings }: ResolvedEmailOptions) => {
-      const compiled = settings.isMailerOnly
-        ? new Map()
-        : loadTemplates(templates, kinds, brandOf(from), settings.language);
+      const compiled = settings.hasKinds
+        ? loadTemplates(templates, kinds, brandOf(from), settings.language)
+        : new Map();
       return new Composer(compiled, from, { kinds, ...settings });
     },
   },
@@ -212,9 +178,8 @@ const providers: Provider[] = [
   },
   {
     provide: EmailSender,
-    inject: [Composer, Dispatcher, Transports],
-    useFactory: (composer: Composer, dispatcher: Dispatcher, transports: Transports) =>
-      new EmailSender(composer, transports.isEmpty ? undefined : dispatcher, transports),
+    inject: [Composer, Dispatcher, Transports, optionsToken],
+    useFactory: (...injected: ConstructorParameters<typeof EmailSender>) => new EmailSender(...injected),
   },
   {
     provide: EmailQueue,
@@ -224,21 +189,16 @@ const providers: Provider[] = [
   {
     provide: EmailHealthIndicator,
     inject: [Transports, TransportBreakers],
-    useFactory: ({ relay, transport, mailer, isMailerOnly }: Transports, breakers: TransportBreakers) =>
-      new EmailHealthIndicator(relay, transport || (isMailerOnly && mailer) ? breakers : undefined),
+    useFactory: ({ verifyRelay, isEmpty }: Transports, breakers: TransportBreakers) =>
+      new EmailHealthIndicator(verifyRelay, isEmpty ? undefined : breakers),
   },
 ];
 
-/** Provides the application's mailer, if it has one. It is a function, because it loads an optional package. */
-const mailerProvider = (): Provider => ({
-  provide: ApplicationMailer,
+/** Provides the transports. It is a function, because it loads the optional package of `MailerService`. */
+const transportsProvider = (): Provider => ({
+  provide: Transports,
   inject: [optionsToken, { token: mailerServiceClass() ?? Symbol('no mailer'), optional: true }],
-  useFactory: (options: ResolvedEmailOptions, mailerService?: NodemailerMailer) => {
-    const { accountReplies, allowAddressLists = false, transporter, missingSender } = options;
-    const from = transporter && !missingSender ? options.from : undefined;
-    const mailer = transporter ? asMailerService(transporter, from) : mailerService;
-    return mailer && new ApplicationMailer(mailer, { accountReplies, allowAddressLists, from });
-  },
+  useFactory: (options: ResolvedEmailOptions, mailer?: NodemailerMailer) => new Transports(options, mailer),
 });
 
 /** Defines the module with all its providers, for `forRoot` and `forRootAsync`. */
@@ -252,7 +212,7 @@ function defineModule(
     module: EmailModule,
     global: true,
     imports: [DeliveriesLifecycleModule, ...(imports ?? [])],
-    providers: [options, ...queueProviders(deliveries), mailerProvider(), ...providers],
+    providers: [options, ...queueProviders(deliveries), transportsProvider(), ...providers],
     exports: [EmailQueue, EmailSender, EmailHealthIndicator],
   };
 }

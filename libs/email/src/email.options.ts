@@ -24,21 +24,19 @@ import { domainOf } from './compose/address';
 import { addressRule, senderRule } from './compose/sender-option';
 import { languageTag } from './compose/language';
 import type { EmailKind } from './compose/email-kind';
-import { EmailOptionsError, plainNodemailerAdvice } from './errors';
-import { type NodemailerMailer, transporterOf } from './providers/nodemailer-transport';
+import { EmailOptionsError } from './errors';
+import { mailerOf } from './transports/nodemailer-transport';
 import { createKeyAdvice, encryptionKeysRule } from './queue/email-keys';
 import { dkim } from './smtp/dkim';
 import { readRelayUrl, type RelayAddress } from './smtp/relay-url';
-import type { OAuth2Login } from './smtp/session';
+import type { OAuth2Login } from './smtp/oauth2';
 import type { EmailTransport } from './transport';
 
 /** Checks the option `kinds`: a list of message kinds with different names. */
 const kinds: Rule<readonly EmailKind[], readonly EmailKind[]> = {
   read(value, at) {
     const advice = 'Write kinds: [receipt, …] with the results of emailKind()';
-    if (!Array.isArray(value)) {
-      return at.refuse(value, 'must be the list of all message kinds', `${advice}. ${plainNodemailerAdvice}`);
-    }
+    if (!Array.isArray(value)) return at.refuse(value, 'must be the list of all message kinds', advice);
     if (!value.every(isKind)) return at.refuse(value, 'must contain only message kinds', advice);
     const names = value.map(({ name }) => name);
     const duplicateName = names.find((name, index) => names.indexOf(name) !== index);
@@ -103,7 +101,7 @@ const moduleOptions = {
   encryptionKeys: encryptionKeysRule,
   /**
    * URL of the relay: `smtp://user:password@host:587` (STARTTLS) or `smtps://…:465`, without a path or query. Without
-   * it or `transport`, emails of your `kinds` are cancelled, while your mailer still sends the others. Default: none.
+   * it, `transport` or `MailerModule`, emails are cancelled. Default: none.
    */
   url: relayUrlRule,
   /**
@@ -119,18 +117,18 @@ const moduleOptions = {
   /** Logs in to the relay with OAuth2 instead of a password: the OAuth2 options of nodemailer. Default: none. */
   oauth2,
   /**
-   * The sender, `{ name, address }` or `'Name <address>'`, whose domain is used in the `Message-ID`. It is the default
-   * sender with plain nodemailer, while `@nestjs-modules/mailer` keeps its own. Default: none; required with `kinds`.
+   * The sender, `{ name, address }` or `'Name <address>'`, whose domain is used in the `Message-ID`.
+   * `@nestjs-modules/mailer` keeps its own default. Default: none; required with `url` or `kinds`.
    */
   from: required(senderRule),
   /** The envelope sender, which gets the bounces. Default: the address in `from`. */
   returnPath: addressRule("Write returnPath: 'bounces@example.com'"),
   /**
-   * Signs the emails of `kinds` that go to `url`: `{ domainName, keySelector, privateKey }`, with an RSA key in PEM.
-   * Your mailer needs its own. Default: none.
+   * Signs the emails that go to `url`: `{ domainName, keySelector, privateKey }`, with an RSA key in PEM. Your mailer
+   * needs its own. Default: none.
    */
   dkim,
-  /** The kinds of emails that the module renders. Not needed if your mailer or nodemailer sends. Default: none. */
+  /** The kinds of emails that the module renders from checked templates. Default: none. */
   kinds: required(kinds),
   /** The folder with the templates. Default: `'templates/email'` in the working directory. */
   templates: byDefault('templates/email', text(/./, 'must be the path of a folder', 'Leave it out for the default')),
@@ -194,7 +192,7 @@ const moduleOptions = {
   ),
   /** Maximum number of emails that a channel hands to one transport at once in each process, 1 to 1,000. */
   connections: byDefault(20, count(1, 1_000)),
-  /** How long to wait for the greeting and each reply of the relay. The time limit of the attempt also applies. */
+  /** How long to wait for the connection and the greeting of the relay. Each later reply may take six times as long. */
   timeout: byDefault('10s', duration(100, '10m')),
   /**
    * How long an email stays in flight after `sendTimeout` while its transport still holds it. Then it fails with
@@ -219,11 +217,9 @@ export interface ResolvedEmailOptions extends Omit<
   readonly relay: RelayAddress | undefined;
   readonly requireTls: boolean;
   readonly ehloName: string;
-  /** Whether only options of `sendMail` are sent. Without `transporter`, `from` is then a placeholder. */
-  readonly isMailerOnly: boolean;
-  /** The transporter of nodemailer that sends instead of a `MailerService`. `transport` is then undefined. */
-  readonly transporter?: NodemailerMailer | undefined;
-  /** Set if `from` is a placeholder beside `transporter`, because the option was `omitted` or its value is `empty`. */
+  /** Whether the option `kinds` was given, even as an empty list. */
+  readonly hasKinds: boolean;
+  /** Set if `from` is a placeholder, because the option was `omitted` or its value is `empty`. */
   readonly missingSender?: 'omitted' | 'empty' | undefined;
 }
 
@@ -237,25 +233,22 @@ export const emailOptionDefaults = declaredDefaults(optionsWithDefaults);
 const optionPath = new OptionPath('EmailModule', EmailOptionsError);
 
 /** The options that apply to the application's mailer too. `attachmentLimit` does only for queued emails. */
-const mailerOptionNames = [
-  'encryptionKeys',
-  'attachmentLimit',
-  'allowAddressLists',
-  'perSecond',
-  'onSendError',
-  'accountReplies',
-  'channels',
-  'connections',
-  'timeout',
-  'answerTimeout',
-  'probeInterval',
-  'deliveries',
-] as const;
-
-const appliesToMailer = (name: string): boolean => (mailerOptionNames as readonly string[]).includes(name);
+type MailerOptionName =
+  | 'encryptionKeys'
+  | 'attachmentLimit'
+  | 'allowAddressLists'
+  | 'perSecond'
+  | 'onSendError'
+  | 'accountReplies'
+  | 'channels'
+  | 'connections'
+  | 'timeout'
+  | 'answerTimeout'
+  | 'probeInterval'
+  | 'deliveries';
 
 /** Options of `EmailModule.forRoot` if only the application's `MailerService` sends. */
-export type MailerOnlyOptions = Pick<EmailOptions, (typeof mailerOptionNames)[number]>;
+export type MailerOnlyOptions = Pick<EmailOptions, MailerOptionName>;
 
 /** Options of `EmailModule.forRoot` for software whose operator may have set no relay or no sender. */
 export type OptionalTransportOptions = MailerOnlyOptions & {
@@ -263,19 +256,27 @@ export type OptionalTransportOptions = MailerOnlyOptions & {
   readonly from?: string | { readonly name?: string | undefined; readonly address: string | undefined } | undefined;
 };
 
-/** Options of `EmailModule.forRoot` if plain nodemailer sends: `transport` is a `nodemailerTransport(…)`. */
-export type NodemailerOptions = MailerOnlyOptions & Required<Pick<EmailOptions, 'from' | 'transport'>>;
+/** The settings of the relay in `url`. A mailer or a transporter has its own. */
+const relayOptionNames = ['dkim', 'oauth2', 'requireTls', 'ca', 'ehloName'] as const;
+
+/** Options of `EmailModule.forRoot` without `kinds`, whose emails `transport` or the relay in `url` sends. */
+export type OptionsWithoutKinds = MailerOnlyOptions &
+  Pick<EmailOptions, 'from' | 'returnPath'> &
+  (
+    | Required<Pick<EmailOptions, 'transport'>>
+    | ({ readonly url: string | undefined } & Pick<EmailOptions, (typeof relayOptionNames)[number]>)
+  );
+
+/** Removes an option from each member of a union. */
+export type Without<Options, Name extends string> = Options extends unknown ? Omit<Options, Name> : never;
 
 /** Options of `EmailModule.forRoot` whose sender is a text, such as `'Shop <shop@example.com>'`. */
-export type OptionsWithSenderText = (Omit<EmailOptions, 'from'> | Omit<NodemailerOptions, 'from'>) & {
+export type OptionsWithSenderText = Without<EmailOptions | OptionsWithoutKinds, 'from'> & {
   readonly from: string;
 };
 
-/** The options that a mailer's transport also has as settings. */
-const relayOptions = ['dkim', 'oauth2', 'returnPath', 'requireTls', 'ca', 'ehloName'] as const;
-
-/** Placeholders for the required options `from` and `kinds`, if only the application's mailer sends. */
-const mailerOnlyPlaceholders = { from: { name: 'None', address: 'none@localhost' }, kinds: [] };
+/** Stands for the required option `from` where each email or the mailer brings the sender. */
+const placeholderSender = { name: 'None', address: 'none@localhost' };
 
 /**
  * Checks the options of `EmailModule` and fills in their defaults.
@@ -287,18 +288,11 @@ export function resolveEmailOptions(options: EmailOptions | MailerOnlyOptions): 
   if ('encryptionKeys' in given && given.encryptionKeys === undefined) {
     optionPath.at('encryptionKeys').refuseSecret('is undefined', createKeyAdvice);
   }
-  const transporter = given.kinds === undefined ? transporterOf(given.transport) : undefined;
-  const isTurnedOff = 'transport' in given && !given.transport && !given.url && given.kinds === undefined;
-  if (transporter || isTurnedOff) {
-    return resolveNodemailerOptions(given, transporter);
-  }
-  refuseOptionsForMailer(given);
-  const isMailerOnly = isObject(options) && Object.keys(options).every(appliesToMailer);
-  const {
-    url: relay,
-    deliveries: _early,
-    ...read
-  } = optionPath.read(emailOptions, isMailerOnly ? { ...options, ...mailerOnlyPlaceholders } : options);
+  const hasKinds = given.kinds !== undefined;
+  if (!hasKinds) refuseUnusedOptions(given);
+  const missingSender = hasKinds ? undefined : findMissingSender(given);
+  const completed = hasKinds || !isObject(options) ? options : completeWithoutKinds(given, missingSender !== undefined);
+  const { url: relay, deliveries: _early, ...read } = optionPath.read(emailOptions, completed);
   if (read.requireTls === false && relay && !relay.loopback && !relay.secure && (relay.auth ?? read.oauth2)) {
     const rule =
       'can be off only for a relay on loopback or without a login, because the login would be sent unencrypted';
@@ -320,51 +314,55 @@ export function resolveEmailOptions(options: EmailOptions | MailerOnlyOptions): 
   return {
     ...read,
     relay,
-    isMailerOnly,
+    hasKinds,
+    missingSender,
     templates: resolve(read.templates),
     requireTls: read.requireTls ?? !relay?.loopback,
     ehloName: read.ehloName ?? domainOf(read.from.address),
   };
 }
 
-/**
- * Refuses an option of the module's own relay if the application has only its mailer. Otherwise the error would ask for
- * `from` and `kinds`, after which the option would still not apply to the mailer's emails.
- */
-function refuseOptionsForMailer(options: Partial<EmailOptions>): void {
-  if (['from', 'kinds', 'url', 'transport'].some((name) => name in options)) return;
-  const misplaced = relayOptions.find((name) => options[name] !== undefined);
-  if (!misplaced) return;
-  const advice = 'Remove it, and set this in the transport of your mailer';
-  optionPath.at(misplaced).refuseSecret('applies only to the emails of kinds that go to url', advice);
+/** Refuses the options that would have no effect in a module without `kinds`. */
+function refuseUnusedOptions(options: Partial<EmailOptions>): void {
+  const refuseAny = (names: readonly (keyof EmailOptions)[], rule: string, advice: string): void => {
+    // An empty environment variable counts as unset, and an application may spread the defaults.
+    const isSet = (name: keyof EmailOptions): boolean =>
+      ![undefined, '', (emailOptionDefaults as Partial<EmailOptions>)[name]].includes(options[name]);
+    const name = names.find(isSet);
+    if (name) optionPath.at(name).refuseSecret(rule, advice);
+  };
+  refuseAny(['templates', 'language'], 'needs the option kinds', 'Remove it');
+  if ('url' in options) return;
+  const advice = 'Remove it, and set this in the transport of your mailer, or in createTransport(…)';
+  refuseAny(relayOptionNames, 'applies only to the relay in url', advice);
+  if ('transport' in options) return;
+  refuseAny(
+    ['from', 'returnPath'],
+    'needs url, transport or kinds',
+    'Remove it, and set it in the defaults of your mailer',
+  );
 }
 
+const isBlank = (value: unknown): boolean => !value || (typeof value === 'string' && value.trim() === '');
+
 /**
- * Checks the options of a module without `kinds`, whose emails a transporter of nodemailer sends.
- *
- * @param transporter undefined if the application has turned email off
+ * Says why a module without `kinds` has no sender, or returns undefined if it has or needs one. A transporter may have
+ * its own default, and while email is off, a malformed sender must not stop the start.
  */
-function resolveNodemailerOptions(
-  options: Partial<EmailOptions>,
-  transporter: NodemailerMailer | undefined,
-): ResolvedEmailOptions {
-  const { name: senderName, address = options.from } = Object(options.from) as Partial<Record<string, unknown>>;
-  const isBlank = (value: unknown): boolean => !value || (typeof value === 'string' && value.trim() === '');
-  const hasBlankAddress = isObject(options.from) && 'address' in options.from && isBlank(options.from.address);
-  // While email is off, nothing uses the sender, so a malformed one must not stop the start.
-  const hasSender = transporter !== undefined && !isBlank(options.from) && !hasBlankAddress;
-  const sender = isBlank(senderName) ? address : options.from;
-  const from = hasSender ? (sender as EmailOptions['from']) : mailerOnlyPlaceholders.from;
-  const resolved = resolveEmailOptions({ ...options, transport: options.transport || undefined, from, kinds: [] });
-  for (const [name, value] of Object.entries(options)) {
-    // An empty environment variable counts as unset.
-    if (value !== undefined && value !== '' && !appliesToMailer(name) && name !== 'from' && name !== 'transport') {
-      const advice = 'Remove it, and set it in createTransport(…) or in each email';
-      optionPath.at(name).refuseSecret('needs the option kinds', advice);
-    }
-  }
-  const missingSender = 'from' in options ? 'empty' : 'omitted';
-  return { ...resolved, transport: undefined, isMailerOnly: true, transporter, ...(!hasSender && { missingSender }) };
+function findMissingSender(options: Partial<EmailOptions>): ResolvedEmailOptions['missingSender'] {
+  const { url, transport, from } = options;
+  if (!url && !transport) return 'omitted';
+  const isEmpty = isBlank(from) || (isObject(from) && 'address' in from && isBlank(from.address));
+  if (!isEmpty || !mailerOf(transport)) return undefined;
+  return 'from' in options ? 'empty' : 'omitted';
+}
+
+/** Adds what the rules require to the options of a module without `kinds`. Its sender needs no name. */
+function completeWithoutKinds(options: Partial<EmailOptions>, lacksSender: boolean): object {
+  const { name, address = options.from } = Object(options.from) as Partial<Record<string, unknown>>;
+  const sender = isBlank(name) ? address : options.from;
+  const transport = options.transport || undefined;
+  return { ...options, transport, from: lacksSender ? placeholderSender : sender, kinds: [] };
 }
 
 /**

@@ -36,8 +36,3 @@ export class InvalidEmailError extends DeliveriesError {
     this.path = shownPath;
   }
 }
-
-/** The advice in errors that an application meets if it sends options of `sendMail` without `MailerModule`. */
-export const plainNodemailerAdvice =
-  'To send options of sendMail with plain nodemailer, set from and transport: nodemailerTransport(createTransport(…)), ' +
-  'and leave out kinds: see docs/guide/email.md#plain-nodemailer';

@@ -4,7 +4,7 @@ import { keepNames } from '../../options/src';
 export { EmailModule, type EmailAsyncOptions } from './email.module';
 export { emailOptionDefaults, type EmailOptions } from './email.options';
 export type { Sender } from './compose/address';
-export type { OAuth2Login } from './smtp/session';
+export type { OAuth2Login } from './smtp/oauth2';
 
 // Queue any email
 export { EmailQueue } from './queue/email-queue';
@@ -30,8 +30,9 @@ export type { Message } from './compose/composer';
 
 // Use another mailer
 export type { EmailTransport, TransportContext, TransportResult } from './transport';
-export { nestMail, type NestMailer } from './providers/nest-mail';
-export { nodemailerTransport, type NodemailerMailer } from './providers/nodemailer-transport';
+export { nestMail, type NestMailer } from './transports/nest-mail';
+export { nodemailerTransport } from './transports/nodemailer-transport';
+export type { NodemailerMailer } from './transports/mailer-transport';
 export { outcomeOfSmtpError } from './answers/results';
 
 // Observe

@@ -1,5 +1,6 @@
 import type { Outcome } from '../../deliveries/src';
 import type { Message } from './compose/composer';
+import type { InvalidEmailError } from './errors';
 
 /** Hands messages to a relay or a provider. It must not retry: the queue does. An exception counts as a retry. */
 export interface EmailTransport {
@@ -26,6 +27,33 @@ export interface TransportContext {
  * transport of that mailer.
  */
 export type TransportName = 'module' | 'mailer' | `mailer:${string}`;
+
+/** An email on its way to a transport, however the application has written it. */
+export interface OutgoingEmail {
+  /** The id of the delivery. */
+  readonly id: string;
+  readonly mail: MailerOptions;
+  /** The `Date` of the message, unless it has one. Default: the time of the attempt. */
+  readonly date?: Date | undefined;
+  /** The message from which `mail` was made, if the email is of a kind. */
+  readonly composed?: Message;
+  /** Gets the error of each malformed address that the email can do without. */
+  readonly onDropped?: (error: InvalidEmailError) => void;
+}
+
+/** Takes emails to a relay or provider. There is one for a `sendMail`, and one for an {@link EmailTransport}. */
+export interface Transport {
+  /** The sender of the emails that have none, as text. */
+  readonly defaultSender: string | undefined;
+  /** Whether the transport would read the local files that these options name. */
+  mayReadFiles(mail: MailerOptions): boolean;
+  /**
+   * Checks an email, and returns it with the function that sends it.
+   *
+   * @throws InvalidEmailError
+   */
+  prepare(email: OutgoingEmail): PreparedEmail;
+}
 
 /** An email that is ready to be sent, with the function that hands it to its transport. */
 export interface PreparedEmail {

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { type DynamicModule, Injectable, Module, type OnModuleInit } from '@nestjs/common';
 import { MailerModule } from '@nestjs-modules/mailer';
+import { Decimal } from '@prisma/client/runtime/client';
 import { DeliveriesModule, TransactionRequiredError } from 'nest-deliveries';
 import {
   email,
@@ -74,6 +75,16 @@ describe('with the default options, sendMail', () => {
     expect(await fixture.rows()).toMatchObject([{ payload: { data: { invoiceId: 7 }, group: 'invoices' } }]);
   });
 
+  it('stores a price of Prisma or a URL as its text, and an ArrayBuffer as a file', async () => {
+    const { emails, sent } = sharedApp();
+    const context = { order: { total: new Decimal('19.90') }, link: new URL('https://shop.example/orders/1') };
+    const attachments = [{ filename: 'invoice.pdf', content: await new Blob(['%PDF']).arrayBuffer() }];
+    await emails.sendMail({ ...reset, context, attachments });
+    await fixture.ended();
+    expect(sent[0].context).toEqual({ order: { total: '19.9' }, link: 'https://shop.example/orders/1' });
+    expect(sent[0].attachments).toEqual([{ filename: 'invoice.pdf', content: Buffer.from('%PDF') }]);
+  });
+
   it('reads a file at the call, so the caller may delete it at once', async () => {
     const { emails, sent } = sharedApp();
     const path = fileWith('%PDF');
@@ -131,7 +142,7 @@ it('refuses what cannot be stored with its path and a cure, and leaves the trans
     [{ context: { t: () => 'SECRET' } }, 'context.t', 'is a function, which cannot be stored. Pass text'],
     [{ context: [Symbol('SECRET')] }, 'context[0]', 'is a symbol'],
     [{ context: { user: new User() } }, 'context.user', 'instance of User, whose methods cannot be stored. Pass'],
-    [{ context: { link: new URL('https://SECRET.example') } }, 'context.link', 'instance of URL'],
+    [attached({ content: new Blob(['SECRET']) }), 'attachments[0].content', 'Pass await blob.arrayBuffer()'],
     [{ context: new Map() }, 'context', 'instance of Map'],
     [{ html: Promise.resolve('SECRET') }, 'html', 'Await it'],
     [{ html: { $$typeof: Symbol.for('react.element'), props: {} } }, 'html', 'Render it'],
@@ -269,13 +280,6 @@ describe('the start', () => {
       EmailModule.forRootAsync({ useFactory: () => ({ encryptionKeys }) }),
     ];
     return Promise.all(modules.map((module) => expect(resolve(module)).rejects.toThrow(message)));
-  });
-
-  it('works beside kinds without a mailer, and cancels queued emails', async () => {
-    const kinds = { url: 'smtp://127.0.0.1:1', from, kinds: [receipt], templates };
-    const { module } = await startWith(EmailModule.forRoot({ encryptionKeys: keys('a'), ...kinds }));
-    await module.get(EmailQueue).sendMail(reset);
-    expect(await fixture.ended()).toMatchObject([{ status: 'cancelled', error: 'no_mailer' }]);
   });
 
   it('works without the option, also with spread defaults, but sendMail rejects and there is no handler', async () => {

@@ -11,16 +11,12 @@ export const mixes = fates
 /** The payloads that send all mixes. */
 export const mixLetters = mixes.map(([to, cc, bcc]) => letter({ to, cc: [cc], bcc: [bcc] }));
 
-/**
- * The number of copies that each address of the mixes must have, given which addresses the relay still refuses.
- *
- * @param isOwnRelay whether the relay in `url` sends, which sends no copy if `to` is refused
- */
-export function expectedCopies(isRefused: (address: string) => boolean, isOwnRelay = false): Record<string, number> {
+/** The number of copies that each address of the mixes must have, given which addresses the relay still refuses. */
+export function expectedCopies(isRefused: (address: string) => boolean): Record<string, number> {
   const copiesOf = (address: string, [to]: string[]): number => {
     if (isRefused(address)) return 0;
     // A refused `to` fails the email, which ends the retries of its copies.
-    return isRefused(to!) ? Number(!isOwnRelay && address.startsWith('accepted')) : 1;
+    return isRefused(to!) ? Number(address.startsWith('accepted')) : 1;
   };
   return Object.fromEntries(mixes.flatMap((mix) => mix.map((address) => [address, copiesOf(address, mix)])));
 }

@@ -7,7 +7,7 @@ export const steps = ['greeting', 'EHLO', 'STARTTLS', 'AUTH', 'MAIL', 'RCPT', 'D
 export type Step = (typeof steps)[number];
 
 /** The relay's faulty behaviour at a step: a reply with this code, a whole reply, or something worse. */
-export type Behaviour = number | `${number}${string}` | 'silence' | 'reset' | 'close' | 'drip';
+export type Behaviour = number | `${number}${string}` | 'silence' | 'reset' | 'close';
 
 export interface RawRelay {
   readonly port: number;
@@ -57,7 +57,6 @@ export async function startRawRelay(behaviours: Partial<Record<Step, Behaviour>>
     else if (typeof behaviour === 'number') socket.write(`${behaviour} ${replyText}\r\n`);
     else if (behaviour === 'reset') socket.resetAndDestroy();
     else if (behaviour === 'close') socket.end();
-    else if (behaviour === 'drip') drip(socket);
     else if (behaviour !== 'silence') socket.write(`${behaviour}\r\n`);
   };
 
@@ -117,10 +116,4 @@ export async function startRawRelay(behaviours: Partial<Record<Step, Behaviour>>
       await once(server, 'close');
     },
   };
-}
-
-/** An endless reply that never trips an idle timeout. */
-function drip(socket: Socket): void {
-  const timer = setInterval(() => socket.write('250-still here\r\n'), 20);
-  socket.once('close', () => clearInterval(timer));
 }

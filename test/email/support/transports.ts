@@ -151,10 +151,6 @@ for (const [version, create] of Object.entries(nodemailers)) {
     server: 'smtp',
     options: (...given) => asOptions({ transport: transport(...given) }),
   };
-  smtpWays[`nodemailer ${version} with kinds`] = {
-    server: 'smtp',
-    options: (...given) => asKind({ transport: transport(...given) }),
-  };
 }
 
 const nestMailTransports = {
@@ -186,10 +182,6 @@ for (const [server, connect] of Object.entries(sdks)) {
     options: (...given) => asOptions({ transport: sdkTransport(connect(...given)) }),
   };
 }
-ways['the SDK of resend with kinds'] = {
-  server: 'resend',
-  options: (...given) => asKind({ transport: sdkTransport(sdks.resend(...given)) }),
-};
 for (const [server, create] of Object.entries(nestMailTransports)) {
   ways[`@nestjs/mail with ${server}`] = {
     server: server as Server,

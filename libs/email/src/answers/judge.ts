@@ -53,8 +53,6 @@ export interface Verdict {
   readonly suspicion?: Suspicion | undefined;
   /** Set if the answer differs between the recipients. */
   readonly split?: RecipientSplit;
-  /** Set by the module's own relay, whose deferred copies are retried for as long as any other email. */
-  readonly keepsCopies?: true;
   /** Set if the provider has sent other content under this idempotency key. `UsedKeys` must confirm the success. */
   readonly isKeyUsed?: true;
 }
@@ -88,10 +86,8 @@ export interface Circumstances {
   readonly lacksSender?: boolean;
   /** The option `accountReplies`. */
   readonly accountReplies?: RegExp | undefined;
-  /** Set if the option `requireTls` is off and the session isn't encrypted. */
-  readonly plainSession?: { readonly offeredNoLogin: boolean } | undefined;
-  /** Whether the relay also refuses a recipient that it should accept. Undefined unless that was tested. */
-  readonly refusesKnownRecipient?: boolean | undefined;
+  /** Set if the option `requireTls` is off, so that the connection isn't encrypted. */
+  readonly isUnencrypted?: boolean | undefined;
 }
 
 /** The SMTP reply codes that concern the login, not the message (RFC 4954, section 6). */
@@ -192,7 +188,7 @@ function judgeFailure({ stage, code }: Failure): Verdict {
 
 function judgeSmtpReply(reply: Reply, circumstances: Circumstances): Verdict {
   const { stage, status, text } = reply;
-  const { sender, accountReplies, refusesKnownRecipient } = circumstances;
+  const { sender, accountReplies } = circumstances;
   if (demandsTls(reply, circumstances)) return { outcome: retry(tlsRequiredCode), concerns: 'account' };
   if (stage === 'starttls') return { outcome: retry(`starttls:${status}`), concerns: 'connection' };
   if (loginReplyCodes.includes(status)) return { outcome: retry(status), concerns: 'login' };
@@ -206,7 +202,7 @@ function judgeSmtpReply(reply: Reply, circumstances: Circumstances): Verdict {
   const signature = `${status} ${/^\d+[ -](\d\.\d+\.\d+)/.exec(text)?.[1] ?? ''}`;
   if (worded === 'account' && isPermanent && stage === 'recipient') {
     // One address can cause such a reply, for example at a domain to which the relay doesn't relay.
-    const isCorroborated = refusesKnownRecipient ?? !deniesRelaying(text);
+    const isCorroborated = !deniesRelaying(text);
     return { outcome: failed(status), concerns: 'account', suspicion: { signature, isCorroborated } };
   }
   if (worded === 'account') return { outcome: retry(status), concerns: 'account' };
@@ -237,9 +233,9 @@ function concernOfDeferral({ stage, status, text }: Reply): Concern {
  * Whether a reply demands the TLS that is turned off (RFC 3207, section 4; RFC 4954, section 6). The code 530 can also
  * ask for a login.
  */
-function demandsTls({ status, text }: Reply, { plainSession }: Circumstances): boolean {
-  if (!plainSession) return false;
-  return status === 538 || (status === 530 && (plainSession.offeredNoLogin || /\b(?:start)?tls\b|encrypt/i.test(text)));
+function demandsTls({ status, text }: Reply, { isUnencrypted }: Circumstances): boolean {
+  if (!isUnencrypted) return false;
+  return status === 538 || (status === 530 && /\b(?:start)?tls\b|encrypt/i.test(text));
 }
 
 function judgeApiResponse({ status, code = '', text, retryAfter }: Reply, { sender }: Circumstances): Verdict {

@@ -1,6 +1,6 @@
 import { healthResult } from '../../../options/src';
-import { singleFlight, withTimeout } from '../../../utils/src';
-import type { Relay, ProbeResult } from '../smtp/relay';
+import { singleFlight } from '../../../utils/src';
+import type { TransportProblem, VerifyRelay } from '../smtp/verify-relay';
 import type { TransportBreakers } from './transport-breakers';
 
 /** The result of a terminus health indicator. Declared here so that terminus stays optional. */
@@ -9,18 +9,21 @@ export type EmailHealth<Key extends string, Status extends string> = Record<
   { status: Status } & Readonly<Record<string, unknown>>
 >;
 
-/** How long the result of probing the relay is cached. Health checks run every few seconds, and relays limit logins. */
-const probeCacheMs = 30_000;
+/** How long the result of verifying the relay is cached. Health checks run every few seconds, and relays limit logins. */
+const verificationCacheMs = 30_000;
 /** How long a health check waits for the relay. */
-const probeTimeoutMs = 15_000;
+const verificationTimeoutMs = 15_000;
 
-/** The result of a health check that the relay doesn't answer in time. */
-const probeTimedOut: ProbeResult = { reached: false, reason: `no answer within ${probeTimeoutMs} ms` };
+/** The result of verifying the relay, with its time by `performance.now()`. */
+interface Verification {
+  readonly at: number;
+  readonly problem: TransportProblem | undefined;
+}
 
 /** Describes a transport's state for the health response: `up`, or what is wrong. */
-function describeState(answer: ProbeResult | undefined): string {
-  if (!answer || answer.reached || answer.isThrottled) return 'up';
-  return answer.refused === 'login' ? `rejects the login (${answer.reason})` : `cannot be used (${answer.reason})`;
+function describeState(problem: TransportProblem | undefined): string {
+  if (!problem || problem.isThrottled) return 'up';
+  return problem.refused === 'login' ? `rejects the login (${problem.reason})` : `cannot be used (${problem.reason})`;
 }
 
 /**
@@ -28,18 +31,18 @@ function describeState(answer: ProbeResult | undefined): string {
  * unreachable relay, and messages wait in the queue.
  */
 export class EmailHealthIndicator {
-  /** Probes the relay and caches the result. Concurrent health checks share one probe. */
-  private readonly probeRelay = singleFlight(async (relay: Relay) => {
-    const answer = await relay.verify(probeTimeoutMs);
-    this.lastProbe = { at: performance.now(), answer };
-    return answer;
+  /** Verifies the relay and caches the result. Concurrent health checks share one connection. */
+  private readonly verify = singleFlight(async (verifyRelay: VerifyRelay): Promise<Verification> => {
+    const problem = await verifyRelay(verificationTimeoutMs);
+    this.lastVerification = { at: performance.now(), problem };
+    return this.lastVerification;
   });
-  /** The result of the last probe, with its time by `performance.now()`. */
-  private lastProbe: { readonly at: number; readonly answer: ProbeResult } | undefined;
+  private lastVerification: Verification | undefined;
 
   constructor(
-    private readonly relay: Relay | undefined,
-    /** The circuit breakers of the transports, which know of refusals. */
+    /** Undefined without the option `url`. */
+    private readonly verifyRelay: VerifyRelay | undefined,
+    /** The circuit breakers of the transports, which know of refusals. Undefined if there is no transport. */
     private readonly watch?: TransportBreakers,
   ) {}
 
@@ -64,7 +67,7 @@ export class EmailHealthIndicator {
   ): Promise<EmailHealth<string, string>> {
     const states = await this.transportStates();
     const problem =
-      this.relay || this.watch
+      this.verifyRelay || this.watch
         ? Object.values(states).find((state) => state !== 'up')
         : 'none: every delivery is cancelled';
     const detail = {
@@ -77,26 +80,20 @@ export class EmailHealthIndicator {
 
   /** Returns the state of each transport by its name. */
   private async transportStates(): Promise<Record<string, string>> {
-    const answers = new Map<string, ProbeResult | undefined>();
-    for (const [name, { refusal, outage }] of this.watch?.all ?? []) {
-      answers.set(name, refusal ?? (outage && { reached: false, reason: outage.reason }));
-    }
-    if (this.relay) answers.set('module', (await this.probeIfNeeded(this.relay)) ?? answers.get('module'));
-    return Object.fromEntries([...answers].map(([name, answer]) => [name, describeState(answer)]));
+    const problems = new Map<string, TransportProblem | undefined>();
+    for (const [name, { refusal, outage }] of this.watch?.all ?? []) problems.set(name, refusal ?? outage);
+    if (this.verifyRelay) problems.set('module', await this.problemOfRelay(this.verifyRelay));
+    return Object.fromEntries([...problems].map(([name, problem]) => [name, describeState(problem)]));
   }
 
-  /** Returns the result of probing the relay, or undefined if an email has met a problem that no probe has ended. */
-  private async probeIfNeeded(relay: Relay): Promise<ProbeResult | undefined> {
+  /** Verifies the relay, unless an email has met a problem that a login doesn't show, or met it more recently. */
+  private async problemOfRelay(verifyRelay: VerifyRelay): Promise<TransportProblem | undefined> {
     const { refusal, outage } = this.watch?.all.get('module') ?? {};
-    if (refusal || outage?.stage === 'message') return undefined;
-    const answer = await this.probeCached(relay);
-    const isOutdated = describeState(answer) === 'up' && outage !== undefined && outage.at > this.lastProbe!.at;
-    return isOutdated ? undefined : answer;
-  }
-
-  /** Returns the cached result of probing the relay, or probes it again if that is too old. */
-  private async probeCached(relay: Relay): Promise<ProbeResult> {
-    if (this.lastProbe && performance.now() - this.lastProbe.at < probeCacheMs) return this.lastProbe.answer;
-    return (await withTimeout(probeTimeoutMs, this.probeRelay(relay))) ?? probeTimedOut;
+    if (refusal || outage?.stage === 'message') return refusal ?? outage;
+    const last = this.lastVerification;
+    const isCached = last !== undefined && performance.now() - last.at < verificationCacheMs;
+    const { at, problem } = isCached ? last : await this.verify(verifyRelay);
+    const isOutdated = describeState(problem) === 'up' && outage !== undefined && outage.at > at;
+    return isOutdated ? outage : problem;
   }
 }

@@ -17,7 +17,7 @@ const outageTtlMs = 5 * minuteMs;
  */
 const throttleGraceMs = { first: 5 * secondMs, repeated: minuteMs };
 
-/** Where a transport has failed: before it got a recipient, which a probe can test too, or only with a message. */
+/** Where a transport has failed: up to the login, which can be verified without an email, or only with a message. */
 type OutageStage = 'session' | 'message';
 
 /** The latest sign that a transport can't be used. */
@@ -87,7 +87,7 @@ export class OutageWatch {
     if (concerns === 'connection') {
       const at = performance.now();
       const reportedFrom = this.countsFrom(verdict, kind, domain);
-      const outageStage = stage === 'recipient' || stage === 'message' ? 'message' : 'session';
+      const outageStage = stage === 'sender' || stage === 'recipient' || stage === 'message' ? 'message' : 'session';
       this.latest = { reason: kind, stage: outageStage, at, reportedFrom, domain };
       if (at >= reportedFrom) this.reportFault(email, kind);
     } else if (statusInCode(kind) !== undefined) {

@@ -9,7 +9,7 @@ import { RefusalClassifier, type EmailAttempt } from './refusal-classifier';
 import { RefusedTrials } from './refused-trials';
 import { invalidSenderCode, tlsRequiredCode } from '../answers/answer';
 import { verdictOf } from '../answers/results';
-import type { Relay, ProbeResult } from '../smtp/relay';
+import type { TransportProblem, VerifyRelay } from '../smtp/verify-relay';
 import type { TransportName, TransportResult } from '../transport';
 import type { TransportPause } from './transport-pause';
 
@@ -23,12 +23,11 @@ const maxPostponeMs = 10 * minuteMs;
 /** The longest pause of a transport that mistyped addresses can cause. */
 const maxInferredPauseMs = 2_000;
 
-/** The reason why a transport can't be used: a refusal of the login or the account, or no answer. */
-type Refusal = Extract<ProbeResult, { reached: false }>;
-
 /** The cause of a transport's pause. */
 interface TransportTrouble extends Trouble {
-  readonly refusal: Refusal;
+  readonly refusal: TransportProblem;
+  /** Whether the reply to `AUTH` was the refusal, so that a successful login ends the pause. */
+  readonly isAtLogin?: boolean;
   /**
    * Retries the emails that failed before the refusal had repeated. It is set only if the refusal of the account was
    * inferred from repetition, and not stated in a reply.
@@ -78,9 +77,9 @@ export class TransportBreaker {
   /** When the last postponed email is due again, by `performance.now()`. */
   private lastPostponedDueAt = 0;
 
-  /** @param relay undefined for transports that can't be probed */
+  /** @param verifyRelay undefined unless the transport is the relay in the option `url` */
   constructor(
-    private readonly relay: Relay | undefined,
+    private readonly verifyRelay: VerifyRelay | undefined,
     private readonly pauseStore: TransportPause,
     private readonly obstacles: Obstacles,
     private readonly earlyFailures: EarlyFailures,
@@ -111,9 +110,9 @@ export class TransportBreaker {
   }
 
   /** The transport's current problem, for the health check. Undefined if this process knows of none. */
-  get refusal(): Refusal | undefined {
+  get refusal(): TransportProblem | undefined {
     const trouble = this.pause.trouble ?? this.suspicion.trouble;
-    return trouble?.refusal ?? (this.unansweredCount > 0 ? { reached: false, reason: noAnswerCode } : undefined);
+    return trouble?.refusal ?? (this.unansweredCount > 0 ? { reason: noAnswerCode } : undefined);
   }
 
   /** The outage that the transport's last email has met, for the health check. */
@@ -199,7 +198,8 @@ export class TransportBreaker {
    * Resumes the transport after a success or pauses it after a refusal, and returns the email's outcome. Only the first
    * refusal counts as an attempt. The other emails are due as soon as the pause ends.
    */
-  async handleResult({ outcome, refused }: TransportResult): Promise<Outcome> {
+  async handleResult(result: TransportResult): Promise<Outcome> {
+    const { outcome, refused } = result;
     if (outcome.type === 'succeeded') {
       if (this.inferredTrouble) await this.pause.resume();
       if (this.suspicion.trouble) await this.suspicion.resume();
@@ -208,7 +208,8 @@ export class TransportBreaker {
     if (!refused) return outcome;
     if (this.explicitTrouble) return this.pause.written.then(() => this.postponeForPause());
     const reason = 'kind' in outcome ? outcome.kind : refused;
-    if (!this.pause.isStopped) await this.pause.pause(this.createTrouble({ reached: false, refused, reason }));
+    const isAtLogin = verdictOf(result).stage === 'login';
+    if (!this.pause.isStopped) await this.pause.pause({ ...this.createTrouble({ refused, reason }), isAtLogin });
     return retry(reason);
   }
 
@@ -251,7 +252,7 @@ export class TransportBreaker {
       solved: 'The note about refused recipients no longer applies.',
       isNote: true,
     };
-    const refusal: Refusal = { reached: false, refused: 'account', reason };
+    const refusal: TransportProblem = { refused: 'account', reason };
     await this.suspicion.pause(knownTrouble ?? { ...this.createTrouble(refusal, retryEarlyFailures), obstacle });
     if (knownTrouble) return postponed(this.classifier.holdDelayMs);
     await withTimeout(1_000, retryEarlyFailures());
@@ -265,7 +266,7 @@ export class TransportBreaker {
     const mustPause = !knownTrouble || this.hasProbeEndedPause;
     this.hasProbeEndedPause = false;
     if (mustPause) {
-      const refusal: Refusal = { reached: false, refused: 'account', reason };
+      const refusal: TransportProblem = { refused: 'account', reason };
       await this.pause.pause(knownTrouble ?? this.createTrouble(refusal, retryEarlyFailures), pauseMs);
       await this.suspicion.resume();
     }
@@ -309,14 +310,15 @@ export class TransportBreaker {
       this.hasProbeEndedPause = true;
       return 'unsure';
     }
-    // A probe waits for several replies. This limit is shorter than the pause.
-    const answer = await this.relay?.verify(this.settings.probeIntervalMs + this.settings.replyTimeoutMs);
-    if (answer && !answer.reached) return this.pause.trouble;
-    return answer?.isConclusive ? undefined : 'unsure';
+    if (!this.verifyRelay) return 'unsure';
+    // A login takes several replies. This limit is shorter than the pause.
+    const problem = await this.verifyRelay(this.settings.probeIntervalMs + this.settings.replyTimeoutMs);
+    if (problem) return this.pause.trouble;
+    return this.pause.trouble?.isAtLogin ? undefined : 'unsure';
   }
 
   /** Turns a refusal into the cause of a pause, with its stored reason and its text for operators. */
-  private createTrouble(refusal: Refusal, retryEarlyFailures?: () => Promise<void>): TransportTrouble {
+  private createTrouble(refusal: TransportProblem, retryEarlyFailures?: () => Promise<void>): TransportTrouble {
     const reason = refusal.refused === 'login' ? pauseReasons.login : pauseReasons.account;
     const obstacle = this.describeRefusal(refusal, retryEarlyFailures !== undefined);
     return { reason, refusal, retryEarlyFailures, obstacle };
@@ -327,11 +329,11 @@ export class TransportBreaker {
     const { name } = this.settings;
     if (name.startsWith('mailer:')) return `The mailer's transport ${JSON.stringify(name.slice('mailer:'.length))}`;
     if (name === 'mailer' && !this.pauseStore.isOnlyTransport()) return "The mailer's default transport";
-    return this.relay ? 'The relay' : 'The email provider';
+    return this.verifyRelay ? 'The relay' : 'The email provider';
   }
 
   /** Explains a refusal to operators: what is wrong, what is paused, and what to do. */
-  private describeRefusal({ refused, reason }: Refusal, isRepeated: boolean): Obstacle {
+  private describeRefusal({ refused, reason }: TransportProblem, isRepeated: boolean): Obstacle {
     const paused = this.pauseStore.isOnlyTransport()
       ? `Paused channels: ${this.settings.channels.join(', ')}.`
       : 'Only its emails are paused.';
@@ -339,8 +341,8 @@ export class TransportBreaker {
     if (refused === 'login') {
       return {
         problem: `${who} rejects the login (${reason}). ${paused}`,
-        action: this.relay
-          ? 'Correct the user and password in the option url, or the option oauth2.'
+        action: this.verifyRelay
+          ? 'Correct the user and password in the option url, or the option oauth2. A relay on loopback may offer the login only with requireTls: true.'
           : 'Correct the API key, or the user and password of the mailer.',
         solved: `${who} accepts the login again.`,
       };

@@ -1,6 +1,6 @@
 import { type BeforeApplicationShutdown, Inject, Injectable } from '@nestjs/common';
 import type { ResolvedEmailOptions } from '../email.options';
-import { Transports } from '../transports';
+import { Transports } from '../transports/transports';
 import type { Queue } from '../queue-providers';
 import { optionsToken, pausedChannelsToken, queueToken } from '../tokens';
 import type { TransportName } from '../transport';
@@ -56,9 +56,9 @@ export class TransportBreakers implements BeforeApplicationShutdown {
   private createBreaker(name: TransportName): TransportBreaker {
     const { queue, channels, options, transports } = this;
     const pause = new TransportPause(name, queue.pauses, queue.seam, transports.isSingle);
-    const probedRelay = name === 'module' ? transports.relay : undefined;
+    const verifyRelay = name === 'module' ? transports.verifyRelay : undefined;
     const settings = { name, channels, probeIntervalMs: options.probeInterval, replyTimeoutMs: options.timeout };
     const isolated = new IsolatedRefusals(queue.seam, channels, transports.isSingle, options.probeInterval);
-    return new TransportBreaker(probedRelay, pause, queue.obstacles, this.earlyFailures, isolated, settings);
+    return new TransportBreaker(verifyRelay, pause, queue.obstacles, this.earlyFailures, isolated, settings);
   }
 }

@@ -1,14 +1,16 @@
-import { type Attempt, cancelled, type Delivery, failed, type Outcome } from '../../../deliveries/src';
+import { type Attempt, cancelled, type Delivery, failed, type Outcome, retry } from '../../../deliveries/src';
 import { DeliveriesLogger } from '../../../options/src';
 import { classNameOf, noteThrown } from '../../../queue/src';
 import { withTimeout } from '../../../utils/src';
+import { noSenderCode } from '../answers/answer';
 import type { Composer, Message } from '../compose/composer';
 import { dropTypos } from '../compose/drop-typos';
 import type { Email } from '../compose/email';
-import { totalAttachmentBytes } from '../compose/read-extras';
-import { InvalidEmailError, plainNodemailerAdvice } from '../errors';
-import { envelopeRecipients } from '../smtp/mail-options';
-import type { EmailTransport, MailerOptions, PreparedEmail } from '../transport';
+import { toMailOptions } from '../compose/mail-options';
+import type { ResolvedEmailOptions } from '../email.options';
+import { InvalidEmailError } from '../errors';
+import type { MailerOptions, PreparedEmail } from '../transport';
+import type { Transports } from '../transports/transports';
 import type { Dispatcher } from './dispatcher';
 
 const logger = new DeliveriesLogger('Email');
@@ -33,49 +35,18 @@ function failInvalidEmail({ id, channel }: Delivery, attempt: Attempt, error: un
   return failed('invalid_email');
 }
 
-/** The transports that the application has configured. */
-interface Routes {
-  /** Sends the emails that are composed from a kind. */
-  readonly transport?: EmailTransport | undefined;
-  /** Whether a message has another sender than the module's default. */
-  readonly hasOwnSender?: (message: Message) => boolean;
-  /** Sends the emails that are given as options of `sendMail`. */
-  readonly mailer?:
-    | {
-        prepareEmail(
-          options: MailerOptions,
-          id: string,
-          onDropped: (error: InvalidEmailError) => void,
-          date?: Date,
-        ): PreparedEmail;
-      }
-    | undefined;
-  /** Whether the application has no kinds, so that it lacks a mailer and not a relay if it can't send. */
-  readonly isMailerOnly?: boolean;
-  /** Whether the option `from` is empty, so that only emails with their own sender can be sent. */
-  readonly lacksSender?: boolean;
-}
-
 /** Composes messages and sends them through the relay or transport. Inject it into custom email channels. */
 export class EmailSender {
   constructor(
     private readonly composer: Composer,
-    private readonly dispatcher: Dispatcher | undefined,
-    private readonly routes: Routes = {},
+    private readonly dispatcher: Dispatcher,
+    private readonly transports: Transports,
+    private readonly options: Pick<ResolvedEmailOptions, 'from' | 'returnPath' | 'hasKinds'>,
   ) {}
 
-  /** False if the module has neither `url` nor `transport`. Every message of a kind is then cancelled. */
+  /** False if the application has no `url`, `transport` or `MailerModule`. Every email is then cancelled. */
   get hasRelay(): boolean {
-    return this.routes.transport !== undefined;
-  }
-
-  /**
-   * Whether the application has a `MailerService`.
-   *
-   * @internal
-   */
-  get hasMailer(): boolean {
-    return this.routes.mailer !== undefined;
+    return !this.transports.isEmpty;
   }
 
   /**
@@ -84,8 +55,7 @@ export class EmailSender {
    * @internal
    */
   get cancellation(): Outcome | undefined {
-    if (this.hasRelay || this.hasMailer) return undefined;
-    return cancelled(this.routes.isMailerOnly ? 'no_mailer' : 'no_relay');
+    return this.hasRelay ? undefined : cancelled(this.options.hasKinds ? 'no_relay' : 'no_mailer');
   }
 
   /**
@@ -116,9 +86,9 @@ export class EmailSender {
    * - `retry`: any other reply, with its code; time-outs, connection and TLS errors; also a refusal of the login or the
    *   account, which pauses the transport as well
    * - `postponed`: it has to wait for a connection, the rate limit or the end of a pause
-   * - `cancelled`: no relay is configured
+   * - `cancelled`: the application has no transport
    *
-   * @param message the result of `email(…)`, or options for the application's `MailerService`
+   * @param message the result of `email(…)`, or options for nodemailer's `sendMail`
    * @param onProviderId as in `EmailChannel`
    */
   async send(
@@ -127,8 +97,9 @@ export class EmailSender {
     attempt: Attempt,
     onProviderId?: (providerId: string) => Promise<void> | void,
   ): Promise<Outcome> {
-    if (!this.dispatcher) return this.cancellation ?? cancelled('no_relay');
-    let prepared: PreparedEmail | Outcome;
+    if (this.cancellation) return this.cancellation;
+    if (this.transports.lacksSender && !message.from) return retry(noSenderCode);
+    let prepared: PreparedEmail;
     const typos: InvalidEmailError[] = [];
     try {
       prepared = await this.prepareEmail(delivery, message, (error) => typos.push(error));
@@ -136,7 +107,6 @@ export class EmailSender {
       this.reportUnsent(delivery, error);
       return failInvalidEmail(delivery, attempt, error);
     }
-    if ('type' in prepared) return prepared;
     logDroppedAddresses(delivery, typos);
     return this.dispatcher.send(delivery, prepared, attempt, async (providerId) => {
       if (!onProviderId) return;
@@ -156,46 +126,26 @@ export class EmailSender {
    * and is private so that users' mocks of this class don't need it.
    */
   private reportUnsent(delivery: Delivery, error: unknown): void {
-    this.dispatcher?.reportUnsent(delivery, error);
+    this.dispatcher.reportUnsent(delivery, error);
   }
 
-  /** Prepares a message for its transport, or returns a cancellation if the application has no transport for it. */
+  /** Turns a message into nodemailer's options, and lets its transport check them. */
   private async prepareEmail(
     delivery: Delivery,
     message: Email | MailerOptions,
     onDropped: (error: InvalidEmailError) => void,
-  ): Promise<PreparedEmail | Outcome> {
-    const { transport, hasOwnSender, mailer, lacksSender } = this.routes;
+  ): Promise<PreparedEmail> {
+    const { id } = delivery;
     if (!isEmail(message)) {
-      if (lacksSender && !message.from) return cancelled('no_mailer');
       // A queued email carries the time of its call, so that mail clients sort reset links correctly after an outage.
       const date = queuedEmails.has(message) ? delivery.createdAt : undefined;
-      if (mailer) return mailer.prepareEmail(message, delivery.id, onDropped, date);
-      logger.error(
-        `Delivery ${delivery.id} of channel ${delivery.channel} is cancelled (no_mailer): it has options for sendMail, but there is no MailerService. ` +
-          `Import MailerModule, or return email(kind, …). ${plainNodemailerAdvice}. ` +
-          'Then send it with: nest-deliveries retry --status cancelled --error no_mailer',
-      );
-      return cancelled('no_mailer');
-    }
-    if (!transport) {
-      logger.error(
-        `Delivery ${delivery.id} of channel ${delivery.channel} is cancelled (no_relay): it has the result of email(kind, …), which your mailer can't send. ` +
-          'Return { to, subject, text } instead, or give EmailModule the option kinds, and url or transport. ' +
-          'Then send it with: nest-deliveries retry --status cancelled --error no_relay',
-      );
-      return cancelled('no_relay');
+      return this.transports.forOptions!.prepare({ id, mail: message, date, onDropped });
     }
     const composed = await this.render(delivery, dropTypos(message, onDropped));
-    return {
-      to: composed.to,
-      recipients: envelopeRecipients(composed),
-      transport: 'module',
-      messageId: composed.messageId,
-      attachmentBytes: totalAttachmentBytes(composed.attachments),
-      hasOwnSender: hasOwnSender?.(composed) ?? false,
-      send: (context) => transport.send(composed, context),
-    };
+    const prepared = this.transports.forKinds!.prepare({ id, mail: toMailOptions(composed), composed });
+    // The default sender of a kind is the module's, whichever transport sends it.
+    const { from, returnPath } = this.options;
+    return { ...prepared, hasOwnSender: composed.from.address !== from.address || composed.returnPath !== returnPath };
   }
 }
 

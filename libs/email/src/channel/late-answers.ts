@@ -4,7 +4,7 @@ import { type Attempt, type Delivery, failed, type Outcome, postponed, retry } f
 import { DeliveriesLogger } from '../../../options/src';
 import { markUnansweredSql, prolong, QueueSeam } from '../../../queue/src';
 import { BoundedMap, withTimeout } from '../../../utils/src';
-import { finalReplyTimeoutFactor } from '../smtp/relay';
+import { replyTimeoutFactor } from '../smtp/relay-pool';
 import { noAnswerCode, type TransportBreaker } from '../breaker/transport-breaker';
 import { receiptOf } from '../answers/receipts';
 import type { Queue } from '../queue-providers';
@@ -70,7 +70,7 @@ export class LateAnswers {
     this.outcomesByDeliveryId.set(delivery.id, outcomeWhileWaiting);
     void answer.then((outcome) => outcome.type === 'succeeded' && this.outcomesByDeliveryId.set(delivery.id, outcome));
 
-    const usualWaitMs = Math.min(finalReplyTimeoutFactor * timeout, answerTimeout);
+    const usualWaitMs = Math.min(replyTimeoutFactor * timeout, answerTimeout);
     let outcome = await withTimeout(usualWaitMs, answer, { ref: false });
     if (!outcome && usualWaitMs < answerTimeout) {
       const remainingWait = withTimeout(answerTimeout - usualWaitMs, answer, { ref: false });

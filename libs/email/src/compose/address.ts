@@ -124,9 +124,6 @@ export function encodedAddress(address: string): string {
   return `${needsQuotes ? `"${local}"` : local}@${domainOf(address)}`;
 }
 
-/** Whether the address needs a relay with SMTPUTF8 (RFC 6531). Domains can be encoded as ASCII, local parts can't. */
-export const needsSmtpUtf8 = (address: string): boolean => /\P{ASCII}.*@/u.test(address);
-
 /** Returns a form of an address that is the same regardless of case and of the encoding of the domain. */
 export const comparableAddress = (address: string): string =>
   (address.includes('@') ? encodedAddress(address) : address).toLowerCase().normalize('NFC');

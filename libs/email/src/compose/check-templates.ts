@@ -12,7 +12,7 @@ import {
   type TemplateSet,
 } from './templates';
 import { type ParsedPartials, createScope, type TemplateProblem, TemplateChecker } from './template-checker';
-import { EmailTemplateError, plainNodemailerAdvice } from '../errors';
+import { EmailTemplateError } from '../errors';
 
 export type { TemplateProblem } from './template-checker';
 
@@ -187,7 +187,7 @@ export const checkTemplateFolder = (folder: string, kinds: readonly EmailKind[])
 /** Reads the template files of a folder. The folder may be missing if all kinds render themselves. */
 function readTemplatesIfNeeded(folder: string, kinds: readonly EmailKind[]): TemplateFile[] {
   if (kinds.length === 0) {
-    return readTemplates(folder, plainNodemailerAdvice);
+    return readTemplates(folder, 'If the module renders no emails, leave out kinds');
   }
   return kinds.every(({ render }) => render) && !existsSync(folder) ? [] : readTemplates(folder);
 }

@@ -103,8 +103,9 @@ const unsubscribeHeaders = (link: string | undefined): Record<string, string> =>
 /** Encodes a URL as ASCII. Other characters would turn its header into encoded words, which are not a URL. */
 const toAsciiUrl = (link: string): string => (/\P{ASCII}/u.test(link) ? new URL(link).href : link);
 
-/** Restores a `Buffer` that was stored in a payload, as JSON. Returns other values as they are. */
+/** Turns an `ArrayBuffer`, or a `Buffer` that a payload has stored as JSON, into a `Buffer`. Other values pass. */
 export function restoreBuffer(value: unknown): unknown {
+  if (types.isAnyArrayBuffer(value)) return Buffer.from(value);
   const { type, data } = Object(value) as { readonly type?: unknown; readonly data?: unknown };
   return type === 'Buffer' && Array.isArray(data) ? Buffer.from(data) : value;
 }

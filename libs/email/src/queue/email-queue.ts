@@ -19,7 +19,7 @@ import {
 } from '../../../queue/src';
 import { BoundedSet } from '../../../utils/src';
 import { EmailOptionsError, InvalidEmailError } from '../errors';
-import { hasAddressList } from '../providers/mailer-addresses';
+import { hasAddressList } from '../transports/mailer-addresses';
 import type { MailerOptions } from '../transport';
 import { createKeyAdvice, type EmailKeys } from './email-keys';
 import type { EmailStore } from './email-store';

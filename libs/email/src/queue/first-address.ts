@@ -1,6 +1,6 @@
 import { toSingleLine } from '../compose/clean';
 import { InvalidEmailError } from '../errors';
-import { checkAddresses } from '../providers/mailer-addresses';
+import { checkAddresses } from '../transports/mailer-addresses';
 
 /**
  * Returns the first address in the options of `sendMail` that hold addresses, or in a searched text, without its name

@@ -1,6 +1,6 @@
 import { readFileSync, statSync } from 'node:fs';
 import { InvalidEmailError } from '../errors';
-import { missingNodemailerError } from '../providers/mailer-addresses';
+import { missingNodemailerError } from '../smtp/load-nodemailer';
 
 /** An object in the options of `sendMail` that may name a file, such as an attachment. */
 type Part = Readonly<Record<string, unknown>>;

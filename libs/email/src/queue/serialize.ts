@@ -164,6 +164,8 @@ class Encoder {
   private encodeObject(value: object, path: string): Encoded {
     if (types.isDate(value)) return ['date', String(value.getTime())];
     if (types.isUint8Array(value)) return this.encodeBytes(value, path);
+    if (types.isAnyArrayBuffer(value)) return this.encodeBytes(Buffer.from(value), path);
+    if (standsForText(value)) return this.encode(value.toString(), path);
     if (this.ancestors.has(value)) refuse(path, 'contains itself. Pass only the fields that the template needs');
     if (this.ancestors.size >= maxDepth) {
       refuse(
@@ -234,6 +236,19 @@ function byteLengthOf(text: string, path: string, encoding: unknown): number {
   return Buffer.byteLength(text, typeof encoding === 'string' && Buffer.isEncoding(encoding) ? encoding : 'utf8');
 }
 
+/** Whether an object is plain. Jest gives each test file its own `Object.prototype`, so that isn't compared. */
+function isPlain(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
+}
+
+/** Whether an instance is one value that a template shows as text, such as a `Decimal`, a `URL` or an `ObjectId`. */
+function standsForText(value: object): value is { toString(): string } {
+  const { toJSON, toString } = value as { readonly toJSON?: unknown; readonly toString?: unknown };
+  if (isPlain(value) || typeof toJSON !== 'function' || typeof toString !== 'function') return false;
+  return typeof toJSON.call(value) === 'string' && !String(toString.call(value)).startsWith('[object ');
+}
+
 /** Returns an object whose fields are all that it has, and throws for any other. */
 function requirePlain(value: object, path: string): Readonly<Record<string, unknown>> {
   const fields = value as Readonly<Record<string, unknown>>;
@@ -242,9 +257,8 @@ function requirePlain(value: object, path: string): Readonly<Record<string, unkn
     refuse(path, 'is a stream, which cannot be stored. Read it into a Buffer, or pass the path of its file');
   }
   if (types.isPromise(value)) refuse(path, 'is a promise. Await it');
-  // Jest gives each test file its own `Object.prototype`, so a comparison with ours would refuse plain objects.
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== null && Object.getPrototypeOf(prototype) !== null) {
+  if (value instanceof Blob) refuse(path, 'is a Blob, which cannot be stored. Pass await blob.arrayBuffer()');
+  if (!isPlain(value)) {
     const className = (value.constructor as Function | undefined)?.name || 'a class';
     refuse(
       path,

@@ -1,6 +1,6 @@
 import type { BuiltInHandler } from '../../../handlers/src';
 import { addressSubject, type QueueSeam } from '../../../queue/src';
-import type { ApplicationMailer } from '../providers/application-mailer';
+import type { Transport } from '../transport';
 import type { EmailKeys } from './email-keys';
 import type { EmailQueueSettings } from './email-queue';
 import { EmailStore } from './email-store';
@@ -22,7 +22,7 @@ interface QueueOptions {
  */
 export function setUpQueue(
   { encryptionKeys: keys, attachmentLimit, allowAddressLists }: QueueOptions,
-  mailer: ApplicationMailer | undefined,
+  transport: Transport | undefined,
   seam: QueueSeam,
   module: string | undefined,
 ): { readonly settings: EmailQueueSettings; readonly handler: BuiltInHandler } | undefined {
@@ -33,7 +33,7 @@ export function setUpQueue(
       const address = text.includes('@') ? firstAddress(text) : undefined;
       return address === undefined ? [] : keys.digestsOf(address).map(addressSubject);
     },
-    defaultSender: mailer?.defaultSender,
+    defaultSender: transport?.defaultSender,
     readRecipients: (eventId) => store.readRecipients(eventId),
     readAll: () => store.readAll(),
   };
@@ -45,7 +45,7 @@ export function setUpQueue(
       allowsAddressLists: allowAddressLists === true,
       limitsFor: (mail) => ({
         attachmentBytes: attachmentLimit,
-        mayReadFiles: mailer?.mayReadFiles(mail) ?? !mail['disableFileAccess'],
+        mayReadFiles: transport?.mayReadFiles(mail) ?? !mail['disableFileAccess'],
       }),
     },
   };

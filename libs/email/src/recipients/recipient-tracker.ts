@@ -3,18 +3,12 @@ import { Inject, Injectable } from '@nestjs/common';
 import { type Attempt, type Outcome, retry, succeeded } from '../../../deliveries/src';
 import { DeliveriesLogger } from '../../../options/src';
 import { copyDeferredKind, type EmailProgress, type EmailReceipt, QueueSeam } from '../../../queue/src';
-import { minuteMs } from '../../../utils/src';
 import { verdictOf } from '../answers/results';
 import { receiptWith } from '../answers/receipts';
 import type { PreparedEmail, TransportContext, TransportResult } from '../transport';
 import { type AddressKeys, recipientDigests } from './recipient-digests';
 import { optionsToken } from '../tokens';
 
-/**
- * How long a mailer's deferred copies are retried after the last recipient was reached. That outlasts greylisting. A
- * mistyped domain is deferred for ever, and must not keep a sent email pending for a day.
- */
-const copyWindowMs = 10 * minuteMs;
 /** The delay before a failed write of an email's progress is repeated. */
 const storeRetryDelayMs = 250;
 
@@ -63,7 +57,7 @@ export class RecipientTracker {
       if (attempt.number === 1 || attemptsWithEmail.has(attempt)) return undefined;
       const progress = await this.seam.emails.readProgress(attempt).catch(() => undefined);
       if (progress?.copiesSince === undefined) return undefined;
-      const next = outcomeOfCopies(progress, outcome);
+      const next = outcomeOfCopies(outcome);
       if (next.type === 'succeeded') {
         logger.warn(`Delivery ${id}: its deferred copies are given up, because this attempt had no email to send.`);
       }
@@ -131,7 +125,7 @@ class TrackedAttempt {
     // An application's own transport never finishes single recipients, so it gets only the public fields.
     const result = await this.email.send(known.size > 0 ? { ...context, isFinished } : context);
 
-    const { split, keepsCopies } = verdictOf(result);
+    const { split } = verdictOf(result);
     const { finished = [], refusedCopies = [], deferredCopies = [] } = split ?? {};
     this.deferredCopies = deferredCopies;
     logLostCopies(this.id, refusedCopies);
@@ -141,7 +135,7 @@ class TrackedAttempt {
     const hasOnlyCopies = isAccepted || this.hasOnlyCopies;
     const next: EmailProgress = {
       finished: [...known, ...finished.map((address) => progressStore.digestsOf(address)[0]!)],
-      ...(hasOnlyCopies && { copiesSince: Date.now(), ...(keepsCopies && { keepsCopies }) }),
+      ...(hasOnlyCopies && { copiesSince: Date.now(), keepsCopies: true }),
     };
     const isStored = await progressStore.store(next, receiptWith(this.email.messageId, result.providerId));
     if (isStored) this.progress = next;
@@ -158,7 +152,7 @@ class TrackedAttempt {
     }
     const hasDeferredCopies = isAccepted && this.deferredCopies.length > 0;
     const wanted = hasDeferredCopies ? retry(copyDeferredKind) : outcome;
-    const next = this.hasUnstoredCopies ? succeeded() : outcomeOfCopies(this.progress, wanted);
+    const next = this.hasUnstoredCopies ? succeeded() : outcomeOfCopies(wanted);
     const cause = 'kind' in outcome ? outcome.kind : outcome.type;
     if (next.type === 'succeeded') logLostCopies(this.id, isAccepted ? this.deferredCopies : [cause]);
     return next;
@@ -170,11 +164,9 @@ class TrackedAttempt {
 }
 
 /** Returns the outcome of an attempt after which the first recipient has the email. Nothing can fail it then. */
-function outcomeOfCopies({ copiesSince = 0, keepsCopies }: EmailProgress, outcome: Outcome): Outcome {
-  if (keepsCopies || Date.now() - copiesSince < copyWindowMs) {
-    if (outcome.type === 'postponed') return outcome;
-    if (outcome.type === 'retry') return retry(copyDeferredKind);
-  }
+function outcomeOfCopies(outcome: Outcome): Outcome {
+  if (outcome.type === 'postponed') return outcome;
+  if (outcome.type === 'retry') return retry(copyDeferredKind);
   // This success has no receipt, because `emailSent` was recorded with the progress.
   return succeeded();
 }

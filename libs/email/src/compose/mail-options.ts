@@ -1,13 +1,8 @@
 import { isAscii, isUtf8 } from 'node:buffer';
-import { encodedAddress, type Sender } from '../compose/address';
-import type { Message } from '../compose/composer';
-import type { LoadedAttachment } from '../compose/read-extras';
-
-/** Returns the encoded addresses of all recipients, beginning with `to`. */
-export const envelopeRecipients = ({ to, cc = [], bcc = [] }: Message): [string, ...string[]] => [
-  encodedAddress(to),
-  ...[...cc, ...bcc].map(encodedAddress),
-];
+import type { MailerOptions } from '../transport';
+import { encodedAddress, type Sender } from './address';
+import type { Message } from './composer';
+import type { LoadedAttachment } from './read-extras';
 
 /** The media types of nodemailer, once they are loaded. Each `require` would resolve their path again. */
 let mimeTypes: { detectMimeType(name: string): string } | undefined;
@@ -32,17 +27,8 @@ function withCharset(attachment: LoadedAttachment): LoadedAttachment {
   return isMissing ? { ...attachment, type: `${type}; charset=utf-8` } : attachment;
 }
 
-/**
- * Converts a message to options for nodemailer's `sendMail`.
- *
- * @param convertContent converts the bytes of an attachment, for example to a stream
- * @param onlyTo the recipients of the envelope, if the others have the message already
- */
-export function toSendMailOptions<Content>(
-  message: Message,
-  convertContent: (bytes: Buffer) => Content,
-  onlyTo?: readonly string[],
-) {
+/** Converts the message of a kind to nodemailer's options, which is the shape in which every email is sent. */
+export function toMailOptions(message: Message): MailerOptions {
   const { from, to, cc, bcc, replyTo, subject, text, html, messageId, headers, boundary, attachments = [] } = message;
   // Pass objects, because nodemailer would parse text, and could find several recipients in it.
   const mailbox = (address: string): Sender => ({ name: message.names?.[address] ?? '', address });
@@ -51,8 +37,8 @@ export function toSendMailOptions<Content>(
     to: mailbox(to),
     ...(cc && { cc: cc.map(mailbox) }),
     ...(bcc && { bcc: bcc.map(mailbox) }),
-    ...((message.returnPath || onlyTo) && {
-      envelope: { from: message.returnPath ?? from, to: (onlyTo ?? envelopeRecipients(message)).map(mailbox) },
+    ...(message.returnPath && {
+      envelope: { from: message.returnPath, to: [to, ...(cc ?? []), ...(bcc ?? [])].map(encodedAddress).map(mailbox) },
     }),
     ...(replyTo && { replyTo }),
     subject,
@@ -64,7 +50,7 @@ export function toSendMailOptions<Content>(
     attachments: attachments.map(withCharset).map(({ name, type, content, charset, cid }) => ({
       filename: name,
       // nodemailer chooses the transfer encoding by the text of a string.
-      content: charset ? content.toString() : convertContent(content),
+      content: charset ? content.toString() : content,
       ...(type && { contentType: type }),
       ...(cid && { cid }),
     })),

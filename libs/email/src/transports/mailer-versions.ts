@@ -33,7 +33,7 @@ interface MailerPackage {
 let loaded: { readonly mailerPackage: MailerPackage | undefined } | undefined;
 
 /** Returns the exports of `@nestjs-modules/mailer`, if it is installed. */
-export function loadMailerPackage(): MailerPackage | undefined {
+function loadMailerPackage(): MailerPackage | undefined {
   try {
     loaded ??= { mailerPackage: require('@nestjs-modules/mailer') as MailerPackage };
   } catch {
@@ -41,6 +41,9 @@ export function loadMailerPackage(): MailerPackage | undefined {
   }
   return loaded.mailerPackage;
 }
+
+/** Returns the class `MailerService`, if its package is installed. */
+export const mailerServiceClass = (): Function | undefined => loadMailerPackage()?.MailerService;
 
 /**
  * Calls the mailer's `sendMail` so that it sends at most one copy: without its retries, and without its time limit, at

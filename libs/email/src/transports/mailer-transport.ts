@@ -7,26 +7,31 @@ import { readError } from '../answers/read-error';
 import { readReceipt, readSmtpError } from '../answers/read-smtp';
 import { resultOf, verdictOf } from '../answers/results';
 import { errorsInReceipt, errorsOf, withErrors } from '../answers/send-errors';
-import { domainOf, type Sender } from '../compose/address';
-import { InvalidEmailError } from '../errors';
+import type { Sender } from '../compose/address';
 import { openRecipients } from '../recipients/open-recipients';
-import type { MailerOptions, PreparedEmail, TransportResult } from '../transport';
+import type {
+  MailerOptions,
+  OutgoingEmail,
+  PreparedEmail,
+  Transport,
+  TransportContext,
+  TransportResult,
+} from '../transport';
 import { BuiltMessage } from './built-message';
+import { type CheckedEmail, checkEmail, envelopeOf, type EmailRules, senderAsText } from './check-email';
 import { describeMailerError, quoteTemplate } from './describe-mailer-error';
-import {
-  type AddressPolicy,
-  extractAddresses,
-  checkAddresses,
-  findSkippedAddresses,
-  hasOptionalEmailFields,
-} from './mailer-addresses';
 import { streamLargeAttachments } from './large-attachments';
+import { findSkippedAddresses, hasOptionalEmailFields } from './mailer-addresses';
 import { MailerContents } from './mailer-contents';
 import { countTransporters, type MailerSettings, memberOf, settingsOf, transporterFor } from './mailer-members';
 import { MailerRendering, plainTransports, TemplateError } from './mailer-rendering';
-import { loadMailerPackage, outcomeOfSuppression, sendOnce } from './mailer-versions';
-import { findHeader, messageIdOf } from './message-id';
-import type { NodemailerMailer } from './nodemailer-transport';
+import { outcomeOfSuppression, sendOnce } from './mailer-versions';
+import { findHeader } from './message-id';
+
+/** A transporter of nodemailer, or the `MailerService` of `@nestjs-modules/mailer`. */
+export interface NodemailerMailer {
+  sendMail(message: any): Promise<any>;
+}
 
 /** One attempt to send an email, as far as judging its answer needs it. */
 interface Sending {
@@ -38,15 +43,12 @@ interface Sending {
   readonly date: Date | undefined;
 }
 
-/** Returns the class `MailerService`, if its package is installed. */
-export const mailerServiceClass = (): Function | undefined => loadMailerPackage()?.MailerService;
-
 /**
  * Gives a transporter of nodemailer the members of a `MailerService`.
  *
  * @param from the default sender. Without it, the transporter's own applies
  */
-export function asMailerService(transporter: NodemailerMailer, from: Sender | undefined): NodemailerMailer {
+function asMailerService(transporter: NodemailerMailer, from: Sender | undefined): NodemailerMailer {
   const defaults = memberOf(transporter, '_defaults');
   const service = {
     transporter,
@@ -56,12 +58,13 @@ export function asMailerService(transporter: NodemailerMailer, from: Sender | un
   return service;
 }
 
-/** The options of `EmailModule` that apply to the application's mailer. */
-interface MailerPolicy {
-  readonly accountReplies: RegExp | undefined;
-  readonly allowAddressLists: boolean;
-  /** The option `from` with plain nodemailer. Unlike a mailer's default, it also replaces an email's empty `from`. */
+/** The options of `EmailModule` that apply to a mailer. */
+interface MailerPolicy extends Pick<EmailRules, 'allowAddressLists' | 'returnPath'> {
+  readonly accountReplies?: RegExp | undefined;
+  /** The option `from`. Unlike a mailer's default, it also replaces an email's empty `from`. */
   readonly from?: Sender | undefined;
+  /** Set for the option `url` if it uses no TLS. */
+  readonly isUnencrypted?: boolean | undefined;
 }
 
 /** Whether a provider has refused a request as invalid, or its SDK or wrapper has met a value of the wrong type. */
@@ -70,20 +73,28 @@ function isRefusedAsInvalid(result: TransportResult): boolean {
   return errorsOf(result).some((error) => (Object(error) as Partial<Error>).name === 'TypeError' && !readError(error));
 }
 
-/** Sends through the application's `MailerService`, with its templates, defaults, plugins and transports. */
-export class ApplicationMailer {
+/**
+ * Sends through anything that has a `sendMail`: the pool for `url`, a transporter, a wrapper around a provider's SDK,
+ * or a `MailerService` with its templates, defaults, plugins and transports.
+ */
+export class MailerTransport implements Transport {
   private readonly logger = new DeliveriesLogger('Email');
+  private readonly mailer: NodemailerMailer;
   /** The options of the application's `MailerService`, such as its default addresses. */
   private readonly settings: MailerSettings;
   /** Watches each send to tell rendering errors from sending errors, and stops an email that got no body. */
   private readonly rendering: MailerRendering;
 
+  /** @param name `mailer` for the injected `MailerService`, and `module` for the option `url` or `transport` */
   constructor(
-    private readonly mailer: NodemailerMailer,
+    private readonly name: 'module' | 'mailer',
+    mailer: NodemailerMailer,
     private readonly policy: MailerPolicy,
   ) {
-    this.settings = settingsOf(mailer);
-    this.rendering = new MailerRendering(mailer);
+    const isMailerService = name === 'mailer' || memberOf(mailer, 'mailerOptions') !== undefined;
+    this.mailer = isMailerService ? mailer : asMailerService(mailer, policy.from);
+    this.settings = settingsOf(this.mailer);
+    this.rendering = new MailerRendering(this.mailer);
   }
 
   /** How many transports the mailer has now. The application can add some while it runs. */
@@ -93,10 +104,7 @@ export class ApplicationMailer {
 
   /** The mailer's default `from`, as text. Undefined if it isn't set, or if a mock hides it. */
   get defaultSender(): string | undefined {
-    const from: unknown = this.settings.defaults?.from;
-    const { name, address } = Object(from) as Partial<Sender>;
-    if (typeof from === 'string') return from.trim() || undefined;
-    return name && address ? `${name} <${address}>` : address;
+    return senderAsText(this.settings.defaults?.from);
   }
 
   /** Whether nodemailer would read the files that these options name. Its option `disableFileAccess` forbids that. */
@@ -105,103 +113,64 @@ export class ApplicationMailer {
     return ![mail, ofTransporter, this.settings.defaults].some((options) => options?.['disableFileAccess']);
   }
 
-  /**
-   * Checks the addresses and contents of options for `sendMail`, and prepares them for sending. nodemailer keeps other
-   * text from adding headers.
-   *
-   * @param onDropped gets the error of each malformed address that the email can do without
-   * @param date the `Date` of the message, unless it has one
-   * @throws InvalidEmailError
-   */
-  prepareEmail(options: MailerOptions, id: string, onDropped: AddressPolicy['onDropped'], date?: Date): PreparedEmail {
-    const contents = new MailerContents(options);
-    try {
-      contents.check();
-      // A transporter of nodemailer has a transport inside, and a wrapper around an SDK has none.
-      const isSdk = !memberOf(transporterFor(this.mailer, options), 'transporter');
-      return this.prepareChecked(
-        { ...options, ...contents.options },
-        contents,
-        { id, date },
-        {
-          allowsLists: this.policy.allowAddressLists,
-          // A stream can be read only once, so its email couldn't be repeated if the SDK refused such a copy.
-          allowsEmailField: isSdk && !(contents.hasStreams && hasOptionalEmailFields(options)),
-          onDropped,
-        },
-      );
-    } catch (error) {
-      contents.discard();
-      throw error;
-    }
-  }
-
-  /** Checks the addresses in `mail`, adds a `Message-ID` that is the same on every attempt, and picks the transport. */
-  private prepareChecked(
-    mail: Record<string, any>,
-    contents: MailerContents,
-    { id, date }: Pick<Sending, 'id' | 'date'>,
-    policy: AddressPolicy,
-  ): PreparedEmail {
-    const { defaults } = this.settings;
-    const to = this.cleanAddressOption(mail, 'to', policy);
-    const cc = this.cleanAddressOption(mail, 'cc', policy);
-    const bcc = this.cleanAddressOption(mail, 'bcc', policy);
-    const [from] = this.cleanAddressOption(mail, 'from', policy);
-    this.cleanAddressOption(mail, 'replyTo', policy);
-
-    // If there are only copies, as for a list in `bcc`, the first one decides the outcome. But a copy must not hide
-    // that an account has no address.
-    const hasBlankTo = mail['to'] !== undefined && to.length === 0 && [mail['to']].flat().some((entry) => !entry);
-    const envelope: MailerOptions | undefined = { ...defaults, ...mail }['envelope'];
-    const envelopeRecipients = extractAddresses([envelope?.to, envelope?.cc, envelope?.bcc]);
-    const headerRecipients = hasBlankTo ? [] : [...to, ...cc, ...bcc];
-    const addresses = envelopeRecipients.length > 0 ? envelopeRecipients : headerRecipients;
-    const [mainRecipient] = addresses;
-    if (!mainRecipient) throw new InvalidEmailError('to', 'must be an address such as ada@example.com');
-
-    const [defaultSender] = extractAddresses(defaults?.from);
-    const sender = from ?? defaultSender;
-    if (!findHeader(mail['headers'], 'message-id')) mail['messageId'] ??= `<${id}@${domainOf(sender ?? 'localhost')}>`;
+  prepare(email: OutgoingEmail): PreparedEmail {
+    const contents = new MailerContents(email.mail);
+    // A transporter of nodemailer has a transport inside, and a wrapper around an SDK has none.
+    const isSdk = !memberOf(transporterFor(this.mailer, email.mail), 'transporter');
+    // A stream can be read only once, so its email couldn't be repeated if the SDK refused such a copy.
+    const allowsEmailField = isSdk && !(contents.hasStreams && hasOptionalEmailFields(email.mail));
+    const checked = this.check(email, contents, allowsEmailField);
+    const { transporterName } = checked.mail;
     return {
-      to: mainRecipient,
-      recipients: addresses,
-      transport: mail['transporterName'] ? `mailer:${mail['transporterName']}` : 'mailer',
-      messageId: messageIdOf(mail),
-      attachmentBytes: contents.attachmentBytes,
-      hasOwnSender: from !== undefined && from !== defaultSender,
-      discard: () => contents.discard(),
-      send: async (context) => {
-        const recipients = openRecipients(addresses, context);
-        if (recipients.all.length === 0) {
-          contents.discard();
-          return { outcome: succeeded() };
-        }
-        const narrowed = recipients.excluded.length > 0 ? this.narrowEnvelope(mail, recipients.all) : mail;
-        const circumstances = {
-          sender,
-          hasNoDefaultSender: !defaultSender,
-          accountReplies: this.policy.accountReplies,
-        };
-        const result = await this.send(narrowed, contents, { id, recipients, circumstances, date });
-        const canRepeat = !contents.hasStreams && !context.signal.aborted;
-        if (!canRepeat || !isRefusedAsInvalid(result) || !hasOptionalEmailFields(mail)) return result;
-        // Only some SDKs know that form, and a copy must not cost the first recipient the email.
-        this.logger.warn(`Delivery ${id}: the email is tried again without its addresses of the form { email }.`);
-        const strictPolicy = { ...policy, allowsEmailField: false };
-        const repeated = await this.prepareChecked({ ...mail }, contents, { id, date }, strictPolicy).send(context);
-        return repeated.outcome.type === 'succeeded' ? withErrors(repeated, errorsOf(result)) : repeated;
-      },
+      ...checked.summary,
+      transport: this.name === 'mailer' && transporterName ? `mailer:${transporterName}` : this.name,
+      send: (context) => this.sendOrSimplify(email, checked, context),
     };
   }
 
-  /** Checks and cleans one address option in `mail`, and returns its addresses, or those of the mailer's default. */
-  private cleanAddressOption(mail: Record<string, any>, name: string, policy: AddressPolicy): readonly string[] {
-    // A key that is present replaces the mailer's default, even if it is empty.
-    if (!(name in mail)) return extractAddresses(this.settings.defaults?.[name]);
-    const { value, addresses } = checkAddresses(mail[name], name, policy);
-    mail[name] = value;
-    return addresses;
+  private check(email: OutgoingEmail, contents: MailerContents, allowsEmailField: boolean): CheckedEmail {
+    const { allowAddressLists, returnPath } = this.policy;
+    const { defaults } = this.settings;
+    return checkEmail(email, contents, { defaults, allowAddressLists, allowsEmailField, returnPath });
+  }
+
+  /**
+   * Sends an email. If an SDK refuses it and it has copies of the form `{ email }`, it is sent again without them,
+   * because only some SDKs know that form.
+   */
+  private async sendOrSimplify(
+    email: OutgoingEmail,
+    checked: CheckedEmail,
+    context: TransportContext,
+  ): Promise<TransportResult> {
+    const { mail, contents } = checked;
+    const result = await this.sendToOpenRecipients(email, checked, context);
+    const canRepeat = !contents.hasStreams && !context.signal.aborted;
+    if (!canRepeat || !isRefusedAsInvalid(result) || !hasOptionalEmailFields(mail)) return result;
+    this.logger.warn(`Delivery ${email.id}: the email is tried again without its addresses of the form { email }.`);
+    const repeated = await this.sendToOpenRecipients(email, this.check(email, contents, false), context);
+    return repeated.outcome.type === 'succeeded' ? withErrors(repeated, errorsOf(result)) : repeated;
+  }
+
+  /** Sends an email to the recipients that no earlier attempt has finished. */
+  private async sendToOpenRecipients(
+    { id, date }: OutgoingEmail,
+    { mail, contents, summary, sender, hasDefaultSender }: CheckedEmail,
+    context: TransportContext,
+  ): Promise<TransportResult> {
+    const recipients = openRecipients(summary.recipients, context);
+    if (recipients.all.length === 0) {
+      contents.discard();
+      return { outcome: succeeded() };
+    }
+    const narrowed = recipients.excluded.length > 0 ? this.narrowEnvelope(mail, recipients.all) : mail;
+    const circumstances: Circumstances = {
+      sender,
+      hasNoDefaultSender: !hasDefaultSender,
+      accountReplies: this.policy.accountReplies,
+      isUnencrypted: this.policy.isUnencrypted,
+    };
+    return await this.send(narrowed, contents, { id, recipients, circumstances, date });
   }
 
   /** Returns options that go only to these recipients, and keep their headers and their envelope sender. */
@@ -214,10 +183,13 @@ export class ApplicationMailer {
     }: MailerOptions = envelope ?? {
       from: from || this.policy.from || findHeader(headers, 'from')?.value || sender || replyTo,
     };
-    return { ...mail, envelope: { ...others, to: addresses.map((address) => ({ name: '', address })) } };
+    return { ...mail, envelope: { ...others, to: envelopeOf(addresses) } };
   }
 
-  /** Calls the mailer's `sendMail`, and has its receipt or error judged. */
+  /**
+   * Calls the mailer's `sendMail`, and has its receipt or error judged. The attempt's signal isn't passed on, because
+   * aborting a message that the relay already has would cause a second copy.
+   */
   private async send(mail: MailerOptions, contents: MailerContents, sending: Sending): Promise<TransportResult> {
     const { recipients, circumstances } = sending;
     const transporter = transporterFor(this.mailer, mail);

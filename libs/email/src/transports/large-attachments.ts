@@ -1,4 +1,4 @@
-import { isWorthStreaming, streamInChunks } from '../smtp/chunks';
+import { isWorthStreaming, streamInChunks } from './chunks';
 import type { MailerOptions } from '../transport';
 import { plainTransports } from './mailer-rendering';
 

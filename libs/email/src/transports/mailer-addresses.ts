@@ -1,4 +1,3 @@
-import { installAdvice } from '../../../options/src';
 import {
   comparableAddress,
   countAddresses,
@@ -10,7 +9,8 @@ import {
 import { toSingleLine } from '../compose/clean';
 import { readText } from '../compose/email-kind';
 import { readSender } from '../compose/read-extras';
-import { EmailOptionsError, InvalidEmailError } from '../errors';
+import { InvalidEmailError } from '../errors';
+import { missingNodemailerError } from '../smtp/load-nodemailer';
 import type { MailerOptions } from '../transport';
 
 /** A checked option of `sendMail` that holds addresses. */
@@ -30,10 +30,6 @@ interface ParsedAddress extends Partial<Sender> {
 
 /** The length up to which the text of an address option is parsed. */
 const maxParsedLength = 1_016;
-
-/** Returns the error for a part of nodemailer that can't be loaded. */
-export const missingNodemailerError = (cause: unknown): EmailOptionsError =>
-  new EmailOptionsError(`Your mailer's emails need nodemailer. ${installAdvice('nodemailer', cause)}.`, { cause });
 
 /** Loads nodemailer's address parser, which is an optional dependency. */
 function loadAddressParser(): (text: string) => ParsedAddress[] {
