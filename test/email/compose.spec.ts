@@ -267,7 +267,7 @@ describe('options', () => {
       'from.address must be one address',
     ],
     ['a duplicate kind', { ...good, kinds: [receipt, receipt] }, 'kinds has "receipt" twice'],
-    ['no kinds', { from, templates }, 'kinds must be the list of all message kinds'],
+    ['no kinds', { from, templates }, 'templates needs the option kinds'],
     ['another protocol', { ...good, url: 'https://smtp.example' }, 'url must begin with smtp:// or smtps://'],
     [
       'a user without a password',

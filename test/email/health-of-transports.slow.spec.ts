@@ -136,26 +136,3 @@ it("is degraded by a provider's 503 for five minutes, and not by its 429", async
   letTimePass(300_000);
   expect(await health()).toMatchObject({ status: 'up' });
 });
-
-it("lets a later probe of the module's relay end a failed connection, but not a refusal that no probe meets", async () => {
-  let isBusy = false;
-  const onConnect = (_: unknown, done: (error?: Error) => void) =>
-    done(isBusy ? Object.assign(new Error('Not available'), { responseCode: 421 }) : undefined);
-  const relay = fixture.keep(await startRelay({ onRecipient: () => '450 4.3.2 Not available' }, { onConnect }));
-  const { health, send } = await start(
-    [EmailModule.forRoot({ ...withKinds, url: `smtp://127.0.0.1:${relay.port}` })],
-    receiptTo,
-  );
-  expect(await health()).toMatchObject({ status: 'up' });
-
-  isBusy = true;
-  expect(await send()).toMatchObject({ error: '421', status: 'degraded' });
-  isBusy = false;
-  letTimePass(30_000);
-  expect(await health()).toMatchObject({ status: 'up' });
-
-  expect(await send()).toMatchObject({ error: '450', status: 'degraded' });
-  jest.restoreAllMocks();
-  letTimePass(60_000);
-  expect(await health()).toMatchObject({ status: 'degraded' });
-});

@@ -48,8 +48,8 @@ export class EmailHealthIndicator {
 
   /**
    * Returns `up`, or `degraded` if the relay is unreachable, refuses the login or the account, or isn't configured.
-   * Never `down`. Results are cached for 30 s, and concurrent checks share one session. A `transport` or your mailer is
-   * judged by its last message, for up to five minutes. With several transports, `transports` has the state of each one
+   * Never `down`. A transport is judged by its last email, for up to five minutes. If that shows no problem, the check
+   * logs in to the relay in `url`, at most every 30 s. With several transports, `transports` has the state of each one
    * that this process has used. Terminus 11 has no `degraded`, so its response says `up`, with the same details.
    */
   check<Key extends string = 'email', Degraded extends 'up' | 'degraded' | 'down' = 'degraded'>(
@@ -82,18 +82,14 @@ export class EmailHealthIndicator {
   private async transportStates(): Promise<Record<string, string>> {
     const problems = new Map<string, TransportProblem | undefined>();
     for (const [name, { refusal, outage }] of this.watch?.all ?? []) problems.set(name, refusal ?? outage);
-    if (this.verifyRelay) problems.set('module', await this.problemOfRelay(this.verifyRelay));
+    // A login that works doesn't show that a problem of an email is over.
+    if (this.verifyRelay && !problems.get('module')) problems.set('module', await this.verifyCached(this.verifyRelay));
     return Object.fromEntries([...problems].map(([name, problem]) => [name, describeState(problem)]));
   }
 
-  /** Verifies the relay, unless an email has met a problem that a login doesn't show, or met it more recently. */
-  private async problemOfRelay(verifyRelay: VerifyRelay): Promise<TransportProblem | undefined> {
-    const { refusal, outage } = this.watch?.all.get('module') ?? {};
-    if (refusal || outage?.stage === 'message') return refusal ?? outage;
+  private async verifyCached(verifyRelay: VerifyRelay): Promise<TransportProblem | undefined> {
     const last = this.lastVerification;
     const isCached = last !== undefined && performance.now() - last.at < verificationCacheMs;
-    const { at, problem } = isCached ? last : await this.verify(verifyRelay);
-    const isOutdated = describeState(problem) === 'up' && outage !== undefined && outage.at > at;
-    return isOutdated ? outage : problem;
+    return (isCached ? last : await this.verify(verifyRelay)).problem;
   }
 }

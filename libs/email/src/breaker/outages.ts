@@ -17,14 +17,10 @@ const outageTtlMs = 5 * minuteMs;
  */
 const throttleGraceMs = { first: 5 * secondMs, repeated: minuteMs };
 
-/** Where a transport has failed: up to the login, which can be verified without an email, or only with a message. */
-type OutageStage = 'session' | 'message';
-
 /** The latest sign that a transport can't be used. */
 export interface Outage {
   /** The stored error, such as `ECONNREFUSED` or `421`. */
   readonly reason: string;
-  readonly stage: OutageStage;
   /** When it happened, by `performance.now()`. */
   readonly at: number;
 }
@@ -68,7 +64,7 @@ export class OutageWatch {
     } catch (error) {
       const reason = kindOfThrown(error);
       if (isConnectionError(reason)) {
-        this.latest = { reason, stage: 'session', at: performance.now(), reportedFrom: 0 };
+        this.latest = { reason, at: performance.now(), reportedFrom: 0 };
         this.reportFault(email, reason);
       }
       throw error;
@@ -77,7 +73,7 @@ export class OutageWatch {
 
   /** Outcomes that the transport had no part in, such as the error of a template, change nothing. */
   private observeVerdict(email: EmailAttempt, verdict: Verdict): void {
-    const { outcome, concerns, stage } = verdict;
+    const { outcome, concerns } = verdict;
     const domain = domainOf(email.to).toLowerCase();
     if (outcome.type === 'succeeded') this.noteAccepted(domain);
     if (outcome.type !== 'retry' && outcome.type !== 'failed') return;
@@ -87,8 +83,7 @@ export class OutageWatch {
     if (concerns === 'connection') {
       const at = performance.now();
       const reportedFrom = this.countsFrom(verdict, kind, domain);
-      const outageStage = stage === 'sender' || stage === 'recipient' || stage === 'message' ? 'message' : 'session';
-      this.latest = { reason: kind, stage: outageStage, at, reportedFrom, domain };
+      this.latest = { reason: kind, at, reportedFrom, domain };
       if (at >= reportedFrom) this.reportFault(email, kind);
     } else if (statusInCode(kind) !== undefined) {
       this.latest = undefined;

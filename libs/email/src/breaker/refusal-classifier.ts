@@ -52,8 +52,8 @@ interface RefusalStreak {
 /**
  * Tells refusals of the account from those of a recipient by what happens to other emails in this process.
  *
- * An email whose refusal has repeated is held: it is postponed instead of failed. After another email has succeeded, it
- * gets one more attempt, since the account may have been repaired. If that is refused too, it fails.
+ * An email whose refusal has repeated is a suspect: it is postponed instead of failed. After another email has
+ * succeeded, it gets one more attempt, since the account may have been repaired. If that is refused too, it fails.
  */
 export class RefusalClassifier {
   /** When the last successful send began, by `performance.now()`. */
@@ -67,10 +67,10 @@ export class RefusalClassifier {
   /** The recipients' domains for which the transport has accepted an email. */
   private readonly acceptedDomains = new BoundedSet<string>(maxRememberedEntries);
   /** The deliveries that are postponed instead of failed, because their refusal may concern the account. */
-  private readonly heldIds = new BoundedSet<string>(maxRememberedEntries);
+  private readonly suspectIds = new BoundedSet<string>(maxRememberedEntries);
   /** The refused deliveries that get one more attempt, because another email has succeeded since. */
   private readonly lastAttemptIds = new BoundedSet<string>(maxRememberedEntries);
-  /** The deliveries that were held until the account was repaired. */
+  /** The deliveries that were suspects until the account was repaired. */
   private readonly releasedIds = new BoundedSet<string>(maxRememberedEntries);
   /** Emits `end` after each send, to wake the refused emails that wait for other results. */
   private readonly sendEvents = new EventEmitter().setMaxListeners(0);
@@ -79,19 +79,19 @@ export class RefusalClassifier {
   /** How many emails have succeeded that were refused before. Each shows that the account was repaired. */
   private repairCount = 0;
   private sendsInFlight = 0;
-  /** When the next held email may be sent, by `performance.now()`. */
+  /** When the next suspect may be sent, by `performance.now()`. */
   private nextTrialAt = 0;
 
   constructor(private readonly probeIntervalMs: number) {}
 
-  /** How long to postpone a held email, in ms. It is longer than a pause, so that other emails go first. */
-  get holdDelayMs(): number {
-    return Math.max(1.5 * this.probeIntervalMs, 10 * this.heldIds.size);
+  /** How long to postpone a suspect, in ms. It is longer than a pause, so that other emails go first. */
+  get suspectDelayMs(): number {
+    return Math.max(1.5 * this.probeIntervalMs, 10 * this.suspectIds.size);
   }
 
-  /** Whether this email must wait. Only one held email is sent per probe interval. */
+  /** Whether this email must wait. Only one suspect is sent per probe interval. */
   mustWait(id: string): boolean {
-    if (!this.heldIds.has(id)) return false;
+    if (!this.suspectIds.has(id)) return false;
     if (performance.now() < this.nextTrialAt) return true;
     this.nextTrialAt = performance.now() + this.probeIntervalMs;
     return false;
@@ -102,7 +102,7 @@ export class RefusalClassifier {
     // A refusal may be older than a success that is reported before it, so the state at the start counts.
     const successesAtStart = this.successCount;
     const repairsAtStart = this.repairCount;
-    const isDuringPause = this.heldIds.size > 0;
+    const isDuringPause = this.suspectIds.size > 0;
     const isLastAttempt = this.lastAttemptIds.has(email.id);
 
     const result = await this.sendAndRecord(email.id, send);
@@ -134,7 +134,7 @@ export class RefusalClassifier {
       if (this.repairCount === repairsAtStart) this.lastAttemptIds.add(email.id);
       return { result, verdict: 'again' };
     }
-    this.heldIds.add(email.id);
+    this.suspectIds.add(email.id);
     return { result, verdict: streak.isConfirmed || suspicion.isCorroborated ? 'account' : 'suspected' };
   }
 
@@ -170,21 +170,21 @@ export class RefusalClassifier {
     }
   }
 
-  /** Ends all streaks after an accepted email, and lets the held emails be sent again. */
+  /** Ends all streaks after an accepted email, and lets the suspects be sent again. */
   private recordSuccess(id: string, startedAt: number): void {
     this.successCount += 1;
     this.lastSuccessAt = startedAt;
     const wasReleased = this.releasedIds.delete(id);
-    const wasRefusedBefore = wasReleased || this.heldIds.has(id) || this.lastAttemptIds.has(id);
+    const wasRefusedBefore = wasReleased || this.suspectIds.has(id) || this.lastAttemptIds.has(id);
     if (wasRefusedBefore) {
       // The account was the cause, so the other refusals say nothing about their recipients.
       this.repairCount += 1;
-      for (const refusedId of [...this.heldIds, ...this.lastAttemptIds]) this.releasedIds.add(refusedId);
+      for (const refusedId of [...this.suspectIds, ...this.lastAttemptIds]) this.releasedIds.add(refusedId);
       this.lastAttemptIds.clear();
     } else {
-      for (const heldId of this.heldIds) this.lastAttemptIds.add(heldId);
+      for (const suspectId of this.suspectIds) this.lastAttemptIds.add(suspectId);
     }
-    this.heldIds.clear();
+    this.suspectIds.clear();
     this.streaksBySignature.clear();
     this.excludedFromRetry.clear();
   }

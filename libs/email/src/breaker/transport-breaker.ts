@@ -162,11 +162,11 @@ export class TransportBreaker {
   }
 
   /**
-   * Sends an email through the circuit breaker, and returns its outcome. The email is postponed if it is held, or if
-   * another one is on trial. A refusal pauses the transport before the outcome is returned.
+   * Sends an email through the circuit breaker, and returns its outcome. The email is postponed if it is a suspect, or
+   * if another one is on trial. A refusal pauses the transport before the outcome is returned.
    */
   async sendGuarded(email: EmailAttempt, send: () => Promise<TransportResult>): Promise<Outcome> {
-    if (this.classifier.mustWait(email.id)) return postponed(this.classifier.holdDelayMs);
+    if (this.classifier.mustWait(email.id)) return postponed(this.classifier.suspectDelayMs);
     if (!this.explicitTrouble) return this.handleResult(await this.sendAndClassify(email, send));
     if (this.refusedTrials.givesWay(email.id)) return this.postponeForPause();
     if (this.trialInFlight) {
@@ -254,7 +254,7 @@ export class TransportBreaker {
     };
     const refusal: TransportProblem = { refused: 'account', reason };
     await this.suspicion.pause(knownTrouble ?? { ...this.createTrouble(refusal, retryEarlyFailures), obstacle });
-    if (knownTrouble) return postponed(this.classifier.holdDelayMs);
+    if (knownTrouble) return postponed(this.classifier.suspectDelayMs);
     await withTimeout(1_000, retryEarlyFailures());
     return retry(reason);
   }
@@ -270,7 +270,7 @@ export class TransportBreaker {
       await this.pause.pause(knownTrouble ?? this.createTrouble(refusal, retryEarlyFailures), pauseMs);
       await this.suspicion.resume();
     }
-    if (knownTrouble) return this.pause.written.then(() => postponed(this.classifier.holdDelayMs));
+    if (knownTrouble) return this.pause.written.then(() => postponed(this.classifier.suspectDelayMs));
     await withTimeout(1_000, retryEarlyFailures());
     return retry(reason);
   }

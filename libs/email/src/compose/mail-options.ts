@@ -21,7 +21,7 @@ function detectMediaType(name: string): string {
  * Adds `charset=utf-8` to the type of a text attachment. nodemailer does that only for `text/plain`, and without it,
  * mail programs guess.
  */
-function withCharset(attachment: LoadedAttachment): LoadedAttachment {
+export function withCharset(attachment: LoadedAttachment): LoadedAttachment {
   const { name, content, type = detectMediaType(name) } = attachment;
   const isMissing = /^text\/(?!.*charset=)/i.test(type) && !isAscii(content) && isUtf8(content);
   return isMissing ? { ...attachment, type: `${type}; charset=utf-8` } : attachment;

@@ -1,5 +1,6 @@
 import { comparableAddress, type Sender } from '../compose/address';
 import type { Message } from '../compose/composer';
+import { withCharset } from '../compose/mail-options';
 import type { LoadedAttachment } from '../compose/read-extras';
 import { InvalidEmailError } from '../errors';
 import { loadNodemailer } from '../smtp/load-nodemailer';
@@ -73,12 +74,8 @@ export async function toMessage(mail: MailerOptions, id: string): Promise<Messag
   const named = visible.filter(({ name }) => name);
   const [replyTo] = mailboxesOf('replyTo');
   const attachments = normalized.attachments?.map(
-    ({ filename, contentType, content = '', encoding, cid }): LoadedAttachment => ({
-      name: filename,
-      type: contentType,
-      content: Buffer.from(content, encoding),
-      ...(cid && { cid }),
-    }),
+    ({ filename, contentType, content = '', encoding, cid }): LoadedAttachment =>
+      withCharset({ name: filename, type: contentType, content: Buffer.from(content, encoding), ...(cid && { cid }) }),
   );
   return {
     from,

@@ -50,6 +50,6 @@ export interface EmailProgress {
   readonly finished: readonly string[];
   /** Set once the first recipient has the email: when a recipient was last finished, in ms since 1970. */
   readonly copiesSince?: number;
-  /** Set if the copies are retried until `maxAge`, and not only for a few minutes. */
+  /** Always set with `copiesSince`, because a worker of 1.9.0 gives the copies up after ten minutes without it. */
   readonly keepsCopies?: true;
 }
