@@ -22,7 +22,7 @@ it("sends no baggage that a tracing tool has added, but keeps the trace, the bod
   } finally {
     unsubscribe('undici:request:create', instrument);
     http.close();
-    await receiver.close();
+    receiver.close();
   }
   expect(receiver.arrivals.map(({ headers }) => headers['baggage'])).toEqual([undefined, 'own=1', undefined]);
   for (const arrival of receiver.arrivals) {
