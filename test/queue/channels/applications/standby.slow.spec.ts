@@ -6,6 +6,7 @@ import { Letters } from '../../../support/channels/letters';
 import { compileDeliveriesApp } from '../../../support/deliveries-app';
 import { handlerOf, orderPaid, orders } from '../../../support/handlers/handlers';
 import { emailHandlerOf, report } from '../../../support/handlers/named-applications';
+import { until } from '../../../support/until';
 import { useEnvironments } from './support';
 
 const fixture = useEnvironments();
@@ -84,6 +85,34 @@ describe('a process outside production, beside a live production process,', () =
     expect(await script.module.get(DeliveryWorkers).sendDue()).toBeUndefined();
     await script.module.get(DeliveryCleaner).runOnce();
     expect(await fixture.rows()).toMatchObject([{ status: 'succeeded' }, { status: 'pending', attempts: 0 }]);
+  });
+
+  it('applies the option paused only when it takes over, as on a fresh snapshot', async () => {
+    const yearly = handlerOf(scheduled('0 0 1 1 *', { timeZone: 'UTC' }), { name: 'yearly' });
+    const pauses = () => fixture.database.query('SELECT FROM deliveries.delivery_pauses');
+    const production = await deploy([handlerOn('production'), yearly]);
+    const script = await deploy([handlerOn('laptop'), yearly], { ...laptop, paused: true });
+    await script.module.get(DeliveryDrainer).drain();
+    await script.module.get(DeliveryWorkers).sendDue();
+    expect(await pauses()).toEqual([]);
+
+    await production.close();
+    await script.recorder.emit(orders(1)[0]!);
+    await report(script);
+    await until('it has paused', async () => (await pauses()).length > 0);
+    await script.module.get(DeliveryDrainer).drain();
+    expect(ran).toEqual([]);
+  });
+
+  it('stands by from its start, and takes over when production has stopped', async () => {
+    const production = await deploy([handlerOn('production'), Letters]);
+    const script = await deploy([handlerOn('laptop'), Letters], laptop);
+    await production.close();
+    await script.recorder.emit(orders(1)[0]!);
+    await script.recorder.emit(lettersWritten(['a']));
+    await report(script);
+    await fixture.reach(2);
+    expect(runs()).toEqual(['crm on laptop']);
   });
 
   it('can neither start nor reset the tables with the testing kit', async () => {

@@ -97,6 +97,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     handlers.standby.onTakeOver = () => {
       this.wake();
       inOwnContext(() => ticker.resume());
+      if (this.started && this.channelsToStart.size > 0) inOwnContext(() => void this.startChannels());
     };
     observer.subscribe(ticker.skipped);
     observer.onFlush(() => ticker.skipped.clear());
@@ -126,7 +127,10 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
   /** Starts the workers of the channels in {@link channelsToStart}, after the check for a copied database. */
   private async startChannels(): Promise<void> {
     const { copyCheck } = this.parts.claimer;
-    const willSend = !this.areWorkersOff && [...this.channelsToStart].some(({ workers }) => workers > 0);
+    const withWorkers = [...this.channelsToStart].filter(({ workers }) => workers > 0);
+    // The check applies the option `paused` to every process, so it waits while production does all of the work.
+    if (withWorkers.length > 0 && this.withoutStandby(withWorkers).length === 0) return;
+    const willSend = !this.areWorkersOff && withWorkers.length > 0;
     if (willSend && !copyCheck.isDone) {
       try {
         await copyCheck.run();
@@ -142,6 +146,11 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     }
     this.channelsToStart.clear();
     await this.ticker.start(this.workers.channels);
+  }
+
+  /** Returns the channels that this process doesn't leave to production. */
+  private withoutStandby(channels: readonly Channel[]): Channel[] {
+    return channels.filter(({ name }) => !this.parts.handlers.standby.leavesChannel(name));
   }
 
   /** Creates the workers of a channel, starts its polls, and claims for the first time. */
@@ -300,7 +309,7 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
    */
   recordTicks(channels: readonly Channel[] = this.channels.all()): Promise<number> {
     return inOwnContext(async () => {
-      const names = channels.map(({ name }) => name);
+      const names = this.withoutStandby(channels).map(({ name }) => name);
       if (!this.ticker.serves(names)) return Infinity;
       await this.parts.claimer.copyCheck.run();
       return await this.ticker.recordDue(names);
@@ -316,9 +325,9 @@ export class DeliveryWorkers implements OnApplicationBootstrap, BeforeApplicatio
     channels: readonly Channel[],
     limits: DrainLimits,
   ): Promise<{ tally: AttemptTally; isComplete: boolean }> {
-    if (!this.areWorkersOff && !this.stopping) await this.parts.claimer.copyCheck.run();
+    const ownChannels = this.withoutStandby(channels);
+    if (!this.areWorkersOff && !this.stopping && ownChannels.length > 0) await this.parts.claimer.copyCheck.run();
     if (!this.stopping && !limits.signal.aborted) await this.recordTicks(channels);
-    const ownChannels = channels.filter(({ name }) => !this.parts.handlers.standby.leavesChannel(name));
     const drain = new Drain(ownChannels, this.parts, this.preparer, this.unfinishedDrainTurns);
     if (this.stopping) return { tally: drain.tally, isComplete: false };
     this.drains.add(drain);
