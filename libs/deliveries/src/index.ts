@@ -206,6 +206,4 @@ export {
   UnknownChannelError,
 } from '../../queue/src';
 
-export { WakeUps } from '../../queue/src';
-
 keepNames(module.exports as object);

@@ -2,7 +2,7 @@ import { keepNames } from '../../options/src';
 
 // Set up
 export { EmailModule, type EmailAsyncOptions } from './email.module';
-export { emailOptionDefaults, type EmailOptions } from './email.options';
+export type { EmailOptions } from './email.options';
 export type { Sender } from './compose/address';
 export type { OAuth2Login } from './smtp/oauth2';
 

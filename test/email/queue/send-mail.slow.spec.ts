@@ -10,13 +10,13 @@ import {
   email,
   emailAddress,
   EmailModule,
-  emailOptionDefaults,
   EmailOptionsError,
   EmailQueue,
   InvalidEmailError,
   nodemailerTransport,
 } from 'nest-deliveries/email';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
+import { emailOptionDefaults } from '../../../libs/email/src/email.options';
 import { type ApplicationName, applications, Credits } from '../../support/clients/applications';
 import { rarePolls, startApp, testPace } from '../../support/deliveries-app';
 import { longOnly } from '../../support/long-run';

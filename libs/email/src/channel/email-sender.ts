@@ -44,7 +44,11 @@ export class EmailSender {
     private readonly options: Pick<ResolvedEmailOptions, 'from' | 'returnPath' | 'hasKinds'>,
   ) {}
 
-  /** False if the application has no `url`, `transport` or `MailerModule`. Every email is then cancelled. */
+  /**
+   * False if the application has no `url`, `transport` or `MailerModule`. Every email is then cancelled.
+   *
+   * @internal
+   */
   get hasRelay(): boolean {
     return !this.transports.isEmpty;
   }
@@ -62,6 +66,7 @@ export class EmailSender {
    * Returns the message as it would be sent.
    *
    * @throws InvalidEmailError, also for a kind that renders asynchronously
+   * @internal
    */
   compose(delivery: Pick<Delivery, 'id'>, message: Email): Message {
     return this.composer.compose(message, delivery);

@@ -51,7 +51,7 @@ const endedDeliveriesSql = (schema: string): string =>
 
 /**
  * Records an event for each cause, with an incoming delivery for each reaction. It returns whether the role may read
- * subjects, which roles from the guide of 1.0.0 can't.
+ * subjects.
  */
 export const recordReactionsSql = (schema: string): string => `
 WITH cause AS MATERIALIZED (
