@@ -55,7 +55,7 @@ describe('templates as editors save them', () => {
     ['UTF-16 without a byte order mark', (text) => Buffer.from(text.replaceAll('Grüße', 'Hello'), 'utf16le')],
   ])('in %s are refused at the start', (_encoding, save) => {
     const folder = saved(save);
-    expect(() => compose(folder)).toThrow(/hello\.html\.hbs:1: is not UTF-8 text: save it as UTF-8/);
+    expect(() => compose(folder)).toThrow(/hello\.html\.hbs:1: is not UTF-8, or has a NUL character: save it as UTF-8/);
     expect(checkTemplateFolder(folder, [hello])).toHaveLength(2);
   });
 

@@ -43,7 +43,7 @@ describe.each<[string, (text: string) => Buffer]>([
 ])('a file in %s', (_, encode) => {
   it.each(Object.keys(project))('is refused by its name if it is %s', (path) => {
     const files = { ...project, [path]: encode(project[path]!) };
-    expect(() => run(add({}), files)).toThrow(`${path} is not UTF-8 text. Save it as UTF-8`);
+    expect(() => run(add({}), files)).toThrow(`${path} is not UTF-8, or has a NUL character. Save it as UTF-8`);
   });
 
   it('is no obstacle if the command neither needs nor edits it', () => {

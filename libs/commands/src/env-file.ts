@@ -49,7 +49,9 @@ const cutOffUrlPattern = /^\s*(?:export\s+)?DATABASE_URL\s*=\s*[^\s"'`#]+#\S*@/m
 function readEnvFile(path: string): Map<string, string> {
   const bytes = readFileSync(path);
   // English text in UTF-16 without a byte order mark is valid UTF-8, with a NUL beside each letter.
-  if (!isUtf8(bytes) || bytes.includes(0)) throw new Error(`${path} is not UTF-8 text. Save it as UTF-8.`);
+  if (!isUtf8(bytes) || bytes.includes(0)) {
+    throw new Error(`${path} is not UTF-8, or has a NUL character. Save it as UTF-8.`);
+  }
   const text = new TextDecoder().decode(bytes);
   // The start of the password would be taken for a host or a port, and appear in an error.
   if (cutOffUrlPattern.test(text)) {

@@ -53,7 +53,7 @@ export function readText(tree: Tree, path: string): string {
   const bytes = (tree.exists(path) && tree.read(path)) || Buffer.alloc(0);
   // English text in UTF-16 without a byte order mark is valid UTF-8, with a NUL beside each letter.
   if (isUtf8(bytes) && !bytes.includes(0)) return new TextDecoder().decode(bytes);
-  throw new Error(`${path} is not UTF-8 text. Save it as UTF-8, and run the command again.`);
+  throw new Error(`${path} is not UTF-8, or has a NUL character. Save it as UTF-8, and run the command again.`);
 }
 
 /** Reads the application's package.json. A missing file counts as empty. */

@@ -60,7 +60,7 @@ function readTemplateFolder(folder: string, role: TemplateFile['role']): Templat
 }
 
 /** The content of a template file in another encoding than UTF-8. */
-const notUtf8 = { source: '', unreadable: 'is not UTF-8 text: save it as UTF-8' };
+const notUtf8 = { source: '', unreadable: 'is not UTF-8, or has a NUL character: save it as UTF-8' };
 
 /** Decodes a template file, and normalizes its line endings. */
 function decodeTemplate(bytes: Buffer): Pick<TemplateFile, 'source' | 'unreadable'> {
