@@ -38,6 +38,18 @@ async function recordBacklog(provider: unknown, count: number) {
   return app;
 }
 
+it('the attempt of a call is the lowest among its deliveries, without their early attempts', async () => {
+  const numbers: number[] = [];
+  const { provider, calls } = withBatchRetries({ batchSize: 10 }, (_, { attempt }) => void numbers.push(attempt));
+  await record(sharedWeb(), ...views(3));
+  await database.query(`UPDATE deliveries.deliveries SET attempts = 12, early_attempts = (payload->>'n')::int`);
+
+  await fixture.start([provider]);
+  await fixture.ended();
+
+  expect({ calls, numbers }).toEqual({ calls: [[0], [1, 2]], numbers: [13, 11] });
+});
+
 describe('after one failed call', () => {
   it('500 deliveries need nine calls, and a newer event waits only for those', async () => {
     const { provider, calls } = withBatchRetries({ batchSize: 500, retry: ['1h'] }, () =>

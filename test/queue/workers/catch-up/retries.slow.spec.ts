@@ -1,5 +1,12 @@
 import { Logger } from '@nestjs/common';
-import { deliveryEvent, type DeliveryHandlerOptions, failed, postponed, retry } from 'nest-deliveries';
+import {
+  type AroundHandler,
+  deliveryEvent,
+  type DeliveryHandlerOptions,
+  failed,
+  postponed,
+  retry,
+} from 'nest-deliveries';
 import { WebhookConfig, WebhookDestination } from 'nest-deliveries/webhooks';
 import { QueueState } from '../../../../libs/operations/src/judging/situation/queue-state';
 import { handlerOf } from '../../../support/handlers/handlers';
@@ -111,6 +118,61 @@ it.each([{}, { orderingKey: 'key' }])('only the lane of a channel that is back c
 
   expect(await fixture.rows(`status = 'pending'`)).toMatchObject(Array(3).fill({ lane: 'down', attempts: 1 }));
   expect(await waiting()).toBe(3);
+});
+
+describe('the number of an attempt', () => {
+  /** Lets three deliveries wait after this many attempts, and returns when the early attempts have failed too. */
+  async function catchUp(attempts: number, succeedOnce: () => Promise<unknown>): Promise<void> {
+    await awaitWaiting(3);
+    await awaitFailing(database, 1);
+    await database.query('UPDATE deliveries.deliveries SET attempts = $1', [attempts]);
+    await database.query('UPDATE deliveries.delivery_attempts SET number = $1', [attempts]);
+    await passMinutes(database, 2);
+    await succeedOnce();
+    await awaitAttempts(attempts + 1);
+  }
+  const awaitAttempts = (number: number) =>
+    until(`attempt ${number} has ended`, async () => {
+      const rows = await database.query('SELECT FROM deliveries.delivery_attempts WHERE number = $1', [number]);
+      return rows.length === 3;
+    });
+
+  it.each([
+    [12, 12, 13],
+    [1, 2, 2],
+  ])('after %i attempts, is %i for an early one and %i for the next', async (attempts, early, next) => {
+    const numbers: number[] = [];
+    const inAround: number[] = [];
+    const handler = handlerOf(job, { name: 'crm' }, (number, { attempt }) => {
+      if (number === -1) return undefined;
+      numbers.push(attempt);
+      return attempt >= 13 ? failed('gave_up') : retry(503);
+    });
+    const around: AroundHandler = ({ payload, attempt }, run) => (payload !== -1 && inAround.push(attempt), run());
+    const app = await fixture.start([handler], { retry: backoff, pollInterval: 200, handlers: { around } });
+    fixBackoff();
+    await emit(app, range(3));
+
+    await catchUp(attempts, () => emit(app, [-1]));
+    expect(await fixture.rows(`status = 'failed'`)).toEqual([]);
+    await passMinutes(database, 20);
+    await awaitAttempts(attempts + 2);
+
+    expect(numbers).toEqual([1, early, next].flatMap((number) => [number, number, number]));
+    expect(inAround).toEqual(numbers);
+  });
+
+  it('leaves out early attempts for a channel too', async () => {
+    const fax = scriptedChannel({ name: 'fax', maxAge: '1d', retry: backoff });
+    const app = await fixture.start([fax.type]);
+    fixBackoff();
+    fax.on('call', (_, { number }) => (number >= 13 ? failed('gave_up') : retry(503)));
+    for (const _ of range(3)) await enqueue(app, fax, [{ script: 'call' }], { lane: 'office' });
+
+    await catchUp(12, () => enqueue(app, fax, [{}], { lane: 'office' }));
+
+    expect(await fixture.rows(`status = 'pending'`)).toHaveLength(3);
+  });
 });
 
 it('a postponement, a delay and a retry from before the outage keep their times [SEND-13]', async () => {

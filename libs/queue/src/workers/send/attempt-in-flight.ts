@@ -57,7 +57,7 @@ export class AttemptInFlight implements Attempt {
   ) {
     const { first, lease } = call;
     this.isHeld = () => lease.isValid();
-    this.number = first.attempt;
+    this.number = numberOfAttempt(call);
     this.manual = isManual(first);
     this.#call = call;
     this.endsAt = performance.now() + timeoutMs;
@@ -142,6 +142,16 @@ export class AttemptInFlight implements Attempt {
     if (this.hasEnded || this.abortKind !== undefined) return;
     this.timer = setTimeout(this.onAbort, this.remaining(), timeoutKind);
   }
+}
+
+/**
+ * Returns the number of a call's attempt for the application's code, which may give up at a certain one. So it leaves
+ * out the early attempts of catch-ups, and is the lowest in a batch. Only a first attempt has 1.
+ */
+function numberOfAttempt(call: Call): number {
+  if (call.first.attempt === 1) return 1;
+  const regularCounts = call.claims.map(({ attempt, earlyAttempts }) => attempt - earlyAttempts);
+  return Math.max(2, Math.min(...regularCounts));
 }
 
 /** Starts the timeout timers of the attempts that began in the last turn of the event loop. */
