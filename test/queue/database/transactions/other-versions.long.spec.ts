@@ -18,6 +18,7 @@ it('loads the other versions', () => {
 
 describe.each([
   './all-or-nothing.slow',
+  './atomic/data-source.slow',
   './emit.slow',
   './held-back.slow',
   './isolation-and-role.slow',

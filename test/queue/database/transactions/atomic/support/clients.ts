@@ -24,6 +24,7 @@ export interface Setup {
   /** With a transaction package: what its services write through, without getting a `tx`. */
   readonly current?: (app: INestApplicationContext) => unknown;
   readonly requiresNew?: (app: INestApplicationContext, work: () => Promise<void>) => Promise<void>;
+  readonly notSupported?: (app: INestApplicationContext, work: () => Promise<void>) => Promise<void>;
   /** Runs `work` like a method with `@Transactional()`. */
   readonly transactional?: (app: INestApplicationContext, work: () => Promise<unknown>) => Promise<unknown>;
   /** The client that the option `transaction` uses. */
@@ -73,6 +74,7 @@ function withHost(setup: Setup, adapter: any, client?: unknown): Setup {
     imports: [...(setup.imports ?? []), provided, cls],
     current: (app) => app.get(TransactionHost).tx,
     requiresNew: (app, work) => app.get(TransactionHost).withTransaction(Propagation.RequiresNew, work),
+    notSupported: (app, work) => app.get(TransactionHost).withTransaction(Propagation.NotSupported, work),
     transactional: (app, work) => app.get(TransactionHost).withTransaction(work),
   };
 }
@@ -102,6 +104,7 @@ const packages = {
       current: (app) =>
         ('manager' in Repository.prototype ? app.get(DataSource) : app.get(DataSource).getRepository(Account)).manager,
       requiresNew: async (_, work) => library.runInTransaction(work, { propagation: library.Propagation.REQUIRES_NEW }),
+      notSupported: async (_, work) => library.runInTransaction(work, { propagation: library.Propagation.NOT_SUPPORTED }),
       transactional: async (_, work) => library.runInTransaction(work),
     };
   },
