@@ -1,4 +1,4 @@
-import { cachesResult, endsClientTransaction, runsClientTransaction } from '../clients/frames';
+import { cachesResult, endsClientTransaction, nameOfFrame, runsClientTransaction } from '../clients/frames';
 import { getAsyncValue, withAsyncValue } from '../../core/process/async-values';
 import { Scope } from './scope';
 
@@ -15,8 +15,8 @@ const marker = {
   },
 };
 
-const isLeavingFrame = (name: string): boolean => name.endsWith(`.${marker.awaitOutsideTransactions.name}`);
-const isScopeFrame = (name: string): boolean => name.endsWith(`.${Scope.prototype.runTransactionCallback.name}`);
+const isLeavingFrame = (name: string): boolean => name === marker.awaitOutsideTransactions.name;
+const isScopeFrame = (name: string): boolean => name === Scope.prototype.runTransactionCallback.name;
 
 /** Calls `work`, and hides the transactions that await it from the other functions of this file. */
 export function hideAwaitingTransactions<T>(work: () => T): T {
@@ -26,15 +26,8 @@ export function hideAwaitingTransactions<T>(work: () => T): T {
   return isPlainPromise ? (marker.awaitOutsideTransactions(result) as T) : result;
 }
 
-/**
- * Finds the innermost transaction that awaits a call: one of TypeORM or Prisma, or one that a module has opened. Call
- * this synchronously in that call, and await the result.
- */
-export async function findAwaitingTransaction(): Promise<'client' | 'module' | undefined> {
-  // Until the first tick, the stack also has the callers that won't await the call. Those that return its promise are
-  // linked to it only by the second.
-  await Promise.resolve();
-  await Promise.resolve();
+/** Finds the innermost transaction that awaits the calling code: one of TypeORM or Prisma, or one of a module. */
+export function findAwaitingTransaction(): 'client' | 'module' | undefined {
   const names = readCallStack();
   const visible = getAsyncValue(marker) ? names.slice(0, names.findIndex(isLeavingFrame) + 1) : names;
   const found = visible.find(
@@ -50,7 +43,7 @@ export function isWriteAwaited(): boolean {
   return names.some(isScopeFrame) && !names.some(cachesResult);
 }
 
-/** Returns the functions of the call stack as `Class.method`, innermost first. It avoids the cost of source maps. */
+/** Returns the functions of the call stack by {@link nameOfFrame}, innermost first. It avoids the cost of source maps. */
 function readCallStack(): string[] {
   const prepareStackTrace: unknown = Reflect.get(Error, 'prepareStackTrace');
   const { stackTraceLimit } = Error;
@@ -63,5 +56,4 @@ function readCallStack(): string[] {
   return Array.isArray(names) ? (names as string[]) : [];
 }
 
-const toFunctionNames = (_: Error, frames: NodeJS.CallSite[]): string[] =>
-  frames.map((frame) => `${frame.getTypeName()}.${frame.getFunctionName()}`);
+const toFunctionNames = (_: Error, frames: NodeJS.CallSite[]): string[] => frames.map(nameOfFrame);

@@ -1,8 +1,8 @@
 import type { EntityManager } from 'typeorm';
 import type { AroundCallback, TransactionInterceptor } from '../application-pool';
-import { replaceMethod } from '../watch';
+import { type Call, replaceMethod } from '../watch';
 
-/** The entity managers whose method `transaction` is already wrapped. */
+/** The managers of the data sources whose transactions are already intercepted. */
 const wrappedManagers = new WeakSet<EntityManager>();
 
 /**
@@ -12,16 +12,24 @@ const wrappedManagers = new WeakSet<EntityManager>();
 export function interceptTransactions(manager: EntityManager, intercept: TransactionInterceptor): void {
   if (wrappedManagers.has(manager)) return;
   wrappedManagers.add(manager);
-  const wrapCallback =
-    (callback: (tx: EntityManager) => Promise<unknown>, around: AroundCallback) =>
-    (tx: EntityManager): Promise<unknown> => {
-      interceptTransactions(tx, intercept);
-      return around(tx, () => callback(tx));
-    };
+
+  /** Replaces the callback among the arguments of `transaction`. */
+  const withAround = (args: unknown[], around: AroundCallback): unknown[] =>
+    args.map((arg) => {
+      if (typeof arg !== 'function') return arg;
+      return (tx: EntityManager): Promise<unknown> => {
+        // Every transaction pays for this, so all managers share one function.
+        if (!Object.hasOwn(tx, 'transaction')) tx.transaction = nestedTransaction;
+        return around(tx, () => (arg as Call)(tx));
+      };
+    });
+
+  function nestedTransaction(this: EntityManager, ...args: unknown[]): Promise<any> {
+    const { transaction } = Object.getPrototypeOf(this) as { transaction: Call };
+    return intercept((around) => transaction.apply(this, withAround(args, around)), this);
+  }
+
   replaceMethod(manager, 'transaction', (transaction, args) =>
-    intercept(
-      (around) => transaction(...args.map((arg) => (typeof arg === 'function' ? wrapCallback(arg, around) : arg))),
-      manager.queryRunner && manager,
-    ),
+    intercept((around) => transaction(...withAround(args, around))),
   );
 }

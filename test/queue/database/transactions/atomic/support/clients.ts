@@ -104,7 +104,8 @@ const packages = {
       current: (app) =>
         ('manager' in Repository.prototype ? app.get(DataSource) : app.get(DataSource).getRepository(Account)).manager,
       requiresNew: async (_, work) => library.runInTransaction(work, { propagation: library.Propagation.REQUIRES_NEW }),
-      notSupported: async (_, work) => library.runInTransaction(work, { propagation: library.Propagation.NOT_SUPPORTED }),
+      notSupported: async (_, work) =>
+        library.runInTransaction(work, { propagation: library.Propagation.NOT_SUPPORTED }),
       transactional: async (_, work) => library.runInTransaction(work),
     };
   },

@@ -36,7 +36,13 @@ function mannersOf(kind: Kind, around: readonly Kind[]): Manner[] {
   const isInMethod = around.some((outer) => outer in methods);
   const mayFloat = isCall(kind) ? !isInMethod || isAdopted(around.at(-1)) : kind in blocks && !isInMethod;
   const lateManners: Manner[] = around.every(isAdopted) ? ['late', 'later'] : ['later'];
-  return ['await', 'catch', 'catch', ...(mayFloat ? (['void', 'void'] as const) : []), ...(isCall(kind) ? lateManners : [])];
+  return [
+    'await',
+    'catch',
+    'catch',
+    ...(mayFloat ? (['void', 'void'] as const) : []),
+    ...(isCall(kind) ? lateManners : []),
+  ];
 }
 
 function bodies(weights: Partial<Record<Kind, number>>, around: readonly Kind[]): fc.Arbitrary<Step[]> {
@@ -60,7 +66,10 @@ function bodies(weights: Partial<Record<Kind, number>>, around: readonly Kind[])
 /** If PostgreSQL refuses a SAVEPOINT after a failed statement, TypeORM rolls back the transaction around it instead. */
 function hasRefusedSavepoint({ body = [] }: Step): boolean {
   const failure = body.findIndex(({ kind }) => kind === 'fail');
-  return failure >= 0 && body.some(({ kind, manner }, index) => kind === 'savepoint' && (index > failure || manner === 'void'));
+  return (
+    failure >= 0 &&
+    body.some(({ kind, manner }, index) => kind === 'savepoint' && (index > failure || manner === 'void'))
+  );
 }
 
 export function programs(hasPackage: boolean): fc.Arbitrary<Step> {
@@ -119,7 +128,13 @@ export async function execute(app: Application, program: Step): Promise<Call[]> 
         if (step.manner === 'await') await start();
         if (step.manner === 'catch') await start().catch(ignore);
         if (step.manner === 'void') started.push(start().catch(ignore));
-        if (step.manner === 'late') started.push(ended.then(() => nextTurn()).then(start).catch(ignore));
+        if (step.manner === 'late')
+          started.push(
+            ended
+              .then(() => nextTurn())
+              .then(start)
+              .catch(ignore),
+          );
         if (step.manner === 'later') started.push(over.passed.then(start).catch(ignore));
       }
     } finally {
@@ -189,7 +204,8 @@ function violationOf(call: Call, stored: readonly string[], steps: readonly Step
   // TypeORM resolves although a swallowed error has rolled its transaction back.
   if (step.kind === 'direct') return isDue && step.body!.some(({ kind }) => kind === 'fail') ? undefined : compare(1);
   // TypeORM's savepoint undoes the application's statements that run beside it.
-  if (step.kind === 'write') return steps.some(({ kind, manner }) => kind === 'savepoint' && manner === 'void') ? undefined : compare(1);
+  if (step.kind === 'write')
+    return steps.some(({ kind, manner }) => kind === 'savepoint' && manner === 'void') ? undefined : compare(1);
   const hasOwnOutcome = step.kind === 'savepoint' || (step.kind === 'recorder' && isAdopted(within?.step.kind));
   return hasOwnOutcome ? compare(1) : undefined;
 }
