@@ -100,8 +100,6 @@ interface Call {
 interface Context {
   readonly call?: Call;
   readonly tx?: any;
-  /** Resolves when the block has ended. */
-  readonly ended?: Promise<unknown>;
 }
 
 function blockJoinedBy({ kind, manner }: Step, around: Call | undefined): Call | undefined {
@@ -120,21 +118,16 @@ export async function execute(app: Application, program: Step): Promise<Call[]> 
   const over = gate();
 
   async function runBody(call: Call, tx: unknown, ended: Promise<unknown>): Promise<void> {
+    const afterEnd = ended.then(() => nextTurn());
     call.isCallbackRunning = true;
     try {
       if (tx) await runIn(tx, `INSERT INTO account (handle) VALUES ('${call.name}')`);
       for (const [index, step] of call.step.body!.entries()) {
-        const start = (): Promise<void> => runStep(step, `${call.name}.${index + 1}`, { call, tx, ended });
+        const start = (): Promise<void> => runStep(step, `${call.name}.${index + 1}`, { call, tx });
         if (step.manner === 'await') await start();
         if (step.manner === 'catch') await start().catch(ignore);
         if (step.manner === 'void') started.push(start().catch(ignore));
-        if (step.manner === 'late')
-          started.push(
-            ended
-              .then(() => nextTurn())
-              .then(start)
-              .catch(ignore),
-          );
+        if (step.manner === 'late') started.push(afterEnd.then(start).catch(ignore));
         if (step.manner === 'later') started.push(over.passed.then(start).catch(ignore));
       }
     } finally {
@@ -204,8 +197,8 @@ function violationOf(call: Call, stored: readonly string[], steps: readonly Step
   // TypeORM resolves although a swallowed error has rolled its transaction back.
   if (step.kind === 'direct') return isDue && step.body!.some(({ kind }) => kind === 'fail') ? undefined : compare(1);
   // TypeORM's savepoint undoes the application's statements that run beside it.
-  if (step.kind === 'write')
-    return steps.some(({ kind, manner }) => kind === 'savepoint' && manner === 'void') ? undefined : compare(1);
+  const hasFloatingSavepoint = steps.some(({ kind, manner }) => kind === 'savepoint' && manner === 'void');
+  if (step.kind === 'write') return hasFloatingSavepoint ? undefined : compare(1);
   const hasOwnOutcome = step.kind === 'savepoint' || (step.kind === 'recorder' && isAdopted(within?.step.kind));
   return hasOwnOutcome ? compare(1) : undefined;
 }
