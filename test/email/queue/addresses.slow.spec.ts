@@ -42,6 +42,20 @@ it('fails an email whose first recipient is malformed', async () => {
   expect(relay.mailboxes.size).toBe(0);
 });
 
+it('fails an email whose envelope has a list in one string, so that typed text adds no recipient', async () => {
+  const { emails, relay } = await start();
+  const typed = `${ada}, eve@example.com`;
+  const envelopes = [
+    { to: typed },
+    { to: [typed] },
+    { to: bob, cc: typed },
+    { to: bob, bcc: `${ada}; eve@example.com` },
+  ];
+  for (const envelope of envelopes) await emails.sendMail({ ...reset, envelope: { from: bob, ...envelope } });
+  expect(await fixture.ended()).toMatchObject(envelopes.map(() => ({ error: 'invalid_email' })));
+  expect(relay.mailboxes.size).toBe(0);
+});
+
 it('warns of a list in one string at the call, and sends it once an operator has allowed lists', async () => {
   const strict = await start();
   const lists = [{ to: `${ada}, Bob <${bob}>` }, { bcc: `${bob}; typo@, cleo@example.com` }];

@@ -40,7 +40,7 @@ export const forms: Record<string, (href: string) => object> = {
   'a sender named after an address': () => ({ from: `${bob} via Shop <shop@example.com>` }),
   'a sender object': () => ({ from: { name: 'Shop', address: 'shop@example.com' }, sender: bob }),
   'several reply addresses': () => ({ replyTo: [`"Help, Desk" <${bob}>`, ada] }),
-  'an envelope': () => ({ envelope: { from: 'bounces@shop.example', to: `${ada}, Bob <${bob}>` } }),
+  'an envelope': () => ({ envelope: { from: 'bounces@shop.example', to: [ada, `Bob <${bob}>`] } }),
   'only an envelope': () => ({ to: undefined, envelope: { from: bob, to: [ada] } }),
   'a raw message': () => ({
     to: undefined,

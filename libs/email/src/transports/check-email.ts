@@ -1,7 +1,7 @@
 import { domainOf, type Sender } from '../compose/address';
 import { InvalidEmailError } from '../errors';
 import type { MailerOptions, OutgoingEmail, PreparedEmail } from '../transport';
-import { checkAddresses, extractAddresses } from './mailer-addresses';
+import { addressListError, checkAddresses, extractAddresses, hasAddressList } from './mailer-addresses';
 import type { MailerContents } from './mailer-contents';
 import { findHeader, messageIdOf } from './message-id';
 
@@ -69,6 +69,8 @@ function checkHeaders(email: OutgoingEmail, contents: MailerContents, rules: Ema
   const copies = [...cleanOption('cc'), ...cleanOption('bcc')];
   const [from] = cleanOption('from');
   cleanOption('replyTo');
+  const listInEnvelope = ['to', 'cc', 'bcc'].find((name) => hasAddressList(mail['envelope']?.[name]));
+  if (listInEnvelope && !allowAddressLists) throw addressListError(`envelope.${listInEnvelope}`);
 
   // If there are only copies, as for a list in `bcc`, the first one decides the outcome. But a copy must not hide
   // that an account has no address.

@@ -155,7 +155,7 @@ function checkEmailField(
 const isFirstRecipient = (path: string): boolean => /^to(?:\[0\])*$/.test(path);
 
 /** Returns the error for a string with several addresses. */
-function addressListError(path: string): InvalidEmailError {
+export function addressListError(path: string): InvalidEmailError {
   const example = `${path.replace(/\[.*/, '')}: ['ada@example.com', 'bob@example.com']`;
   const advice = `For several, write ${example}, or set allowAddressLists: true in EmailModule`;
   return new InvalidEmailError(path, `must be one address in each string. ${advice}`);
