@@ -2,7 +2,7 @@ import { DeliveriesHealthIndicator, type DeliveriesOptions } from 'nest-deliveri
 import { currentVersion } from 'nest-deliveries/migrations';
 import { WakeUps } from '../../libs/queue/src';
 import { QueueCounter } from '../../libs/monitoring/src';
-import { DatabaseProbe } from '../../libs/monitoring/src/health/health';
+import { DatabaseCheck } from '../../libs/monitoring/src/health/health';
 import { enqueue } from '../support/channels/enqueue';
 import { useApp } from '../support/fixture';
 import { gate, until } from '../support/until';
@@ -118,7 +118,7 @@ it('reuses the answer of the database for a second, and the counts for 35 second
   const readAt = (ms: number) => (clock.mockReturnValue(1e9 + ms), readiness());
   await readAt(0);
   const [probes, counts] = [
-    jest.spyOn(DatabaseProbe.prototype as any, 'queryVersion'),
+    jest.spyOn(DatabaseCheck.prototype as any, 'queryVersion'),
     jest.spyOn(QueueCounter.prototype as any, 'countAll'),
   ];
   const calls: string[] = [];

@@ -90,7 +90,7 @@ async function readTlsOptions(env: NodeJS.ProcessEnv): Promise<PoolConfig['ssl']
 /** The message `SSLRequest` of PostgreSQL's protocol. */
 const tlsRequest = Buffer.from('0000000804d2162f', 'hex');
 /** How long to wait for the server to say whether it supports TLS. */
-const tlsProbeTimeoutMs = 2_000;
+const tlsCheckTimeoutMs = 2_000;
 
 /**
  * Asks the server whether it supports TLS, and returns true if it says no. If it doesn't respond, the result is false,
@@ -98,7 +98,7 @@ const tlsProbeTimeoutMs = 2_000;
  */
 async function lacksTls(host: string, port: number): Promise<boolean> {
   const socket = connect({ host, port });
-  socket.setTimeout(tlsProbeTimeoutMs + wakeUpTimeMsOf({}));
+  socket.setTimeout(tlsCheckTimeoutMs + wakeUpTimeMsOf({}));
   for (const end of ['timeout', 'end']) socket.once(end, () => socket.destroy(new Error('No answer')));
   try {
     socket.write(tlsRequest);

@@ -1,7 +1,7 @@
 import {
   type Attempt,
   type Delivery,
-  type HeldConnections,
+  type BorrowedConnections,
   lendPlaceIfUnused,
   type LentPlace,
   type Outcome,
@@ -11,7 +11,7 @@ import type { TransactionLimit } from './transaction-limit';
 /** The pool from which handlers get their transactions. */
 export interface TransactionPool {
   readonly size: number;
-  readonly heldConnections: HeldConnections;
+  readonly borrowedConnections: BorrowedConnections;
 }
 
 /**
@@ -40,7 +40,7 @@ export class AroundWaits {
     attempt: Attempt,
     work: (takePlace: LentPlace['take']) => Promise<Outcome>,
   ): Promise<Outcome> {
-    return this.pool.heldConnections.watch((mayHoldConnection) => {
+    return this.pool.borrowedConnections.watch((mayHoldConnection) => {
       const place = lendPlaceIfUnused(
         attempt,
         () => this.limit.withdraw(delivery),

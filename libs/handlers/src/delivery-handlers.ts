@@ -127,7 +127,7 @@ export class DeliveryHandlers implements OnModuleInit {
         this.messages,
         timeoutOf,
         this.runner(),
-        { size: this.poolSize(), heldConnections: queue.heldConnections },
+        { size: this.poolSize(), borrowedConnections: queue.borrowedConnections },
       );
       this.channel = channel;
       return {

@@ -1,6 +1,6 @@
 import type { Provider, Type } from '@nestjs/common';
 import { BacklogSamples } from './reports/backlog-samples';
-import { DatabaseProbe, DeliveriesHealthIndicator } from './health/health';
+import { DatabaseCheck, DeliveriesHealthIndicator } from './health/health';
 import { DeliveriesMetrics } from './metrics/metrics';
 import { OlderTerminus } from './health/older-terminus';
 import { QueueCounter } from './counter/queue-counter';
@@ -10,5 +10,5 @@ import { ReceiverReports } from './reports/receiver-reports';
 /** The Nest providers of metrics and health checks. Applications can inject the `exported` ones. */
 export const monitoringProviders: { readonly exported: readonly Type[]; readonly internal: readonly Provider[] } = {
   exported: [QueueCounter, DeliveriesMetrics, DeliveriesHealthIndicator],
-  internal: [BacklogSamples, ReceiverReports, ReceiverOutages, DatabaseProbe, OlderTerminus],
+  internal: [BacklogSamples, ReceiverReports, ReceiverOutages, DatabaseCheck, OlderTerminus],
 };

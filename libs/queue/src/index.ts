@@ -213,7 +213,7 @@ export {
   type FunctionCall,
   type Transaction,
 } from './database/transaction/caller-transaction';
-export type { HeldConnections } from './database/transaction/held-connections';
+export type { BorrowedConnections } from './database/transaction/borrowed-connections';
 export { callSite, describeCallers } from './database/transaction/misuse-warnings';
 
 // Wake-ups

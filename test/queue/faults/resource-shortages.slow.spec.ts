@@ -30,14 +30,20 @@ const invoice = handlerOf(orderPaid, { name: 'invoice', concurrency: 5 }, async 
   await delay(20);
 });
 
-/** Only its first five runs end before the workers are held, however long PostgreSQL takes to refuse their outcomes. */
+/**
+ * Only its first five runs end before the workers are suspended, however long PostgreSQL takes to refuse their
+ * outcomes.
+ */
 function invoiceUntilHeld(): typeof invoice {
   const refused = jest.spyOn(UnstoredOutcomes.prototype, 'add');
   let hasHeld = false;
   fixture.onCleanup(() => refused.mockRestore());
   return handlerOf(orderPaid, { name: 'invoice', concurrency: 5, sendTimeout: '1m' }, async ({ orderId }) => {
     if (runs.push(orderId) > 5) {
-      await until('the workers are held', () => (hasHeld ||= refused.mock.contexts.some((each) => each.holdsWorkers)));
+      await until(
+        'the workers are suspended',
+        () => (hasHeld ||= refused.mock.contexts.some((each) => each.suspendsWorkers)),
+      );
     }
   });
 }

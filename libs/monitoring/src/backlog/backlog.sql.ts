@@ -173,10 +173,10 @@ function orderedPartSql(scope: Scope): string {
     orderedRowsQueries(scope, `${unfinished('d')} AND ${range}`, order),
   );
   const withKeyState = (rows: string): string => `
-    SELECT d.*, ${anyInKey('d.has_ended')} AS has_failure, ${anyInKey('d.is_retry_due IS NOT NULL')} AS is_held_up
+    SELECT d.*, ${anyInKey('d.has_ended')} AS has_failure, ${anyInKey('d.is_retry_due IS NOT NULL')} AS has_retry_in_key
       FROM ${rows} d`;
   const hasRetry = hasKeyOf('SELECT ordering_key FROM retried');
-  const isBlocked = `d.has_failure OR ${hasRetry} OR d.is_held_up AND d.is_retry_due IS NOT TRUE`;
+  const isBlocked = `d.has_failure OR ${hasRetry} OR d.has_retry_in_key AND d.is_retry_due IS NOT TRUE`;
   return `
   SELECT d.lane, 'ordered' AS kind, ${orderedCounts},
          count(*) FILTER (WHERE ${isWaiting} AND (${isBlocked})) AS blocked,

@@ -30,10 +30,10 @@ const inLane = pendingIndexes.inLane.where;
  * of its ordering keys.
  */
 const lanesAndHeadsSql = (schema: string, channel: string): string => `lanes AS (
-  (SELECT d.tenant, d.lane, 1 AS probes, 1 AS nth FROM ${schema}.deliveries d
+  (SELECT d.tenant, d.lane, 1 AS lookups, 1 AS nth FROM ${schema}.deliveries d
     WHERE d.channel = ${channel} AND ${inLane} ORDER BY d.tenant, d.lane LIMIT 1)
   UNION ALL
-  SELECT n.tenant, n.lane, lanes.probes + 1,
+  SELECT n.tenant, n.lane, lanes.lookups + 1,
          CASE WHEN ${isTenantOfHandler('n.tenant', 'lanes.lane')} AND n.lane = lanes.lane
               THEN lanes.nth + 1 ELSE 1 END
     FROM lanes CROSS JOIN LATERAL (
@@ -43,17 +43,17 @@ const lanesAndHeadsSql = (schema: string, channel: string): string => `lanes AS 
                                         ELSE ${afterTenantsOf('lanes.lane')} END,
                                    lanes.lane)
        ORDER BY d.tenant, d.lane LIMIT 1) n
-   WHERE lanes.probes < ${maxCheckedLanesOrKeys}
+   WHERE lanes.lookups < ${maxCheckedLanesOrKeys}
 ), heads AS (
-  (SELECT d.ordering_key, d.status, d.due_at, ${unclaimed} AS unclaimed, d.lane, 1 AS probes FROM ${schema}.deliveries d
+  (SELECT d.ordering_key, d.status, d.due_at, ${unclaimed} AS unclaimed, d.lane, 1 AS lookups FROM ${schema}.deliveries d
     WHERE d.channel = ${channel} AND ${unfinished('d')} ORDER BY d.ordering_key, d.ordinal LIMIT 1)
   UNION ALL
-  SELECT n.ordering_key, n.status, n.due_at, n.unclaimed, n.lane, heads.probes + 1
+  SELECT n.ordering_key, n.status, n.due_at, n.unclaimed, n.lane, heads.lookups + 1
     FROM heads CROSS JOIN LATERAL (
       SELECT d.ordering_key, d.status, d.due_at, ${unclaimed} AS unclaimed, d.lane FROM ${schema}.deliveries d
        WHERE d.channel = ${channel} AND ${unfinished('d')} AND d.ordering_key > heads.ordering_key
        ORDER BY d.ordering_key, d.ordinal LIMIT 1) n
-   WHERE heads.probes < ${maxCheckedLanesOrKeys}
+   WHERE heads.lookups < ${maxCheckedLanesOrKeys}
 )`;
 
 /**

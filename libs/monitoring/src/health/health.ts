@@ -28,10 +28,10 @@ export type DeliveriesHealth<Key extends string, Status extends string> = Record
 >;
 
 /** The result of the health check's query: the schema version, or why PostgreSQL could not be reached. */
-type ProbeResult = { reached: true; schemaVersion: number } | { reached: false; reason: string };
+type CheckResult = { reached: true; schemaVersion: number } | { reached: false; reason: string };
 
 /** How long the result of the health check's query is cached. */
-const probeCacheMs = 1_000;
+const checkCacheMs = 1_000;
 
 /**
  * Checks whether PostgreSQL responds, and reads the schema version. Only one query runs at a time, so that a database
@@ -39,7 +39,7 @@ const probeCacheMs = 1_000;
  * else, so that slow reads of operators don't look like an outage.
  */
 @Injectable()
-export class DatabaseProbe implements OnApplicationShutdown {
+export class DatabaseCheck implements OnApplicationShutdown {
   private readonly database: OwnDatabase;
   private readonly versionSql: string;
   /** The time limit of the health check's query, from the option `health.timeout`. */
@@ -47,7 +47,7 @@ export class DatabaseProbe implements OnApplicationShutdown {
   /** Runs the health check's query, or joins the one that is running. */
   private readonly sharedQuery = singleFlight(() => this.queryVersion());
   /** The latest result of the query, with its `performance.now()`. */
-  private cached: { readonly at: number; readonly answer: ProbeResult } | undefined;
+  private cached: { readonly at: number; readonly answer: CheckResult } | undefined;
 
   constructor({ connection, options, schema }: Queue) {
     this.database = new OwnDatabase(connection, { max: 1, name: 'nest-deliveries health', schema });
@@ -59,8 +59,8 @@ export class DatabaseProbe implements OnApplicationShutdown {
    * Returns whether PostgreSQL responds within the time limit, and its schema version. The result is cached for a
    * second.
    */
-  async check(): Promise<ProbeResult> {
-    if (this.cached && performance.now() - this.cached.at < probeCacheMs) return this.cached.answer;
+  async check(): Promise<CheckResult> {
+    if (this.cached && performance.now() - this.cached.at < checkCacheMs) return this.cached.answer;
     return (await withTimeout(this.timeoutMs, this.sharedQuery())) ?? this.timeoutResult();
   }
 
@@ -70,11 +70,11 @@ export class DatabaseProbe implements OnApplicationShutdown {
   }
 
   /** Queries the schema version, and caches the result. It never rejects. */
-  private async queryVersion(): Promise<ProbeResult> {
+  private async queryVersion(): Promise<CheckResult> {
     const began = performance.now();
     const answer = await this.database.rows<{ version: number }>(this.versionSql, [], this.timeoutMs).then(
-      ([row]): ProbeResult => ({ reached: true, schemaVersion: row!.version }),
-      (error: unknown): ProbeResult => this.resultForError(error),
+      ([row]): CheckResult => ({ reached: true, schemaVersion: row!.version }),
+      (error: unknown): CheckResult => this.resultForError(error),
     );
     // An answer after the time limit counts as a timeout.
     this.cached = {
@@ -85,7 +85,7 @@ export class DatabaseProbe implements OnApplicationShutdown {
   }
 
   /** Turns an error of the health check's query into its result. A missing schema counts as reachable, at version 0. */
-  private resultForError(error: unknown): ProbeResult {
+  private resultForError(error: unknown): CheckResult {
     if (error instanceof RequestTimeoutError || error instanceof DatabaseUnreachableError) return this.timeoutResult();
     const code = codeOf(error);
     // 42P01 and 3F000: PostgreSQL responded, but the tables or the schema don't exist.
@@ -95,7 +95,7 @@ export class DatabaseProbe implements OnApplicationShutdown {
   }
 
   /** Returns the result for a database that has not responded within the time limit. */
-  private timeoutResult(): ProbeResult {
+  private timeoutResult(): CheckResult {
     return { reached: false, reason: `no answer within ${this.timeoutMs} ms` };
   }
 }
@@ -106,12 +106,12 @@ export class DatabaseProbe implements OnApplicationShutdown {
  */
 const stallGraceMs = 60_000;
 
-/** Health indicators for Terminus. Call `liveness()` and `readiness()` in the probes of the same names. */
+/** Health indicators for Terminus. Call `liveness()` and `readiness()` in the health endpoints of the same names. */
 @Injectable()
 export class DeliveriesHealthIndicator {
   constructor(
     private readonly queue: Queue,
-    private readonly probe: DatabaseProbe,
+    private readonly databaseCheck: DatabaseCheck,
     private readonly counter: QueueCounter,
     private readonly channels: ChannelRegistry,
     private readonly workers: DeliveryWorkers,
@@ -157,7 +157,7 @@ export class DeliveriesHealthIndicator {
     key = 'deliveries',
     options: { readonly degradedAs?: 'up' | 'degraded' } = {},
   ): Promise<DeliveriesHealth<string, string>> {
-    const answer = await this.probe.check();
+    const answer = await this.databaseCheck.check();
     const notes = this.obstacles.current.filter(({ isNote }) => isNote).map(obstacleInWords);
     const problems = this.obstacles.current.filter(({ isNote }) => !isNote).map(obstacleInWords);
     const detail = { listen: this.wakeUps.state, ...(notes.length > 0 ? { notes } : {}) };

@@ -145,7 +145,7 @@ interface NewEvent {
  * - `inserted`: the event is new
  * - `duplicate`, `conflict`: the event key exists with the same or with other content, in the delivery `id`
  * - `full`: the quota is used up
- * - `busy`: concurrent transactions held locks for too long
+ * - `busy`: concurrent transactions kept locks for too long
  * - `unknown`: the control record is missing
  */
 type EnqueueResult =

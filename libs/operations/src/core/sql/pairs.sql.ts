@@ -10,8 +10,8 @@ export const waitingSql = (schema: string, columns: string, channel: string): st
   inEachIndex(({ where }) => `SELECT ${columns} FROM ${schema}.deliveries d WHERE ${where} AND d.channel = ${channel}`);
 
 /**
- * Defines `waiting`: the channels with pending deliveries, or with failed ones that block their key. Takes one probe of
- * each index per channel. For use in WITH RECURSIVE. The last row is null.
+ * Defines `waiting`: the channels with pending deliveries, or with failed ones that block their key. Takes one lookup
+ * of each index per channel. For use in WITH RECURSIVE. The last row is null.
  */
 export const waitingChannelsSql = (schema: string): string => {
   const after = (channel: string): string =>
@@ -30,7 +30,7 @@ export const waitingChannelsSql = (schema: string): string => {
 };
 
 /**
- * Defines `ended`: the existing pairs of status and channel, except pending ones. Takes one probe of
+ * Defines `ended`: the existing pairs of status and channel, except pending ones. Takes one lookup of
  * `deliveries_ended_idx` per pair. For use in WITH RECURSIVE.
  */
 export const endedPairsSql = (schema: string): string => `ended AS (

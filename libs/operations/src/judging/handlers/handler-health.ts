@@ -78,7 +78,7 @@ const severityRank = (handler: HandlerView): number =>
 const isIdle = ({ severity, running, due, lastHour }: HandlerView): boolean =>
   severity === 'ok' && running + due === 0 && lastHour.every(({ succeeded, failed }) => succeeded + failed === 0);
 
-/** Whether the handler's work is held up now, as opposed to having been lost earlier. */
+/** Whether the handler's work is delayed now, as opposed to having been lost earlier. */
 const isInTrouble = ({ severity, label }: HandlerView): boolean =>
   severity === 'critical' || (severity === 'warning' && ['Failing', 'Late', 'No worker'].includes(label));
 

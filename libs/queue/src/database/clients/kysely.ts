@@ -59,7 +59,7 @@ const kyselyOrigin = (candidate: Partial<Kysely>): object | undefined => candida
 
 /**
  * Passes a Kysely transaction's statements through the gate. Its executor runs one statement at a time, so none can be
- * held for another.
+ * delayed for another.
  */
 async function watchKysely(executor: Executor, gate: Gate): Promise<Watch> {
   const waitForConnection = (): Promise<object> => executor.provideConnection(async (provided: object) => provided);

@@ -56,7 +56,7 @@ export class ConnectionPool {
   private ended: Promise<void> | undefined;
 
   constructor(config: PoolConfig, onConnect?: () => void) {
-    // By default, the operating system waits two hours before it probes a connection on which a statement hangs.
+    // By default, the operating system waits two hours before it checks a connection on which a statement hangs.
     this.pool = new Pool({ Client: OwnClient, keepAlive: true, keepAliveInitialDelayMillis: 10_000, ...config });
     guardConnections(this.pool);
     this.pool.on('connect', (client) => this.trustedConnections.add(client));

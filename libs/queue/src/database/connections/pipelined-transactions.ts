@@ -99,8 +99,8 @@ export class PipelinedTransactions {
    *
    * @param waitMs how long to wait for the reply
    */
-  async probe(client: ClientBase, waitMs: number): Promise<void> {
-    await this.send(client, { name: 'deliveries_probe', text: 'SELECT 1', values: [] }, { deadline: null, waitMs });
+  async ping(client: ClientBase, waitMs: number): Promise<void> {
+    await this.send(client, { name: 'deliveries_ping', text: 'SELECT 1', values: [] }, { deadline: null, waitMs });
   }
 
   /** Runs a statement. After an error, the caller must close the connection, which may be in a transaction. */

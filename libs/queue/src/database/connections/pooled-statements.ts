@@ -12,16 +12,13 @@ import type { ConnectionPool } from './connection-pool';
 import { supportsPipelines } from './pipeline';
 import { transactionSettingsSql } from './worker-settings';
 
-/** How long a probe may take, in addition to twice the time that a plain transaction has just taken. */
-const probeTimeoutMs = 2_000;
-/**
- * How many probes in a row must fail, each between plain transactions that succeed, to show that the pooler is at
- * fault.
- */
-const maxFailedProbes = 2;
-/** How many times pipelines may fail within {@link fallbackMs}, although probes succeed, before the fallback begins. */
+/** How long a ping may take, in addition to twice the time that a plain transaction has just taken. */
+const pingTimeoutMs = 2_000;
+/** How many pings in a row must fail, each between plain transactions that succeed, to show that the pooler is at fault. */
+const maxFailedPings = 2;
+/** How many times pipelines may fail within {@link fallbackMs}, although pings succeed, before the fallback begins. */
 const maxIncidents = 3;
-/** How long the workers use plain transactions before they probe again. */
+/** How long the workers use plain transactions before they ping again. */
 const fallbackMs = 5 * minuteMs;
 
 // These messages and the manual call a pipeline a batch.
@@ -42,7 +39,7 @@ const isUnrelatedToPipeline = (error: unknown): boolean =>
  * Runs the workers' statements behind a pooler, where a session keeps none of their settings.
  *
  * Each statement is one pipeline of {@link PipelinedTransactions}. Not every pooler is known to pass those on, so a
- * harmless probe comes first, and again after a pipeline has failed. If pipelines fail while plain transactions work,
+ * harmless ping comes first, and again after a pipeline has failed. If pipelines fail while plain transactions work,
  * the workers use those.
  */
 export class PooledStatements {
@@ -52,8 +49,8 @@ export class PooledStatements {
   private check: Promise<boolean> | undefined;
   /** When pipelines have failed although PostgreSQL was available, by `performance.now()`. */
   private incidents: number[] = [];
-  /** Set while the workers use plain transactions: the reason, and when to probe again, by `performance.now()`. */
-  private fallback: { readonly advice: string; probeAt: number } | undefined;
+  /** Set while the workers use plain transactions: the reason, and when to ping again, by `performance.now()`. */
+  private fallback: { readonly advice: string; pingAt: number } | undefined;
   /** When the last fallback ended, by `performance.now()`. Soon after that, one incident starts the next. */
   private resumedAt = -Infinity;
   private hasWarned = false;
@@ -79,7 +76,7 @@ export class PooledStatements {
   async query<Row extends QueryResultRow>(statement: NamedStatement, mayRepeat: boolean): Promise<QueryResult<Row>> {
     const plain = { text: statement.text, values: statement.values };
     if (this.fallback) {
-      this.probeInBackgroundIfDue(this.fallback);
+      this.pingInBackgroundIfDue(this.fallback);
       return this.inTransaction(plain);
     }
     const check = (this.check ??= this.checkPipelines());
@@ -97,7 +94,7 @@ export class PooledStatements {
     } catch (error) {
       if (error !== pipelineError) throw error;
       if (isUnrelatedToPipeline(error)) {
-        // A pooler could use the same codes. Its refusal would fail the probe too.
+        // A pooler could use the same codes. Its refusal would fail the ping too.
         this.checkAgain(check, { isIncident: false });
         throw error;
       }
@@ -137,10 +134,10 @@ export class PooledStatements {
     if (isIncident) this.incidents.push(performance.now());
   }
 
-  /** Probes again when the fallback has lasted long enough. Statements don't wait for that, because it may hang. */
-  private probeInBackgroundIfDue(fallback: { probeAt: number }): void {
-    if (performance.now() < fallback.probeAt) return;
-    fallback.probeAt = performance.now() + fallbackMs;
+  /** Pings again when the fallback has lasted long enough. Statements don't wait for that, because it may hang. */
+  private pingInBackgroundIfDue(fallback: { pingAt: number }): void {
+    if (performance.now() < fallback.pingAt) return;
+    fallback.pingAt = performance.now() + fallbackMs;
     this.check = this.checkPipelines();
     // The workers' own statements report an outage.
     this.check.catch(() => undefined);
@@ -155,7 +152,7 @@ export class PooledStatements {
     try {
       const advice = await this.findPipelineProblem();
       if (this.fallback && advice === undefined) this.resumedAt = performance.now();
-      this.fallback = advice === undefined ? undefined : { advice, probeAt: performance.now() + fallbackMs };
+      this.fallback = advice === undefined ? undefined : { advice, pingAt: performance.now() + fallbackMs };
       if (advice === undefined) return true;
       if (!this.hasWarned) this.logger.warn(advice);
       this.hasWarned = true;
@@ -168,26 +165,26 @@ export class PooledStatements {
     }
   }
 
-  /** Alternates plain transactions and probes, and returns why pipelines can't be used. Undefined if they can. */
+  /** Alternates plain transactions and pings, and returns why pipelines can't be used. Undefined if they can. */
   private async findPipelineProblem(): Promise<string | undefined> {
     const isRecent = (at: number): boolean => at > performance.now() - fallbackMs;
     this.incidents = this.incidents.filter(isRecent);
     const hasFailedTooOften = this.incidents.length >= (isRecent(this.resumedAt) ? 1 : maxIncidents);
-    for (let failedProbes = 0; ; failedProbes += 1) {
+    for (let failedPings = 0; ; failedPings += 1) {
       const startedAt = performance.now();
       await this.inTransaction({ text: 'SELECT 1' });
-      if (failedProbes === maxFailedProbes || hasFailedTooOften) return refusedAdvice;
+      if (failedPings === maxFailedPings || hasFailedTooOften) return refusedAdvice;
       // A busy pooler or a distant server slows both down.
-      const waitMs = Math.ceil(probeTimeoutMs + 2 * (performance.now() - startedAt));
-      const probe = async (client: PoolClient): Promise<string | undefined> => {
+      const waitMs = Math.ceil(pingTimeoutMs + 2 * (performance.now() - startedAt));
+      const ping = async (client: PoolClient): Promise<string | undefined> => {
         if (!supportsPipelines(client)) return unsupportedAdvice;
-        await this.pipelines.probe(client, waitMs);
+        await this.pipelines.ping(client, waitMs);
         return undefined;
       };
       try {
-        return await this.sendOnConnection(probe);
+        return await this.sendOnConnection(ping);
       } catch (error) {
-        this.logger.debug(`A probe of the pooler has failed: ${codeOf(error)}.`);
+        this.logger.debug(`A ping of the pooler has failed: ${codeOf(error)}.`);
       }
     }
   }

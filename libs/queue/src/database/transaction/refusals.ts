@@ -83,7 +83,7 @@ export const otherConnectionError = (site: CallSite): TransactionRequiredError =
       'write should survive a rollback, make it in recorder.outside(() => …).',
   );
 
-/** Creates the error for held-back deliveries whose transaction ended before the batch could insert them. */
+/** Creates the error for deferred deliveries whose transaction ended before the batch could insert them. */
 export function notStoredError(
   deliveries: readonly { readonly eventId: string }[],
   cause: Error,

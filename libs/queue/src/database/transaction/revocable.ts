@@ -1,5 +1,5 @@
 import type { TransactionHandle } from '../clients/adapter';
-import { clientOf, isProbed } from '../clients/registry';
+import { clientOf, isInspected } from '../clients/registry';
 import { behindProxy, nestingMethods, watchedHandle } from '../clients/watch';
 
 /** Wraps `tx` in a proxy that calls `check` before each use, unless its client refuses late statements itself. */
@@ -12,7 +12,7 @@ export function revocable(tx: TransactionHandle, check: () => void): Transaction
   };
   const get = (_: unknown, name: string | symbol): unknown => {
     // Promises read `then`, and the module compares handles without using them.
-    if (name !== 'then' && !isProbed(name)) check();
+    if (name !== 'then' && !isInspected(name)) check();
     if (name === behindProxy) return Reflect.get(tx, name) ?? tx;
     const value: unknown = Reflect.get(tx, name);
     if (typeof value !== 'function' || name === 'constructor' || name === watchedHandle) return value;

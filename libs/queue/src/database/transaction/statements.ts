@@ -126,8 +126,8 @@ export class StatementTracker implements Gate {
     const running = { author, isCall: false };
     this.running.add(running);
     try {
-      const held = this.holdFor(author, text);
-      if (held) await held;
+      const turn = this.holdFor(author, text);
+      if (turn) await turn;
       this.checkAuthor(author);
       if (author !== moduleAuthor && !/^\s*SELECT\b/i.test(text)) this.writes += 1;
       if (author !== moduleAuthor && setsSavepoint(text)) this.hasSetSavepoint = true;

@@ -82,7 +82,7 @@ export class DeliveryInserter {
   private readonly shortcuts: typeof this.inserts;
   /** The variants of {@link inserts} that also take ordinals, which saves a round trip. */
   private readonly insertsWithOrdinals: Record<StoryCall['of'] | 'plain', GuardedStatement>;
-  /** The statement that assigns ordinals to the held-back deliveries of a batch, and inserts them. */
+  /** The statement that assigns ordinals to the deferred deliveries of a batch, and inserts them. */
   private readonly insertOrdered: GuardedStatement;
   /** The statement that inserts the deliveries whose dedupe key is unused. */
   private readonly insertDeduped: GuardedStatement;

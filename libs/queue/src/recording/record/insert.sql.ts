@@ -228,8 +228,8 @@ export const insertManyValues = (
 const lastOrdinalSql = `((SELECT ordinals FROM latest) ->> (n.channel || ' ' || n.ordering_key))::bigint`;
 
 /**
- * Takes ordinals and inserts the deliveries that a batch has held back. If one of their events was rolled back, it
- * locks and writes nothing, and returns no row. All keys are locked before the first delivery is inserted.
+ * Takes ordinals and inserts the deliveries that a batch has deferred. If one of their events was rolled back, it locks
+ * and writes nothing, and returns no row. All keys are locked before the first delivery is inserted.
  *
  * `$eventIds` has each event once. The ordinals in `$deliveries` are relative to the last one of their key.
  */

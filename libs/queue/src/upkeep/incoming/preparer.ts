@@ -16,7 +16,7 @@ import { WakeUps } from '../../database/wake-up/wake-ups';
 import { PreparationStep, type StepResult } from './preparation-step';
 import { waitingHandlersSql } from './prepare.sql';
 
-/** The delay before preparation tries a handler again whose lock or ordering keys another transaction held, in ms. */
+/** The delay before preparation tries a handler again whose lock or ordering keys another transaction had, in ms. */
 const lockRetryDelayMs = 200;
 /** The timeout of each statement of a step, in ms. */
 const statementTimeoutMs = 10_000;
@@ -29,7 +29,7 @@ export interface PreparationRound {
   count: number;
   /** Whether another round has work: a step was full, or has recorded reactions. */
   hasMore: boolean;
-  /** Whether a step had to give way, because another transaction held a lock. */
+  /** Whether a step had to give way, because another transaction had a lock. */
   isBusy: boolean;
 }
 

@@ -158,7 +158,7 @@ export class Admission {
       const askedAt = performance.now();
       const hasEntered = await limit.enter(call.first.delivery, maxWaitMs);
       if (!hasEntered) return waitTimedOut();
-      // Attempts that were held up after their permits would otherwise start together.
+      // Attempts that were delayed after their permits would otherwise start together.
       return performance.now() - askedAt > missedPermitAfterMs ? this.awaitPermit(call) : undefined;
     };
     call.reenterLimit = enter;

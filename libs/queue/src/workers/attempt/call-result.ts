@@ -47,8 +47,8 @@ export interface DeliveredByHand {
   /** Undefined if the delivery was not sent, because the reply to its claim arrived after the lease had expired. */
   readonly settlement?: Settlement;
   /**
-   * Whether the outcome was stored. `lost`: the claim no longer held; `unrecorded`: the outcome could not be written;
-   * `postponed`: the channel did not send the delivery.
+   * Whether the outcome was stored. `lost`: the claim was no longer valid; `unrecorded`: the outcome could not be
+   * written; `postponed`: the channel did not send the delivery.
    */
   readonly result: SettleResult | 'postponed';
   /** The results of the further deliveries in the same call, if the handler has a `batchSize`. */

@@ -68,7 +68,7 @@ export class SoloGate {
   }
 
   /**
-   * Waits until no other claim is held, then runs `work` alone.
+   * Waits until the worker has no other claim, then runs `work` alone.
    *
    * @returns false if `work` was not run, because another suspect came first, a long job is running, or the gate was
    *   closed

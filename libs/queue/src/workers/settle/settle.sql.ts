@@ -61,7 +61,7 @@ const errorsAndRuns: SettleDetails = {
  *
  * - Outcomes find their rows by id and token only. The claim's token is a fencing token, so a worker that was replaced
  *   can't write. A condition on the status would let the planner use the partial index of due deliveries instead of the
- *   primary key. While a snapshot is held open elsewhere, that takes 45 to 85 ms instead of 0.8 ms.
+ *   primary key. While a snapshot stays open elsewhere, that takes 45 to 85 ms instead of 0.8 ms.
  * - Rows are locked with SKIP LOCKED, so two statements can't deadlock, and a locked row delays only its outcome.
  * - Rows already read are found by their position (`ctid`), which saves three lookups in the primary key. This skips a
  *   row that has changed since the snapshot, as if it were locked.

@@ -27,7 +27,7 @@ export class UnstoredOutcomes<Entry extends UnstoredEntry> {
    * Whether workers must not claim, because too many outcomes are refused. It becomes false only after a round of
    * writes, so that no claim takes over an expired lease whose outcome is about to be stored.
    */
-  holdsWorkers = false;
+  suspendsWorkers = false;
   /** Called when workers may claim again. */
   onRelease: (() => void) | undefined;
   /** The outcomes that could not be stored, and wait for the next try. */
@@ -43,7 +43,7 @@ export class UnstoredOutcomes<Entry extends UnstoredEntry> {
   add(entries: readonly Entry[]): void {
     if (this.entries.size === 0) this.storedCount = 0;
     for (const entry of entries) this.entries.add(entry);
-    this.holdsWorkers ||= this.areTooMany();
+    this.suspendsWorkers ||= this.areTooMany();
     if (!this.isRetrying) void this.retry();
   }
 
@@ -68,9 +68,9 @@ export class UnstoredOutcomes<Entry extends UnstoredEntry> {
     while (this.entries.size > 0) {
       await sleep(delayMs * (0.5 + Math.random() / 2), undefined, { ref: false });
       await this.writeRound();
-      const wasHolding = this.holdsWorkers;
-      this.holdsWorkers = this.areTooMany();
-      if (wasHolding && !this.holdsWorkers) this.onRelease?.();
+      const wasHolding = this.suspendsWorkers;
+      this.suspendsWorkers = this.areTooMany();
+      if (wasHolding && !this.suspendsWorkers) this.onRelease?.();
       delayMs = Math.min(maxRetryDelayMs, delayMs * 2);
     }
     this.isRetrying = false;

@@ -70,7 +70,7 @@ export class ChannelWorker {
     /** Called when this worker has no free slot and more deliveries may be waiting on these paths. */
     private readonly onFull: (paths: readonly ClaimPath[]) => void,
     /** Whether PostgreSQL lacks the resources to store outcomes, or the process leaves the channel to production. */
-    private readonly isHeld = (): boolean => false,
+    private readonly isSuspended = (): boolean => false,
   ) {
     this.maxClaimSize = Math.max(50, Math.ceil(channel.concurrency / 2));
   }
@@ -138,7 +138,7 @@ export class ChannelWorker {
 
   /** How many more deliveries this worker may start now. It is 0 while the worker must not claim. */
   get freeSlots(): number {
-    if (this.stopping || !this.gate.open || this.isHeld()) return 0;
+    if (this.stopping || !this.gate.open || this.isSuspended()) return 0;
     return this.channel.concurrency - this.slots.size - this.reservedSlots;
   }
 

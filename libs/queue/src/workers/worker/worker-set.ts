@@ -55,11 +55,11 @@ export class WorkerSet {
       for (const worker of workersWithSlots) worker.scan(paths);
       if (workersWithSlots.length === 0) this.wakeUps?.overflow(channel.name, paths);
     };
-    const isHeld = (): boolean => settler.unstored.holdsWorkers || handlers.standby.leavesChannel(channel.name);
+    const isSuspended = (): boolean => settler.unstored.suspendsWorkers || handlers.standby.leavesChannel(channel.name);
     const waitForSettler = (): Promise<void> => settler.waitForCapacity();
     const settings = channel.lanes ? mergeIntoOneWorker(channel) : channel;
     const createWorker = (): ChannelWorker =>
-      new ChannelWorker(settings, claimer, this.runner, lanes, claimBackoff, gate, waitForSettler, onFull, isHeld);
+      new ChannelWorker(settings, claimer, this.runner, lanes, claimBackoff, gate, waitForSettler, onFull, isSuspended);
     this.byChannel.set(channel.name, Array.from({ length: settings.workers }, createWorker));
   }
 

@@ -12,7 +12,7 @@ SELECT ${inDetail ? `${columnsWithDeliveriesSql}, m.body` : messageColumnsSql}
  CROSS JOIN LATERAL (SELECT * FROM ${schema}.webhook_messages m
                       WHERE m.tenant = wanted.tenant AND m.id = wanted.id LIMIT 1) m`;
 
-/** Defines the CTE `name`: the distinct values of an indexed column, at one probe each. The last row is null. */
+/** Defines the CTE `name`: the distinct values of an indexed column, at one lookup each. The last row is null. */
 const distinctValuesCteSql = (schema: string, name: string, column: string, where: string): string => `${name} AS (
   (SELECT m.${column} FROM ${schema}.webhook_messages m WHERE ${where} ORDER BY m.${column} LIMIT 1)
    UNION ALL
@@ -23,7 +23,7 @@ const distinctValuesCteSql = (schema: string, name: string, column: string, wher
 
 /**
  * The newest messages with an id, subject, key, type or tenant. Each part follows an index and stops after `$limit`
- * entries. Indexes that begin with another column are probed once for each of its values: types for an id, and the
+ * entries. Indexes that begin with another column are searched once for each of its values: types for an id, and the
  * tenants that use a subject. With an equality on the tenant, the planner could walk the primary key in search of a
  * rare type.
  *

@@ -64,7 +64,7 @@ export const typeorm: ClientAdapter<Handle> = {
     };
   },
   connectionBehind: queryRunnerOf,
-  probedProperties: ['queryRunner', 'startTransaction'],
+  inspectedProperties: ['queryRunner', 'startTransaction'],
   identityMarks(candidate) {
     const runner = queryRunnerOf(candidate);
     return (runner ?? candidate.getRepository) ? [dataSourceOf(runner ?? candidate)] : undefined;

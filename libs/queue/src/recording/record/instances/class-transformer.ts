@@ -33,12 +33,12 @@ function requireTransformer(): Transformer | undefined {
 
 function requireMetadata(api: typeof ClassTransformer): MetadataStorage | undefined {
   // oxlint-disable-next-line typescript/no-extraneous-class -- it only carries a decorator
-  class Probe {}
-  api.Exclude()(Probe);
+  class Sample {}
+  api.Exclude()(Sample);
   try {
     const storage = require('class-transformer/cjs/storage') as { defaultMetadataStorage: MetadataStorage };
     const metadata = storage.defaultMetadataStorage;
-    return metadata.getStrategy(Probe) === 'excludeAll' ? metadata : undefined;
+    return metadata.getStrategy(Sample) === 'excludeAll' ? metadata : undefined;
   } catch {
     return undefined;
   }

@@ -5,7 +5,7 @@ import { getAsyncValue, withAsyncValue } from '../../core/process/async-values';
 type IsReleased = () => boolean;
 
 /** Tells whether a piece of the application's code holds a connection of the pool that its transactions come from. */
-export class HeldConnections {
+export class BorrowedConnections {
   /** Stops listening for checkouts from the application's pool. */
   private unwatchPool: (() => void) | undefined;
 

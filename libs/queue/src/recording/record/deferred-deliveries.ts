@@ -20,7 +20,7 @@ const appendInsertMark = new GuardedStatement(
 );
 
 /** Holds back the deliveries that have an ordering key or a dedupe key, and inserts them at the end of a batch. */
-export class HeldBackDeliveries implements Batch {
+export class DeferredDeliveries implements Batch {
   /** The deliveries that the batch still has to insert. */
   readonly waiting: NewDelivery[] = [];
   /**
@@ -28,7 +28,7 @@ export class HeldBackDeliveries implements Batch {
    * the purge may be in a savepoint that is rolled back.
    */
   private readonly earlyInsertMarks = new Map<NewDelivery, string>();
-  /** The insert of held-back deliveries that is running. Only one runs at a time. */
+  /** The insert of deferred deliveries that is running. Only one runs at a time. */
   private inserting: Promise<void> | undefined;
 
   constructor(
@@ -37,7 +37,7 @@ export class HeldBackDeliveries implements Batch {
   ) {}
 
   /**
-   * Inserts the held-back deliveries until none is left.
+   * Inserts the deferred deliveries until none is left.
    *
    * @param onEmpty called in the same tick as the last check, because a call without `await` may add deliveries at any
    *   time
@@ -50,7 +50,7 @@ export class HeldBackDeliveries implements Batch {
   }
 
   /**
-   * Inserts held-back deliveries early, so that a purge of `channel` finds them. Ordered deliveries keep waiting: the
+   * Inserts deferred deliveries early, so that a purge of `channel` finds them. Ordered deliveries keep waiting: the
    * purge would refuse them, and so fail a transaction that announces the erasure itself.
    */
   async beforePurge(tx: CallerTransaction, channel: string): Promise<void> {
