@@ -53,6 +53,12 @@ const writers: Record<string, (app: App, letter: Letter) => Promise<unknown>> = 
 };
 const writerCount = Object.keys(writers).length;
 
+/** The addresses of these names, once for each way to write an email. */
+const onceEach = (...names: string[]): string[] =>
+  Object.keys(writers)
+    .flatMap((domain) => names.map((name) => `${name}@${domain}.example`))
+    .toSorted();
+
 /** How a relay and Resend say the same thing. */
 const refusals = {
   deferred: { smtp: '450 4.2.0 Try again later', api: [409, 'concurrent_idempotent_requests', 'Try again later.'] },
@@ -143,48 +149,42 @@ describe.each(transports)('every way to write an email, through %s', (_, isSmtp,
     }
   }
 
-  /** Expects that each way has reached these names once, and no other. */
-  function expectCopies(...names: string[]): void {
+  /** Waits until all emails have ended, and returns their statuses and the address of each copy. */
+  async function end() {
+    const counted = statuses(await fixture.ended());
     const overSmtp = [...relay().mailboxes].flatMap(([to, messages]) => messages.map(() => to));
-    const overApi = provider().accepted.flatMap(({ to, cc = [], bcc = [] }) => [to, cc, bcc].flat());
-    const expected = Object.keys(writers).flatMap((domain) => names.map((name) => `${name}@${domain}.example`));
-    expect([...overSmtp, ...overApi].toSorted()).toEqual(expected.toSorted());
+    const overApi: string[] = provider().accepted.flatMap(({ to, cc = [], bcc = [] }) => [to, cc, bcc].flat());
+    return { ...counted, copies: [...overSmtp, ...overApi].toSorted() };
   }
 
-  const expectEnd = async (status: string) =>
-    expect(statuses(await fixture.ended())).toEqual({ [status]: writerCount });
-
-  /** Waits until each email was attempted twice more, and expects that all still wait. */
-  async function expectRetries(): Promise<void> {
+  /** Waits until each email was attempted twice more or has ended, and returns their statuses. */
+  async function twoMoreAttempts(): Promise<Record<string, number>> {
     const before = await fixture.deliveries();
     const rows = await until('each was retried or has ended', async () => {
       const all = await fixture.deliveries();
       return all.every(({ status, attempts }, n) => status !== 'pending' || attempts > before[n]!.attempts + 1) && all;
     });
-    expect(statuses(rows)).toEqual({ pending: writerCount });
+    return statuses(rows);
   }
 
   it('gives each recipient one copy, and leaves out a malformed one', async () => {
     await writeAll({ to: 'ada', cc: 'bob', bcc: 'cleo' });
     await writeAll({ to: 'dan', cc: 'a typo' });
-    expect(statuses(await fixture.ended())).toEqual({ succeeded: 2 * writerCount });
-    expectCopies('ada', 'bob', 'cleo', 'dan');
+    expect(await end()).toEqual({ succeeded: 2 * writerCount, copies: onceEach('ada', 'bob', 'cleo', 'dan') });
   });
 
   it('fails an email to an unknown recipient', async () => {
     refused = { ada: 'unknown' };
     await writeAll({ to: 'ada' });
-    await expectEnd('failed');
-    expectCopies();
+    expect(await end()).toEqual({ failed: writerCount, copies: [] });
   });
 
   it('retries a deferred email', async () => {
     refused = { ada: 'deferred' };
     await writeAll({ to: 'ada' });
-    await expectRetries();
+    expect(await twoMoreAttempts()).toEqual({ pending: writerCount });
     refused = {};
-    await expectEnd('succeeded');
-    expectCopies('ada');
+    expect(await end()).toEqual({ succeeded: writerCount, copies: onceEach('ada') });
   });
 
   it('pauses while the quota is used up, and loses no email', async () => {
@@ -194,8 +194,7 @@ describe.each(transports)('every way to write an email, through %s', (_, isSmtp,
     expect(await until('it pauses', async () => (await pauses())[0])).toEqual({ reason: 'relay_refuses' });
     expect(statuses(await fixture.deliveries())).toEqual({ pending: writerCount });
     refused = {};
-    await expectEnd('succeeded');
-    expectCopies('ada');
+    expect(await end()).toEqual({ succeeded: writerCount, copies: onceEach('ada') });
     expect(await pauses()).toEqual([]);
   });
 
@@ -210,16 +209,14 @@ describe.each(transports)('every way to write an email, through %s', (_, isSmtp,
     await fixture.database.query('UPDATE deliveries.deliveries SET email_progress = email_progress || $1', [
       { copiesSince: Date.now() - 16 * 60_000 },
     ]);
-    await expectRetries();
+    expect(await twoMoreAttempts()).toEqual({ pending: writerCount });
     refused = {};
-    await expectEnd('succeeded');
-    expectCopies('ada', 'bob');
+    expect(await end()).toEqual({ succeeded: writerCount, copies: onceEach('ada', 'bob') });
   });
 
   it('sends a copy although the first recipient is unknown, and fails the email', async () => {
     refused = { ada: 'unknown' };
     await writeAll({ to: 'ada', cc: 'bob' });
-    await expectEnd('failed');
-    expectCopies('bob');
+    expect(await end()).toEqual({ failed: writerCount, copies: onceEach('bob') });
   });
 });

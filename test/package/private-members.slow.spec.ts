@@ -1,7 +1,6 @@
 // The libraries use members that other packages don't promise. If a new version dropped one of those below, nothing
 // would throw, and a guarantee would end in silence. Each title names the member and the file that relies on it.
 /* oxlint-disable no-underscore-dangle -- these are the names in the other packages */
-import { Socket } from 'node:net';
 import {
   type CallHandler,
   Controller,
@@ -303,12 +302,12 @@ describe('typeorm-transactional', () => {
 });
 
 describe('nodemailer', () => {
-  it('transporter._defaults has the defaults (application-mailer.ts)', () => {
+  it('transporter._defaults has the defaults (mailer-transport.ts)', () => {
     const transporter: any = createTransport({ jsonTransport: true }, { from: 'shop@example.com' });
     expect(transporter._defaults).toMatchObject({ from: 'shop@example.com' });
   });
 
-  it('transporter.options has disableFileAccess (application-mailer.ts)', () => {
+  it('transporter.options has disableFileAccess (mailer-transport.ts)', () => {
     expect(createTransport({ jsonTransport: true, disableFileAccess: true }).options).toMatchObject({
       disableFileAccess: true,
     });
@@ -322,15 +321,9 @@ describe('nodemailer', () => {
     expect(createTransport(options).transporter.name).toBe(name);
   });
 
-  it("an SMTP connection's _socket is its socket (smtp/session.ts)", () => {
-    const exported = require('nodemailer/lib/smtp-connection');
-    const socket = new Socket();
-    const connection = new (exported.default ?? exported)({ connection: socket });
-    connection.on('error', () => undefined).connect();
-    const found = connection._socket;
-    connection.close();
-    socket.destroy();
-    expect(found).toBe(socket);
+  it('transporter.transporter.version begins with the version of nodemailer (relay-pool.ts)', () => {
+    const { version } = createTransport({ host: '127.0.0.1', pool: true }).transporter;
+    expect(version.split('[')[0]).toBe(require('nodemailer/package.json').version);
   });
 });
 

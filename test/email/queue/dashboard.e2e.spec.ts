@@ -126,6 +126,11 @@ it('says when an email expires, and that a retry has skipped an expired one', as
   await page.click('Retry now');
   await until('it has ended', async () => (await fixture.rows(`last_error = 'email_expired'`)).length);
   expect((await open(`messages/${failed}`)).heading).toMatch(/This email was skipped.*expired before it could be sent/);
+  const now = await until('the overview names it', async () => {
+    const { text } = await open('');
+    return text.includes('1 email expired unsent') && text;
+  });
+  expect(now).toMatch(/Expired unsent\s*1/);
 });
 
 describeInBrowser('queued emails in the dashboard', () => {

@@ -16,7 +16,8 @@ const dedupeKey = `welcome/${ada}`;
 
 async function start(options: QueueOptions = {}) {
   const app = await fixture.start({ ...options, imports: [DeliveriesTestingModule] });
-  const stateOf = async (key: any) => (await app.emails.sendMail(reset, { dedupeKey: key })).deliveries[0]!.state;
+  const stateOf = async (key: any, to = ada) =>
+    (await app.emails.sendMail({ ...reset, to }, { dedupeKey: key })).deliveries[0]!.state;
   return { ...app, stateOf, tester: app.module.get(DeliveriesTester) };
 }
 
@@ -31,7 +32,7 @@ it('queues one email for twenty concurrent transactions, after a rollback has fr
   await emails.sendMail(reset, { tx: first.manager, dedupeKey });
   const calls = Array.from({ length: 20 }, (_, n) =>
     transact(n % 2 ? app.dataSource : app.recorder, (tx) =>
-      emails.sendMail({ to: `${n}@example.com`, text: 'Hello' }, { tx, dedupeKey }),
+      emails.sendMail({ to: ada, text: `Hello ${n}` }, { tx, dedupeKey }),
     ),
   );
   const waiting = `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'transactionid'`;
@@ -45,7 +46,7 @@ it('queues one email for twenty concurrent transactions, after a rollback has fr
     Array(19).fill({ eventId, deliveries: [{ ...deliveries[0], state: 'duplicate' }], queried: 0 }),
   );
   const tester = app.module.get(DeliveriesTester);
-  expect(await tester.queuedEmails()).toMatchObject([{ to: `${winner}@example.com` }]);
+  expect(await tester.queuedEmails()).toMatchObject([{ text: `Hello ${winner}` }]);
   expect(await database.query('SELECT id FROM deliveries.events')).toEqual([{ id: eventId }]);
   expect(fixture.dump()).not.toContain(ada);
   expect(await tester.settled()).toMatchObject([{ eventId, status: 'succeeded', error: null }]);
@@ -81,12 +82,32 @@ it('frees the key when forget or clean-up deletes the delivery', async () => {
   expect(await stateOf(dedupeKey)).toBe('inserted');
 });
 
+it('queues one email for each first recipient of a key, also in concurrent calls', async () => {
+  const { emails, recorder, tester } = shared();
+  const queue = async (to: string) =>
+    (await emails.sendMail({ ...reset, to }, { dedupeKey: 'order/1' })).deliveries[0]!;
+  const recipients = [ada, 'bob@example.com', 'cleo@example.com'];
+  const first = await queue(ada);
+  await Promise.all([...recipients, ...recipients].map(queue));
+  const queued = await tester.queuedEmails();
+  expect(queued.map(({ to }) => String(to)).toSorted()).toEqual(recipients);
+  expect(await queue('Ada <ADA@example.com>')).toEqual({ ...first, state: 'duplicate' });
+
+  await recorder.transaction((tx) => emails.forget(tx, ada));
+  expect([await queue('bob@example.com'), await queue(ada)]).toMatchObject([
+    { state: 'duplicate' },
+    { state: 'inserted' },
+  ]);
+  await tester.settled();
+});
+
 it('recognizes a repeat for as long as the encryption key of the first email is listed', async () => {
   const states = [];
   for (const encryptionKeys of [keys('a'), keys('b', 'a'), keys('b')]) {
-    states.push(await (await start({ email: { encryptionKeys } })).stateOf(dedupeKey));
+    const { stateOf } = await start({ email: { encryptionKeys } });
+    states.push(`${await stateOf(dedupeKey)} ${await stateOf(dedupeKey, 'bob@example.com')}`);
   }
-  expect(states).toEqual(['inserted', 'duplicate', 'inserted']);
+  expect(states).toEqual(['inserted inserted', 'duplicate duplicate', 'inserted inserted']);
 });
 
 it('takes any text or integer as a key, and null for none', async () => {

@@ -137,7 +137,7 @@ it.each(['retry', 'replay'])(
   },
 );
 
-it('skips an email after a pause that has also outlasted maxAge, and leaves nothing to attend to', async () => {
+it('skips an email after a pause that has also outlasted maxAge, and raises no warning', async () => {
   // The outages of earlier tests would show in the situation.
   await database.query('DELETE FROM deliveries.delivery_receivers');
   const { emails, tester, operations } = await startByHand();
@@ -146,7 +146,39 @@ it('skips an email after a pause that has also outlasted maxAge, and leaves noth
   await tester.drain({ until: '2d' });
   await operations.resume({ channel: 'email.handlers' }, by);
   expect(await tester.settled()).toMatchObject([expired]);
-  expect(await operations.situation()).toMatchObject({ severity: 'ok', failed: 0 });
+  expect(await operations.situation()).toMatchObject({ severity: 'note', failed: 0, expired: 1 });
+});
+
+it('names the first expiry during an outage, and afterwards the emails that have expired, for a day', async () => {
+  await database.query('DELETE FROM deliveries.delivery_receivers');
+  let answer: () => unknown = relayDown;
+  const { emails, tester, operations } = await startByHand({
+    answer: () => answer(),
+    channels: { 'email.handlers': { retry: ['25s', '25s', '25s', '25s', '1h'] } },
+  });
+  const firstLine = async () => (await runCommand(['situation'], database.url)).stdout.replaceAll(/\s+/g, ' ');
+  await emails.sendMail({ ...reset, subject: 'Receipt' });
+  for (const minutes of [19, 15, 16, 17, 18]) {
+    await emails.sendMail(reset, { expiresAt: inMinutes(minutes), group: `${minutes}` });
+  }
+  await tester.drain({ until: '2m' });
+  const outage = await operations.situation();
+  expect(outage).toMatchObject({ kind: 'receiver_fails', waiting: 6, isSafe: false });
+  const [first] = await fixture.rows(`payload->>'group' = '15'`);
+  expect(outage.firstExpiryAt).toEqual(new Date(first.payload.expiresAtMs));
+  expect(await firstLine()).toContain('and the first expires at');
+
+  await tester.drain({ until: '20m' });
+  answer = () => ({});
+  await tester.settled();
+  await tester.clock.advance('2h');
+  const after = await operations.situation();
+  expect(after).toMatchObject({ severity: 'note', expired: 5 });
+  expect(await firstLine()).toMatch(/^5 emails expired unsent in the last 24 hours\./);
+  expect((await operations.list(after.messages!)).deliveries).toMatchObject(Array(5).fill({ status: 'succeeded' }));
+
+  await tester.clock.advance('1d');
+  expect(await firstLine()).toMatch(/^Everything is delivered/);
 });
 
 it('skips an expired email without its key, and although handlers.around asks for a retry', async () => {

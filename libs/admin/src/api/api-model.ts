@@ -386,6 +386,7 @@ const problemFields = {
   receivers: orNull(countOfModel),
   backlog: orNull(backlogModel),
   lastHour: orNull(lastHourModel),
+  expired: optional(described(number, 'How many emails expired unsent in the last 24 hours')),
   retries: optional(described(listOf(retriesModel), 'What is being retried while the kind is `fine`')),
   cause: always(orNull(oneOf(errorCauses))),
   title: always(described(orNull(text), 'The kind of message that a receiver rejects')),

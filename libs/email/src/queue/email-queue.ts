@@ -41,8 +41,8 @@ interface SendMailOptions {
   /** Plain JSON for the handlers of `emailSent` and `gaveUp`. It is not encrypted. */
   readonly data?: unknown;
   /**
-   * Queues only the first email with this key, until its delivery is deleted. A repeat returns that delivery, with the
-   * state `duplicate`. Only a keyed hash is stored, so the key may contain an address.
+   * Queues only the first email with this key and first recipient, until its delivery is deleted. A repeat returns that
+   * delivery, with the state `duplicate`. Only a keyed hash is stored.
    */
   readonly dedupeKey?: string | number | null | undefined;
   /**
@@ -119,7 +119,8 @@ export class EmailQueue {
       const serialized = serialize(mail, settings.limitsFor(mail));
       if (!settings.allowsAddressLists && hasAddressList([mail.to, mail.cc, mail.bcc])) this.warnOfAddressList();
       const address = firstAddress(mail.to, mail.cc, mail.bcc, mail['envelope']?.to);
-      const toHash = address === undefined ? null : settings.keys.digestsOf(address)[0]!;
+      const toHashes = address === undefined ? [] : settings.keys.digestsOf(address);
+      const toHash = toHashes[0] ?? null;
       const seal = async (eventId: string): Promise<string> =>
         settings.keys.seal(eventId, await compress(serialized)).toString('base64');
       const insert = async (joined: CallerTransaction, eventId: string): Promise<boolean> =>
@@ -138,7 +139,9 @@ export class EmailQueue {
         event,
         insert,
         keyed: async (eventId) => ({
-          keyDigests: settings.keys.dedupeDigestsOf(dedupeKey),
+          keyDigests: settings.keys
+            .dedupeDigestsOf(dedupeKey)
+            .map((key, index) => ({ key, to: toHashes[index] ?? null })),
           sealed: await seal(eventId),
         }),
       };

@@ -165,7 +165,8 @@ class Encoder {
     if (types.isDate(value)) return ['date', String(value.getTime())];
     if (types.isUint8Array(value)) return this.encodeBytes(value, path);
     if (types.isAnyArrayBuffer(value)) return this.encodeBytes(Buffer.from(value), path);
-    if (standsForText(value)) return this.encode(value.toString(), path);
+    const text = textOfInstance(value);
+    if (text !== undefined) return this.encode(text, path);
     if (this.ancestors.has(value)) refuse(path, 'contains itself. Pass only the fields that the template needs');
     if (this.ancestors.size >= maxDepth) {
       refuse(
@@ -242,11 +243,12 @@ function isPlain(value: object): boolean {
   return prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
-/** Whether an instance is one value that a template shows as text, such as a `Decimal`, a `URL` or an `ObjectId`. */
-function standsForText(value: object): value is { toString(): string } {
+/** Returns what a template shows for an instance that stands for one value, such as a `Decimal` or a `URL`. */
+function textOfInstance(value: object): string | undefined {
   const { toJSON, toString } = value as { readonly toJSON?: unknown; readonly toString?: unknown };
-  if (isPlain(value) || typeof toJSON !== 'function' || typeof toString !== 'function') return false;
-  return typeof toJSON.call(value) === 'string' && !String(toString.call(value)).startsWith('[object ');
+  if (isPlain(value) || typeof toJSON !== 'function' || typeof toString !== 'function') return undefined;
+  const text = String(toString.call(value));
+  return typeof toJSON.call(value) === 'string' && !text.startsWith('[object ') ? text : undefined;
 }
 
 /** Returns an object whose fields are all that it has, and throws for any other. */

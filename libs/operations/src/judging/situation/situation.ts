@@ -147,6 +147,8 @@ export interface Situation {
     /** The median of the whole delivery time, as in `chart()`. */
     readonly medianDeliveryMs: number | null;
   } | null;
+  /** How many queued emails expired unsent in the last 24 hours. Only the note about them has it. */
+  readonly expired?: number;
   /** `fine`: what is being retried in each channel, although that is no problem yet. Only set if there is any. */
   readonly retries?: readonly {
     readonly channel: string;

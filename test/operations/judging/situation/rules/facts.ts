@@ -152,7 +152,7 @@ export const completeFacts = builder<Stored.Facts>({
   loops: [],
   areProcessesDying: false,
   withoutHooks: [],
-  cancelledEmails: [],
+  unsentEmails: [],
   newlyFailing: [],
   retries: [],
   recovered: [],

@@ -16,6 +16,7 @@ import {
 import {
   type ChannelRegistry,
   emailHandlersChannel,
+  queuedEmailHandler,
   findMismatches,
   handlerChannels,
   handlersChannel,
@@ -36,7 +37,6 @@ import { manyReceivers, minBacklog } from '../thresholds';
 import { leftoverRetriesSql } from './leftover-retries.sql';
 import type { ChannelFacts, Facts, FailingFacts, LaggingFacts, MinuteFacts } from './facts';
 import {
-  cancelledEmailsSql,
   dyingProcessesSql,
   failingSql,
   isSendingSql,
@@ -52,6 +52,7 @@ import {
 import { loopsSql } from './loops.sql';
 import { lostWebhooksSql } from './lost-webhooks.sql';
 import { readLostWork, readWaitingWork } from './application-work';
+import { firstEmailExpirySql, unsentEmailsSql } from './emails.sql';
 import { replaysSql } from './application-work.sql';
 import { errorPlacesSql } from './error-places.sql';
 import { addLaneCounts, channelCountsOf, type LaneCounts } from './backlog-counts';
@@ -110,7 +111,7 @@ export class FactsReading {
     loops: [],
     areProcessesDying: false,
     withoutHooks: [],
-    cancelledEmails: [],
+    unsentEmails: [],
     newlyFailing: [],
     retries: [],
     recovered: [],
@@ -212,10 +213,9 @@ export class FactsReading {
       }),
       this.optionalCheck(stuckCheckName, (run) => this.readStuck(run)),
       this.optionalCheck('places of errors', (run) => this.readErrorPlaces(run)),
-      this.check('cancelled emails', async (run) => {
+      this.check('unsent emails', async (run) => {
         const hasEmails = facts.channels.some(({ channel, isEmpty }) => channel === emailHandlersChannel && !isEmpty);
-        if (!hasEmails || this.counterResults) return;
-        facts.cancelledEmails = await run(cancelledEmailsSql(schema));
+        if (hasEmails) facts.unsentEmails = await run(unsentEmailsSql(schema));
       }),
     ];
   }
@@ -314,7 +314,8 @@ export class FactsReading {
   /** Reads the receivers that are down or refuse messages. Where many are down, it also reads how the others do. */
   private async readFailing(run: SqlRunner): Promise<void> {
     const { facts, schema } = this;
-    const rows = await this.withCounts(run, await run<FailingRow>(failingSql(schema)));
+    const counted = await this.withCounts(run, await run<FailingRow>(failingSql(schema)));
+    const rows = await this.withEmailExpiry(run, counted);
     const largestFirst = rows.toSorted((a, b) => b.waiting - a.waiting);
     const receivers = largestFirst.map((row) => ({
       ...row,
@@ -337,6 +338,17 @@ export class FactsReading {
     }
     facts.failing = failing;
     facts.refusing = receivers.filter((receiver) => !isDownOrDisabled(receiver) && receiver.waiting > 0);
+  }
+
+  /** Counts the first `expiresAt` of the queued emails as the deadline of their lane, if that lane is failing. */
+  private async withEmailExpiry<Row extends FailingRow>(run: SqlRunner, rows: readonly Row[]): Promise<readonly Row[]> {
+    const queued = rows.find(({ channel, lane }) => channel === emailHandlersChannel && lane === queuedEmailHandler);
+    // The metrics need only the severity, which an expiry doesn't change.
+    if (!queued || this.counterResults) return rows;
+    const [first] = await this.backlogRunner(run)<{ expiresAtMs: number | null }>(firstEmailExpirySql(this.schema));
+    if (first!.expiresAtMs === null) return rows;
+    const deadline = earliest([queued.deadline, new Date(first!.expiresAtMs)]);
+    return rows.map((row) => (row === queued ? { ...row, deadline } : row));
   }
 
   /** Counts the deliveries that wait in paused lanes. */

@@ -9,14 +9,7 @@ import {
   relayDownSinceSql,
   withWaiting,
 } from '../../../../../monitoring/src';
-import {
-  emailHandlersChannel,
-  inEachIndex,
-  isOwnPause,
-  mayReadProcesses,
-  webhookErrors,
-  webhooksChannel,
-} from '../../../../../queue/src';
+import { inEachIndex, isOwnPause, mayReadProcesses, webhookErrors, webhooksChannel } from '../../../../../queue/src';
 import { pausesSql } from '../../../reading/channels/pause-list';
 import { allChannelsSql, tenantOfLaneSql, waitingSql } from '../../../core/sql/pairs.sql';
 import { hasDueTicks } from '../../../reading/schedule/schedules.sql';
@@ -91,17 +84,6 @@ SELECT c.*,
   FROM backlog
   LEFT JOIN (${channelsSql(schema)}) c ON true
  ORDER BY c.channel`;
-
-/** Counts the emails that were cancelled in the last day because nothing could send them, by their error. */
-export const cancelledEmailsSql = (schema: string): string => `
-SELECT d.last_error AS error, count(*)::integer
-  FROM ${schema}.deliveries d
- WHERE d.status = 'cancelled'
-   AND d.channel = '${emailHandlersChannel}'
-   AND d.last_error IN ('no_mailer', 'no_relay')
-   AND coalesce(d.settled_at, d.created_at) >= now() - interval '1 day'
- GROUP BY 1
- ORDER BY 1`;
 
 /**
  * Selects whether a channel is sending: a delivery is in flight, or has recently ended or been retried. In each index,

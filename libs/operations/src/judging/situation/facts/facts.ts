@@ -3,6 +3,7 @@ import type { CurrentObstacle, Mismatch } from '../../../../../queue/src';
 import type { PauseView } from '../../../reading/channels/pause-list';
 import type { OverdueTick } from '../../../reading/schedule/schedules.sql';
 import type { NonEmpty } from '../lists';
+import type { UnsentEmails } from './emails.sql';
 
 /** Counts of one minute of a channel. */
 export interface MinuteFacts {
@@ -318,8 +319,8 @@ export interface Facts {
   readonly areProcessesDying: boolean;
   /** The work that processes without shutdown hooks have run lately. This is only read after crashes. */
   readonly withoutHooks: readonly Pick<Work, 'channel' | 'handler'>[];
-  /** How many emails were cancelled in the last day, because nothing could send them, by their error. */
-  readonly cancelledEmails: readonly { readonly error: 'no_mailer' | 'no_relay'; readonly count: number }[];
+  /** The emails of the last day that were cancelled because nothing could send them, or that expired. */
+  readonly unsentEmails: readonly UnsentEmails[];
   /** Two of the receivers that have begun to fail, but don't count as down yet. */
   readonly newlyFailing: readonly { readonly channel: string; readonly lane: string | null }[];
   /** The waiting deliveries of each channel whose last attempt has failed. */

@@ -3,11 +3,13 @@ import { preparedOf } from '../../../../../queue/src';
 import type { Facts, MinuteFacts, RetryFacts } from '../facts/facts';
 import { sumBy } from '../lists';
 import type { Retries } from '../situation';
-import { countText } from '../text/line-parts';
+import { cancelledEmailsAdvice } from './emails';
 import { type Finding, receiverFields } from './finding';
 
 /** Returns the finding for a queue without problems, which sums up the last hour. */
-export function allClearFinding({ channels, cancelledEmails, retries }: Facts): Finding {
+export function allClearFinding(facts: Facts): Finding {
+  const { channels, retries } = facts;
+  const advice = cancelledEmailsAdvice(facts);
   const minutes = channels.flatMap((channel) => channel.minutes);
   const delivered = sumBy(minutes, (minute) => minute.succeeded);
   const waiting = sumBy(channels, (channel) => channel.waiting);
@@ -23,17 +25,10 @@ export function allClearFinding({ channels, cancelledEmails, retries }: Facts): 
       medianDeliveryMs: medianDeliveryMs(minutes, delivered),
     },
     ...(retries.length > 0 && { retries: retries.map(describeRetries) }),
-    ...(cancelledEmails.length > 0 && { advice: cancelledEmails.map(cancelledEmailsAdvice).join('; ') }),
+    ...(advice && { advice }),
     actions: [],
   };
 }
-
-const lackedByError = { no_mailer: 'mailer or sender', no_relay: 'relay' };
-
-/** Names the emails that nothing could send. They are no problem, because an operator may have turned email off. */
-const cancelledEmailsAdvice = ({ error, count }: Facts['cancelledEmails'][number]): string =>
-  `${countText(count, 'email was', 'emails were')} cancelled in the last 24 hours, because the application had no ${lackedByError[error]}. ` +
-  `If email is meant to be on, set it up, and run: nest-deliveries retry --status cancelled --error ${error}`;
 
 /** Returns the upper bound of the bucket that holds the median delivery time of the `delivered` messages. */
 function medianDeliveryMs(minutes: readonly MinuteFacts[], delivered: number): number | null {

@@ -17,7 +17,7 @@ import { mismatchFindings, unattendedFindings } from './missing-workers';
 import { worstFirst } from './ranking';
 import { senderFinding } from './senders';
 import { withOverdueTicks } from './overdue-ticks';
-import { unansweredFindings } from './unanswered-emails';
+import { expiredEmailFindings, unansweredFindings } from './emails';
 
 /** Applies all rules to the facts, and returns the worst problem with all others in `further`. It is pure. */
 export function judge(facts: Facts): Situation {
@@ -108,6 +108,7 @@ function findCauses(allFacts: Facts): Finding[] {
       .filter(({ channel }) => !isIncoming(channel))
       .flatMap((channel) => channelFindings(channel, facts, plannedWaits, globalPauses.length > 0))
       .filter((finding) => !isSymptom(finding)),
+    ...expiredEmailFindings(facts),
   ];
 }
 
