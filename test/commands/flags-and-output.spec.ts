@@ -76,6 +76,7 @@ it.each([
   ['raw', [`show ${id} --raw`]],
   ['error: --status', ['migrate --status --sql']],
   ['error: --from', ['migrate --from 1', 'migrate --sql --from 999', 'migrate --sql --from 1.5']],
+  ['error: --ignore-old-processes', ['migrate --sql --ignore-old-processes']],
   ['error: --timeout', ['migrate --sql --timeout 1s', 'migrate --status --timeout 1s']],
 ])('blames %s for the misuse in %j', async (name, lines) => {
   for (const line of lines) {

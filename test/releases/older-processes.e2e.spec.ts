@@ -40,7 +40,8 @@ async function migrateWithTypeOrm(): Promise<void> {
     logger,
   });
   await dataSource.initialize();
-  await dataSource.runMigrations().finally(() => dataSource.destroy());
+  fixture.onCleanup(() => dataSource.destroy());
+  await dataSource.runMigrations();
 }
 
 it('no way to migrate changes anything beside a process of 1.8.0, and each says what to do', async () => {

@@ -53,8 +53,9 @@ export class MigrateCommand extends DeliveriesCommand {
     if (status && sql) this.refuse('--status and --sql exclude each other');
     if (from !== undefined && !sql) this.refuse('--from requires --sql');
     if (timeout !== undefined && (status || sql)) this.refuse(`--timeout can't be combined with --status or --sql`);
-    if (ignoreOldProcesses && (status || sql))
+    if (ignoreOldProcesses && (status || sql)) {
       this.refuse(`--ignore-old-processes can't be combined with --status or --sql`);
+    }
     const schema = this.schema();
     if (sql) {
       return print(migrationScript(schema.name, this.parseVersion(from)) || '-- The schema is up to date.\n');

@@ -14,7 +14,7 @@ const unsubscribeWarnings = [
 
 /**
  * Returns the commands that cancel an unsubscribed handler's remaining deliveries. They select by destination, because
- * the handler may keep other event types, and an email handler may have no lane.
+ * the handler may keep other event types.
  */
 const cancelAdvice = (handler: string, types: readonly string[]): string[] => [
   'Deliveries that a worker has already prepared stay, including scheduled ones. If the handler has moved or will return, keep them. Otherwise, cancel them:',
