@@ -12,8 +12,8 @@ const isHeldForLong = (schema: string): string =>
   laneHeld(schema, 'known.channel', 'known.lane', `h.held_until > now() + interval '1 minute'`);
 
 /**
- * SQL expression: the start of the last ten-minute period in which the handler `known` had attempts of a kind. It is
- * needed for an email handler without a lane, which has no row as a receiver.
+ * SQL expression: the start of the last ten-minute period in which the handler `known` had attempts of a kind. It
+ * covers a handler that has no row as a receiver.
  *
  * @param attempts an SQL expression that counts those attempts in the row `c` of `delivery_counts`
  */
