@@ -92,7 +92,8 @@ test("the reserve logs in with the password function of the application's pool",
 
   await expectWorking({ connection: { password: server.password } }, dataSource, 'listening', async (module) => {
     const callsBefore = password.mock.calls.length;
-    await module.get(DataSource).transaction(() => module.get(DeliveryRecorder).emit({ type: 'noted' }));
+    const recorder = module.get(DeliveryRecorder);
+    await module.get(DataSource).transaction(() => recorder.outside(() => recorder.emit({ type: 'noted' })));
     expect(password).toHaveBeenCalledTimes(callsBefore + 1);
   });
 });

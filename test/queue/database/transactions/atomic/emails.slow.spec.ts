@@ -113,7 +113,8 @@ describe.each(Object.entries(clients).map(([name, open], index) => ({ name, open
 
     /** How often an email may be stored. Where that is open, `guarantees.md` lists the exception. */
     function allowedCopies(value: Value, call: MailCall & { isCommitted: boolean }): number[] {
-      if (call.kind === 'mail without tx' && value === 'direct') return [1];
+      // TypeORM's transaction is joined, Prisma's refuses the call, and the others are invisible.
+      if (call.kind === 'mail without tx' && value === 'direct' && !isTypeOrm) return [isPrisma ? 0 : 1];
       if (call.kind !== 'void mail' || isTypeOrm) return [Number(call.isCommitted)];
       if (call.outcome === 'rejected') return mayRejectStored && call.isCommitted ? [0, 1] : [0];
       const isException = call.isCommitted ? call.isOverlapped : isPrisma && call.isLast;
