@@ -2,9 +2,9 @@
 import { type RunningShop, tokenOf } from './running-shop';
 
 /** Returns the two callers of a route, and the text that only the first may see. */
-function callersOf(shop: RunningShop, route: string): { first: string; second: string; secret: string } {
-  if (route.startsWith('admin/')) return { first: 'grace', second: 'linus', secret: 'order-of-' };
-  return { first: 'ada', second: 'bob', secret: `${new URL(shop.receivers.ada.url).host}/` };
+function callersOf(shop: RunningShop, route: string): { first: string; second: string; secret: RegExp } {
+  if (route.startsWith('admin/')) return { first: 'grace', second: 'linus', secret: /order-of-/ };
+  return { first: 'ada', second: 'bob', secret: new RegExp(`${new URL(shop.receivers.ada.url).host}\\b|order-of-ada`) };
 }
 
 /** Fills in the ids of things that the first caller may see. */
@@ -32,13 +32,15 @@ export async function expectOwnAnswers(shop: RunningShop): Promise<void> {
     const read = async (user: string) => {
       const headers = { authorization: `Bearer ${tokenOf(user)}` };
       const response = await fetch(shop.urlOf(fillIn(route)), { headers, redirect: 'manual' });
-      return { kind: `${response.status} ${response.headers.get('content-type')}`, text: await response.text() };
+      // Pages let a long URL break.
+      const text = (await response.text()).replaceAll('<wbr />', '');
+      return { kind: `${response.status} ${response.headers.get('content-type')}`, text };
     };
     const answers = [await read(first), await read(second), await read(first)] as const;
     const [own, other, repeated] = answers;
-    if (own.text.includes(secret)) withSecret.push(route);
-    if (other.text.includes(secret)) problems.push(`${route} shows ${second} the data of ${first}`);
-    if (repeated.kind !== own.kind || repeated.text.includes(secret) !== own.text.includes(secret)) {
+    if (secret.test(own.text)) withSecret.push(route);
+    if (secret.test(other.text)) problems.push(`${route} shows ${second} the data of ${first}`);
+    if (repeated.kind !== own.kind || secret.test(repeated.text) !== secret.test(own.text)) {
       problems.push(`${route} answers ${repeated.kind} after ${own.kind}`);
     }
     const wrong = answers.find(({ kind, text }) => kind.startsWith('5') || /^\{"(data|success)"/.test(text));
