@@ -33,3 +33,14 @@ it.each(['old', 'today'] as const)(
     expect(await fixture.database.query('SELECT FROM deliveries.queued_emails')).toEqual([]);
   },
 );
+
+it('sends no second copy for a dedupe key if the other release repeats the calls', async () => {
+  const { old, today } = await startBoth('today');
+  const callsOf = (dedupeKey: string) =>
+    ['ada', 'bob'].map((name) => ({ subject: `${dedupeKey} ${name}`, to: `${name}@example.com`, dedupeKey }));
+  for (const ask of [today.answer, old.ask]) for (const call of callsOf('new')) await ask(call);
+  for (const ask of [old.ask, today.answer]) for (const call of callsOf('old')) await ask(call);
+
+  await fixture.ended();
+  expect(await today.answer('sent')).toEqual(['new ada', 'new bob', 'old ada', 'old bob']);
+});

@@ -1,4 +1,4 @@
-// An application that queues emails. Only today's code knows expiresAt.
+// An application that queues emails.
 import { Test } from '@nestjs/testing';
 import { DeliveriesModule } from 'nest-deliveries';
 import { EmailModule, EmailQueue, nodemailerTransport } from 'nest-deliveries/email';
@@ -15,11 +15,11 @@ export async function start([, connection, encryptionKeys, workers]: string[]) {
   const app = await (await Test.createTestingModule({ imports }).compile()).init();
 
   /** Queues an email, and returns the error of that call, or null. Or returns the subjects that this process has sent. */
-  async function answer(request: { subject: string; expiresInMs?: number } | 'sent') {
+  async function answer(request: { subject: string; expiresInMs?: number; to?: string; dedupeKey?: string } | 'sent') {
     if (request === 'sent') return subjects.toSorted();
-    const { subject, expiresInMs } = request;
+    const { subject, expiresInMs, to = 'ada@example.com', dedupeKey } = request;
     const options = expiresInMs === undefined ? {} : { expiresAt: new Date(Date.now() + expiresInMs) };
-    const queued = app.get(EmailQueue).sendMail({ to: 'ada@example.com', subject, text: 'Hello.' }, options);
+    const queued = app.get(EmailQueue).sendMail({ to, subject, text: 'Hello.' }, { ...options, dedupeKey });
     return await queued.then(() => null, String);
   }
 
