@@ -130,9 +130,9 @@ module.exports = {
     libraries('email', ['deliveries', 'handlers', 'monitoring', 'options', 'queue']),
     libraries('brokers', ['deliveries', 'options', 'queue']),
     libraries('testing', ['deliveries', 'handlers', 'options', 'queue', 'webhooks']),
-    ...layers('libs/queue/src', ['core', 'database', 'channels', 'recording', 'upkeep', 'workers', 'emails', 'seam']),
+    ...layers('libs/queue/src', ['core', 'database', 'channels', 'recording', 'upkeep', 'workers', 'seam']),
     ...layers('libs/queue/src/channels', ['registry', 'order', 'pause', 'rates', 'applications']),
-    ...layers('libs/queue/src/recording', ['story', 'lease', 'record', 'reactions']),
+    ...layers('libs/queue/src/recording', ['story', 'lease', 'record', 'rows', 'reactions']),
     ...layers('libs/queue/src/upkeep', ['change', 'clean-up', 'incoming', 'schedule']),
     ...layers('libs/queue/src/workers', [
       'send',
@@ -159,8 +159,23 @@ module.exports = {
       from: { path: '^libs/queue/src/database/clients/(?!packages/)' },
       to: { path: '^libs/queue/src/database/(transaction|wake-up|clients/packages)/' },
     },
-    ...layers('libs/monitoring/src', ['errors', 'backlog', 'receivers', 'counter', 'reports', 'metrics', 'health']),
-    ...layers('libs/operations/src', ['core', 'reading', 'judging', 'changing']),
+    ...layers('libs/monitoring/src', [
+      'errors',
+      'built-in-channels',
+      'backlog',
+      'receivers',
+      'counter',
+      'reports',
+      'metrics',
+      'health',
+    ]),
+    // Each folder of built-in-channels belongs to the layer of its name.
+    ...layers('libs/operations/src', [
+      'core',
+      '(?:built-in-channels/|)reading',
+      '(?:built-in-channels/|)judging',
+      'changing',
+    ]),
     ...layers('libs/operations/src/reading', [
       'channels',
       'processes',

@@ -57,8 +57,8 @@ module.exports = {
   // Where a mistake loses a delivery, sends it twice or opens a network, tests take every branch, or a comment
   // `istanbul ignore` gives the reason. Child processes of tests aren't counted. scripts/check-coverage.mjs adds up quick and slow.
   collectCoverageFrom: [
-    'libs/queue/src/recording/{record,lease}/*.ts',
-    'libs/queue/src/emails/{queued-email-recorder,email-inserter,insert-email.sql,keyed-email.sql}.ts',
+    'libs/queue/src/recording/{record,lease,rows}/*.ts',
+    'libs/email/src/queue/insert-email.sql.ts',
     'libs/queue/src/workers/{claim,settle}/*.ts',
     'libs/queue/src/database/wake-up/{commit-watch,pg-commits}.ts',
     'libs/outbound-http/src/address-policy/*.ts',

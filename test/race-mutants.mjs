@@ -474,7 +474,7 @@ export const mutants = [
   },
   {
     rule: 'Situation: a hundred refused addresses keep their rank',
-    file: 'libs/operations/src/judging/situation/rules/refused-addresses.ts',
+    file: 'libs/operations/src/built-in-channels/judging/refused-addresses.ts',
     test: 'test/operations/judging/situation/rules/refused-addresses.spec.ts',
     changes: [['< largeBacklog', '<= largeBacklog']],
   },

@@ -26,6 +26,7 @@ import {
   hostGuardsToken,
   SiteRoutes,
 } from '../../pages/src';
+import { EmailRecipientReader } from './email-recipients';
 import { Operators } from './operators';
 
 /** What the admin routes add to `DeliveriesModule`. */
@@ -54,6 +55,7 @@ export function adminParts(options: AdminOptions, module: string | undefined): A
     controllers,
     dashboardRoutes: dashboard && SiteRoutes,
     providers: [
+      EmailRecipientReader,
       { provide: Operators, useValue: new Operators(resolved) },
       { provide: adminPathToken, useValue: resolved.path },
       {

@@ -33,8 +33,8 @@ export {
   withWaiting,
 } from './receivers/receivers.sql';
 export { explainConnectionError } from './errors/connection-advice';
-export { allEmailHandlersSql, failsAtRelay, isRelayError } from './errors/relay-outages';
-export { isRefusedAddress, isRefusedAddressSql, noteRelayFault } from './errors/refused-addresses';
+export { allEmailHandlersSql, failsAtRelay, isRelayError } from './built-in-channels/relay-outages';
+export { isRefusedAddress, isRefusedAddressSql, noteRelayFault } from './built-in-channels/refused-addresses';
 export {
   endsStreak,
   maxStreakGapSql,

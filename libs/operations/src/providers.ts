@@ -9,7 +9,6 @@ import { RecentOutages } from './judging/overview/recent-outages';
 import { DeliveryDrainer } from './delivery-drainer';
 import { DeliveryOperations } from './delivery-operations';
 import { Descriptions } from './reading/describe/descriptions';
-import { EmailRecipientReader } from './reading/describe/email-recipients';
 import { ReceiverFinder } from './reading/describe/receiver-finder';
 import { MessageSearch } from './reading/search/message-search';
 import { RevivableChannels } from './reading/channels/revivable-channels';
@@ -55,7 +54,6 @@ export const operationsProviders: { readonly exported: readonly Type[]; readonly
     RecentOutages,
     ReceiverList,
     Descriptions,
-    EmailRecipientReader,
     ReceiverFinder,
     MessageSearch,
     Search,

@@ -100,7 +100,18 @@ export {
   pendingStates,
   stateSql,
 } from './core/delivery/states.sql';
-export { outboxPrefix, webhookErrors, webhooksChannel } from './core/delivery/webhook-rows';
+
+// What is stored for emails and webhooks
+export {
+  addressSubject,
+  emailExpiredReason,
+  isAddressSubject,
+  queuedEmailHandler,
+  queuedEmailLabelSql,
+  queuedEmailType,
+  type RecipientLists,
+} from './core/built-in-channels/email-rows';
+export { outboxPrefix, webhookErrors, webhooksChannel } from './core/built-in-channels/webhook-rows';
 
 // Errors
 export {
@@ -165,7 +176,6 @@ export {
   isOutage,
   isUnreachable,
 } from './database/connections/connection-errors';
-export { connectionOptionsOf } from './database/connections/connection-options';
 export { refusalOf } from './database/connections/connection-refusals';
 export { queryParameters, resolveWithPg } from './database/connections/connection-url';
 export { isBeingRestored, isCopy, isSubscribed, readSystemIdentifier } from './database/connections/copies.sql';
@@ -200,7 +210,7 @@ export { WorkerDatabase } from './database/connections/worker-database';
 export { checkDataSource, dataSourceClass, Queue } from './database/queue';
 
 // The application's clients and transactions
-export type { OpenTransaction, TransactionHandle } from './database/clients/adapter';
+export type { TransactionHandle } from './database/clients/adapter';
 export type { Isolation } from './database/clients/application-pool';
 export { isPoolTimeoutError } from './database/clients/errors';
 export { openTransaction } from './database/clients/registry';
@@ -218,7 +228,6 @@ export { callSite, describeCallers } from './database/transaction/misuse-warning
 
 // Wake-ups
 export { CommitWatch } from './database/wake-up/commit-watch';
-export type { ListenState } from './database/wake-up/listener';
 export { WakeUps } from './database/wake-up/wake-ups';
 
 // The channels, handlers and applications that exist
@@ -288,6 +297,7 @@ export { applyClassRules } from './recording/record/instances/class-rules';
 export { getterNamesOf, hasToJson } from './recording/record/instances/reflection';
 export { storableText, strictJson } from './recording/record/strict-json';
 export { withGetters } from './recording/record/instances/with-getters';
+export type { RowKey, RowKind } from './recording/rows/row-kind';
 export { asCause, currentCause } from './recording/story/cause';
 export { nameDeliveries, type Names, storedName } from './recording/story/names';
 export { callWithStory, storyCall, wholeEvent } from './recording/story/story.sql';
@@ -306,7 +316,7 @@ export {
 } from './upkeep/change/change.sql';
 export { LaneControl } from './upkeep/change/lane-control';
 export { hurrySql } from './upkeep/change/send-now.sql';
-export { purgeMark } from './upkeep/clean-up/clean-up.sql';
+export { emptyEventsSql, purgeMark } from './upkeep/clean-up/clean-up.sql';
 export { type CleanUpBatch, DeliveryCleaner } from './upkeep/clean-up/delivery-cleaner';
 export { eraseRepeatsSql, eraseSql, notePurge, notePurgeSql } from './upkeep/clean-up/purge.sql';
 export { cleanUpInWords, type CleanUpReport } from './upkeep/clean-up/retention';
@@ -374,21 +384,6 @@ export { awaitsItsTime, dueLatestOnlySql, readyInKey } from './workers/claim/rea
 export { retryAfterHeaderMs, retryAfterMs } from './workers/settle/decide-settlement';
 export { DeliveryWorkers, type WorkerPulse } from './workers/worker/delivery-workers';
 export { DeliveriesLifecycleModule } from './workers/worker/lifecycle.module';
-
-// Emails
-export {
-  addressSubject,
-  emailExpiredReason,
-  type EmailProgress,
-  type EmailReceipt,
-  isAddressSubject,
-  queuedEmailHandler,
-  queuedEmailLabelSql,
-  queuedEmailType,
-  type RecipientLists,
-} from './core/delivery/email-rows';
-export { forgetEmailEvents } from './emails/forget-emails.sql';
-export { markUnansweredSql } from './emails/late-answers.sql';
 
 // The seam and the providers
 export { queueProviders } from './providers';

@@ -258,7 +258,7 @@ export class DeliveriesTester {
   async queuedEmails(
     match?: Record<string, unknown> | ((mail: Record<string, any>) => boolean),
   ): Promise<Record<string, any>[]> {
-    const queuedEmails = this.seam.emails.queued;
+    const { queuedEmails } = this.seam;
     if (!queuedEmails) {
       throw new UnknownChannelError(
         'The application has no EmailQueue. Import EmailModule with the option encryptionKeys.',

@@ -71,7 +71,16 @@ test('only webhook-rows.ts spells the channel and the errors of webhooks', () =>
   const words =
     /channel =+ 'webhooks'|\b(?:format_failed|(?:endpoint|message)_deleted|endpoint_disabled|storage_key_missing|seal_broken)'/;
   const found = sources.filter(({ path, text }) => !path.startsWith('webhook-portal/') && words.test(text));
-  expect(found.map(({ path }) => path)).toEqual(['queue/src/core/delivery/webhook-rows.ts']);
+  expect(found.map(({ path }) => path)).toEqual(['queue/src/core/built-in-channels/webhook-rows.ts']);
+});
+
+// If this fails, move the file to its channel's library. If a command needs it, move it to `built-in-channels`.
+test('the queue and its judges have files for emails and webhooks only in built-in-channels', () => {
+  const files = sources.filter(({ path }) =>
+    /^(queue|operations|monitoring)\/.*(mail|relay|webhook|endpoint)/.test(path),
+  );
+  expect(files.length).toBeGreaterThan(0);
+  expect(files.map(({ path }) => path).filter((path) => !path.includes('/built-in-channels/'))).toEqual([]);
 });
 
 // If this fails, add a hint to `Tuning` in libs/queue/src/channels/registry/tuning.ts, and let the channel set it.

@@ -2,7 +2,6 @@ import { Controller, Get, HttpCode, Inject, Post, Req } from '@nestjs/common';
 import {
   type DeliveryConditions,
   DeliveryOperations,
-  EmailRecipientReader,
   explain,
   firstLine,
   plainLine,
@@ -39,6 +38,7 @@ import * as handlers from './handler-model';
 import { handlerModel } from './handler-table-model';
 import { readBody, readOperation, readQuery } from './read-request';
 import { extraRunModel, runNowBody, scheduleModel } from './schedule-model';
+import { EmailRecipientReader } from '../email-recipients';
 
 /** The JSON API for operators. The logic is in `DeliveryOperations`. `admin-parts.ts` adds the guards. */
 @Controller()

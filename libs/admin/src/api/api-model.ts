@@ -16,7 +16,6 @@ import {
   type OperationResults,
   conditionTexts,
   type DeliveryDetail,
-  type EmailRecipients,
   type DeliveryPage,
   type DeliverySummary,
   errorCauses,
@@ -57,6 +56,7 @@ import {
   type FieldsOf,
   type Schema,
 } from '../../../pages/src';
+import type { EmailRecipients } from '../email-recipients';
 
 // The requests and responses of the JSON API in OpenAPI. The compiler checks that a model has the fields of its type.
 

@@ -10,7 +10,6 @@ import {
   type DeliveryPage,
   storyDeliveries,
   Descriptions,
-  EmailRecipientReader,
   HandlerList,
   handlerOf,
   hitsOutsideStory,
@@ -40,6 +39,7 @@ import { readConditions, readSingleValue } from './read-conditions';
 import { planRunAgain } from './run-again';
 import { bulkActions } from './view/links';
 import type { View } from './view/view';
+import { EmailRecipientReader } from '../email-recipients';
 
 /** Rows on one page of the delivery list or the audit log. */
 const pageSize = 50;

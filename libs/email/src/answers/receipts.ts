@@ -1,5 +1,7 @@
 import type { Outcome } from '../../../deliveries/src';
-import type { EmailReceipt } from '../../../queue/src';
+
+/** The ids of an email that a transport has accepted, which handlers of `emailSent` get. */
+export type EmailReceipt = Readonly<Record<'messageId' | 'providerId', string | null>>;
 
 /**
  * The receipt of each success that stands for a transport's acceptance. A handler's own `succeeded()` has none. It is

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { type Attempt, type Delivery, failed, type Outcome, postponed, retry } from '../../../deliveries/src';
 import { DeliveriesLogger } from '../../../options/src';
-import { markUnansweredSql, prolong, QueueSeam, storedNumberOf } from '../../../queue/src';
+import { prolong, QueueSeam } from '../../../queue/src';
 import { BoundedMap, withTimeout } from '../../../utils/src';
 import { replyTimeoutFactor } from '../smtp/relay-pool';
 import { noAnswerCode, type TransportBreaker } from '../breaker/transport-breaker';
@@ -86,9 +86,8 @@ export class LateAnswers {
   /** Stores an error code on a delivery that is still in flight, so that operators see why it takes so long. */
   private markUnanswered({ delivery, attempt, breaker }: OverdueEmail, error: string): void {
     if (breaker.isShuttingDown) return;
-    const values = { id: delivery.id, attempt: storedNumberOf(attempt), error };
     // Database errors are logged elsewhere.
-    this.seam.queryForSend('deliveries_overdue_email', markUnansweredSql, values).catch(() => undefined);
+    this.seam.attempts.markUnanswered(delivery, attempt, error).catch(() => undefined);
   }
 
   /** Fails a delivery that got no answer within `answerTimeout`, because a retry could send a second copy. */
@@ -111,7 +110,7 @@ export class LateAnswers {
     const answer = isSent ? { error: null, receipt: receiptOf(outcome) } : { error: errorCode };
     while (!breaker.isShuttingDown) {
       try {
-        const isCorrected = await this.seam.emails.correctFailure(delivery, storedNumberOf(attempt), answer);
+        const isCorrected = await this.seam.attempts.correctFailure(delivery, attempt, answer);
         const needsRetry = outcome.type === 'retry' || outcome.type === 'postponed';
         if (isCorrected && needsRetry) await this.queue.operations.retry(delivery.id, { actor: 'EmailModule' });
         if (isCorrected !== false) return;

@@ -7,7 +7,6 @@ import {
   type CallerTransaction,
   callSite,
   describeCallers,
-  forgetEmailEvents,
   emailHandlersChannel,
   handlersChannel,
   InvalidDraftError,
@@ -24,6 +23,8 @@ import type { MailerOptions } from '../transport';
 import { createKeyAdvice, type EmailKeys } from './email-keys';
 import type { EmailStore } from './email-store';
 import { firstAddress } from './first-address';
+import { forgetEmailEvents } from './forget-emails.sql';
+import { emailRowKey, queuedEmailRows } from './insert-email.sql';
 import { queuedEmailEvent, type QueuedEmailPayload, recipientOf } from './queued-email';
 import { compress, type EmailLimits, serialize } from './serialize';
 
@@ -112,7 +113,7 @@ export class EmailQueue {
   sendMail(mail: MailerOptions, options: SendMailOptions = {}): Promise<RecordedEvent> {
     // This method is not async. It must join the transaction before the caller can commit it, and its promise must be
     // the one that notices a missing `await`.
-    return this.seam.emails.record(() => {
+    return this.seam.recordWithRow(queuedEmailRows, () => {
       const settings = this.requireSettings();
       checkMail(mail);
       const { tx, about, group, data, dedupeKey, expiresAtMs } = readOptions(options);
@@ -133,18 +134,11 @@ export class EmailQueue {
         ...labels,
         ...(expiresAtMs !== undefined && { expiresAtMs }),
       });
-      if (dedupeKey === null) return { tx, event, insert, seal };
-      return {
-        tx,
-        event,
-        insert,
-        keyed: async (eventId) => ({
-          keyDigests: settings.keys
-            .dedupeDigestsOf(dedupeKey)
-            .map((key, index) => ({ key, to: toHashes[index] ?? null })),
-          sealed: await seal(eventId),
-        }),
-      };
+      if (dedupeKey === null) return { tx, event, insert, content: seal, key: undefined };
+      const digests = settings.keys
+        .dedupeDigestsOf(dedupeKey)
+        .map((key, index) => ({ key, to: toHashes[index] ?? null }));
+      return { tx, event, insert, content: seal, key: emailRowKey(digests) };
     });
   }
 

@@ -28,7 +28,7 @@ export function setUpQueue(
 ): { readonly settings: EmailQueueSettings; readonly handler: BuiltInHandler } | undefined {
   if (!keys) return undefined;
   const store = new EmailStore(seam, keys);
-  seam.emails.queued = {
+  seam.queuedEmails = {
     subjectsOf(text) {
       const address = text.includes('@') ? firstAddress(text) : undefined;
       return address === undefined ? [] : keys.digestsOf(address).map(addressSubject);

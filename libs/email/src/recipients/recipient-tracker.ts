@@ -2,12 +2,22 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Inject, Injectable } from '@nestjs/common';
 import { type Attempt, type Outcome, retry, succeeded } from '../../../deliveries/src';
 import { DeliveriesLogger } from '../../../options/src';
-import { copyDeferredKind, type EmailProgress, type EmailReceipt, QueueSeam } from '../../../queue/src';
+import { copyDeferredKind, QueueSeam } from '../../../queue/src';
 import { verdictOf } from '../answers/results';
-import { receiptWith } from '../answers/receipts';
+import { type EmailReceipt, receiptWith } from '../answers/receipts';
 import type { PreparedEmail, TransportContext, TransportResult } from '../transport';
 import { type AddressKeys, recipientDigests } from './recipient-digests';
 import { optionsToken } from '../tokens';
+
+/** What the column `email_progress` stores for an email that has reached only some of its recipients. */
+interface EmailProgress {
+  /** The digests of the recipients that need no further attempt. */
+  readonly finished: readonly string[];
+  /** Set once the first recipient has the email: when a recipient was last finished, in ms since 1970. */
+  readonly copiesSince?: number;
+  /** Always set with `copiesSince`, because a worker of 1.9.0 gives the copies up after ten minutes without it. */
+  readonly keepsCopies?: true;
+}
 
 /** The delay before a failed write of an email's progress is repeated. */
 const storeRetryDelayMs = 250;
@@ -37,7 +47,7 @@ export class RecipientTracker {
   ): Promise<Outcome> {
     attemptsWithEmail.add(attempt);
     if (email.recipients.length === 1) return send(email);
-    const progress = await this.seam.emails.readProgress(attempt).catch((error: unknown) => {
+    const progress = await this.readProgress(attempt).catch((error: unknown) => {
       email.discard?.();
       throw error;
     });
@@ -55,7 +65,7 @@ export class RecipientTracker {
   async guard(id: string, attempt: Attempt, run: () => Promise<Outcome>): Promise<Outcome> {
     const outcomeForCopies = async (outcome: Outcome): Promise<Outcome | undefined> => {
       if (attempt.number === 1 || attemptsWithEmail.has(attempt)) return undefined;
-      const progress = await this.seam.emails.readProgress(attempt).catch(() => undefined);
+      const progress = await this.readProgress(attempt).catch(() => undefined);
       if (progress?.copiesSince === undefined) return undefined;
       const next = outcomeOfCopies(outcome);
       if (next.type === 'succeeded') {
@@ -75,17 +85,22 @@ export class RecipientTracker {
 
   /** Returns `skip`, or a success if the first recipient has the email already, so that only copies are skipped. */
   async skipOpen(id: string, attempt: Attempt, skip: Outcome): Promise<Outcome> {
-    const progress = attempt.number === 1 ? undefined : await this.seam.emails.readProgress(attempt);
+    const progress = attempt.number === 1 ? undefined : await this.readProgress(attempt);
     if (progress?.copiesSince === undefined) return skip;
     logger.warn(`Delivery ${id}: its deferred copies are given up, because the email has expired.`);
     return succeeded();
+  }
+
+  /** Reads which recipients of an attempt's email are finished. Returns undefined if none is. */
+  private readProgress(attempt: Attempt): Promise<EmailProgress | undefined> {
+    return this.seam.attempts.readProgress<EmailProgress>(attempt);
   }
 
   /** Stores an email's progress, and returns whether it could. It keeps trying until the attempt times out. */
   private async store(attempt: Attempt, progress: EmailProgress, receipt: EmailReceipt): Promise<boolean> {
     for (;;) {
       try {
-        return await this.seam.emails.storeProgress(attempt, progress, receipt);
+        return await this.seam.attempts.storeProgress(attempt, progress, 'copiesSince', receipt);
       } catch {
         // Database errors are logged elsewhere.
         if (attempt.signal.aborted || attempt.remaining() < storeRetryDelayMs) return false;

@@ -5,7 +5,7 @@ import { BoundedMap } from '../../../utils/src';
 import { errorInWords } from '../errors/error-cause';
 import { OutageLog } from './outage-log';
 import { downThresholds } from './receivers.sql';
-import { takeRelayFault } from '../errors/refused-addresses';
+import { takeRelayFault } from '../built-in-channels/refused-addresses';
 
 /** How many handlers and channels are watched. Each namespace of the webhook outbox is a channel. */
 const maxWatchedReceivers = 10_000;

@@ -1,7 +1,7 @@
 import { inTenantsOf, isPaused, isWaiting, pendingIndexes } from '../../../queue/src';
 import { minuteMs } from '../../../utils/src';
 import { maxCountedDeliveries } from '../backlog/due.sql';
-import { allEmailHandlersSql, failsAtRelay } from '../errors/relay-outages';
+import { allEmailHandlersSql, failsAtRelay } from '../built-in-channels/relay-outages';
 
 /**
  * SQL conditions for the pending deliveries `d` of the receiver `r` that have no ordering key, one for each range of an

@@ -1,6 +1,6 @@
 import { emailHandlersChannel, NamedSql } from '../../../queue/src';
 import { isDown, relayDownSinceSql } from '../receivers/receivers.sql';
-import { failsAtRelay } from '../errors/relay-outages';
+import { failsAtRelay } from '../built-in-channels/relay-outages';
 
 /**
  * Merges the reports of a process into the receivers' rows. Processes can write in any order: a report says when a

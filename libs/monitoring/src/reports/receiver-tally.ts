@@ -1,5 +1,5 @@
 import type { EndedSend } from '../../../queue/src';
-import { RefusedAddresses } from '../errors/refused-addresses';
+import { RefusedAddresses } from '../built-in-channels/refused-addresses';
 import { addToHistogram, delayBounds, deliveryTimeBounds } from './histograms';
 
 /** A summary of one receiver's attempts since it was last written. Times are values of `performance.now()`. */

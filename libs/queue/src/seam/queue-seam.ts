@@ -17,13 +17,15 @@ import { SurroundingTransaction } from '../database/transaction/surrounding-tran
 import type { ScanPath } from '../core/delivery/row';
 import { CommitWatch } from '../database/wake-up/commit-watch';
 import { OwnTransaction } from '../database/transaction/own-transaction';
-import { DeliveryRecorder } from '../recording/record/delivery-recorder';
-import { QueuedEmailRecorder } from '../emails/queued-email-recorder';
+import { DeliveryRecorder, type RecordedEvent } from '../recording/record/delivery-recorder';
+import type { EventWithRow, RowKind } from '../recording/rows/row-kind';
+import { RowRecorder } from '../recording/rows/row-recorder';
+import type { QueuedEmailAccess } from '../core/built-in-channels/email-rows';
 import { Queue } from '../database/queue';
 import { AttemptObserver } from '../workers/attempt/attempt-observer';
 import { DeliveryWorkers } from '../workers/worker/delivery-workers';
 import type { Sql, SqlValues } from '../database/connections/named-sql';
-import { EmailSeam } from '../emails/email-seam';
+import { AttemptSeam } from './attempt-seam';
 import { type RuntimeHandler, RuntimeChannel } from './runtime-channel';
 
 /** Replaces the timeout of the workers' pool, because handlers take the driver's error for one of the application's. */
@@ -48,8 +50,9 @@ export class QueueSeam {
    * startup.
    */
   readonly isCommandProcess: boolean;
-  /** What only the email library needs. */
-  readonly emails: EmailSeam;
+  /** Stores the progress of attempts, and answers that come after their timeout. */
+  readonly attempts: AttemptSeam;
+  private readonly rowRecorders = new Map<RowKind, RowRecorder>();
 
   constructor(
     private readonly registry: ChannelRegistry,
@@ -69,8 +72,25 @@ export class QueueSeam {
   ) {
     this.schema = queue.schema;
     this.isCommandProcess = queue.options.passive;
-    const emailRecorder = new QueuedEmailRecorder(queue, recorder, transactions, surrounding, database);
-    this.emails = new EmailSeam(queue, emailRecorder, reactions, this.queryForSend.bind(this));
+    this.attempts = new AttemptSeam(queue.schema, reactions, this.queryForSend.bind(this));
+  }
+
+  /** Finds and decrypts queued emails. Undefined unless this process has the keys of `EmailQueue`. */
+  get queuedEmails(): QueuedEmailAccess | undefined {
+    return this.queue.queuedEmails;
+  }
+
+  set queuedEmails(access: QueuedEmailAccess | undefined) {
+    this.queue.queuedEmails = access;
+  }
+
+  /** Records an event together with its row in a library's table; see {@link RowRecorder.record}. */
+  recordWithRow(kind: RowKind, prepare: () => EventWithRow): Promise<RecordedEvent> {
+    const { queue, recorder, transactions, surrounding, database } = this;
+    const rows =
+      this.rowRecorders.get(kind) ?? new RowRecorder(kind, queue, recorder, transactions, surrounding, database);
+    this.rowRecorders.set(kind, rows);
+    return rows.record(prepare);
   }
 
   /**

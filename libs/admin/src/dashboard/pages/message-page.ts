@@ -13,7 +13,6 @@ import {
   type DeliveryConditions,
   type DeliveryDetail,
   emailEventTitle,
-  type EmailRecipients,
   handlerOf,
   type MessageDelivery,
   type Operation,
@@ -48,6 +47,7 @@ import {
 } from './queued-emails';
 import { isTick, withTickNamed } from './ticks';
 import { timelineView } from './timeline';
+import type { EmailRecipients } from '../../email-recipients';
 
 /** The data of one delivery's page. */
 export interface MessageFacts {

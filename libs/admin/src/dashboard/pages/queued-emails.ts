@@ -1,6 +1,6 @@
 import { excerpt, printable } from '../../../../options/src';
 import { card, facts, html, type Html, type HtmlValue } from '../../../../pages/src';
-import { type DeliveryDetail, emailEventTitle, type EmailRecipients } from '../../../../operations/src';
+import { type DeliveryDetail, emailEventTitle } from '../../../../operations/src';
 import {
   addressSubject,
   emailHandlersChannel,
@@ -13,6 +13,7 @@ import {
 import { dayMs } from '../../../../utils/src';
 import type { Sentence } from '../view/clock';
 import { jsonExcerpt } from '../view/json-excerpt';
+import type { EmailRecipients } from '../../email-recipients';
 
 /*
  * How pages show the emails of `EmailQueue` and their reactions. Their event types and the hash of their address say

@@ -45,10 +45,10 @@ import {
   unknownAfterSeconds,
   unknownChannelsSql,
 } from '../situation/facts/queue-watch';
-import { isRelayOutage } from '../situation/rules/relay-outages';
-import { isWebhookFault } from '../situation/rules/webhook-faults';
+import { isRelayOutage } from '../../built-in-channels/judging/relay-outages';
+import { isWebhookFault } from '../../built-in-channels/judging/webhook-faults';
 import type { Situation } from '../situation/situation';
-import { checkCancelledEmails } from './cancelled-emails';
+import { checkCancelledEmails } from '../../built-in-channels/judging/cancelled-emails';
 import { connectionProblem, errorMessage } from './connection-problem';
 import { type Finding, noteVerdict, okVerdict, verdictsOrOk, problem, type Topic, type Verdict } from './finding';
 import { checkFunctionRights } from './function-rights';

@@ -1,6 +1,6 @@
 import { isHold } from '../../../../queue/src';
 import { tickSkipped } from '../situation/rules/overdue-ticks';
-import { isRelayOutage } from '../situation/rules/relay-outages';
+import { isRelayOutage } from '../../built-in-channels/judging/relay-outages';
 import { severitiesWorstFirst, type Situation } from '../situation/situation';
 import type { HandlerView } from './handler';
 

@@ -10,8 +10,8 @@ import {
   queuedEmailType,
   webhooksChannel,
 } from '../../../../queue/src';
-import { emailChannels } from '../describe/email-errors';
-import { emailEventTitle } from '../describe/email-events';
+import { emailChannels } from '../../built-in-channels/reading/email-errors';
+import { emailEventTitle } from '../../built-in-channels/reading/email-events';
 import type { MessageDelivery } from '../../core/messages';
 import type { SearchHit } from '../search/search';
 import type { Story, StoryEntry } from './story';

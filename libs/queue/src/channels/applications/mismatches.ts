@@ -8,7 +8,7 @@ import {
   type ReportedHandler,
   type ReportedProcess,
 } from './mismatches.sql';
-import { queuedEmailHandler } from '../../core/delivery/email-rows';
+import { queuedEmailHandler } from '../../core/built-in-channels/email-rows';
 import type { SqlRunner } from '../../database/connections/named-sql';
 import { findRenames, type Rename } from './renames';
 

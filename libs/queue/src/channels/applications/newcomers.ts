@@ -1,4 +1,4 @@
-import { queuedEmailHandler } from '../../core/delivery/email-rows';
+import { queuedEmailHandler } from '../../core/built-in-channels/email-rows';
 import { DeliveriesOptionsError } from '../../core/errors';
 import { NamedSql, type SqlRunner } from '../../database/connections/named-sql';
 import { describeWork, readWorkloads, type Workload } from './workloads';

@@ -1,6 +1,6 @@
 import { eventDestination, incomingOfSql } from '../../core/delivery/handler-rows';
 import type { Receipt } from '../../core/delivery/outcome';
-import { queuedEmailHandler, queuedEmailType } from '../../core/delivery/email-rows';
+import { queuedEmailHandler, queuedEmailType } from '../../core/built-in-channels/email-rows';
 import { byId } from '../../core/delivery/row';
 import { maxPayloadBytes } from '../record/check-draft';
 import { maxDepth } from '../record/strict-json';

@@ -50,9 +50,9 @@ import {
   withoutHooksSql,
 } from './facts.sql';
 import { loopsSql } from './loops.sql';
-import { lostWebhooksSql } from './lost-webhooks.sql';
+import { lostWebhooksSql } from '../../../built-in-channels/judging/lost-webhooks.sql';
 import { readLostWork, readWaitingWork } from './application-work';
-import { firstEmailExpirySql, unsentEmailsSql } from './emails.sql';
+import { firstEmailExpirySql, unsentEmailsSql } from '../../../built-in-channels/judging/emails.sql';
 import { replaysSql } from './application-work.sql';
 import { errorPlacesSql } from './error-places.sql';
 import { addLaneCounts, channelCountsOf, type LaneCounts } from './backlog-counts';

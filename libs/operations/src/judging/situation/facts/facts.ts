@@ -3,7 +3,7 @@ import type { CurrentObstacle, Mismatch } from '../../../../../queue/src';
 import type { PauseView } from '../../../reading/channels/pause-list';
 import type { OverdueTick } from '../../../reading/schedule/schedules.sql';
 import type { NonEmpty } from '../lists';
-import type { UnsentEmails } from './emails.sql';
+import type { UnsentEmails } from '../../../built-in-channels/judging/emails.sql';
 
 /** Counts of one minute of a channel. */
 export interface MinuteFacts {

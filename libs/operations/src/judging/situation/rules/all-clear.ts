@@ -3,7 +3,7 @@ import { preparedOf } from '../../../../../queue/src';
 import type { Facts, MinuteFacts, RetryFacts } from '../facts/facts';
 import { sumBy } from '../lists';
 import type { Retries } from '../situation';
-import { cancelledEmailsAdvice } from './emails';
+import { cancelledEmailsAdvice } from '../../../built-in-channels/judging/emails';
 import { type Finding, receiverFields } from './finding';
 
 /** Returns the finding for a queue without problems, which sums up the last hour. */

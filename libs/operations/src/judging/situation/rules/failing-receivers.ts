@@ -13,7 +13,7 @@ import {
   receiverConditions,
   receiverFields,
 } from './finding';
-import { asOneReceiver, groupByRelay, relayFields } from './relay-outages';
+import { asOneReceiver, groupByRelay, relayFields } from '../../../built-in-channels/judging/relay-outages';
 import { stuckCounts } from './stuck';
 
 /** Attempts that ended up to this long before the first failures belong to the same wave of messages. */

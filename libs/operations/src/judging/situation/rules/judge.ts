@@ -2,12 +2,12 @@ import { everyChannel, isIncoming } from '../../../../../queue/src';
 import type { Facts } from '../facts/facts';
 import { isNonEmpty } from '../lists';
 import type { Situation } from '../situation';
-import { withRefusedAddressesLast } from './refused-addresses';
+import { withRefusedAddressesLast } from '../../../built-in-channels/judging/refused-addresses';
 import { allClearFinding } from './all-clear';
 import { channelFindings } from './channel';
 import { crashFindings, loopFindings } from './crashes-and-loops';
 import { checksOmitted, type Finding, isSameReceiver } from './finding';
-import { judgeWebhookFaults } from './webhook-faults';
+import { judgeWebhookFaults } from '../../../built-in-channels/judging/webhook-faults';
 import { flagLostAndLateWork } from './lost-and-late';
 import { allPausedFinding, pauseFindings, selfPauseFindings } from './pauses';
 import { findPacedWaits } from './paced-receivers';
@@ -17,7 +17,7 @@ import { mismatchFindings, unattendedFindings } from './missing-workers';
 import { worstFirst } from './ranking';
 import { senderFinding } from './senders';
 import { withOverdueTicks } from './overdue-ticks';
-import { expiredEmailFindings, unansweredFindings } from './emails';
+import { expiredEmailFindings, unansweredFindings } from '../../../built-in-channels/judging/emails';
 
 /** Applies all rules to the facts, and returns the worst problem with all others in `further`. It is pure. */
 export function judge(facts: Facts): Situation {

@@ -8,12 +8,12 @@ import {
   isHold,
   preparedOf,
 } from '../../../../../queue/src';
-import { emailChannels, explainEmailError } from '../../../reading/describe/email-errors';
+import { emailChannels, explainEmailError } from '../../../built-in-channels/reading/email-errors';
 import type { Facts, LostWork, WaitingWork, Work } from '../facts/facts';
 import { earliest, sumBy } from '../lists';
 import type { Finding } from './finding';
 import { isLate, partsSelectedWith, usesAllSeats, workFields } from './handler-work';
-import { isRelayOutage } from './relay-outages';
+import { isRelayOutage } from '../../../built-in-channels/judging/relay-outages';
 
 /**
  * Makes the application's work at least a warning if it was given up or is late, regardless of the cause. A finding

@@ -1,6 +1,6 @@
 import { causeOf, type ErrorCause, errorInWords } from '../../../../../monitoring/src';
 import { handlersChannel } from '../../../../../queue/src';
-import { isRelayOutage } from '../rules/relay-outages';
+import { isRelayOutage } from '../../../built-in-channels/judging/relay-outages';
 import type { Situation } from '../situation';
 import { phraseAllClear } from './all-clear-lines';
 import { handlerPhrasing } from './handler-lines';

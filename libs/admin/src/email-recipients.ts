@@ -6,9 +6,9 @@ import {
   queuedEmailHandler,
   queuedEmailType,
   type RecipientLists,
-} from '../../../../queue/src';
-import { SealBrokenError } from '../../../../utils/src';
-import type { DeliverySummary } from '../../core/views';
+} from '../../queue/src';
+import { SealBrokenError } from '../../utils/src';
+import type { DeliverySummary } from '../../operations/src';
 
 /** The recipients of a queued email, for operators who may see payloads. */
 export interface EmailRecipients extends RecipientLists {

@@ -1,5 +1,5 @@
-import { webhookErrors, webhooksChannel } from '../../../../../queue/src';
-import { recentFailuresMs } from '../thresholds';
+import { webhookErrors, webhooksChannel } from '../../../../queue/src';
+import { recentFailuresMs } from '../../judging/situation/thresholds';
 
 /** The errors of webhooks for which the application is at fault, and not the customer's endpoint. */
 export const ownWebhookErrors = {

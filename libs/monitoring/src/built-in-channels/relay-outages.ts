@@ -1,5 +1,5 @@
 import { emailHandlersChannel } from '../../../queue/src';
-import { isOfTransportSql, readFailure } from './error-cause';
+import { isOfTransportSql, readFailure } from '../errors/error-cause';
 
 /*
  * Workers report the health of each email handler in a separate row. But the receiver of an email is the relay or

@@ -1,8 +1,8 @@
-import { explainConnectionError, isRelayError } from '../../../../../monitoring/src';
-import { queuedEmailHandler } from '../../../../../queue/src';
-import type { FailingFacts } from '../facts/facts';
-import { earliest, groupBy, type NonEmpty, sumBy } from '../lists';
-import type { Finding } from './finding';
+import { explainConnectionError, isRelayError } from '../../../../monitoring/src';
+import { queuedEmailHandler } from '../../../../queue/src';
+import type { FailingFacts } from '../../judging/situation/facts/facts';
+import { earliest, groupBy, type NonEmpty, sumBy } from '../../judging/situation/lists';
+import type { Finding } from '../../judging/situation/rules/finding';
 
 // The receiver of an email is the relay, whichever handler wrote it. So its outage is one problem, not one per handler.
 

@@ -1,6 +1,6 @@
-import { pendingOfReceiver } from '../../../../../monitoring/src';
-import { emailExpiredReason, emailHandlersChannel, queuedEmailHandler } from '../../../../../queue/src';
-import { tenantOfLaneSql } from '../../../core/sql/pairs.sql';
+import { pendingOfReceiver } from '../../../../monitoring/src';
+import { emailExpiredReason, emailHandlersChannel, queuedEmailHandler } from '../../../../queue/src';
+import { tenantOfLaneSql } from '../../core/sql/pairs.sql';
 
 /** A row of {@link unsentEmailsSql}. */
 export interface UnsentEmails {

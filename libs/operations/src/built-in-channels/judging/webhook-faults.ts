@@ -1,9 +1,9 @@
-import type { Facts, LostWebhooks } from '../facts/facts';
-import { ownWebhookErrors } from '../facts/lost-webhooks.sql';
-import { earliest, sumBy } from '../lists';
-import { webhooksChannel } from '../../../../../queue/src';
-import { undecryptableText } from './failing-receivers';
-import { type Finding, isSameReceiver } from './finding';
+import type { Facts, LostWebhooks } from '../../judging/situation/facts/facts';
+import { ownWebhookErrors } from './lost-webhooks.sql';
+import { earliest, sumBy } from '../../judging/situation/lists';
+import { webhooksChannel } from '../../../../queue/src';
+import { undecryptableText } from '../../judging/situation/rules/failing-receivers';
+import { type Finding, isSameReceiver } from '../../judging/situation/rules/finding';
 
 // No alert fires for a customer's endpoint. These findings have a `harm`, and so an alert, because the fault is the
 // application's.

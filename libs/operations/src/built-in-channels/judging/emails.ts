@@ -1,9 +1,9 @@
-import { emailExpiredReason, emailHandlersChannel, queuedEmailHandler } from '../../../../../queue/src';
-import { dayMs } from '../../../../../utils/src';
-import type { Facts } from '../facts/facts';
-import { countText } from '../text/line-parts';
-import type { Finding } from './finding';
-import { workFields } from './handler-work';
+import { emailExpiredReason, emailHandlersChannel, queuedEmailHandler } from '../../../../queue/src';
+import { dayMs } from '../../../../utils/src';
+import type { Facts } from '../../judging/situation/facts/facts';
+import { countText } from '../../judging/situation/text/line-parts';
+import type { Finding } from '../../judging/situation/rules/finding';
+import { workFields } from '../../judging/situation/rules/handler-work';
 
 /**
  * Warns about emails whose transport has not answered. Only the process that waits for them knows the transport, so the

@@ -1,9 +1,9 @@
-import { isRefusedAddress } from '../../../../../monitoring/src';
-import { emailHandlersChannel, preparedOf } from '../../../../../queue/src';
-import type { Facts } from '../facts/facts';
-import { earliest, groupBy, type NonEmpty, sumBy } from '../lists';
-import { largeBacklog } from '../thresholds';
-import type { Finding } from './finding';
+import { isRefusedAddress } from '../../../../monitoring/src';
+import { emailHandlersChannel, preparedOf } from '../../../../queue/src';
+import type { Facts } from '../../judging/situation/facts/facts';
+import { earliest, groupBy, type NonEmpty, sumBy } from '../../judging/situation/lists';
+import { largeBacklog } from '../../judging/situation/thresholds';
+import type { Finding } from '../../judging/situation/rules/finding';
 
 /**
  * Merges the warnings about refused email addresses, and moves them behind all other warnings. A mistyped address

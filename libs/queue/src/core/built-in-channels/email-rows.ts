@@ -40,16 +40,3 @@ export interface QueuedEmailAccess {
 
 /** The recipients of a queued email, by the option of `sendMail` that names them. */
 export type RecipientLists = Readonly<Record<'to' | 'cc' | 'bcc' | 'envelope', readonly string[]>>;
-
-/** The ids of an email that a transport has accepted, which handlers of `emailSent` get. */
-export type EmailReceipt = Readonly<Record<'messageId' | 'providerId', string | null>>;
-
-/** What the column `email_progress` stores for an email that has reached only some of its recipients. */
-export interface EmailProgress {
-  /** The digests of the recipients that need no further attempt. */
-  readonly finished: readonly string[];
-  /** Set once the first recipient has the email: when a recipient was last finished, in ms since 1970. */
-  readonly copiesSince?: number;
-  /** Always set with `copiesSince`, because a worker of 1.9.0 gives the copies up after ten minutes without it. */
-  readonly keepsCopies?: true;
-}

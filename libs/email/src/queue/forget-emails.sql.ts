@@ -1,7 +1,13 @@
-import { GuardedStatement, isOpen } from '../database/connections/guarded-statement';
-import { eventDestination, reactionType } from '../core/delivery/handler-rows';
-import { queuedEmailHandler, queuedEmailType } from '../core/delivery/email-rows';
-import { emptyEventsSql, purgeMark } from '../upkeep/clean-up/clean-up.sql';
+import {
+  emptyEventsSql,
+  eventDestination,
+  GuardedStatement,
+  isOpen,
+  purgeMark,
+  queuedEmailHandler,
+  queuedEmailType,
+  reactionType,
+} from '../../../queue/src';
 
 /** The types of a queued email's event and of its reactions, as an SQL list. */
 const emailEventTypesSql = [

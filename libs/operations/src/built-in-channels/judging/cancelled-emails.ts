@@ -1,7 +1,7 @@
 import type { OwnDatabase } from '../../../../queue/src';
 import { allChannelsSql } from '../../core/sql/pairs.sql';
-import { countText } from '../situation/text/line-parts';
-import { noteVerdict, type Verdict } from './finding';
+import { countText } from '../../judging/situation/text/line-parts';
+import { noteVerdict, type Verdict } from '../../judging/doctor/finding';
 
 /** What the application lacked and what to do about it, by the error with which its emails were cancelled. */
 const causes = {

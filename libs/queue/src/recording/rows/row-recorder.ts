@@ -1,0 +1,100 @@
+import { v7 as uuidv7 } from 'uuid';
+import { DeliveriesError } from '../../core/errors';
+import type { TransactionHandle } from '../../database/clients/adapter';
+import { hasEnded } from '../../database/clients/registry';
+import { codeOf } from '../../database/connections/connection-errors';
+import type { OwnDatabase } from '../../database/connections/own-database';
+import type { Queue } from '../../database/queue';
+import type { CallerTransaction, CallerTransactions, Transaction } from '../../database/transaction/caller-transaction';
+import { MaybeFloating } from '../../database/transaction/maybe-floating';
+import { callSite, describeCallers, type NamedCall } from '../../database/transaction/misuse-warnings';
+import type { SurroundingTransaction } from '../../database/transaction/surrounding-transaction';
+import { TransactionFate } from '../../database/transaction/transaction-fate';
+import { DeliveryRecorder, type RecordedEvent } from '../record/delivery-recorder';
+import { InterruptedCalls } from './interrupted-calls';
+import { RowCall } from './row-call';
+import { RowInserter } from './row-inserter';
+import type { EventWithRow, RowKind } from './row-kind';
+
+/**
+ * Records events that each have a row in a library's table. Its callers may not await it, or may swallow its errors. So
+ * a transaction that ends during the call is no error, and a failure that the caller may miss is logged.
+ */
+export class RowRecorder {
+  private readonly inserter: RowInserter;
+  private readonly interrupted: InterruptedCalls;
+
+  constructor(
+    private readonly kind: RowKind,
+    private readonly queue: Queue,
+    private readonly recorder: DeliveryRecorder,
+    private readonly transactions: CallerTransactions,
+    private readonly surrounding: SurroundingTransaction,
+    private readonly database: OwnDatabase,
+  ) {
+    this.inserter = new RowInserter(queue.schema, kind);
+    this.interrupted = new InterruptedCalls(kind, queue, surrounding);
+  }
+
+  /**
+   * Records an event and its row in their `tx`, or else in the surrounding transaction, or else by themselves. It
+   * enters the transaction in the caller's tick, before the caller can commit it.
+   *
+   * @param prepare checks the caller's arguments. Its error rejects the result
+   */
+  record(prepare: () => EventWithRow): Promise<RecordedEvent> {
+    const named: NamedCall = { name: this.kind.callName, site: callSite() };
+    return MaybeFloating.of(this.store(named, prepare), (error) => {
+      // The messages of other errors may quote values.
+      const reason = error instanceof DeliveriesError ? error.message : `The error was ${codeOf(error)}.`;
+      return `The ${this.kind.noun} at ${describeCallers(named.site)} was not queued. ${reason}`;
+    });
+  }
+
+  /** Finds the call's transaction, and lets the call write in it. */
+  private async store(named: NamedCall, prepare: () => EventWithRow): Promise<RecordedEvent> {
+    const given = prepare();
+    const write = DeliveryRecorder.rowWriterOf(this.recorder);
+    if (!write) return await this.storeWithStub(named, given);
+    const row = this.inserter.rowOf(given, uuidv7());
+    const call = new RowCall(named, given, row, write);
+    const ways = {
+      join: (tx: Transaction) => this.transactions.join(tx, (joined) => call.writeIn(joined)),
+      alone: () => call.writeAlone(row),
+      drop: () => this.interrupted.drop(named, row.eventId),
+    };
+    const watch = this.watchFate(given.tx);
+    if (!watch && given.tx === undefined) return await this.surrounding.useWithoutScope(named, ways);
+    try {
+      return await (given.tx === undefined ? this.surrounding.use(named, ways) : ways.join(given.tx));
+    } catch (error) {
+      return await this.interrupted.recover(call, watch, error);
+    }
+  }
+
+  /** Stores a row in a test that has replaced the recorder with an object that has only its public methods. */
+  private storeWithStub(named: NamedCall, given: EventWithRow): Promise<RecordedEvent> {
+    const write = async (joined: CallerTransaction): Promise<RecordedEvent> => {
+      const recorded = await this.recorder.record(joined, given.event);
+      await given.insert(joined, recorded.eventId);
+      return recorded;
+    };
+    const join = (tx: Transaction): Promise<RecordedEvent> => this.transactions.join(tx, write);
+    if (given.tx !== undefined) return join(given.tx);
+    const alone = (): Promise<RecordedEvent> => this.surrounding.runBriefTransaction(write, true);
+    return this.surrounding.use(named, { join, alone, drop: () => this.interrupted.drop(named, uuidv7()) });
+  }
+
+  /** Begins to watch how the call's transaction ends. Returns undefined if the call has no transaction. */
+  private watchFate(given: Transaction | undefined): TransactionFate | undefined {
+    const { tx, scope } = this.surrounding.locate(given);
+    if (!tx && !scope) return undefined;
+    const followed = this.queue.applicationPool?.followed(scope?.statements.client.connection ?? tx);
+    const isOfMethod = given === undefined && !scope && !followed;
+    // A nested transactional method keeps its package's transaction after the end, while the outermost one loses it.
+    if (isOfMethod && hasEnded(tx)) return undefined;
+    const fate = new TransactionFate(this.database, scope, followed?.watchFate(), tx as TransactionHandle | undefined);
+    if (isOfMethod) fate.watchMethod();
+    return fate;
+  }
+}
