@@ -257,6 +257,11 @@ export class DeliveryHandlers implements OnModuleInit {
     );
   }
 
+  /** The work that this process leaves to live production processes. */
+  get standby(): KnownHandlers['standby'] {
+    return this.known.standby;
+  }
+
   /** Returns all `@DeliveryHandler` methods of this module, and discovers them first if needed. */
   all(): Handler[] {
     this.channels.discover();

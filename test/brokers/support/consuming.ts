@@ -1,5 +1,7 @@
 import { Client } from 'pg';
+import { report } from '../../support/handlers/named-applications';
 import { until } from '../../support/until';
+import { withEnvironment } from '../../support/with-environment';
 import type { Bus } from '../../support/servers/buses';
 import { startConsumer, watchLog } from './consumer';
 import type { BrokerFixture } from './fixture';
@@ -132,6 +134,28 @@ export function testConsuming(bus: Bus, fixture: BrokerFixture, server: () => Se
       await send('shared', ...numbers.slice(30));
       expect(await order(40)).toEqual(numbers);
       expect(second.problems()).toEqual([]);
+    });
+
+    test('leaves the messages to a live production process, and takes over when that has stopped', async () => {
+      await bus.declare(server(), 'left');
+      const proxy = await fixture.proxy(server());
+      const laptop = await consume('left', proxy);
+      await send('left', 1);
+      await laptop.payloads(1);
+      await isEmpty('left');
+
+      const production = await withEnvironment({ NODE_ENV: 'production' }, () => consume('left'));
+      await report(laptop.app);
+      await until('the laptop has disconnected', () => proxy.connections() === 0);
+      const script = await consume('left', proxy);
+      await send('left', 2, 3);
+      expect(await production.payloads(2)).toEqual([2, 3]);
+      expect([proxy.connections(), ...laptop.problems(), ...script.problems()]).toEqual([0]);
+
+      await Promise.all([script.app.close(), production.app.close()]);
+      await report(laptop.app);
+      await send('left', 4);
+      expect(await laptop.payloads(2)).toEqual([1, 4]);
     });
 
     test('sets a message over the limit aside, logs it, and goes on', async () => {

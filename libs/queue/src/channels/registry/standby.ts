@@ -25,6 +25,8 @@ export class Standby {
   isActive = false;
   /** Called when work that this process had left to production is its own again. */
   onTakeOver: (() => void) | undefined;
+  /** The functions that are called after each {@link update}. */
+  readonly updateListeners = new Set<() => void>();
 
   /** Whether production runs this handler. */
   leavesHandler(channel: string, name: string): boolean {
@@ -57,6 +59,7 @@ export class Standby {
     this.channels = new Set(production.channels.filter((name) => !kept.some(({ channel }) => channel === name)));
     this.isActive = sizeOf(this.leftOf(own)) > 0;
     if (sizeOf(this.leftOf(before)) < sizeOf(before)) this.onTakeOver?.();
+    for (const listener of this.updateListeners) listener();
   }
 }
 

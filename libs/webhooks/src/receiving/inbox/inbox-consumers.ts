@@ -2,9 +2,11 @@ import { createHash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Inject, Injectable, type OnApplicationBootstrap, type OnModuleDestroy } from '@nestjs/common';
 import type { Obstacles } from '../../../../deliveries/src';
+import type { DeliveryHandlers } from '../../../../handlers/src';
 import { DeliveriesLogger } from '../../../../options/src';
 import {
   codeOf,
+  handlersChannel,
   Loop,
   type MessageSink,
   type MessageSource,
@@ -17,7 +19,7 @@ import { WebhookInboxError } from '../../core/errors';
 import { WebhookReceivers } from '../verify/webhook-receivers';
 import type { WebhookVerifier } from '../verify/webhook-verifier';
 import { WebhookInbox } from './webhook-inbox';
-import { obstaclesToken } from '../../core/tokens';
+import { handlersToken, obstaclesToken } from '../../core/tokens';
 
 /**
  * The minimum delay before a consumer retries connecting or storing. Jitter of up to 100% is added, because all
@@ -38,6 +40,7 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
   constructor(
     private readonly seam: QueueSeam,
     @Inject(obstaclesToken) private readonly obstacles: Obstacles,
+    @Inject(handlersToken) private readonly handlers: DeliveryHandlers,
     private readonly receivers: WebhookReceivers,
     private readonly inbox: WebhookInbox,
   ) {}
@@ -73,22 +76,58 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
    */
   private async keepConsuming(sender: WebhookVerifier, consume: MessageSource): Promise<void> {
     const { signal } = this.stopping;
+    const { source } = sender;
     let lastNotice: string | undefined;
-    const sink: MessageSink = {
-      signal,
+    const sink: Omit<MessageSink, 'signal'> = {
       connected: (notice) => {
-        this.reportProblem(sender.source, undefined);
+        this.reportProblem(source, undefined);
         if (notice !== undefined && notice !== lastNotice) this.logger.log(notice);
         lastNotice = notice;
       },
-      canStore: () => this.canStore(sender.source),
+      canStore: () => this.canStore(source),
       take: (...args) => this.storeOrSetAside(sender, ...args),
     };
     while (!signal.aborted) {
-      const problem = await consume(sink);
-      if (problem && !signal.aborted) this.reportProblem(sender.source, problem);
+      if (this.isLeftToProduction(source)) await this.standBy(source);
+      else await this.consumeUntilStandby(source, (ended) => consume({ ...sink, signal: ended }));
       await waitBeforeRetry(signal).catch(() => undefined);
     }
+  }
+
+  /**
+   * Whether a live production process runs a handler of this sender, while this process is not in production. A script
+   * on a laptop would otherwise take production's messages, and drop those that its own handlers don't select.
+   */
+  private isLeftToProduction(source: string): boolean {
+    const handlerNames = this.receivers.inInbox.get(source)!;
+    return handlerNames.some((name) => this.handlers.standby.leavesHandler(handlersChannel, name));
+  }
+
+  /** Waits until production no longer runs the sender's handlers, or this process shuts down. */
+  private async standBy(source: string): Promise<void> {
+    const { signal } = this.stopping;
+    this.obstacles.clear(obstacleKeyOf(source));
+    this.logger.warn(
+      `NODE_ENV is not "production" here, so this process leaves the messages from "${source}" to the live production process that handles them.`,
+    );
+    while (!signal.aborted && this.isLeftToProduction(source)) await waitBeforeRetry(signal).catch(() => undefined);
+  }
+
+  /** Runs a consumer with a signal that aborts at a standby or a shutdown, and reports why else it has ended. */
+  private async consumeUntilStandby(
+    source: string,
+    consume: (ended: AbortSignal) => ReturnType<MessageSource>,
+  ): Promise<void> {
+    const { updateListeners } = this.handlers.standby;
+    const standby = new AbortController();
+    const ended = AbortSignal.any([this.stopping.signal, standby.signal]);
+    const abortIfLeft = (): void => {
+      if (this.isLeftToProduction(source)) standby.abort();
+    };
+    updateListeners.add(abortIfLeft);
+    const problem = await consume(ended);
+    updateListeners.delete(abortIfLeft);
+    if (problem && !ended.aborted) this.reportProblem(source, problem);
   }
 
   /** Whether the inbox can store a message now. If not, it reports why the sender's messages wait. */
@@ -108,7 +147,7 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
 
   /** Reports a problem with a sender's broker to operators, or clears the last report if `problem` is undefined. */
   private reportProblem(source: string, problem: SourceProblem | undefined): void {
-    const key = `inbox:${source}`;
+    const key = obstacleKeyOf(source);
     if (!problem) {
       if (this.obstacles.current.some((obstacle) => obstacle.key === key)) {
         this.receivers.log.record(source, 'connected');
@@ -177,6 +216,9 @@ export class InboxConsumers implements OnApplicationBootstrap, OnModuleDestroy {
     }
   }
 }
+
+/** Returns the key under which a problem with a sender's broker is reported. */
+const obstacleKeyOf = (source: string): string => `inbox:${source}`;
 
 /** Waits for the retry delay plus jitter. It rejects when `signal` aborts. */
 const waitBeforeRetry = (signal: AbortSignal): Promise<void> =>

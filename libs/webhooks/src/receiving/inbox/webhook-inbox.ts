@@ -94,7 +94,10 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
   onModuleInit(): void {
     const { seam, cleaner, metrics, receivers } = this.parts;
     if (this.handlersBySender().size === 0) return;
-    for (const sender of this.handlersBySender().keys()) receivers.inInbox.add(sender);
+    for (const [sender, handlers] of this.handlersBySender()) {
+      const names = handlers.map(({ name }) => name);
+      receivers.inInbox.set(sender, names);
+    }
     for (const batch of inboxCleanUp(seam.schema)) cleaner.add(batch);
     metrics.add(receivers.counts);
   }

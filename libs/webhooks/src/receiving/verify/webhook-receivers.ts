@@ -36,11 +36,12 @@ export class WebhookReceivers {
   /** The inbox's metric. @internal */
   readonly counts: SenderLog['metric'];
   /**
-   * The senders that have handlers. Their messages count as accepted only when they are stored.
+   * The senders that have handlers, with the names of those. Their messages count as accepted only when they are
+   * stored.
    *
    * @internal
    */
-  readonly inInbox = new Set<string>();
+  readonly inInbox = new Map<string, readonly string[]>();
   private readonly bySource: ReadonlyMap<string, WebhookVerifier>;
   /** Resolves in the turn of the event loop that was given to the last large body. */
   private lastLargeBodyTurn: Promise<void> = Promise.resolve();
