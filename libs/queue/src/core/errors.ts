@@ -26,7 +26,7 @@ export class SchemaBehindError extends DeliveriesError {
   readonly code = 'DELIVERIES_SCHEMA_BEHIND';
 }
 
-/** A method that needs the caller's transaction, such as `record` or `enqueue`, was called without an open one. */
+/** A method such as `record` was called without an open transaction, or a call can't join the one that awaits it. */
 export class TransactionRequiredError extends DeliveriesError {
   readonly code = 'DELIVERIES_TRANSACTION_REQUIRED';
 }
