@@ -35,7 +35,7 @@ async function show(id: string, { operator = 'grace', url = app.url } = {}) {
   const page = await ServedPage.open(`${url}messages/${id}`, `operator=${operator}`);
   const api = await ServedPage.open(`${url}api/deliveries/${id}`, `operator=${operator}`);
   expect([page.status, api.status]).toEqual([200, 200]);
-  return { page, recipients: JSON.parse(api.html).data.emailRecipients, everything: page.html + api.html };
+  return { page, recipients: JSON.parse(api.html).emailRecipients, everything: page.html + api.html };
 }
 
 beforeAll(async () => {

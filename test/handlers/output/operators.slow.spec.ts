@@ -30,10 +30,10 @@ it('shows the output as text on the detail page and in the API, only to those wh
   expect(page).toContain('orders.csv');
   expect(page).toContain('&lt;img src=x');
   for (const raw of ['<img src=x', '\u001b', '\u009b', '\u202e']) expect(page).not.toContain(raw);
-  expect(JSON.parse(await get('grace', `api/deliveries/${ids[0]}`)).data).toMatchObject({ output });
+  expect(JSON.parse(await get('grace', `api/deliveries/${ids[0]}`))).toMatchObject({ output });
 
   expect(await get('guest', `messages/${ids[0]}`)).not.toMatch(/orders\.csv|<progress/);
-  expect(JSON.parse(await get('guest', `api/deliveries/${ids[0]}`)).data).toMatchObject({ output: null });
+  expect(JSON.parse(await get('guest', `api/deliveries/${ids[0]}`))).toMatchObject({ output: null });
   for (const list of ['', 'messages', 'api/deliveries', `search?q=${ids[0]}x`]) {
     expect(await get('grace', list)).not.toContain('orders.csv');
   }

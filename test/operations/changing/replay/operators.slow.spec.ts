@@ -39,7 +39,8 @@ it('replays through the API, for those who may act', async () => {
   const call = async (user: string, path: string, body?: object) => {
     const headers = { cookie: `operator=${user}`, 'content-type': 'application/json' };
     const answer = await fetch(url + path, { headers, ...(body && { method: 'POST', body: JSON.stringify(body) }) });
-    return { status: answer.status, ...((await answer.json()) as { data: any }) };
+    const data: any = await answer.json();
+    return { ...data, status: answer.status, data };
   };
   const handler = { handler: 'index' };
   expect((await call('guest', 'api/replays/preview?handler=index&again=false&from=2020-01-01')).data.count).toBe(3);
