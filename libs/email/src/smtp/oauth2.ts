@@ -1,4 +1,5 @@
 import type XOAuth2 from 'nodemailer/lib/xoauth2';
+import { missingNodemailerError } from './load-nodemailer';
 
 /**
  * The OAuth2 options of nodemailer. Give a `refreshToken`, a service account, an `accessToken` or a
@@ -25,9 +26,18 @@ export interface OAuth2Login {
   ) => void;
 }
 
+/** Loads nodemailer's OAuth2 client. Bundlers accept a missing package only directly inside a `try`. */
+function loadXOAuth2(): typeof XOAuth2 {
+  try {
+    return require('nodemailer/lib/xoauth2') as typeof XOAuth2;
+  } catch (error) {
+    throw missingNodemailerError(error);
+  }
+}
+
 /** Returns nodemailer's option `auth`. All connections share one token, because each would otherwise fetch its own. */
 export function oauth2Auth(login: OAuth2Login): object {
-  const tokens = new (require('nodemailer/lib/xoauth2') as typeof XOAuth2)({ ...login });
+  const tokens = new (loadXOAuth2())({ ...login });
   const provisionCallback: OAuth2Login['provisionCallback'] = (_user, renew, done) => tokens.getToken(renew, done);
   return { type: 'OAuth2', user: login.user, provisionCallback };
 }
