@@ -56,6 +56,8 @@ export class EmailHandlersChannel implements ChannelHandler {
       claimsOldestByHand: true,
       // One refused or postponed email must not hold back the others of its handler.
       handlers: { rules: rulesByHandler(handlers), holdsLanes: false },
+      // Alerts rely on that to report a relay that was never configured.
+      countsCancelled: true,
       expiryOf: expiryOfEmail,
       get reads(): Tuning['reads'] {
         return store?.claimReads;

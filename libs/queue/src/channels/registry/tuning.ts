@@ -29,6 +29,8 @@ export interface Tuning {
    * such deliveries out.
    */
   readonly filteredKind?: string;
+  /** Whether a delivery that the channel cancels counts as failed, unless its handler has `tenant` or `perSecond`. */
+  readonly countsCancelled?: boolean;
   /** The errors with which the channel fails or retries a delivery before it has called the receiver. */
   readonly kindsWithoutCall?: ReadonlySet<string>;
   /** The event that is recorded together with the final failure of a delivery, if a handler wants it. */

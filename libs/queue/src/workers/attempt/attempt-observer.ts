@@ -3,9 +3,11 @@ import { channel as diagnosticsChannel } from 'node:diagnostics_channel';
 import { Injectable, type LogLevel } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
 import { secondMs, withTimeout } from '../../../../utils/src';
+import { ChannelRegistry } from '../../channels/registry/channel-registry';
 import { KnownHandlers } from '../../channels/registry/known-handlers';
+import { tuning } from '../../channels/registry/tuning';
 import type { Delivery } from '../../core/delivery/delivery';
-import { emailHandlersChannel, handlerChannels, handlerNameOf } from '../../core/delivery/handler-rows';
+import { handlerChannels, handlerNameOf } from '../../core/delivery/handler-rows';
 import { durationText } from '../../core/delivery/in-words';
 import { shutdownKind } from '../../core/delivery/outcome';
 import { Queue } from '../../database/queue';
@@ -226,6 +228,7 @@ export class AttemptObserver {
     private readonly tally: AttemptTally,
     private readonly queue: Queue,
     private readonly handlers: KnownHandlers,
+    private readonly channels: ChannelRegistry,
   ) {}
 
   /** Passes every later send that says something about its receiver to `subscriber`. */
@@ -301,12 +304,9 @@ export class AttemptObserver {
     this.diagnostics.publish(ended);
   }
 
-  /**
-   * Whether a cancelled delivery counts as failed, as does an email whose handler has neither `tenant` nor `perSecond`.
-   * Alerts rely on that to report a relay that was never configured.
-   */
+  /** Whether a cancelled delivery in a lane counts as failed; see `Tuning.countsCancelled`. */
   private countsCancelled({ channel, destination }: Delivery): boolean {
-    if (channel !== emailHandlersChannel) return false;
+    if (!this.channels.get(channel)?.instance[tuning]?.countsCancelled) return false;
     const handler = this.handlers.find(channel, handlerNameOf(destination));
     return handler !== undefined && handler.shown.tenant === undefined && handler.perSecond === undefined;
   }
