@@ -68,13 +68,11 @@ async function main(): Promise<void> {
   const relay = await startRelay(
     {},
     {
-      onData: (stream, { envelope }, done) =>
-        void stream.toArray().then((chunks) => {
-          note(
-            `${JSON.stringify([envelope.mailFrom, envelope.rcptTo])}\r\n${Buffer.concat(chunks).toString('latin1')}`,
-          );
-          done();
-        }),
+      onData(stream, { envelope }, done) {
+        let message = `${JSON.stringify([envelope.mailFrom, envelope.rcptTo])}\r\n`;
+        stream.on('data', (chunk: Buffer) => (message += chunk.toString('latin1')));
+        stream.on('end', () => (note(message), done()));
+      },
     },
   );
   const noteMessage = async (message: Message) => (note(JSON.stringify(message)), { outcome: succeeded() });
