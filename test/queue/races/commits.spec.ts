@@ -84,7 +84,7 @@ it('sends once after the commit, and nothing while the transaction is open [BL-0
 it('sends nothing after a rollback [BL-001]', async () => {
   const rolledBack = apps[0]!.dataSource.transaction(async (tx) => {
     await place(tx, 7002);
-    await allReplicasPoll();
+    await apps[0]!.recorder.outside(allReplicasPoll);
     throw new Error('no');
   });
   await expect(rolledBack).rejects.toThrow('no');
