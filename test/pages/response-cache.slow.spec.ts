@@ -9,6 +9,7 @@ import {
   type NestInterceptor,
   Query,
   Scope,
+  StreamableFile,
   UseInterceptors,
 } from '@nestjs/common';
 import { APP_INTERCEPTOR } from '@nestjs/core';
@@ -29,14 +30,17 @@ const keyring = newKeyring();
 /** Stores each answer as JSON, as Redis would. */
 const entries = new Map<string, string>();
 
-function cacheBy(keyOf: (request: any) => unknown): NestInterceptor {
+function cacheBy(keyOf: (request: any) => unknown, { skipsFiles = false } = {}): NestInterceptor {
   return {
     async intercept(context, next) {
       const key = (await keyOf(context.switchToHttp().getRequest())) as string | undefined;
       if (!key) return next.handle();
       const entry = entries.get(key);
       if (entry) return of(JSON.parse(entry));
-      return next.handle().pipe(tap((answer) => entries.set(key, JSON.stringify(answer))));
+      const store = (answer: unknown): void => {
+        if (!skipsFiles || !(answer instanceof StreamableFile)) entries.set(key, JSON.stringify(answer));
+      };
+      return next.handle().pipe(tap(store));
     },
   };
 }
@@ -280,6 +284,10 @@ describe.each(setUps)('on %s, with %s interceptors', (platform, binding) => {
     it.each<[string, NestInterceptor[]]>([
       ['alone', [refuseBob]],
       ['before a cache', [refuseBob, cache]],
+      [
+        "inside a cache that stores no files, like Nest's",
+        [cacheBy(({ url }) => url, { skipsFiles: true }), refuseBob],
+      ],
     ])('keeps the data back, %s', async (_place, interceptors) => {
       chain = interceptors;
 

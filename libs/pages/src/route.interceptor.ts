@@ -7,6 +7,7 @@ import {
   Injectable,
   type NestInterceptor,
   SetMetadata,
+  StreamableFile,
   UseInterceptors,
 } from '@nestjs/common';
 import { ApplicationConfig, ContextIdFactory, HttpAdapterHost, ModuleRef } from '@nestjs/core';
@@ -38,8 +39,14 @@ const settingsKey = 'nest-deliveries:route';
 /** The text of the placeholder. Caches outlive processes and releases, so it must never change. */
 const placeholderText = 'nest-deliveries sends this response itself';
 
-/** Creates what interceptors get instead of an answer. Its fields are those that envelopes usually keep. */
-const createPlaceholder = (): object => ({ data: placeholderText, result: placeholderText });
+/**
+ * Creates what interceptors get instead of an answer. Its fields are those that envelopes usually keep. It inherits
+ * from an empty file, which Nest's cache doesn't store, so that no cache hit skips an interceptor that would refuse.
+ */
+function createPlaceholder(): object {
+  const emptyFile = Object.create(new StreamableFile(Buffer.alloc(0))) as object;
+  return Object.assign(emptyFile, { data: placeholderText, result: placeholderText });
+}
 
 const containsPlaceholder = (value: unknown): boolean =>
   inspect(value, { depth: null, maxArrayLength: null, maxStringLength: null }).includes(placeholderText);
