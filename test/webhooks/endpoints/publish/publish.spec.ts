@@ -1,3 +1,4 @@
+import { Collection, EntitySchema, MikroORM, ref } from '@mikro-orm/postgresql';
 import { Decimal } from '@prisma/client-runtime-utils';
 import { Exclude, Expose, instanceToPlain, Transform, Type } from 'class-transformer';
 import { eventType, Webhooks } from 'nest-deliveries/webhooks';
@@ -87,6 +88,12 @@ describe('data with instances of classes', () => {
       return instanceToPlain(this);
     }
   }
+  class Team {
+    members = [new User()];
+    toJSON(): object {
+      return { members: structuredClone(this.members) };
+    }
+  }
   const ada = { name: 'Ada' };
   const card = { number: '0005', limit: 500 };
 
@@ -99,8 +106,46 @@ describe('data with instances of classes', () => {
     ['an entity in the result of toJSON', { toJSON: () => ({ items: [new User()] }) }, { items: [ada] }],
     ['both the decorators and toJSON', new SpreadUser(), { ...card, kind: 'card' }],
     ['a toJSON that applies the decorators itself', new PlainCard(), card],
+    ['entities that the toJSON of their parent has copied', new Team(), { members: [ada] }],
   ])('hides what the API hides by %s', async (_, data, expected) => {
     expect(await sent(data)).toEqual(expected);
+  });
+
+  it("hides the excluded fields in the relations of MikroORM's entities", async () => {
+    class Seller extends User {
+      constructor(readonly id: number) {
+        super();
+      }
+    }
+    class Shop {
+      id = 7;
+      owner = new Seller(1);
+      founder = ref(new Seller(2));
+      staff = new Collection<Seller>(this);
+    }
+    const primaryKey = { type: 'number', primary: true } as const;
+    const sellerProperties = { id: primaryKey, name: { type: 'string' }, passwordHash: { type: 'string' } };
+    const shopProperties = {
+      id: primaryKey,
+      owner: { kind: 'm:1', entity: () => Seller },
+      founder: { kind: 'm:1', entity: () => Seller, ref: true },
+      staff: { kind: 'm:n', entity: () => Seller },
+    };
+    const entities = [
+      new EntitySchema<any>({ class: Seller, properties: sellerProperties }),
+      new EntitySchema<any>({ class: Shop, properties: shopProperties as any }),
+    ];
+    keep(await MikroORM.init({ clientUrl: database.url, entities, connect: false }));
+    const shop = new Shop();
+    shop.staff.add(new Seller(3));
+    shop.staff.populated();
+
+    const [owner, founder, clerk] = [1, 2, 3].map((id) => ({ id, ...ada }));
+    expect(JSON.stringify(shop).match(/passwordHash/g)).toHaveLength(3);
+    expect(await sent({ shop, founder: shop.founder })).toEqual({
+      shop: { id: 7, owner, founder, staff: [clerk] },
+      founder,
+    });
   });
 
   it('keeps what toJSON gives inside a class with decorators', async () => {
@@ -154,6 +199,7 @@ describe('data with instances of classes', () => {
 
   it('sends an instance whose optional fields are not set', async () => {
     expect(await sent({ address: new Address() })).toEqual({ address: {} });
+    expect(await sent(new Address())).toEqual({});
   });
 
   it('refuses an entity that contains itself', async () => {

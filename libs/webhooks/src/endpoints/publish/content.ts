@@ -64,7 +64,7 @@ export function checkContent(content: Content, limit: number, path = ''): Checke
   const envelopeBytes = envelope(0, '').length;
   const replaceInstance = (instance: object, at: string): unknown => {
     const shown = applyClassRules(instance);
-    if (shown !== instance || !losesAllData(instance, instance === data)) return shown;
+    if (shown !== instance || !losesAllData(instance)) return shown;
     return refuse(at, 'must have fields or a toJSON method, because private fields and getters are not sent');
   };
   const rules = { limit: limit - envelopeBytes, refuse, tooLarge, mayLeaveOut: true, isJsonb: false, replaceInstance };
@@ -80,11 +80,11 @@ export function checkContent(content: Content, limit: number, path = ''): Checke
 }
 
 /**
- * Whether an instance would be sent as `{}` although it has data. A nested one without getters may just have no
- * optional field set.
+ * Whether an instance would be sent as `{}` although it has data. One without getters may just have no optional field
+ * set.
  */
-const losesAllData = (instance: object, isWholeData: boolean): boolean =>
-  !hasToJson(instance) && Object.keys(instance).length === 0 && (isWholeData || getterNamesOf(instance).length > 0);
+const losesAllData = (instance: object): boolean =>
+  !hasToJson(instance) && Object.keys(instance).length === 0 && getterNamesOf(instance).length > 0;
 
 /**
  * Replaces unpaired surrogates in JSON, which strict parsers refuse, by U+FFFD. `JSON.stringify` escapes only the

@@ -7,15 +7,14 @@ import { hasToJson, isClassInstance } from './reflection';
 type Members = Record<string, unknown>;
 
 /**
- * Returns what the application's API shows of an instance, or the instance itself if its class has no decorators. The
- * caller must do the same for the instances inside the result.
+ * Returns what the application's API shows of an instance, or the instance itself if its class has neither decorators
+ * nor a `toJSON`. The caller must do the same for the instances inside the result.
  */
 export function applyClassRules(instance: object): unknown {
   const transformer = loadTransformer();
-  if (!transformer || !mayHaveRules(instance, transformer)) return instance;
-  if (!hasToJson(instance)) return shownMembers(instance, transformer);
-  const json = instance.toJSON('');
-  return isObject(json) && !isClassInstance(json) ? restrictJson(json, instance, transformer) : json;
+  if (!transformer) return instance;
+  if (hasToJson(instance)) return restrictJson(instance.toJSON(''), instance, transformer);
+  return mayHaveRules(instance, transformer) ? shownMembers(instance, transformer) : instance;
 }
 
 /** Whether `@Exclude()` hides a getter, on the getter itself or on a class that doesn't expose it. */
@@ -79,16 +78,29 @@ function restoreToJson(plain: unknown, original: unknown, transformer: Transform
 }
 
 /**
- * Applies the decorators to the result of an instance's `toJSON`, because either may hide a secret. A value that
- * `toJSON` has changed stays, since that method may have applied the decorators itself.
+ * Applies the decorators of `source` to what a `toJSON` has made of it, because either may hide a secret. It does so at
+ * every depth, since that method may have copied nested entities into plain objects. A value that `toJSON` has changed
+ * stays, since that method may have applied the decorators itself.
  */
-function restrictJson(json: object, instance: object, transformer: Transformer): Members {
-  const shown = shownMembers(instance, transformer);
-  const members = Object.entries(json).flatMap(([key, value]: [string, unknown]) => {
-    if (!Object.hasOwn(instance, key)) return [[key, value]];
-    const name = transformer.metadata?.findExposeMetadata(instance.constructor, key)?.options.name ?? key;
+function restrictJson(json: unknown, source: unknown, transformer: Transformer): unknown {
+  if (json === source || typeof source !== 'object' || source === null) return json;
+  const original = unwrapReference(source) as Members;
+  if (Array.isArray(json)) return json.map((element, index) => restrictJson(element, original[index], transformer));
+  if (Object.prototype.toString.call(json) !== '[object Object]' || isClassInstance(json)) return json;
+  const hasRules = isClassInstance(original) && mayHaveRules(original, transformer);
+  const shown = hasRules ? shownMembers(original, transformer) : undefined;
+  const members = Object.entries(json as Members).flatMap(([key, value]) => {
+    if (!Object.hasOwn(original, key)) return [[key, value]];
+    if (!shown) return [[key, restrictJson(value, original[key], transformer)]];
+    const name = transformer.metadata?.findExposeMetadata(original.constructor, key)?.options.name ?? key;
     if (!Object.hasOwn(shown, name)) return [];
-    return [[key, value === (instance as Members)[key] ? shown[name] : value]];
+    return [[key, value === original[key] ? shown[name] : restrictJson(value, original[key], transformer)]];
   });
   return Object.fromEntries(members) as Members;
+}
+
+/** Returns the entity inside a `Ref` of MikroORM, whose `toJSON` is that of its entity. */
+function unwrapReference(value: object): object {
+  const { entity, getEntity } = value as { entity?: unknown; getEntity?: unknown };
+  return typeof getEntity === 'function' && isObject(entity) ? entity : value;
 }
