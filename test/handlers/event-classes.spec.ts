@@ -98,6 +98,29 @@ it('leaves out getters that are excluded, throw, are not JSON or belong to a nes
   expect(await handled(new Shipped('7'))).toEqual({ orderId: '7', order: {} });
 });
 
+it("doesn't refuse an event because PostgreSQL can't store the text of a getter", async () => {
+  class Commented {
+    readonly text = 'Hi 😀';
+    get preview(): string {
+      return this.text.slice(0, 4);
+    }
+    get sortKey(): string {
+      return `${this.text}\0`;
+    }
+  }
+  expect(await handled(new Commented())).toEqual({ text: 'Hi 😀', preview: 'Hi \ufffd' });
+});
+
+it('records the events of a list that the caller empties after the call', async () => {
+  const buffer = [happened(1), happened(2)];
+  const emitted = app().recorder.emit(buffer);
+  buffer.length = 0;
+
+  expect(await emitted).toHaveLength(2);
+  await sendAll(app());
+  expect(got.toSorted()).toEqual([1, 2]);
+});
+
 it('takes only the exposed getters of a class with @Exclude()', async () => {
   @Exclude()
   class SignedIn {

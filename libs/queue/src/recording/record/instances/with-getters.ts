@@ -16,7 +16,7 @@ const getterRules: JsonRules = {
     throw new TooLargeError();
   },
   mayLeaveOut: true,
-  isJsonb: false,
+  isJsonb: true,
 };
 
 /**
@@ -37,6 +37,8 @@ function readJson(payload: object, name: string): unknown {
     value = Reflect.get(payload, name);
     // An unhandled rejection would end the process.
     if (types.isPromise(value)) value.catch(() => undefined);
+    // A getter that shortens a text may cut an emoji in half.
+    if (typeof value === 'string') value = value.replaceAll(/\p{Surrogate}/gu, '\ufffd');
     strictJson(value, name, getterRules);
     return value;
   } catch (error) {
