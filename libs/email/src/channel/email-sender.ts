@@ -85,7 +85,7 @@ export class EmailSender {
    * Sends one message and returns the outcome. For the same message, every attempt of a delivery sends the same bytes
    * except for the `Date`.
    *
-   * - `succeeded`: the relay accepted the message
+   * - `succeeded`: the relay accepted the message, or it was skipped because it has expired
    * - `failed`: it rejected the message, with the code; or `invalid_email` if it can't be composed, with the reason in
    *   the log; or `no_answer` after `answerTimeout`
    * - `retry`: any other reply, with its code; time-outs, connection and TLS errors; also a refusal of the login or the

@@ -90,7 +90,10 @@ export class EmailStore {
     return this.isReadable ? { name: 'emails', sql: (schema) => sharedReadSql(schema, 'd.event_id') } : undefined;
   }
 
-  /** Inserts an encrypted email, given in base64, in its event's transaction. Returns false if it is already stored. */
+  /**
+   * Inserts an encrypted email, given in base64, if it can't share its event's statement (`insert-email.sql.ts`).
+   * Returns false if it is already stored.
+   */
   async insert(tx: CallerTransaction, eventId: string, sealed: string): Promise<boolean> {
     return (
       (await tx.query(this.insertStatement, insertEmailSql.values({ token: tx.token, eventId, sealed }))).length > 0
