@@ -156,7 +156,8 @@ describe.each(Object.keys(installations) as Installation[])('@nestjs/cache-manag
 
         await useShop(shop);
         await expectOwnAnswers(shop);
-        await expectCachedVisits(shop);
+        // Before 12, the package doesn't await `trackBy`, and so finds no entry for any route.
+        if (version === '12' || !setUp.includes('a cache with an asynchronous trackBy')) await expectCachedVisits(shop);
         await expectFreshHealth(shop);
 
         await shop.stop();
