@@ -131,6 +131,16 @@ CREATE TRIGGER wake_after_delete AFTER DELETE ON deliveries FOR EACH ROW WHEN (N
 CREATE TRIGGER wake_after_end AFTER UPDATE OF status, ordering_key ON deliveries FOR EACH ROW WHEN (NOT old.asleep AND (new.status = 'succeeded'::text OR new.status = 'cancelled'::text OR new.ordering_key IS NULL)) EXECUTE FUNCTION wake_next_in_key();
 CREATE TRIGGER webhook_keep_outcomes AFTER DELETE ON deliveries REFERENCING OLD TABLE AS removed FOR EACH STATEMENT EXECUTE FUNCTION webhook_keep_outcomes();
 
+-- Each application that has started on these tables. Rows never expire. Only its owner needs rights
+CREATE TABLE delivery_applications (
+  application text NOT NULL,
+  -- Empty if it has reported none. * stands for any, if its reports were gone when this table was created
+  application_schema text NOT NULL,
+  -- Whether it has sent a channel
+  is_worker boolean NOT NULL,
+  CONSTRAINT delivery_applications_pkey PRIMARY KEY (application, application_schema, is_worker)
+);
+
 -- Attempts that did not succeed immediately. The primary key is used for the timeline of a delivery
 CREATE TABLE delivery_attempts (
   delivery_id uuid NOT NULL,
@@ -237,6 +247,8 @@ CREATE TABLE delivery_lanes (
 ) WITH (fillfactor=50, autovacuum_vacuum_threshold=10000, autovacuum_vacuum_scale_factor=0.01, autovacuum_vacuum_cost_delay=0, autovacuum_analyze_threshold=500, autovacuum_analyze_scale_factor=0.002);
 -- For workers: the lanes to look at
 CREATE INDEX delivery_lanes_look_idx ON delivery_lanes USING btree (channel, look_at);
+-- For forgetting a tenant of webhooks
+CREATE INDEX delivery_lanes_tenant_idx ON delivery_lanes USING btree (tenant) WHERE channel = 'webhooks'::text;
 
 -- Up to 500 deliveries of an operation each. The first `taken` ones were changed, except those in `skipped`
 CREATE TABLE delivery_operation_parts (
@@ -606,8 +618,6 @@ CREATE TABLE schema_migrations (
   version integer NOT NULL,
   name text NOT NULL,
   applied_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
-  -- The oldest release that can run on the tables from this version on. Null if this version has not changed that
-  oldest_release text,
   CONSTRAINT schema_migrations_pkey PRIMARY KEY (version)
 );
 
@@ -1327,6 +1337,12 @@ BEGIN
   RETURN QUERY SELECT m.recipient, m.purged_at FROM "deliveries".delivery_purges m WHERE m.channel = of_channel AND m.purged_at >= since;
 END $function$;
 
+-- The oldest release that can run on these tables
+CREATE OR REPLACE FUNCTION deliveries.oldest_release()
+ RETURNS text
+ LANGUAGE sql
+AS $function$ SELECT '1.9.0' $function$;
+
 -- Moves the streak of a replaced delivery to the newer one, and adds its failed attempts
 CREATE OR REPLACE FUNCTION deliveries.pass_on_failures()
  RETURNS trigger
@@ -1661,6 +1677,23 @@ BEGIN
    WHERE m.event_id = event AND cardinality(m.delivery_ids) = 1 AND m.handlers IS NOT NULL
      AND (SELECT e.delivery_ids && m.delivery_ids FROM "deliveries".events e WHERE e.id = event) IS FALSE
      AND (SELECT r.id FROM "deliveries".delivery_repeats r WHERE r.event_id = event AND r.id = m.delivery_ids[1]) IS NULL;
+END $function$;
+
+-- Remembers the application of a process that has called report_process
+CREATE OR REPLACE FUNCTION deliveries.report_application(process uuid)
+ RETURNS void
+ LANGUAGE plpgsql
+ STRICT SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  IF NOT ((has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(coalesce(nullif(current_setting('role'), 'none'), session_user), '"deliveries".deliveries', 'INSERT'))
+       OR EXISTS (SELECT FROM pg_roles granted WHERE pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), granted.oid, 'MEMBER')
+                     AND (has_any_column_privilege(granted.oid, '"deliveries".events', 'INSERT')
+       OR has_any_column_privilege(granted.oid, '"deliveries".deliveries', 'INSERT')))) THEN RETURN; END IF;
+  INSERT INTO "deliveries".delivery_applications SELECT p.application, coalesce(p.application_schema, ''), p.may_send AND p.channels <> '{}' FROM "deliveries".delivery_processes p WHERE p.id = process ON CONFLICT DO NOTHING;
 END $function$;
 
 -- Stores email_sender for a process that has called report_process
@@ -2033,6 +2066,19 @@ BEGIN
      WHERE s.channel = OLD.channel AND s.ordering_key = OLD.ordering_key AND s.status IN ('pending', 'failed') AND s.asleep
      ORDER BY s.ordinal LIMIT 1 FOR UPDATE); END IF;
   RETURN NULL;
+END $function$;
+
+-- Whether an application has ever sent a channel. Null if it has never started. Reports count too, because 1.9.0 does not call report_application
+CREATE OR REPLACE FUNCTION deliveries.was_worker(application_name text, own_schema text)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ SECURITY DEFINER
+ SET search_path TO 'pg_catalog', 'pg_temp'
+ SET jit TO 'off'
+AS $function$
+BEGIN
+  RETURN (SELECT bool_or(a.is_worker) FROM (TABLE "deliveries".delivery_applications UNION ALL SELECT p.application, coalesce(p.application_schema, ''), p.may_send AND p.channels <> '{}' FROM "deliveries".delivery_processes p) a
+           WHERE a.application = application_name AND a.application_schema IN (coalesce(own_schema, ''), '*'));
 END $function$;
 
 -- Records an event, unless its key exists or the quota is used up. Returns inserted, duplicate, conflict, full, unknown (no such namespace) or busy (other transactions locked all free counters for ten seconds, or made changes that this one cannot see). The transaction always stays usable

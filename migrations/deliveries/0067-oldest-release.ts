@@ -5,15 +5,14 @@ import { dropWorkerFunctions } from './worker-functions';
 export const oldestReleaseStep: MigrationStep = {
   version: 67,
   name: 'DeliveriesRequireRecentProcesses1770422400000',
-  locks: { schema_migrations: 'ACCESS EXCLUSIVE', delivery_lanes: 'ACCESS EXCLUSIVE' },
   up: (schema) => [
-    `DROP INDEX ${schema}.delivery_lanes_tenant_idx`,
     `DROP FUNCTION ${schema}.record_leased(text, text, text, text, text, text, text, text, text, text, text)`,
     dropWorkerFunctions(schema, remainingWorkerFunctions),
 
-    `ALTER TABLE ${schema}.schema_migrations ADD oldest_release text`,
-    `COMMENT ON COLUMN ${schema}.schema_migrations.oldest_release IS 'The oldest release that can run on the tables from this version on. Null if this version has not changed that'`,
-    `INSERT INTO ${schema}.schema_migrations (version, name, oldest_release) VALUES (67, '${oldestReleaseStep.name}', '1.9.0')`,
+    // A column of `schema_migrations` would need a lock on that table, for which health checks would wait.
+    `CREATE FUNCTION ${schema}.oldest_release() RETURNS text LANGUAGE sql AS $$ SELECT '1.9.0' $$`,
+    `GRANT EXECUTE ON FUNCTION ${schema}.oldest_release TO PUBLIC`,
+    `COMMENT ON FUNCTION ${schema}.oldest_release IS 'The oldest release that can run on these tables'`,
   ],
 };
 

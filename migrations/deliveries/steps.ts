@@ -58,6 +58,7 @@ import { deliveryTimesStep } from './0065-delivery-times';
 import { oldRowsStep } from './0066-old-rows';
 import { oldestReleaseStep } from './0067-oldest-release';
 import { retentionsStep } from './0068-retentions';
+import { knownApplicationsStep } from './0069-known-applications';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -140,6 +141,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   oldRowsStep,
   oldestReleaseStep,
   retentionsStep,
+  knownApplicationsStep,
 ];
 
 /** The schema version that this release requires. */

@@ -78,8 +78,9 @@ const frozen: string[] = [
   '64 DeliveriesCountEarlyAttempts1770163200000 2ce657b6aab03d3fb929f2bf0647be1c',
   '65 DeliveriesCountDeliveryTimes1770249600000 825578ee74abe5dcf0772c2c2950b7f4',
   '66 DeliveriesConvertOldRows1770336000000 fb60a6d2e8217ee5271ceba944c0f6af',
-  '67 DeliveriesRequireRecentProcesses1770422400000 34ed5c9e44074fd7e81d07b1a0400db2',
+  '67 DeliveriesRequireRecentProcesses1770422400000 3843d7f663f47f91709463d284127f1e',
   '68 DeliveriesReportRetentions1770508800000 f22226b1d863640f98598976811104e9',
+  '69 DeliveriesRememberApplications1770595200000 aeb8b937699dc479035542d8b5771009',
 ];
 
 it('no migration has changed, and each is frozen', () => {

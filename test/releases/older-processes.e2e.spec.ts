@@ -115,8 +115,8 @@ it('a migration of tables whose processes may not report warns of the library’
 
 it('today’s code does not start on tables that need a later release', async () => {
   await migrate();
-  await database.query(`INSERT INTO deliveries.schema_migrations (version, name, oldest_release)
-                        VALUES (${currentVersion + 1}, 'Later', '10.0.0')`);
+  await database.query(`INSERT INTO deliveries.schema_migrations (version, name) VALUES (${currentVersion + 1}, 'Later');
+    CREATE OR REPLACE FUNCTION deliveries.oldest_release() RETURNS text LANGUAGE sql AS $$ SELECT '10.0.0' $$`);
 
   await expect(fixture.start([], { migrate: true })).rejects.toThrow(
     /Schema "deliveries" needs nest-deliveries 10\.0\.0 or later, but this is .*\. Upgrade the package\./,

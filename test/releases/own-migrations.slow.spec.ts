@@ -174,3 +174,29 @@ describe('TypeORM', () => {
     expect(await describeSchema(database)).toEqual(newest);
   });
 });
+
+it("blocks neither health checks nor workers of the last release during a slow migration of the application's", async () => {
+  const database = await databaseAt(readFixture(lastRelease).rows.schema_migrations!.length);
+  const neighbour = await connect(database.url);
+  const tables = await database.query<{ name: string }>(
+    `SELECT tablename AS name FROM pg_tables WHERE schemaname = 'deliveries' ORDER BY 1`,
+  );
+  const blocked: string[] = [];
+  class Slow1900000000000 implements MigrationInterface {
+    async up(): Promise<void> {
+      for (const { name } of tables) {
+        const lock = `DO $$ BEGIN LOCK deliveries.${name} IN ROW EXCLUSIVE MODE NOWAIT; END $$`;
+        await neighbour.query(lock).catch(() => blocked.push(name));
+      }
+    }
+    async down(): Promise<void> {}
+  }
+  const migrations = [...deliveriesMigrations(), Slow1900000000000];
+  const dataSource = await new DataSource({ type: 'postgres', url: database.url, migrations }).initialize();
+  afterTest(() => dataSource.destroy());
+
+  await dataSource.runMigrations();
+
+  // Only reports and clean-up use that table.
+  expect(blocked).toEqual(['delivery_retentions']);
+});

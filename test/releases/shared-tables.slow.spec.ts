@@ -46,6 +46,7 @@ it('the command and the script refuse two environments, until one has stopped', 
 it.each([
   ['a shared channel', { ...staging, handlers: [] }, /both run the channel "webhooks"/],
   ['two senders', blog, /"blog" with the sender "hello@blog\.example" and "shop" with the sender/],
+  ['the sender of a job that has ended', { ...blog, handlers: [], channels: [], stops: true }, /hello@blog\.example/],
   ['a sender that only records', { ...blog, handlers: [], channels: [] }, /hello@blog\.example/],
 ])('a migration refuses %s, unless it is told to ignore the processes', async (_, other, refusal) => {
   const database = await reportedBy(shop, other);

@@ -6,6 +6,7 @@ import type { QueueSeam } from '../../queue/src';
 /** The tables that an application fills at startup and needs while it runs, so a later reset keeps them. */
 const startupTables = [
   'database_identity',
+  'delivery_applications',
   'delivery_channels',
   'delivery_handlers',
   'delivery_processes',
@@ -16,9 +17,9 @@ const startupTables = [
 
 /**
  * The tables that a reset leaves alone if the role may not truncate them. An application without `EmailQueue` needs no
- * rights on its table, and no reader finds a repeat whose event is gone.
+ * rights on its table, no reader finds a repeat whose event is gone, and a known application only passes a check.
  */
-const optionalTablesSql = `'queued_emails', 'delivery_repeats'`;
+const optionalTablesSql = `'queued_emails', 'delivery_repeats', 'delivery_applications'`;
 
 /** Empties the existing tables of all libraries. If the application has started, it keeps those filled at startup. */
 export function emptyTables({ database, schema }: QueueSeam, isStarted: boolean): Promise<void> {

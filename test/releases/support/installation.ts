@@ -119,7 +119,7 @@ export async function installationOf(release: Release, template?: TestDatabase) 
 
   /** An application that migrates at startup also reports itself. */
   const isReportOfNewProcess = (table: string, row: Rows[string][number]): boolean =>
-    ['delivery_processes', 'delivery_retentions'].includes(table) &&
+    ['delivery_applications', 'delivery_processes', 'delivery_retentions'].includes(table) &&
     !rowsBefore.delivery_processes?.some(({ id }) => id === (row.id ?? row.process_id));
 
   return {

@@ -54,8 +54,8 @@ it('warns that two environments share the tables', async () => {
   const typeOrm = TypeOrmModule.forRoot({ type: 'postgres', url: site.database.url, schema: 'staging' });
   const imports = [typeOrm, DeliveriesModule.forRoot(testPace)];
   // A newcomer would be refused, so the handler comes with a later deployment.
-  await (await startApp({ imports })).close();
-  const staging = await startApp({ imports, providers: [crm] });
+  await (await asApplication('staging', () => startApp({ imports }))).close();
+  const staging = await asApplication('staging', () => startApp({ imports, providers: [crm] }));
   try {
     await expectEverywhere('warning', '.*"public".*"staging".*option schema');
   } finally {

@@ -15,6 +15,14 @@ const staging = { ownSchema: 'staging' };
 const sending = (application: string, from: string, options: Deployed = {}) =>
   deploy([], { application, imports: queueImports(undefined, { from }), ...options });
 
+async function urlOfRecordingRole(): Promise<string> {
+  const role = `${fixture.database.name}_web`;
+  const grants = grantsOf('rights-of-recording', 'web', role);
+  await fixture.database.query([`CREATE ROLE ${role} LOGIN PASSWORD 'x'`, ...grants].join(';'));
+  fixture.onCleanup(() => fixture.database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
+  return Object.assign(new URL(fixture.database.url), { username: role, password: 'x' }).href;
+}
+
 describe('a new environment with its own schema', () => {
   @Injectable()
   class Seed implements OnModuleInit {
@@ -49,6 +57,28 @@ describe('a new environment with its own schema', () => {
     await expect(restarted.module.get(DeliveryDrainer).drain()).rejects.toThrow(/handler "crm"/);
   });
 
+  it('is refused as a worker, although its entry script has started as a web server', async () => {
+    const url = await urlOfRecordingRole();
+    await deploy([crm, Letters]);
+    await deploy([crm], { ...staging, run: [] });
+    await deploy([Letters], { ...staging, workers: 0 });
+    await deploy([], staging);
+    await deploy([crm], { ...staging, url });
+    await expect(deploy([crm], staging)).rejects.toThrow(/handler "crm"/);
+
+    const blog = { application: 'blog', ownSchema: 'blog' };
+    await deploy([Letters], { ...blog, run: [] });
+    await expect(deploy([Letters], blog)).rejects.toThrow(/channel "letters"/);
+  });
+
+  it('never keeps production from starting again, however long that was down', async () => {
+    await (await deploy([crm])).close();
+    await fixture.advance('3d');
+    await deploy([crm], staging);
+    await deploy([crm]);
+    expect(await reports()).toHaveLength(2);
+  });
+
   it('is refused, or the other is, if both start for the first time at once', async () => {
     let arrived = 0;
     class Gate {
@@ -81,8 +111,9 @@ describe('a new environment with its own schema', () => {
 
   it('is no newcomer once it has reported, so a handler can move to it', async () => {
     await deploy([crm]);
-    await (await deploy([], { ownSchema: 'billing' })).close();
-    await deploy([crm], { ownSchema: 'billing' });
+    const billing = { application: 'billing', ownSchema: 'billing' };
+    await (await deploy([], billing)).close();
+    await deploy([crm], billing);
     expect(await reports()).toHaveLength(3);
   });
 });
@@ -99,11 +130,7 @@ describe('a new application with its own sender', () => {
   });
 
   it('is refused beside an application whose role only records', async () => {
-    const role = `${fixture.database.name}_web`;
-    const grants = grantsOf('rights-of-recording', 'web', role);
-    await fixture.database.query([`CREATE ROLE ${role} LOGIN PASSWORD 'x'`, ...grants].join(';'));
-    fixture.onCleanup(() => fixture.database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`));
-    const url = Object.assign(new URL(fixture.database.url), { username: role, password: 'x' }).href;
+    const url = await urlOfRecordingRole();
     await sending('shop', 'hello@shop.example', { url, workers: 0 });
     await expect(sending('blog', 'hello@blog.example')).rejects.toThrow(/hello@shop\.example/);
   });
@@ -113,6 +140,23 @@ describe('a new application with its own sender', () => {
     for (const name of ['api', 'worker']) await sending(name, 'new@shop.example');
     await sending('weekly-report', 'new@shop.example');
     expect(fixture.log).toEqual([]);
+  });
+
+  it('starts after a weekend if it has started before', async () => {
+    const runJob = async () => (await sending('report', 'reports@shop.example', { run: [] })).close();
+    await (await sending('main', 'reports@shop.example')).close();
+    await runJob();
+    await fixture.advance('3d');
+    await sending('main', 'hello@shop.example');
+    expect(await reports()).toHaveLength(1);
+    await runJob();
+  });
+
+  it('starts if one deployment changes the sender and gives a web server its first workers', async () => {
+    await sending('api', 'old@shop.example', { run: [] });
+    await sending('worker', 'old@shop.example');
+    await sending('api', 'new@shop.example');
+    expect(await reports()).toHaveLength(3);
   });
 
   it('is not compared with tests that use the testing kit', async () => {

@@ -43,6 +43,7 @@ const writingCalls: Record<string, string> = {
   record_repeats: `'[{"id": "${randomUUID()}", "event_id": "${eventId}", "channel": "post", "first_delivery_id": "${deliveryId}"}]', true`,
   record_story: `'', '[{"event_id": "${eventId}", "delivery_id": "${deliveryId}", "kind": "subject", "name": "order:1"}]', NULL, NULL, NULL`,
   record_subject: `'', '${eventId}', '${deliveryId}', 'subject', 'order:1'`,
+  report_application: `'${processId}'`,
   report_email_sender: `'${processId}', 'shop@example.com'`,
   report_event_retention: `'${processId}', 1000`,
   report_off_schedules: `'${processId}', '[{"name": "nightly"}]'`,

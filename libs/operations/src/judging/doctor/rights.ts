@@ -42,6 +42,7 @@ export const neededRights: Readonly<Record<string, string>> = {
 
 /** The tables that only `SECURITY DEFINER` functions use, so that no role needs rights on them. */
 export const ownerOnlyTables: readonly string[] = [
+  'delivery_applications',
   'delivery_purges',
   'delivery_repeats',
   'delivery_retentions',
@@ -68,12 +69,14 @@ export const neededFunctions: Readonly<Record<'recording' | 'features', readonly
     'note_backlogs',
     'note_purge',
     'noted_purges',
+    'oldest_release',
     'purge_repeats',
     'record_leased',
     'record_repeats',
     'record_story',
     'record_subject',
     'repeats_of',
+    'report_application',
     'report_email_sender',
     'report_event_retention',
     'report_off_schedules',
@@ -87,6 +90,7 @@ export const neededFunctions: Readonly<Record<'recording' | 'features', readonly
     'taken_seats',
     'try_preparing',
     'unsubscribe_handler',
+    'was_worker',
     'webhook_enqueue',
     'webhook_order_at_commit',
     'webhook_order_key',

@@ -7,21 +7,21 @@ import { describeWork, readWorkloads, type Workload } from './workloads';
 const isRecent = `(p.seen_at > now() - interval '1 day' OR p.live_until > now())`;
 
 /**
- * Returns a row if the process is a newcomer. A role that can't record is none, because it never leaves a report. For a
- * drain, only a report with channels counts: a serverless process has reported at its start that it runs nothing.
+ * Returns a row if the process is a newcomer: its application has never started, or it is about to send for the first
+ * time. A role that can't record is none, because it never leaves a report.
  */
 const newcomerSql = new NamedSql(
-  ['application', 'schema', 'drains'],
+  ['application', 'schema', 'hasChannels'],
   (schema) => `
-SELECT WHERE has_any_column_privilege('${schema}.deliveries', 'INSERT') AND NOT EXISTS (
-  SELECT FROM ${schema}.delivery_processes p
-   WHERE p.application = $application AND p.application_schema IS NOT DISTINCT FROM $schema
-     AND (p.channels <> '{}' OR NOT $drains) AND ${isRecent})`,
+SELECT was_worker IS NULL AS "isFirstStart" FROM ${schema}.was_worker($application, $schema)
+ WHERE has_any_column_privilege('${schema}.deliveries', 'INSERT')
+   AND (was_worker IS NULL OR NOT was_worker AND $hasChannels AND has_table_privilege('${schema}.deliveries', 'UPDATE'))`,
 );
 
 /**
- * Refuses a newcomer that would share its work with another environment or application. A newcomer is an application
- * and schema without a report in the last day, so a restart is never refused.
+ * Refuses a newcomer that would share its work with another environment or application. An application and schema are
+ * checked at their first start, and their work again when they first send. So a restart is never refused, and a web
+ * server doesn't admit the worker with the same entry script.
  *
  * Two newcomers take turns, so store the report in the same transaction.
  *
@@ -33,15 +33,26 @@ export async function refuseConflictingNewcomer(
   own: Workload,
   drains: boolean,
 ): Promise<void> {
-  const newcomer = await run(newcomerSql, { application: own.application, schema: own.schema, drains });
-  if (newcomer.length === 0) return;
+  const [newcomer]: { isFirstStart: boolean }[] = await run(newcomerSql, {
+    application: own.application,
+    schema: own.schema,
+    hasChannels: own.channels.length > 0,
+  });
+  if (!newcomer) return;
   await run('SELECT pg_advisory_xact_lock(hashtextextended($1, 0))', [`nest-deliveries newcomers of ${schema}`]);
   const others = await readWorkloads(run, schema, own.isProduction ? `p.is_production AND ${isRecent}` : isRecent);
-  const conflict = findSharedWork(own, others, schema) ?? findSharedEmails(own, others, schema);
+  const conflict = newcomer.isFirstStart
+    ? (findSharedWork(own, others, schema) ?? findSharedEmails(own, others, schema))
+    : findSharedWork(own, drains ? others : others.map((other) => withoutMovableHandlers(other, own)), schema);
   if (conflict === undefined) return;
   throw new DeliveriesOptionsError(
     `${conflict} If the other one is gone, see docs/handlers/several-applications.md#when-a-start-is-refused.`,
   );
+}
+
+/** A known application may take over the handlers of another one. A second environment has the same name instead. */
+function withoutMovableHandlers(other: Workload, own: Workload): Workload {
+  return other.application === own.application || other.schema === own.schema ? other : { ...other, handlers: [] };
 }
 
 /** Describes work that another schema runs. Work that the newcomer's schema runs already adds no conflict. */

@@ -73,6 +73,7 @@ const reportSql = new NamedSql(
   ['report', 'processId', 'eventRetentionMs', 'retentions', 'hasShutdownHooks'],
   (schema) => `
 SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may_read,
+       ${schema}.report_application($processId),
        ${schema}.report_event_retention($processId, $eventRetentionMs),
        ${schema}.report_retentions($processId, $retentions::text::jsonb),
        ${schema}.report_shutdown_hooks($processId, $hasShutdownHooks) AS has_hooks,

@@ -42,9 +42,7 @@ const migrationIdleTimeout = '30s';
 
 /** Selects the oldest release that the tables allow, if that is later than this one. $1 this release */
 const laterRequirementSql = (schema: string): string => `
-SELECT oldest_release FROM ${schema}.schema_migrations
- WHERE ${isOlderRelease('$1::text', 'oldest_release')}
- ORDER BY version DESC LIMIT 1`;
+SELECT oldest_release FROM ${schema}.oldest_release() WHERE ${isOlderRelease('$1::text', 'oldest_release')}`;
 
 /** Migrates the PostgreSQL schema with the queue's tables, and checks its version. */
 @Injectable()
