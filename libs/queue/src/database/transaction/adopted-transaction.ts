@@ -3,10 +3,19 @@ import type { OpenWithCallback } from '../clients/application-pool';
 import { openTransaction } from '../clients/registry';
 import { getAsyncValue, withAsyncValue } from '../../core/process/async-values';
 import { callSite, MisuseWarnings } from './misuse-warnings';
+import { isAbortedError, isConflictError } from './refusals';
 import { Scope } from './scope';
 
 /** Adopted transactions belong to a data source, and not to one module. */
 const warnings = new MisuseWarnings();
+
+/** Work that calls have put off until the outermost callback of their transaction has returned. */
+export interface FinalStep {
+  /** Runs before the commit, and prevents it by rejecting. */
+  run(): Promise<void>;
+  /** Runs before the commit or rollback, whether or not `run` did. */
+  close(): void;
+}
 
 /**
  * The callback of a transaction or savepoint that the application has opened with `dataSource.transaction`, or a
@@ -28,6 +37,9 @@ export class AdoptedTransaction {
   private savepoint: Promise<void> | undefined;
   /** Whether a call has failed, which may have aborted the transaction. */
   private hasFailedCall = false;
+  /** The serialization failure or deadlock of a call, with which this level rejects instead of the call. */
+  private conflict: unknown;
+  private finalSteps: FinalStep[] | undefined;
   private outcomeListeners: ((isCommitted: boolean) => void)[] | undefined;
 
   /** @param source the data source, whose modules may all join */
@@ -103,6 +115,7 @@ export class AdoptedTransaction {
       return await this.takeTurn(isSavepoint, work);
     } catch (error) {
       this.hasFailedCall = true;
+      if (!isSavepoint && isConflictError(error)) this.conflict = error;
       throw error;
     }
   }
@@ -113,24 +126,39 @@ export class AdoptedTransaction {
     return withAsyncValue(AdoptedTransaction, [...others, this], work);
   }
 
+  /** Adds a step to the end of the outermost callback. Call it from a running call. */
+  addFinalStep(step: FinalStep): void {
+    if (this.parent) this.parent.addFinalStep(step);
+    else (this.finalSteps ??= []).push(step);
+  }
+
   /** Resolves to true after the outermost commit, and to false after a rollback. Call it from a running call. */
   waitForOutcome(): Promise<boolean> {
     return new Promise((resolve) => (this.outcomeListeners ??= []).push(resolve));
   }
 
-  /** Runs the callback, and waits for the calls that it has not awaited. */
+  /** Runs the callback, waits for the calls that it has not awaited, and then runs the final steps. */
   private async run<T>(callback: () => Promise<T>): Promise<T> {
     let result: T;
     try {
-      result = await this.enter(callback);
+      try {
+        result = await this.enter(callback);
+      } finally {
+        this.isOpen = false;
+        if (this.running?.size) await Promise.all(this.running).finally(warnings.watchWaitForStatements());
+      }
+      if (this.conflict !== undefined) throw this.conflict;
+      if (this.fatalError) throw this.fatalError;
+      // PostgreSQL would answer the COMMIT of an aborted transaction with a silent rollback.
+      if (this.hasFailedCall) await openTransaction(this.tx).query(`SELECT '' AS intact`, []);
+      if (this.finalSteps) for (const step of this.finalSteps) await step.run();
+      return result;
+    } catch (error) {
+      // A loop that retries the transaction looks for the conflict, and not for what has followed from it.
+      throw this.conflict !== undefined && isAbortedError(error) ? this.conflict : error;
     } finally {
-      this.isOpen = false;
-      if (this.running?.size) await Promise.all(this.running).finally(warnings.watchWaitForStatements());
+      if (this.finalSteps) for (const step of this.finalSteps) step.close();
     }
-    if (this.fatalError) throw this.fatalError;
-    // PostgreSQL would answer the COMMIT of an aborted transaction with a silent rollback.
-    if (this.hasFailedCall) await openTransaction(this.tx).query(`SELECT '' AS intact`, []);
-    return result;
   }
 
   /** Runs `work` when it is its turn. It gets its own level, so that the calls of its hooks don't wait for it. */

@@ -19,13 +19,19 @@ const appendInsertMark = new GuardedStatement(
   { rows: 'SELECT marks FROM marked' },
 );
 
+/** Whether two deliveries have the same ordering key or the same dedupe key. */
+const shareKey = ({ draft: a }: NewDelivery, { draft: b }: NewDelivery): boolean =>
+  a.channel === b.channel &&
+  ((a.orderingKey !== null && a.orderingKey === b.orderingKey) ||
+    (a.dedupeKey !== null && a.dedupeKey === b.dedupeKey));
+
 /** Holds back the deliveries that have an ordering key or a dedupe key, and inserts them at the end of a batch. */
 export class DeferredDeliveries implements Batch {
   /** The deliveries that the batch still has to insert. */
   readonly waiting: NewDelivery[] = [];
   /**
-   * The deliveries that were inserted early for a purge, each with the mark of that insert. They keep waiting, because
-   * the purge may be in a savepoint that is rolled back.
+   * The deliveries that were inserted early, each with the mark of that insert. They keep waiting, because that insert
+   * may be in a savepoint that is rolled back.
    */
   private readonly earlyInsertMarks = new Map<NewDelivery, string>();
   /** The insert of deferred deliveries that is running. Only one runs at a time. */
@@ -59,6 +65,17 @@ export class DeferredDeliveries implements Batch {
     if (purgeable.some(({ draft }) => draft.channel === channel && draft.recipient !== null)) {
       await this.trackInsert(this.insertEarly(tx, purgeable));
     }
+  }
+
+  /** Inserts early what has to precede `later`, because it shares a key with them or with another such delivery. */
+  async insertAheadOf(tx: CallerTransaction, later: readonly NewDelivery[]): Promise<void> {
+    while (this.inserting) await this.inserting;
+    const chain = [...later];
+    for (const delivery of this.waiting.toReversed()) {
+      if (chain.some((other) => shareKey(delivery, other))) chain.push(delivery);
+    }
+    const earlier = chain.slice(later.length).toReversed();
+    if (earlier.length > 0) await this.trackInsert(this.insertEarly(tx, earlier));
   }
 
   /** Remembers `insert` as the running insert until it settles. */

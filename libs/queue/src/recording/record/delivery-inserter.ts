@@ -38,7 +38,8 @@ export interface RecordedDelivery {
   /**
    * - `inserted`
    * - `duplicate`: a retained delivery has the same dedupe key and, for a channel, the same content; `id` is its id
-   * - `deferred`: recorded inside `recorder.transaction`; becomes `inserted` or `duplicate` just before the commit
+   * - `deferred`: recorded inside `recorder.transaction`, or emitted inside `dataSource.transaction`; becomes `inserted`
+   *   or `duplicate` just before the commit
    */
   readonly state: 'inserted' | 'duplicate' | 'deferred';
 }
