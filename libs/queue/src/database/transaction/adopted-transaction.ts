@@ -9,6 +9,16 @@ import { Scope } from './scope';
 /** Adopted transactions belong to a data source, and not to one module. */
 const warnings = new MisuseWarnings();
 
+/** The key of the async value that holds the innermost level which the calling code has left. */
+const leftLevel = {};
+
+/** A lock that a transaction around the calling code has. */
+interface CallerLock {
+  readonly connection: object;
+  /** The number of callbacks from the calling code up to the one that has the lock. */
+  readonly levels: number;
+}
+
 /** Work that calls have put off until the outermost callback of their transaction has returned. */
 export interface FinalStep {
   /** Runs before the commit, and prevents it by rejecting. */
@@ -40,6 +50,10 @@ export class AdoptedTransaction {
   /** The serialization failure or deadlock of a call, with which this level rejects instead of the call. */
   private conflict: unknown;
   private finalSteps: FinalStep[] | undefined;
+  /** The level whose callback has started this one, in any transaction. It is dropped when this callback ends. */
+  private caller = AdoptedTransaction.nearest();
+  /** The keys that calls in this level have locked at once, each with the connection that has the lock. */
+  private locks: Map<string, object> | undefined;
   private outcomeListeners: ((isCommitted: boolean) => void)[] | undefined;
 
   /** @param source the data source, whose modules may all join */
@@ -72,7 +86,24 @@ export class AdoptedTransaction {
   static leave<T>(work: () => T, source?: object): T {
     const all = AdoptedTransaction.all();
     if (all.length === 0) return work();
-    return withAsyncValue(AdoptedTransaction, source ? all.filter((other) => other.source !== source) : [], work);
+    const others = source ? all.filter((other) => other.source !== source) : [];
+    return withAsyncValue(leftLevel, all.at(-1), () => withAsyncValue(AdoptedTransaction, others, work));
+  }
+
+  /** Finds the lock on `key` among the running callbacks around the calling code, including those that it has left. */
+  static findLock(source: object, key: string): CallerLock | undefined {
+    let levels = 0;
+    for (let level = AdoptedTransaction.nearest(); level?.isOpen; level = level.caller) {
+      levels += 1;
+      const connection = level.source === source && level.locks?.get(key);
+      if (connection) return { connection, levels };
+    }
+    return undefined;
+  }
+
+  /** Returns the innermost level around the calling code, even if the code has left it. */
+  private static nearest(): AdoptedTransaction | undefined {
+    return AdoptedTransaction.all().at(-1) ?? (getAsyncValue(leftLevel) as AdoptedTransaction | undefined);
   }
 
   /** Returns the innermost one of each source around the calling code. */
@@ -91,7 +122,7 @@ export class AdoptedTransaction {
     try {
       const result = await open((tx, callback) => {
         adopted = new AdoptedTransaction(source, tx, parent);
-        return adopted.run(callback);
+        return adopted.runAdoptedCallback(callback);
       });
       isKept = true;
       return result;
@@ -126,6 +157,11 @@ export class AdoptedTransaction {
     return withAsyncValue(AdoptedTransaction, [...others, this], work);
   }
 
+  /** Notes that a call has locked `key` until the commit. */
+  noteLock(key: string, connection: object): void {
+    (this.locks ??= new Map()).set(key, connection);
+  }
+
   /** Adds a step to the end of the outermost callback. Call it from a running call. */
   addFinalStep(step: FinalStep): void {
     if (this.parent) this.parent.addFinalStep(step);
@@ -137,14 +173,18 @@ export class AdoptedTransaction {
     return new Promise((resolve) => (this.outcomeListeners ??= []).push(resolve));
   }
 
-  /** Runs the callback, waits for the calls that it has not awaited, and then runs the final steps. */
-  private async run<T>(callback: () => Promise<T>): Promise<T> {
+  /**
+   * Runs the callback, waits for the calls that it has not awaited, and then runs the final steps.
+   * `awaiting-callers.ts` looks for this name in call stacks.
+   */
+  async runAdoptedCallback<T>(callback: () => Promise<T>): Promise<T> {
     let result: T;
     try {
       try {
         result = await this.enter(callback);
       } finally {
         this.isOpen = false;
+        this.caller = undefined;
         if (this.running?.size) await Promise.all(this.running).finally(warnings.watchWaitForStatements());
       }
       if (this.conflict !== undefined) throw this.conflict;
@@ -182,8 +222,9 @@ export class AdoptedTransaction {
     }
   }
 
-  /** Tells the listeners of the end. A released savepoint ends as its parent does. */
+  /** Tells the listeners of the end. A released savepoint ends as its parent does, which keeps its locks. */
   private reportOutcome(isKept: boolean): void {
+    if (isKept && this.locks) for (const [key, connection] of this.locks) this.parent?.noteLock(key, connection);
     for (const listener of this.outcomeListeners ?? []) {
       if (isKept && this.parent) void this.parent.waitForOutcome().then(listener);
       else listener(isKept);

@@ -1,5 +1,6 @@
 import { cachesResult, endsClientTransaction, nameOfFrame, runsClientTransaction } from '../clients/frames';
 import { getAsyncValue, withAsyncValue } from '../../core/process/async-values';
+import { AdoptedTransaction } from './adopted-transaction';
 import { Scope } from './scope';
 
 // The functions in this file tell whether a transaction awaits the calling code. V8's call stack lists the async
@@ -42,6 +43,10 @@ export function isWriteAwaited(): boolean {
   const names = readCallStack();
   return names.some(isScopeFrame) && !names.some(cachesResult);
 }
+
+/** Counts the levels of adopted transactions that await the calling code, including those that it has left. */
+export const countAwaitingLevels = (): number =>
+  readCallStack().filter((name) => name === AdoptedTransaction.prototype.runAdoptedCallback.name).length;
 
 /** Returns the functions of the call stack by {@link nameOfFrame}, innermost first. It avoids the cost of source maps. */
 function readCallStack(): string[] {

@@ -75,6 +75,13 @@ export const otherModuleError = ({ name, site }: NamedCall): TransactionRequired
       "undo it. Use that module's recorder. If the call should survive a rollback, make it in recorder.outside(() => …).",
   );
 
+/** Creates the error for a call whose dedupe key is locked by a transaction that awaits the call. */
+export const ownLockError = ({ name, site }: NamedCall): TransactionRequiredError =>
+  new TransactionRequiredError(
+    `${name} at ${describeCallers(site)} would wait for ever, because a transaction around it has locked the same dedupeKey on ` +
+      'another connection. Use another key, or make both calls in that transaction, or both in recorder.outside(() => …).',
+  );
+
 /** Creates the error for a write that a transaction awaits, although it would run on another connection. */
 export const otherConnectionError = (site: CallSite): TransactionRequiredError =>
   new TransactionRequiredError(

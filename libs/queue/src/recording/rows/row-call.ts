@@ -17,16 +17,21 @@ export class RowCall {
     readonly named: NamedCall,
     readonly given: EventWithRow,
     readonly row: EventRow,
-    private readonly write: RowWriter,
+    private readonly writer: RowWriter,
   ) {}
+
+  /** Writes the event and its row in `joined`, or else commits them by themselves. */
+  write(joined: CallerTransaction | undefined): Promise<RecordedEvent> {
+    return joined ? this.writeIn(joined) : this.writeAlone(this.row);
+  }
 
   /** Writes the event and `row`, and commits them by themselves. */
   writeAlone(row: EventRow): Promise<RecordedEvent> {
-    return this.write(undefined, this.given.event, row);
+    return this.writer(undefined, this.given.event, row);
   }
 
   /** Writes the event and its row in the caller's transaction. */
-  writeIn(joined: CallerTransaction): Promise<RecordedEvent> {
+  private writeIn(joined: CallerTransaction): Promise<RecordedEvent> {
     const { row } = this;
     this.joined = joined;
     const insert = async (): Promise<void> => {
@@ -42,6 +47,6 @@ export class RowCall {
       };
     const insertWithEvent = row.insertWithEvent && noting(row.insertWithEvent);
     const keyed = row.keyed && { ...row.keyed, insertOnce: noting(row.keyed.insertOnce) };
-    return this.write(joined, this.given.event, { ...row, insert, insertWithEvent, keyed });
+    return this.writer(joined, this.given.event, { ...row, insert, insertWithEvent, keyed });
   }
 }

@@ -5,7 +5,9 @@ import { hasEnded } from '../../database/clients/registry';
 import { codeOf } from '../../database/connections/connection-errors';
 import type { OwnDatabase } from '../../database/connections/own-database';
 import type { Queue } from '../../database/queue';
+import { AdoptedTransaction } from '../../database/transaction/adopted-transaction';
 import type { CallerTransaction, CallerTransactions, Transaction } from '../../database/transaction/caller-transaction';
+import { type LockCheck, withLockCheck } from '../../database/transaction/locked-keys';
 import { MaybeFloating } from '../../database/transaction/maybe-floating';
 import { callSite, describeCallers, type NamedCall } from '../../database/transaction/misuse-warnings';
 import type { SurroundingTransaction } from '../../database/transaction/surrounding-transaction';
@@ -51,16 +53,46 @@ export class RowRecorder {
     });
   }
 
-  /** Finds the call's transaction, and lets the call write in it. */
+  /** Prepares a call, and runs it. */
   private async store(named: NamedCall, prepare: () => EventWithRow): Promise<RecordedEvent> {
     const given = prepare();
     const write = DeliveryRecorder.rowWriterOf(this.recorder);
     if (!write) return await this.storeWithStub(named, given);
     const row = this.inserter.rowOf(given, uuidv7());
     const call = new RowCall(named, given, row, write);
+    if (!given.key) return await this.run(call, (joined) => call.write(joined));
+    const key = `${this.queue.schema}.${given.key.stored}`;
+    return await withLockCheck(named, this.queue.transactionSource, key, (check) =>
+      this.run(call, (joined) => this.writeAndLock(call, key, check, joined)),
+    );
+  }
+
+  /** Writes a row with a dedupe key, and tells the adopted transaction in which it has locked that key. */
+  private async writeAndLock(
+    call: RowCall,
+    key: string,
+    check: LockCheck | undefined,
+    joined: CallerTransaction | undefined,
+  ): Promise<RecordedEvent> {
+    if (check) await check(joined?.connection);
+    const recorded = await call.write(joined);
+    const adopted = AdoptedTransaction.of(this.queue.transactionSource);
+    const isRepeat = recorded.deliveries[0]?.state === 'duplicate';
+    if (adopted && !isRepeat && joined?.connection === this.transactions.connectionOf(adopted.tx)) {
+      adopted.noteLock(key, joined.connection);
+    }
+    return recorded;
+  }
+
+  /** Finds the call's transaction, and lets the call write in it, or else by itself. */
+  private async run(
+    call: RowCall,
+    write: (joined?: CallerTransaction) => Promise<RecordedEvent>,
+  ): Promise<RecordedEvent> {
+    const { named, given, row } = call;
     const ways = {
-      join: (tx: Transaction) => this.transactions.join(tx, (joined) => call.writeIn(joined)),
-      alone: () => call.writeAlone(row),
+      join: (tx: Transaction) => this.transactions.join(tx, write),
+      alone: () => write(),
       drop: () => this.interrupted.drop(named, row.eventId),
     };
     const watch = this.watchFate(given.tx);

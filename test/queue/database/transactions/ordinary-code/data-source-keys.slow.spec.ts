@@ -2,7 +2,7 @@
 import { DeliveryOperations, deliveryEvent } from 'nest-deliveries';
 import type { EntityManager } from 'typeorm';
 import { handlerOf } from '../../../../support/handlers/handlers';
-import { gate, patient } from '../../../../support/until';
+import { gate, patient, until } from '../../../../support/until';
 import { outcomeOf, undo, Undone } from '../support';
 import { letterTo, useShops, write } from './shop';
 
@@ -121,7 +121,54 @@ it("makes a deadlock over the keys of emails the transaction's error", async () 
 
   const outcomes = await Promise.all([sendBoth('a', 'b'), sendBoth('b', 'a')].map(outcomeOf));
 
-  expect(outcomes.map((outcome) => outcome.code ?? outcome).toSorted()).toEqual(['40P01', 'resolved']);
+  expect(outcomes.map((outcome) => String(outcome.code ?? outcome)).toSorted()).toEqual(['40P01', 'resolved']);
+});
+
+describe('the dedupe key of an email, which is locked at once', () => {
+  const send = (tx?: EntityManager) => shop().queue.sendMail(letterTo('ada'), { tx, dedupeKey: 'a' });
+  const sendOutside = () => shop().recorder.outside(() => send());
+  const countEmails = () => fixture.count('deliveries.queued_emails');
+
+  it.each<[string, () => Promise<unknown>]>([
+    ['recorder.outside', sendOutside],
+    ['an inner transaction', () => transaction(() => send())],
+    ['an inner transaction, with its tx', () => transaction(send)],
+  ])('refuses a repeat that would wait for its own caller, in %s', async (_, repeat) => {
+    await transaction(async (tx) => {
+      await tx.transaction(() => shop().recorder.transaction(() => send()));
+      await send();
+      expect(await outcomeOf(repeat())).toMatchObject({ message: expect.stringMatching(/would wait for ever/) });
+    });
+
+    expect(await countEmails()).toBe(1);
+  });
+
+  it('lets a repeat wait that the transaction does not await', async () => {
+    let repeat: Promise<unknown> | undefined;
+
+    const request = transaction(async () => {
+      await send();
+      repeat = outcomeOf(transaction(sendOutside));
+      await until('it waits', () =>
+        fixture.count(`pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`),
+      );
+      await undo();
+    });
+
+    await expect(request).rejects.toThrow(Undone);
+    expect([await repeat, await countEmails()]).toEqual(['resolved', 1]);
+  });
+
+  it('is free after the rollback of its savepoint, and is not locked by a repeat', async () => {
+    await transaction(async (tx) => {
+      await outcomeOf(tx.transaction(() => send().then(undo)));
+      await sendOutside();
+      await send();
+      await sendOutside();
+    });
+
+    expect(await countEmails()).toBe(1);
+  });
 });
 
 describe('beside calls with a tx', () => {

@@ -141,7 +141,7 @@ export async function execute(app: Application, program: Step): Promise<Call[]> 
     const callback = (inner?: unknown): Promise<void> => runBody(call, inner, ended.passed);
     const method = (): Promise<void> => callback(app.current!(nest));
     const work: Record<Kind, () => unknown> = {
-      emit: () => recorder.emit(noted({ name })),
+      emit: () => recorder.emit(noted({ name, isKeyed: /[13579]$/.test(name) })),
       sendMail: () => app.sendMail(name),
       write: () => app.insert(tx, name),
       pause: () => delay(1),
