@@ -1,7 +1,7 @@
 // `handlers.around` sees only the first payload, so a batch must have one tenant, whichever options stored it.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomUUID } from 'node:crypto';
-import type { AroundHandler, HandlerOptions } from 'nest-deliveries';
+import type { AroundHandler, BatchHandlerOptions } from 'nest-deliveries';
 import { record } from '../../support/fixture';
 import { noWorkers, sendAll } from '../../support/handlers/jobs';
 import { handlerOf, useHandlers } from '../../support/handlers/handlers';
@@ -12,7 +12,7 @@ const currentShop = new AsyncLocalStorage<string | undefined>();
 const around: AroundHandler = ({ payload }, run) => currentShop.run(payload.shop, run);
 const viewsOfShops = (shops: string, from = 0) => shops.split('').map((shop, n) => pageViewed({ n: from + n, shop }));
 
-it.each<[string, Partial<HandlerOptions<View>>, string[]]>([
+it.each<[string, Partial<BatchHandlerOptions<View>>, string[]]>([
   ['no tenant', {}, ['0', '1', '2', '3', '4', '5,7', '6,8']],
   ['a priority', { priority: () => 1 }, ['0', '1', '2', '3', '4', '5,7', '6,8']],
   ['another tenant function', { tenant: () => 'a' }, ['0,3,5,7', '1', '2', '4', '6,8']],

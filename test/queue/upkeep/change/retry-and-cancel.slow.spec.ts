@@ -591,7 +591,7 @@ describe('purge', () => {
 
     await app.dataSource.transaction(async (tx) => {
       expect(await app.operations.purge(tx, mail.type, { recipient })).toBe(3);
-      const other = await enqueueOne(app, mail, {});
+      const other = await app.recorder.outside(() => enqueueOne(app, mail, {}));
       send.open();
       app.workers.wake();
       await until('another delivery has arrived', async () => (await rowOf(database, other)).status === 'succeeded');
