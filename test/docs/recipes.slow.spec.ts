@@ -78,7 +78,7 @@ describe('recipes that add to the application', () => {
       CREATE TABLE accounts (customer text PRIMARY KEY, credits integer)`);
     return start({
       options: {
-        typeorm: { entities: [Account, Customer, PageView] },
+        typeorm: { entities: [Account, Customer] },
         deliveries: { handlers: { around: withFinalErrors } },
         webhooks: { receive: { stripe: { stripe: ['whsec_test'], path: 'hooks/stripe' } } },
       },
@@ -88,7 +88,6 @@ describe('recipes that add to the application', () => {
         { provide: Notices, useFactory: () => Object.assign(new Notices(), { owners }) },
         { provide: Welcome, useFactory: () => new Welcome(accounts) },
         { provide: OrderList, useFactory: () => new OrderList(list) },
-        { provide: Analytics, useFactory: () => new Analytics(search) },
         ...[OwnHandlers, Invoices, Invoicing, InvoiceStatus, Credits, Reports, CatchUp, NewsletterChannel],
       ],
     });
@@ -184,16 +183,6 @@ describe('recipes that add to the application', () => {
     expect(list.remove.mock.invocationCallOrder[0]).toBeGreaterThan(list.add.mock.invocationCallOrder.at(-1)!);
   });
 
-  it('stores a batch, and fails only the bad payload of another', async () => {
-    const { recorder, tester } = guide();
-    await recorder.emit(['/', '/bad'].map((path) => pageViewed({ path })));
-    await tester.drain();
-
-    expect(await database.query('SELECT path FROM page_view ORDER BY 1')).toEqual([{ path: '/' }, { path: '/bad' }]);
-    expect(await tester.recordedFor('view-index', { status: 'failed' })).toMatchObject([{ payload: { path: '/bad' } }]);
-    expect(await tester.recordedFor('view-index', { status: 'succeeded' })).toHaveLength(1);
-  });
-
   it('runs a schedule at its local time', async () => {
     const { tester } = guide();
     await tester.drain({ until: '25h' });
@@ -253,6 +242,19 @@ describe('recipes that add to the application', () => {
 });
 
 describe('recipes that change a part of the application', () => {
+  it('stores a batch, and fails only the bad payload of another', async () => {
+    const { recorder, tester } = await start({
+      options: { typeorm: { entities: [Account, PageView] } },
+      providers: [{ provide: Analytics, useFactory: () => new Analytics(search) }],
+    });
+    await recorder.emit(['/', '/bad'].map((path) => pageViewed({ path })));
+    await tester.drain();
+
+    expect(await database.query('SELECT path FROM page_view ORDER BY 1')).toEqual([{ path: '/' }, { path: '/bad' }]);
+    expect(await tester.recordedFor('view-index', { status: 'failed' })).toMatchObject([{ payload: { path: '/bad' } }]);
+    expect(await tester.recordedFor('view-index', { status: 'succeeded' })).toHaveLength(1);
+  });
+
   it('keeps staging from emailing a customer', async () => {
     const transport = nodemailerTransport(limitRecipients(createTransport(process.env.SMTP_URL), 'inbox'));
     const { app, relay, tester } = await start({ options: { email: { transport } } });

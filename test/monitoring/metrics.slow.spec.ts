@@ -4,7 +4,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { type DeliveriesOptions, failed, RequestTimeoutError, retry, skipped, succeeded } from 'nest-deliveries';
 import { Registry } from 'prom-client';
 import { QueueCounter } from '../../libs/monitoring/src';
-import { handlerMetrics } from '../../libs/monitoring/src/metrics/handler-metrics';
 import { situationKinds } from '../../libs/operations/src/judging/situation/situation';
 import { OwnDatabase } from '../../libs/queue/src/database/connections/own-database';
 import { enqueue, enqueueOne } from '../support/channels/enqueue';
@@ -253,7 +252,8 @@ it('shows the age of a transaction that blocks vacuum', async () => {
 it('tells a cluster to add up the metrics of each process, and to take the maximum of the others', async () => {
   await start({ workers: 0 });
   const summed = (await registry.getMetricsAsJSON()).filter(({ aggregator }) => aggregator !== 'max');
-  const ofProcess = 'attempts_total in_flight send_duration_seconds time_to_send_seconds listen_state cleaned_total';
+  const ofProcess =
+    'attempts_total in_flight send_duration_seconds time_to_send_seconds listen_state cleaned_total handler_duration_seconds';
   expect(summed.map(({ name }) => name)).toEqual(ofProcess.split(' ').map((name) => `deliveries_${name}`));
 });
 
@@ -322,7 +322,6 @@ it('exports exactly the metrics that the dashboard, the alert rules and the guid
   };
   // This application has no broker, handler or inbox, which add their own metrics.
   const added = ['deliveries_broker_down', 'deliveries_handler_attempts_total', 'deliveries_inbox_messages_total'];
-  added.push(...handlerMetrics.map(({ name }) => name));
   expect(named('observability/grafana-dashboard.json')).toEqual([...exported, ...added].toSorted());
   expect(named('operations/monitoring.md')).toEqual([...exported, ...added].toSorted());
   const alerted = named('observability/alert-rules.yml');

@@ -225,7 +225,10 @@ describe('a transactional job that waits in around', () => {
       connection: url,
       handlerTransactions: 1,
       handlers: { around: async (_, run) => void (await around(run, withConnection[client])) },
-      ...(client === 'the option transaction' && { transaction: inTransactionOfPool }),
+      ...(client === 'the option transaction' && {
+        transaction: inTransactionOfPool,
+        standaloneCalls: 'direct' as const,
+      }),
     });
     const module = await startApp({
       imports: client === 'TypeORM' ? [hostDatabase(url, { poolSize }), deliveries] : [deliveries],

@@ -43,8 +43,8 @@ function channel(name: string, options: object | undefined, base: Type<object> =
 }
 const email = (base?: Type<object>): Type => channel('EmailChannel', { name: 'email', maxAge: '1d' }, base);
 
-/** A minimal DataSource for starts that fail before they query PostgreSQL. */
-const unused = { provide: DataSource, useValue: { options: { type: 'postgres' } } };
+/** A DataSource that never connects, for starts that fail before they query PostgreSQL. */
+const unused = { provide: DataSource, useValue: new DataSource({ type: 'postgres' }) };
 class HostModule {
   readonly isTheHosts = true;
 }

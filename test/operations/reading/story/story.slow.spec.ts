@@ -107,7 +107,7 @@ it('shows the story in the dashboard, also to users who may not see payloads', a
 
 it('answers with the story in the admin API', async () => {
   const get = (query: string) => fetch(`${shop.url}api/story?${query}`, { headers: { cookie: 'operator=anna' } });
-  const { data } = (await (await get('text=ord_123')).json()) as { data: Story };
+  const data = (await (await get('text=ord_123')).json()) as Story;
   expect(linesOf(data)).toEqual(wholeStory);
   expect(data.entries[0]).toMatchObject({ sender: 'stripe', key: 'evt_123' });
   const refused = await Promise.all(['', 'text=+', 'text=a%00', 'text=a&after=1', 'text=a&q=b'].map(get));
