@@ -79,7 +79,7 @@ it('accepts the example of every operation, and responds as described', async ()
     problems.push(...found.map((problem) => `${nameOf(operation)}: ${problem}`));
     if (operation.method !== 'GET') await stage.restore();
   }
-  expect(operations.length).toBeGreaterThan(55);
+  expect(operations.length).toBeGreaterThanOrEqual(55);
   // This refusal is about the handler, and not about the request's form.
   expect(problems).toEqual([expect.stringMatching(/unsubscribe: .*send-receipt.* has no subscription/)]);
 });

@@ -15,6 +15,7 @@ import {
 import { grantsOf } from '../../support/documented-grants';
 import { handlerOf } from '../../support/handlers/handlers';
 import { runCommand } from '../../support/operators/commands';
+import { flushReports } from '../../support/reports';
 import { startRelay } from '../../support/servers/relay';
 import { gate, until } from '../../support/until';
 
@@ -152,7 +153,7 @@ it('skips an email after a pause that has also outlasted maxAge, and raises no w
 it('names the first expiry during an outage, and afterwards the emails that have expired, for a day', async () => {
   await database.query('DELETE FROM deliveries.delivery_receivers');
   let answer: () => unknown = relayDown;
-  const { emails, tester, operations } = await startByHand({
+  const { module, emails, tester, operations } = await startByHand({
     answer: () => answer(),
     channels: { 'email.handlers': { retry: ['25s', '25s', '25s', '25s', '1h'] } },
   });
@@ -161,6 +162,9 @@ it('names the first expiry during an outage, and afterwards the emails that have
   for (const minutes of [19, 15, 16, 17, 18]) {
     await emails.sendMail(reset, { expiresAt: inMinutes(minutes), group: `${minutes}` });
   }
+  await tester.drain();
+  // The clock moves only what is stored, so the start of the outage must be stored first.
+  await flushReports(module);
   await tester.drain({ until: '2m' });
   const outage = await operations.situation();
   expect(outage).toMatchObject({ kind: 'receiver_fails', waiting: 6, isSafe: false });
@@ -171,8 +175,10 @@ it('names the first expiry during an outage, and afterwards the emails that have
   await tester.drain({ until: '20m' });
   answer = () => ({});
   await tester.settled();
+  await flushReports(module);
   await tester.clock.advance('2h');
-  const after = await operations.situation();
+  // The first application has cached the situation.
+  const after = await (await startByHand()).operations.situation();
   expect(after).toMatchObject({ severity: 'note', expired: 5 });
   expect(await firstLine()).toMatch(/^5 emails expired unsent in the last 24 hours\./);
   expect((await operations.list(after.messages!)).deliveries).toMatchObject(Array(5).fill({ status: 'succeeded' }));

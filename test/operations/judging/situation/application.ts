@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { MailerModule } from '@nestjs-modules/mailer';
 import { Inject, Injectable, type Type } from '@nestjs/common';
-import { deliveryEvent, DeliveryHandler, type DeliveryHandlerOptions } from 'nest-deliveries';
+import { deliveryEvent, DeliveryHandler, type DeliveryHandlerOptions, type Handling } from 'nest-deliveries';
 import { EmailHandler, EmailModule } from 'nest-deliveries/email';
-import { DataSource } from 'typeorm';
+import { DataSource, type EntityManager } from 'typeorm';
 import type { TestOptions } from '../../../support/deliveries-app';
 import { rarePolls } from '../../../support/deliveries-app';
 
@@ -30,10 +30,10 @@ export function handler(options: DeliveryHandlerOptions<Order>, before?: (order:
     constructor(@Inject(DataSource) private readonly dataSource: DataSource) {}
 
     @DeliveryHandler(orderPaid, options)
-    async handle({ order }: Order): Promise<unknown> {
+    async handle({ order }: Order, { tx }: Handling<EntityManager | undefined>): Promise<unknown> {
       const outcome = await before?.(order);
       if (outcome) return outcome;
-      await this.dataSource.query('INSERT INTO done VALUES ($1, $2)', [options.name, order]);
+      await (tx ?? this.dataSource).query('INSERT INTO done VALUES ($1, $2)', [options.name, order]);
       return undefined;
     }
   }
