@@ -53,9 +53,9 @@ async function migrationBehind(table: string) {
 
 it.each([
   ['deliveries', 'events'],
-  ['deliveries', 'delivery_lanes'],
+  ['deliveries', 'delivery_attempts'],
   ['events', 'deliveries'],
-  ['delivery_lanes', 'deliveries'],
+  ['delivery_attempts', 'deliveries'],
 ])('an upgrade does not deadlock with a transaction that uses %s, then %s', async (first, second) => {
   const { application, migrated } = await migrationBehind(first);
   // The migration has waited longer, so it would find a deadlock first, unless its backend stalls.

@@ -38,6 +38,7 @@ async function start(client: 'TypeORM' | 'Prisma', ...modules: any[]) {
     ...testPace,
     sendTimeout: '1m',
     lease: '2m',
+    ...(options?.transaction && { standaloneCalls: 'direct' }),
     ...options,
   });
   const app = fixture.keep(await startApp({ imports: [...imports, deliveries, ...modules] }));
