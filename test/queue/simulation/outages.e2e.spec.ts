@@ -99,7 +99,9 @@ it.each([
 });
 
 it('the late successes of one tenant free no retry of another', async () => {
-  const early = earlyAttempts(await play(brokenBesideFlaky), brokenBesideFlaky);
+  // After the last new job, every attempt may fail for a minute. The end of such an outage rightly frees all tenants.
+  const plan = { ...brokenBesideFlaky, maxMs: 5 * minute };
+  const early = earlyAttempts(await play(plan), plan);
 
   expect(early.filter((count, id) => count > 0 && id % 2 === 0).length).toBeGreaterThan(0);
   expect(early.filter((count, id) => count > 0 && id % 2 === 1)).toEqual([]);
