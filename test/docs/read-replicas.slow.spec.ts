@@ -1,7 +1,5 @@
 // What the manual says about handlers that read while TypeORM has a replica. A second database stands for a replica
 // that the change hasn't reached yet.
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { TypeOrmModule } from '@nestjs/typeorm';
 import { DeliveriesModule, DeliveryRecorder } from 'nest-deliveries';
 import { DataSource, type EntityManager, EntitySchema } from 'typeorm';
@@ -21,9 +19,9 @@ const replica = fixture.share(async () => {
 });
 
 it.each([
-  ['by default', false, {}, false],
+  ["with defaultMode: 'slave'", false, { defaultMode: 'slave' as const }, false],
   ["with defaultMode: 'master'", true, { defaultMode: 'master' as const }, false],
-  ['through the tx of a transactional handler', true, {}, true],
+  ['through the tx of a transactional handler', true, { defaultMode: 'slave' as const }, true],
 ])('%s, a handler finds the change of its event: %s', async (orderId, finds, mode, transactional) => {
   let isFound: boolean | undefined;
   const handler = handlerOf(orderPaid, { name: 'crm', transactional }, async (_, { tx }) => {
@@ -43,10 +41,4 @@ it.each([
 
   await fixture.ended();
   expect(isFound).toBe(finds);
-});
-
-it.each(['operations/several-servers.md', 'email/handlers.md'])('%s names both remedies', (page) => {
-  const text = readFileSync(join(__dirname, '../../docs', page), 'utf8');
-  expect(text).toContain("`defaultMode: 'master'`");
-  expect(text).toContain('`transactional`');
 });

@@ -77,7 +77,7 @@ describe('after a busy handler has run newer deliveries', () => {
     await app.dataSource.transaction(async (tx) => {
       await app.recorder.record(tx, orders(count));
       await sleep(200);
-      await raiseFloor();
+      await app.recorder.outside(raiseFloor);
     });
     await ran(count);
     expect(await pending()).toEqual([]);
