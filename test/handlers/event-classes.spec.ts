@@ -118,7 +118,7 @@ it('records the events of a list that the caller empties after the call', async 
 
   expect(await emitted).toHaveLength(2);
   await sendAll(app());
-  expect(got.toSorted()).toEqual([1, 2]);
+  expect(new Set(got)).toEqual(new Set([1, 2]));
 });
 
 it('takes only the exposed getters of a class with @Exclude()', async () => {

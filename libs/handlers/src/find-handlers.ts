@@ -299,7 +299,7 @@ function parseSources(argument: unknown, name: string, subject: string): Source[
       refuse('scheduled(…) cannot be in a list. Add a second decorator with another name to the method');
     }
     if (event instanceof ReactionEvent) {
-      const { trigger = 'gaveUp' } = event;
+      const { trigger } = event;
       const reactsTo = readReactionEvent(
         event,
         (...inner) => parseSources(...inner, `${subject}, in ${trigger}`),

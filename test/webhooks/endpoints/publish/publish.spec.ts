@@ -133,7 +133,7 @@ describe('data with instances of classes', () => {
     };
     const entities = [
       new EntitySchema<any>({ class: Seller, properties: sellerProperties }),
-      new EntitySchema<any>({ class: Shop, properties: shopProperties as any }),
+      new EntitySchema<any>({ class: Shop, properties: shopProperties }),
     ];
     keep(await MikroORM.init({ clientUrl: database.url, entities, connect: false }));
     const shop = new Shop();

@@ -44,7 +44,7 @@ export function messagesPage(view: View, facts: MessagesFacts): PageContent {
   const title = listTitle(count, tabName(conditions));
   const isEmpty = !isLaterPage && page.deliveries.length === 0 && page.next === undefined;
   const rows = page.deliveries.map((each) => deliveryRow(each, facts.hindrances));
-  const actions = isEmpty ? [] : listActions(view, facts, page.asOf as Date);
+  const actions = isEmpty ? [] : listActions(view, facts, page.asOf);
   return {
     title,
     nav: 'messages',

@@ -110,7 +110,7 @@ class Importer {
    */
   private async dieOnce(job: Import, fault: Fault): Promise<void> {
     if (job.fault === fault && !(await this.hasNote(job, 'kill'))) {
-      await this.dataSource.query(noteSql, [job.importId, 'kill', null]);
+      await this.recorder.outside(() => this.dataSource.query(noteSql, [job.importId, 'kill', null]));
       process.kill(process.pid, 'SIGKILL');
     }
   }
