@@ -24,7 +24,7 @@ export class PeerCheck {
   ) {}
 
   /**
-   * Compares this process with the others. It does nothing with a role that may not read their reports.
+   * Compares this process with the others. It leaves out what its role has no right to read, which `doctor` reports.
    *
    * @param own what this process would run if it were alone
    * @param entry if set, a newcomer can be refused
@@ -32,9 +32,12 @@ export class PeerCheck {
    */
   async compare(run: SqlRunner, own: Workload, entry: Entry | undefined): Promise<void> {
     if (own.isProduction && entry === undefined) return;
-    const rights = await run(`SELECT WHERE has_table_privilege('${this.schema}.delivery_processes', 'SELECT')`);
-    if (rights.length === 0) return;
-    if (entry) await refuseConflictingNewcomer(run, this.schema, own, entry === 'drain');
+    const [rights]: { mayCheckNewcomers: boolean }[] = await run(
+      `SELECT has_function_privilege('${this.schema}.was_worker(text, text)', 'EXECUTE') AS "mayCheckNewcomers"
+        WHERE has_table_privilege('${this.schema}.delivery_processes', 'SELECT')`,
+    );
+    if (!rights) return;
+    if (entry && rights.mayCheckNewcomers) await refuseConflictingNewcomer(run, this.schema, own, entry === 'drain');
     if (!own.isProduction) await this.standByForProduction(run, own);
   }
 
