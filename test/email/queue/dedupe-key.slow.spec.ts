@@ -101,6 +101,16 @@ it('queues one email for each first recipient of a key, also in concurrent calls
   await tester.settled();
 });
 
+it("queues an email without an address once, beside the key's email to a recipient", async () => {
+  const { emails, stateOf } = await start();
+  // The transport's defaults can supply the address.
+  const queueWithoutAddress = async () =>
+    (await emails.sendMail({ subject: 'Report', text: 'Done' }, { dedupeKey: 'report/1' })).deliveries[0]!.state;
+
+  expect(await stateOf('report/1')).toBe('inserted');
+  expect([await queueWithoutAddress(), await queueWithoutAddress()]).toEqual(['inserted', 'duplicate']);
+});
+
 it('recognizes a repeat for as long as the encryption key of the first email is listed', async () => {
   const states = [];
   for (const encryptionKeys of [keys('a'), keys('b', 'a'), keys('b')]) {
