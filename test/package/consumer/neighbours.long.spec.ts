@@ -156,12 +156,14 @@ describe.each(Object.keys(installations) as Installation[])('@nestjs/cache-manag
 
         await useShop(shop);
         await expectOwnAnswers(shop);
-        // Before 12, the package doesn't await `trackBy`, and so finds no entry for any route.
-        if (version === '12' || !setUp.includes('a cache with an asynchronous trackBy')) await expectCachedVisits(shop);
+        // Before 12, the package doesn't await `trackBy`. It then finds no entry for any route, and logs its failures.
+        const isCacheBroken = version !== '12' && setUp.includes('a cache with an asynchronous trackBy');
+        if (!isCacheBroken) await expectCachedVisits(shop);
         await expectFreshHealth(shop);
 
         await shop.stop();
-        expect(problemsIn(shop)).toEqual([]);
+        const isOfBrokenCache = (line: string) => isCacheBroken && line.includes('key: [object Promise]');
+        expect(problemsIn(shop).filter((line) => !isOfBrokenCache(line))).toEqual([]);
       },
       testTimeoutMs,
     );
