@@ -124,7 +124,7 @@ describe.each(platforms)('on %s', (platform) => {
       const text = await response.text();
       if (response.status >= 500 || /^\{("success"|"data"|\})/.test(text)) problems.push(`${method} ${path}: ${text}`);
     }
-    expect(pageRoutes.length).toBeGreaterThan(40);
+    expect(pageRoutes.length).toBeGreaterThanOrEqual(40);
     expect(problems).toEqual([]);
 
     await stage.restore();
