@@ -28,6 +28,7 @@ const validValues: Required<BatchHandlerOptions> = {
   tenant: () => null,
   priority: () => null,
   perSecond: 1,
+  perSecondPerTenant: 1,
   lateAfter: '1h',
   recipient: () => null,
   sendTimeout: '1m',

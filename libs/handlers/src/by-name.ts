@@ -14,18 +14,30 @@ import { parseSchedule, parseZone } from './scheduled';
 /** Identifies a handler. Handlers of different kinds may have the same name. */
 type HandlerName = Pick<LocalHandler, 'channel' | 'name'>;
 
-/** Returns the handler with the settings from its entry in `handlers.byName` applied. */
+/**
+ * Returns the handler with the settings from its entry in `handlers.byName` applied. In the entry `*`,
+ * `perSecondPerTenant` applies to the handlers that have tenants.
+ *
+ * @throws DeliveriesOptionsError if the handler's own entry has a rate for tenants that it doesn't have
+ */
 export function applyOverrides(handler: Handler, byName: OverridesByName = {}): Handler {
   // `hasOwn`, because a handler may have the name of an inherited property, such as `constructor`.
   const key = Object.hasOwn(byName, handler.name) && byName[handler.name] ? handler.name : otherHandlers;
   if (!byName[key]) return handler;
   const { concurrency, sendTimeout, maxAttempts, retry, maxAge, schedule: _schedule, ...limits } = byName[key];
   const place = new OptionPath('DeliveriesModule', DeliveriesOptionsError, `handlers.byName.${key}`);
+  if (limits.perSecondPerTenant && !handler.tenant && key !== otherHandlers) {
+    throw new DeliveriesOptionsError(
+      `DeliveriesModule: handlers.byName.${key}.perSecondPerTenant is set, but that handler has no tenant function. Give it one, or ` +
+        'set perSecond for a single rate.',
+    );
+  }
   const settings = { concurrency: concurrency || undefined, sendTimeout, maxAttempts, retry, maxAge };
   return {
     ...overrideSchedule(handler, byName),
     // The module has already read durations as ms.
     ...(limits as Partial<Handler>),
+    ...(!handler.tenant && { perSecondPerTenant: undefined }),
     lane: {
       ...handler.lane,
       overrides: { place, settings },

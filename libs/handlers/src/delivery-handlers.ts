@@ -49,6 +49,7 @@ const toLocalHandler = (channel: string, handler: Handler, { options }: Queue): 
   isOff: handler.lane.isOff,
   timing: handlerTiming(handler),
   perSecond: handler.perSecond,
+  perSecondPerTenant: handler.perSecondPerTenant,
   globalConcurrency: handler.globalConcurrency,
   lateAfter: handler.lateAfter,
   schedule: handler.schedule,

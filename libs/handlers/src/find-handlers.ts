@@ -69,6 +69,7 @@ export interface Handler {
   readonly mixesTenants: boolean;
   readonly priority: ((payload: unknown) => unknown) | undefined;
   readonly perSecond: number | undefined;
+  readonly perSecondPerTenant: number | undefined;
   readonly globalConcurrency: number | undefined;
   /** The most payloads per call. If it is set, `call` takes a list. */
   readonly batchSize: number | undefined;
@@ -202,6 +203,11 @@ function buildHandler(
     );
   }
   if (read.dedupeKey) checkDedupedSources(sources, event instanceof Scheduled, subject);
+  if (read.perSecondPerTenant && !read.tenant) {
+    throw new HandlerDefinitionError(
+      `${subject}: perSecondPerTenant needs a tenant function, such as tenant: (event) => event.shopId. Add one, or write perSecond for a single rate.`,
+    );
+  }
   if (read.isolation && !read.transactional) {
     throw new HandlerDefinitionError(
       `${subject}: isolation is only for a @DeliveryHandler with transactional: true. Add that, or remove it.`,

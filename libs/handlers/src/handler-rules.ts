@@ -8,6 +8,7 @@ export function rulesByHandler(handlers: readonly Handler[]): Map<string, Handle
   const rulesOf = (handler: Handler): HandlerRules => ({
     eventTypes: handler.schedule ? [] : handler.sources.flatMap(({ type }) => type ?? []),
     perSecond: handler.perSecond,
+    perSecondPerTenant: handler.perSecondPerTenant,
     globalConcurrency: handler.globalConcurrency,
     batchSize: handler.batchSize,
     batchRetries: handler.batchRetries ?? false,

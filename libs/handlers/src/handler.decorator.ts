@@ -98,6 +98,12 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
   /** Maximum number of attempts that begin per second, over all processes and tenants. Waiting uses up no attempt. */
   readonly perSecond?: number;
   /**
+   * Maximum number of attempts that begin per second for each tenant, over all processes. It needs a `tenant` function,
+   * and events without a tenant share one rate. Waiting uses up no attempt, and delays no other tenant. A `Retry-After`
+   * then holds only its tenant. Default: no limit.
+   */
+  readonly perSecondPerTenant?: number;
+  /**
    * A delivery that is not done this long after its event or scheduled time is late, which raises a warning and an
    * alert. It still runs. Default: 30 minutes, not counting an attempt that is running.
    */

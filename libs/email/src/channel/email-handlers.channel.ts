@@ -125,6 +125,7 @@ function rejectUnsupportedOptions({
   sources,
   transactional,
   globalConcurrency,
+  perSecondPerTenant,
   priority,
   batchSize,
   lane,
@@ -139,6 +140,7 @@ function rejectUnsupportedOptions({
       'globalConcurrency is only for a @DeliveryHandler. To spare the relay, set perSecond here or in EmailModule',
     );
   }
+  if (perSecondPerTenant) refuse('perSecondPerTenant is only for a @DeliveryHandler. Write perSecond instead');
   if (batchSize) refuse('batchSize is only for a @DeliveryHandler, because each call sends one email. Remove it');
   if (priority) refuse('priority is only for a @DeliveryHandler. Remove it, and give urgent emails their own handler');
   const [setting] = Object.entries(lane.settings).find(([, value]) => value !== undefined) ?? [];

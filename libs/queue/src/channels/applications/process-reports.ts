@@ -407,6 +407,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
           latestOnly,
           timing,
           perSecond,
+          perSecondPerTenant: handler.perSecondPerTenant,
           globalConcurrency,
           lateAfter,
           ...(channel === emailHandlersChannel && { storesLane: true }),

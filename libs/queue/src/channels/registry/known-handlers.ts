@@ -65,6 +65,7 @@ export interface LocalHandler {
   /** The handler's timing options. Undefined if it has none, and in the stored settings of 1.1.0. */
   readonly timing?: HandlerTiming | undefined;
   readonly perSecond?: number | undefined;
+  readonly perSecondPerTenant?: number | undefined;
   readonly globalConcurrency?: number | undefined;
   /** The handler's `lateAfter`, in ms. */
   readonly lateAfter?: number | undefined;
@@ -91,7 +92,10 @@ export interface StoredHandler {
   readonly application: string;
   readonly settings: Pick<Channel, 'retention' | 'maxAge'> &
     Partial<Pick<Channel, 'sendTimeout'>> &
-    Pick<LocalHandler, 'transactional' | 'latestOnly' | 'timing' | 'perSecond' | 'globalConcurrency' | 'lateAfter'> & {
+    Pick<
+      LocalHandler,
+      'transactional' | 'latestOnly' | 'timing' | 'perSecond' | 'perSecondPerTenant' | 'globalConcurrency' | 'lateAfter'
+    > & {
       /** False with `cleanUpInterval: false`. The stored settings of 1.1.0 lack it. */
       readonly cleansUp?: boolean;
       /** Set by `unsubscribe`, until a process runs the handler again. */

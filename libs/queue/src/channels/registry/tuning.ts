@@ -69,6 +69,7 @@ export interface HandlerRules {
   /** The types of the recorded events that the handler listens to. */
   readonly eventTypes: readonly string[];
   readonly perSecond: number | undefined;
+  readonly perSecondPerTenant: number | undefined;
   readonly globalConcurrency: number | undefined;
   readonly batchSize: number | undefined;
   readonly batchRetries: boolean;

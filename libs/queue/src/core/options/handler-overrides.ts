@@ -1,16 +1,20 @@
 import { count, duration, flag, type Given, like, numberLike, object, type Rule } from '../../../../options/src';
 import { requireBoundsInOrder, settingsOfChannel } from './channel-settings';
 
+/** The rule for a number of attempts per second. */
+const rateRule = numberLike(
+  (value) => value >= 0.0001 && value <= 10_000,
+  'must be a number from 0.0001 to 10000',
+  'Write, for example, 5, or 10 / 60 for ten a minute',
+);
+
 /**
  * The rules for the limits that both `@DeliveryHandler` and `handlers.byName` take, apart from those that channels have
  * too.
  */
 export const handlerLimits = {
-  perSecond: numberLike(
-    (value) => value >= 0.0001 && value <= 10_000,
-    'must be a number from 0.0001 to 10000',
-    'Write, for example, 5, or 10 / 60 for ten a minute',
-  ),
+  perSecond: rateRule,
+  perSecondPerTenant: rateRule,
   globalConcurrency: numberLike(
     (value) => Number.isInteger(value) && value >= 1 && value <= 100,
     'must be a whole number from 1 to 100',

@@ -31,7 +31,8 @@ const adviceByJobOption = new Map(
     debounce: `${latestOnlyAdvice}, together with delay`,
     limiter: 'Write perSecond in @DeliveryHandler',
     localConcurrency: 'Write concurrency in @DeliveryHandler',
-    group: 'Write tenant for fair shares, or orderingKey for an order, in @DeliveryHandler',
+    group:
+      'Write tenant for fair shares, with perSecondPerTenant for a rate, or orderingKey for an order, in @DeliveryHandler',
     removeOnComplete: retentionAdvice,
     removeOnFail: retentionAdvice,
     deadLetter: 'Give another handler the event gaveUp(event, name)',
