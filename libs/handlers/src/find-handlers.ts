@@ -61,6 +61,7 @@ export interface Handler {
   readonly orderingKey: ((payload: unknown) => unknown) | undefined;
   readonly latestOnly: ((payload: unknown) => unknown) | undefined;
   readonly dedupeKey: ((payload: unknown) => unknown) | undefined;
+  readonly dedupeUntil: DeliveryHandlerOptions['dedupeUntil'];
   /** How long after the event the handler runs, in ms. */
   readonly delay: number | undefined;
   readonly notBefore: ((payload: unknown) => unknown) | undefined;
@@ -206,6 +207,11 @@ function buildHandler(
   if (read.perSecondPerTenant && !read.tenant) {
     throw new HandlerDefinitionError(
       `${subject}: perSecondPerTenant needs a tenant function, such as tenant: (event) => event.shopId. Add one, or write perSecond for a single rate.`,
+    );
+  }
+  if (read.dedupeUntil && !read.dedupeKey) {
+    throw new HandlerDefinitionError(
+      `${subject}: dedupeUntil is only for a handler with dedupeKey. Add that, or remove it.`,
     );
   }
   if (read.isolation && !read.transactional) {

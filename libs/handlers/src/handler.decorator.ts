@@ -81,6 +81,11 @@ export interface DeliveryHandlerOptions<Payload = unknown> {
    * that always runs. Not with `latestOnly`, `gaveUp`, `emailSent` or `handlers.subscribe`.
    */
   readonly dedupeKey?: (payload: Payload) => string | number | null | undefined;
+  /**
+   * How long the first delivery keeps its `dedupeKey`. With `'ended'`, the key is free again when that delivery has
+   * succeeded, failed or been cancelled. Default: `'deleted'`.
+   */
+  readonly dedupeUntil?: 'ended' | 'deleted';
   /** Runs the handler this long after the event, such as `'1h'`. Not with `notBefore` or `orderingKey`. */
   readonly delay?: Duration;
   /** Runs the handler at this time. Return null or a past time to run it now. Not with `delay` or `orderingKey`. */
@@ -170,6 +175,7 @@ export const handlerOptions = {
   orderingKey: payloadFunctionRule('orderingKey: (payload) => payload.accountId'),
   latestOnly: payloadFunctionRule('latestOnly: (payload) => payload.productId'),
   dedupeKey: payloadFunctionRule('dedupeKey: (payload) => payload.orderId'),
+  dedupeUntil: oneOf<'ended' | 'deleted'>('ended', 'deleted'),
   delay: duration(0, '3650d'),
   notBefore: payloadFunctionRule('notBefore: (payload) => new Date(payload.startsAt)'),
   tenant: like<((payload: unknown) => unknown) | 'all'>(
@@ -185,21 +191,23 @@ export const handlerOptions = {
   module: text(/./, 'must be the name of a DeliveriesModule', 'Leave it out for the one without a name'),
 };
 
+/** A decorator that accepts only methods of the type `Accepted`. It can be passed to `applyDecorators`. */
+export type CheckedMethodDecorator<Accepted> = {
+  // Nothing can call this signature. TypeScript ignores the type parameters of an overloaded function when it compares
+  // types, which makes the decorator a `MethodDecorator`.
+  (target: never, method: never, descriptor: never, unused: never): void;
+  <Method extends Accepted>(target: object, method: string | symbol, descriptor: TypedPropertyDescriptor<Method>): void;
+};
+
 /** The method decorator that `DeliveryHandler` returns. It accepts only methods whose parameters fit. */
-export type HandlerDecorator<Payload, Tx> = <Method extends (payload: Payload, handling: Handling<Tx>) => unknown>(
-  target: object,
-  method: string | symbol,
-  descriptor: TypedPropertyDescriptor<Method>,
-) => void;
+export type HandlerDecorator<Payload, Tx> = CheckedMethodDecorator<
+  (payload: Payload, handling: Handling<Tx>) => unknown
+>;
 
 /** The method decorator that `DeliveryHandler` returns with `batchSize`. It accepts only methods that take a list. */
-export type BatchHandlerDecorator<Payload, Tx> = <
-  Method extends (payloads: Payload[], handling: BatchHandling<Tx>) => unknown,
->(
-  target: object,
-  method: string | symbol,
-  descriptor: TypedPropertyDescriptor<Method>,
-) => void;
+export type BatchHandlerDecorator<Payload, Tx> = CheckedMethodDecorator<
+  (payloads: Payload[], handling: BatchHandling<Tx>) => unknown
+>;
 
 /** The unvalidated arguments of one use of a handler decorator. They are checked at startup. */
 export interface HandlerDeclaration {

@@ -17,6 +17,7 @@ export { type BuiltInHandler, type Handler, sendersOf, type Source } from './fin
 export { draftsOf, handlerDraft, handlerNames } from './handler-draft';
 export {
   type BatchHandlerDecorator,
+  type CheckedMethodDecorator,
   type BatchHandlerOptions,
   type BatchHandling,
   declareHandler,

@@ -1,5 +1,11 @@
 import type { DeliveryHandlerOptions, Handled, Handling, PayloadOf } from '../../../deliveries/src';
-import { declareHandler, type EventOrList, type HandlerKind, type PayloadOfAny } from '../../../handlers/src';
+import {
+  type CheckedMethodDecorator,
+  declareHandler,
+  type EventOrList,
+  type HandlerKind,
+  type PayloadOfAny,
+} from '../../../handlers/src';
 import { emailHandlersChannel } from '../../../queue/src';
 import type { EmailResult } from './email-sender';
 
@@ -17,6 +23,7 @@ type Options<Payload> = Pick<
   | 'orderingKey'
   | 'latestOnly'
   | 'dedupeKey'
+  | 'dedupeUntil'
   | 'delay'
   | 'notBefore'
   | 'tenant'
@@ -27,11 +34,9 @@ type Options<Payload> = Pick<
 >;
 
 /** A method decorator that accepts only methods with the parameters and result of an email handler. */
-type Decorator<Payload> = <Method extends (payload: Payload, handling: Handling) => EmailResult | Promise<EmailResult>>(
-  target: object,
-  method: string | symbol,
-  descriptor: TypedPropertyDescriptor<Method>,
-) => void;
+type Decorator<Payload> = CheckedMethodDecorator<
+  (payload: Payload, handling: Handling) => EmailResult | Promise<EmailResult>
+>;
 
 /**
  * Sends an email after each commit that recorded the event. The method runs at each attempt, and returns options for
