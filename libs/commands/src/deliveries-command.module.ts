@@ -26,6 +26,7 @@ import { ListCommand } from './commands/list.command';
 import { DoctorCommand } from './commands/doctor.command';
 import { DrainCommand } from './commands/drain.command';
 import { MigrateCommand } from './commands/migrate.command';
+import { GrantsCommand } from './commands/grants.command';
 import { HandlersCommand } from './commands/handlers.command';
 import { ProcessesCommand } from './commands/processes.command';
 import { UnsubscribeCommand } from './commands/unsubscribe.command';
@@ -35,6 +36,7 @@ import { ReplaysCommand } from './commands/replays.command';
 /** All commands, in the order of the help. */
 export const commands: readonly Type<DeliveriesCommand>[] = [
   MigrateCommand,
+  GrantsCommand,
   DoctorCommand,
   SituationCommand,
   StatsCommand,

@@ -196,6 +196,9 @@ export { type CurrentObstacle, type Obstacle, obstacleInWords, Obstacles } from 
 export { onlyRow } from './database/connections/only-row';
 export { OwnDatabase } from './database/connections/own-database';
 export { QueueSchema } from './database/connections/schema';
+export { grantsScript } from './database/rights/grants-script';
+export { missingGrants } from './database/rights/missing-grants';
+export { neededFunctions, neededRights, ownerOnlyTables, type Part, partNames } from './database/rights/needed-rights';
 export {
   checkServer,
   encodingObstacle,

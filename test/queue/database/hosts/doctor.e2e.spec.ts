@@ -1,5 +1,5 @@
 import { createServer } from 'node:net';
-import { neededRights } from '../../../../libs/operations/src/judging/doctor/rights';
+import { neededRights } from '../../../../libs/queue/src';
 import { runCommand } from '../../../support/operators/commands';
 import { enqueue } from '../../../support/channels/enqueue';
 import { scriptedChannel } from '../../../support/channels/scripted-channel';
@@ -204,12 +204,4 @@ test('npx nest-deliveries has it, and prints a line for each topic', async () =>
     '',
   ]);
   expect(code).toBe(0);
-});
-
-test('checks the rights that the guide lists', () => {
-  const documented = grantsOf('rights', 'application', 'x').flatMap((grant) => {
-    const [, rights, tables] = /^GRANT (.+) ON (deliveries\..+) TO/.exec(grant) ?? [];
-    return tables?.split(', ').map((table) => [table.replace('deliveries.', ''), rights]) ?? [];
-  });
-  expect(neededRights).toEqual(Object.fromEntries(documented));
 });

@@ -1,5 +1,5 @@
 import { Doctor } from '../../../../libs/operations/src';
-import { neededFunctions, neededRights, ownerOnlyTables } from '../../../../libs/operations/src/judging/doctor/rights';
+import { neededFunctions, neededRights, ownerOnlyTables } from '../../../../libs/queue/src';
 import { applyMigrations } from 'nest-deliveries/migrations';
 import { runBin } from '../../../support/operators/commands';
 import { grantsOf } from '../../../support/documented-grants';

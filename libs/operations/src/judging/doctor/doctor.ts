@@ -10,8 +10,11 @@ import {
   isCopy,
   isIncoming,
   isSubscribed,
+  missingGrants,
   onlyRow,
   OwnDatabase,
+  type Part,
+  partNames,
   pausedAsCopy,
   Queue,
   QueueSchema,
@@ -54,7 +57,6 @@ import { type Finding, noteVerdict, okVerdict, verdictsOrOk, problem, type Topic
 import { checkFunctionRights } from './function-rights';
 import { checkOldProcesses } from './old-processes';
 import { checkOpenTables } from './open-tables';
-import { type MissingGrant, missingGrants } from './rights';
 
 /** The results of one of the doctor's checks. */
 type Verdicts = readonly Verdict[];
@@ -166,19 +168,18 @@ export class Doctor {
   /** Reports the grants that the role lacks. They are only a note for features that this process doesn't use. */
   private async checkRights(hasTables: boolean): Promise<Verdicts> {
     const missing = await missingGrants(this.database, this.schema.name);
-    const lacks = (part: MissingGrant['part'], needs: string, isUsed: boolean): Verdict[] => {
+    const lacks = (part: Part, isUsed: boolean): Verdict[] => {
       const grants = missing.filter((grant) => grant.part === part).map(({ grant }) => grant);
-      const obstacle = { problem: `The role lacks rights that ${needs} needs.`, action: grants.join(' ') };
+      const obstacle = { problem: `The role lacks rights that ${partNames[part]} needs.`, action: grants.join(' ') };
       return grants.length === 0 ? [] : [(isUsed ? problem : noteVerdict)(obstacle)];
     };
     const mayLackEmailRights = missing.some(({ part }) => part === 'emails') && (await this.queuesEmails());
     const found = [
-      ...lacks('queue', 'sending', this.hasWorkers),
-      ...(mayLackEmailRights
-        ? lacks('emails', 'EmailQueue', this.hasWorkers && this.queue.queuedEmails !== undefined)
-        : []),
-      ...lacks('webhooks', 'WebhooksModule', this.hasWorkers && this.channels.names().includes(webhooksChannel)),
-      ...lacks('inbox', 'the inbox for webhooks', false),
+      ...lacks('queue', this.hasWorkers),
+      ...(mayLackEmailRights ? lacks('emails', this.hasWorkers && this.queue.queuedEmails !== undefined) : []),
+      ...lacks('rates', this.hasWorkers && this.channels.names().includes(webhooksChannel)),
+      ...lacks('webhooks', this.hasWorkers && this.channels.names().includes(webhooksChannel)),
+      ...lacks('inbox', false),
       ...(await checkFunctionRights(this.database, this.schema.name)),
     ];
     return hasTables ? verdictsOrOk(found, 'The role has all rights.') : found;

@@ -1,6 +1,5 @@
-import type { OwnDatabase } from '../../../../queue/src';
+import { neededFunctions, type OwnDatabase } from '../../../../queue/src';
 import { noteVerdict, problem, type Verdict } from './finding';
-import { neededFunctions } from './rights';
 
 /** A function that the connected role may not execute. */
 interface RefusedFunction {

@@ -1,6 +1,5 @@
-import type { OwnDatabase } from '../../../../queue/src';
+import { neededRights, type OwnDatabase, ownerOnlyTables } from '../../../../queue/src';
 import { noteVerdict, type Verdict } from './finding';
-import { neededRights, ownerOnlyTables } from './rights';
 
 /**
  * Selects each of our tables that `PUBLIC` may write, or one of the roles with which Supabase's Data API serves
