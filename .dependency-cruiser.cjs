@@ -190,6 +190,13 @@ module.exports = {
       'audit',
     ]),
     ...layers('libs/operations/src/judging', ['situation', 'overview', 'handlers', 'doctor']),
+    {
+      name: 'libs/operations/src/judging/situation',
+      comment: 'Facts and rules make no sentences, so they may not import text/.',
+      severity: 'error',
+      from: { path: '^libs/operations/src/judging/situation/(facts|rules)/' },
+      to: { path: '^libs/operations/src/judging/situation/text/' },
+    },
     ...layers('libs/operations/src/changing', ['replay', 'background', 'immediate']),
     ...layers('libs/webhooks/src', ['core', 'endpoints', 'outbox', 'receiving', 'storage-keys']),
     // The three products don't know each other.

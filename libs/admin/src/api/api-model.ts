@@ -400,6 +400,7 @@ const problemFields = {
   /** What is wrong, as a sentence, where the other fields don't tell. */
   problem: orNull(text),
   advice: orNull(text),
+  statement: optional(described(anyObject, 'The problem as a `headline` and its `details`')),
   messages: described(orNull(anyObject), 'Conditions that select its messages'),
   actions: listOf(text),
   isOver: optional(described(flag, 'Set for a warning about something that has ended')),

@@ -1,4 +1,4 @@
-import { explainConnectionError, isRelayError } from '../../../../monitoring/src';
+import { isRelayError } from '../../../../monitoring/src';
 import { queuedEmailHandler } from '../../../../queue/src';
 import type { FailingFacts } from '../../judging/situation/facts/facts';
 import { earliest, groupBy, type NonEmpty, sumBy } from '../../judging/situation/lists';
@@ -48,10 +48,7 @@ export function asOneReceiver(group: NonEmpty<FailingFacts>): FailingFacts {
  */
 export function relayFields(group: NonEmpty<FailingFacts>): Partial<Finding> {
   const [{ channel, error, relayDownSince }] = group;
-  const common = {
-    handler: null,
-    advice: explainConnectionError(error!) ?? 'Check your mail relay or provider first.',
-  };
+  const common = { handler: null, reason: { type: 'relay_down' } } as const;
   if (relayDownSince) return common;
   return {
     ...common,

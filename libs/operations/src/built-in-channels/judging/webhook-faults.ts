@@ -2,42 +2,18 @@ import type { Facts, LostWebhooks } from '../../judging/situation/facts/facts';
 import { ownWebhookErrors } from './lost-webhooks.sql';
 import { earliest, sumBy } from '../../judging/situation/lists';
 import { webhooksChannel } from '../../../../queue/src';
-import { undecryptableText } from '../../judging/situation/rules/failing-receivers';
 import { type Finding, isSameReceiver } from '../../judging/situation/rules/finding';
 
 // No alert fires for a customer's endpoint. These findings have a `harm`, and so an alert, because the fault is the
 // application's.
 
 /** A way in which the application can fail to send webhooks. */
-interface OwnFault {
-  readonly errors: readonly string[];
-  /** The headline while messages wait for their retry. Undefined if the errors end a message at once. */
-  readonly whileWaiting?: string;
-  /** The headline about messages that have failed. */
-  readonly afterFailing: string;
-  readonly advice: string;
-}
+type OwnFault = keyof typeof ownWebhookErrors;
 
-const ownFaults: readonly OwnFault[] = [
-  {
-    errors: ownWebhookErrors.format,
-    whileWaiting: "Webhooks wait, because the application's format for them fails.",
-    afterFailing: "Webhooks were not sent, because the application's format for them failed.",
-    advice:
-      'Their receivers are not at fault. Search the log for "endpoints.formats" or "legacyHeaders", and fix that code.',
-  },
-  {
-    errors: ownWebhookErrors.decryption,
-    whileWaiting: undecryptableText(webhooksChannel).problem,
-    afterFailing: "Webhooks were not sent, because the application couldn't decrypt them.",
-    advice: undecryptableText(webhooksChannel).advice,
-  },
-  {
-    errors: ownWebhookErrors.crash,
-    afterFailing: 'Webhooks were given up, because their process ended during six attempts.',
-    advice: 'Their receivers are not at fault. Look in the log for the cause, such as a lack of memory.',
-  },
-];
+/** The faults after which a message waits for its retry. A crash ends it at once. */
+const retriedFaults = ['format', 'decryption'] as const;
+
+const ownFaults: readonly OwnFault[] = [...retriedFaults, 'crash'];
 
 /** The facts about an endpoint that say why it gets nothing. */
 interface WithError {
@@ -46,9 +22,9 @@ interface WithError {
 }
 
 const isCausedBy =
-  ({ errors }: OwnFault) =>
+  (fault: OwnFault) =>
   ({ channel, error }: WithError): boolean =>
-    channel === webhooksChannel && error !== null && errors.includes(error);
+    channel === webhooksChannel && ownWebhookErrors[fault].some((own) => own === error);
 
 /** Whether a finding is about webhooks that wait or have failed through the application's fault. */
 export const isWebhookFault = ({ kind, channel, error }: Finding): boolean =>
@@ -61,7 +37,6 @@ export const isWebhookFault = ({ kind, channel, error }: Finding): boolean =>
  *   customer
  */
 export function judgeWebhookFaults(facts: Facts): { readonly findings: Finding[]; readonly otherFacts: Facts } {
-  const retriedFaults = ownFaults.filter(({ whileWaiting }) => whileWaiting !== undefined);
   const isCustomersFault = (endpoint: WithError): boolean =>
     !retriedFaults.some((fault) => isCausedBy(fault)(endpoint));
   const lostLately = sumBy(facts.lostWebhooks, ({ failedLately }) => failedLately);
@@ -86,7 +61,7 @@ export function judgeWebhookFaults(facts: Facts): { readonly findings: Finding[]
 }
 
 /** Returns the finding about the webhooks that wait because of a fault, if there are any. */
-function waitingFindings(fault: OwnFault, facts: Facts): Finding[] {
+function waitingFindings(fault: (typeof retriedFaults)[number], facts: Facts): Finding[] {
   const stuck = facts.stuck.filter(isCausedBy(fault));
   // The success of another event type ends an endpoint's outage, but doesn't show that the fault is repaired.
   const down = [...facts.failing, ...facts.refusing, ...facts.leftoverRetries]
@@ -107,8 +82,7 @@ function waitingFindings(fault: OwnFault, facts: Facts): Finding[] {
       since: earliest(affected.map(({ since }) => since)),
       error,
       sameError,
-      problem: fault.whileWaiting ?? null,
-      advice: fault.advice,
+      reason: { type: 'webhooks_wait', fault },
       waiting: sumBy(affected, ({ waiting }) => waiting),
       messages: { channel: webhooksChannel, status: 'pending', ...(sameError && { error }) },
       actions: ['see', 'send_all'],
@@ -118,7 +92,7 @@ function waitingFindings(fault: OwnFault, facts: Facts): Finding[] {
 
 /** Returns the finding about webhooks that have failed. It stays until they are retried, cancelled or deleted. */
 function lostFinding({ error, failed, since }: LostWebhooks): Finding {
-  const { afterFailing, advice } = ownFaults.find(({ errors }) => errors.includes(error))!;
+  const fault = ownFaults.find((each) => isCausedBy(each)({ channel: webhooksChannel, error }))!;
   return {
     kind: 'obstacle',
     severity: 'warning',
@@ -126,8 +100,7 @@ function lostFinding({ error, failed, since }: LostWebhooks): Finding {
     channel: webhooksChannel,
     since,
     error,
-    problem: afterFailing,
-    advice: `${advice} Then retry what has failed.`,
+    reason: { type: 'webhooks_lost', fault },
     failed,
     messages: { channel: webhooksChannel, status: 'failed', error },
     actions: ['see', 'retry_all'],

@@ -37,6 +37,7 @@ import { secondMs } from '../../../../utils/src';
 import type { SelfPauseFacts } from '../situation/facts/facts';
 import { isSendingSql, selfPausesSql } from '../situation/facts/facts.sql';
 import { firstLine, plainLine } from '../situation/text/first-line';
+import { inWords } from '../situation/text/reasons';
 import { checksOmitted } from '../situation/rules/finding';
 import { judge } from '../situation/rules/judge';
 import { QueueState } from '../situation/queue-state';
@@ -272,7 +273,7 @@ export class Doctor {
 
   /** Returns the problems that the dashboard reports about handlers, their processes, and the application's receivers. */
   private async handlerProblems(): Promise<Situation[]> {
-    const situation = judge(await this.state.load());
+    const situation = inWords(judge(await this.state.load()));
     const usualWaitMs = unknownAfterSeconds * 1_000 + this.queue.options.pollInterval;
     return [situation, ...situation.further].filter((finding) => {
       const { kind, harm, handler, error, since, at } = finding;

@@ -4,8 +4,8 @@ import { ChannelRegistry, Loop } from '../../../../queue/src';
 import { withTimeout } from '../../../../utils/src';
 import { sumBy } from './lists';
 import { QueueState } from './queue-state';
+import type { Judgement } from './rules/finding';
 import { judge } from './rules/judge';
-import type { Situation } from './situation';
 
 /** How long shutdown waits for a running refresh of the gauges that export the queue's health findings. */
 const stopTimeoutMs = 1_000;
@@ -20,7 +20,7 @@ export class SituationGauge implements MetricDefinition, OnModuleInit, BeforeApp
   /** Refreshes the findings each time that the counter of the metrics has counted the queue. */
   private readonly loop = new Loop(() => this.refresh());
   /** The findings of the last refresh, the worst first. */
-  private findings: readonly Situation[] = [];
+  private findings: readonly Judgement[] = [];
   /** The number of checks that timed out in the last refresh. Undefined if the facts could not be read. */
   private omittedCount: number | undefined;
   private readonly omittedChecksGauge: MetricDefinition = {

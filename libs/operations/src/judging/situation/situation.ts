@@ -166,6 +166,8 @@ export interface Situation {
   /** The problem and what to do, as sentences, where the other fields don't tell. */
   readonly problem: string | null;
   readonly advice: string | null;
+  /** The `problem` as a headline without a full stop, and the sentences that follow it. Only set with a `problem`. */
+  readonly statement?: { readonly headline: string; readonly details: string };
   /**
    * Selects the messages that `waiting` or `failed` counts, for the list and for `begin`. For stuck deliveries, several
    * receivers and a channel's backlog, it is approximate.

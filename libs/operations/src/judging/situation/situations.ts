@@ -4,6 +4,7 @@ import { ReceiverNames } from '../../reading/describe/receiver-names';
 import { QueueState } from './queue-state';
 import { judge, situationDefaults } from './rules/judge';
 import type { Situation } from './situation';
+import { inWords } from './text/reasons';
 
 /** Provides the current situation of the queue: it judges the cached facts, and adds the names of receivers. */
 @Injectable()
@@ -22,7 +23,7 @@ export class Situations {
   async now(): Promise<Situation> {
     try {
       const facts = await this.state.read();
-      const situation = this.situationByFacts.get(facts) ?? judge(facts);
+      const situation = this.situationByFacts.get(facts) ?? inWords(judge(facts));
       this.situationByFacts.set(facts, situation);
       this.lastReadAt = situation.at;
       return await this.withReceiverNames(situation);
@@ -47,8 +48,8 @@ export class Situations {
 
   /** Returns the situation for a reading that has failed because the database is unreachable, overloaded or slow. */
   private databaseDownSituation(error: unknown): Situation {
-    const cause = error instanceof RequestTimeoutError ? slowQueryText : shortageOf(error);
-    return {
+    const shortage = shortageOf(error);
+    return inWords({
       ...situationDefaults,
       at: new Date(),
       isOnly: true,
@@ -56,18 +57,12 @@ export class Situations {
       kind: 'database_down',
       severity: 'critical',
       since: this.lastReadAt ?? null,
-      error: shortageOf(error) ? codeOf(error) : null,
-      problem: cause?.problem ?? null,
-      advice: cause?.action ?? null,
+      error: shortage ? codeOf(error) : null,
+      ...(shortage && { reason: { type: 'reported', problem: shortage.problem, action: shortage.action } }),
+      ...(error instanceof RequestTimeoutError && { reason: { type: 'slow_query' } }),
       actions: ['reload'],
-    };
+    });
   }
 }
-
-/** The problem and the advice for a query that timed out, because of a lock on a table or a busy disk, for example. */
-const slowQueryText = {
-  problem: 'A query took too long.',
-  action: 'Look for locks and long queries in pg_stat_activity.',
-};
 
 const isDatabaseUnavailable = (error: unknown): boolean => isUnreachable(error) || error instanceof RequestTimeoutError;

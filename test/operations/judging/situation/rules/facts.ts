@@ -3,6 +3,7 @@ import type * as Stored from '../../../../../libs/operations/src/judging/situati
 import { judge } from '../../../../../libs/operations/src/judging/situation/rules/judge';
 import type { Situation } from '../../../../../libs/operations/src/judging/situation/situation';
 import { explain, firstLine, plainLine } from '../../../../../libs/operations/src/judging/situation/text/first-line';
+import { inWords } from '../../../../../libs/operations/src/judging/situation/text/reasons';
 import { dayMs, minuteMs } from '../../../../../libs/utils/src';
 
 // Facts for the tables of this folder. It is 12:00, and by default each trouble began at 11:55. Receivers are the
@@ -169,7 +170,7 @@ export const completeFacts = builder<Stored.Facts>({
   omitted: [],
 });
 
-export const situation = (facts: Facts): Situation => judge(completeFacts(facts));
+export const situation = (facts: Facts): Situation => inWords(judge(completeFacts(facts)));
 
 const withShortTimes = (text: string): string => text.replaceAll(/2026-03-01 | UTC/g, '');
 

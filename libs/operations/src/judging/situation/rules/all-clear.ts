@@ -3,13 +3,12 @@ import { preparedOf } from '../../../../../queue/src';
 import type { Facts, MinuteFacts, RetryFacts } from '../facts/facts';
 import { sumBy } from '../lists';
 import type { Retries } from '../situation';
-import { cancelledEmailsAdvice } from '../../../built-in-channels/judging/emails';
+import { cancelledEmailsFields } from '../../../built-in-channels/judging/emails';
 import { type Finding, receiverFields } from './finding';
 
 /** Returns the finding for a queue without problems, which sums up the last hour. */
 export function allClearFinding(facts: Facts): Finding {
   const { channels, retries } = facts;
-  const advice = cancelledEmailsAdvice(facts);
   const minutes = channels.flatMap((channel) => channel.minutes);
   const delivered = sumBy(minutes, (minute) => minute.succeeded);
   const waiting = sumBy(channels, (channel) => channel.waiting);
@@ -25,7 +24,7 @@ export function allClearFinding(facts: Facts): Finding {
       medianDeliveryMs: medianDeliveryMs(minutes, delivered),
     },
     ...(retries.length > 0 && { retries: retries.map(describeRetries) }),
-    ...(advice && { advice }),
+    ...cancelledEmailsFields(facts),
     actions: [],
   };
 }

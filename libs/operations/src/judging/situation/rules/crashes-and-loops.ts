@@ -1,9 +1,8 @@
-import { handlersChannel, minCrashesToSendAlone, shutdownHooksAdvice } from '../../../../../queue/src';
+import { handlersChannel, minCrashesToSendAlone } from '../../../../../queue/src';
 import { minuteMs } from '../../../../../utils/src';
 import type { Facts, WaitingWork } from '../facts/facts';
-import { minLoopLength } from '../facts/loops.sql';
 import { earliest, sumBy } from '../lists';
-import { type Finding, type FindingText, isPaused, receiverFields } from './finding';
+import { type Finding, isPaused, receiverFields } from './finding';
 import { workFields } from './handler-work';
 
 // Findings about handlers that throw nothing, but crash their process or never come to an end.
@@ -15,8 +14,6 @@ const crashesOverAfterMs = 3 * minuteMs;
 
 /** Returns the name of the handler, or of the channel if the work has no handler. */
 const workName = ({ handler, channel }: WaitingWork): string => handler ?? channel;
-/** Joins the distinct names into an English list, such as `a, b, and c`. */
-const formatList = (names: readonly string[]): string => new Intl.ListFormat('en').format(new Set(names));
 
 /**
  * Reports workers that keep crashing. A crash interrupts everything that its process runs, so the finding lists all
@@ -38,7 +35,8 @@ export function crashFindings(facts: Facts): Finding[] {
       ...(onlySuspect && workFields(onlySuspect, 'pending')),
       since: earliest(suspects.map(({ since }) => since)),
       waiting: sumBy(suspects, ({ waiting }) => waiting),
-      ...(suspects.some(lacksHooks) ? restartText(suspects) : crashText(suspects)),
+      // The tables can't tell a restart without shutdown hooks from a crash, and six of either fail a delivery.
+      reason: { type: 'crashes', suspects: suspects.map(workName), lacksHooks: suspects.some(lacksHooks) },
       actions: ['see'],
     },
   ];
@@ -61,25 +59,6 @@ function findCulprit(suspects: readonly WaitingWork[]): WaitingWork | undefined 
   const standsOut = !second || second.hasSurvived !== first.hasSurvived || second.crashes === minCrashesToSendAlone;
   return standsOut ? first : undefined;
 }
-
-/** Describes crashes for which no single handler can be blamed yet. */
-const crashText = (suspects: readonly WaitingWork[]): FindingText => ({
-  problem: `Workers keep crashing while they run ${formatList(suspects.map(workName))}.`,
-  advice:
-    'Look in the log of the workers for the cause, such as a lack of memory. To find out what is at fault, ' +
-    (suspects.length === 1
-      ? 'pause it and see whether the crashes end.'
-      : 'pause these and resume them one at a time.'),
-});
-
-/**
- * Describes interruptions of workers without shutdown hooks. The tables can't tell such a restart from a crash, and six
- * of either fail a delivery, so both are equally severe.
- */
-const restartText = (suspects: readonly WaitingWork[]): FindingText => ({
-  problem: `Workers without shutdown hooks were restarted, or crashed, while they ran ${formatList(suspects.map(workName))}.`,
-  advice: `${shutdownHooksAdvice} If there were no restarts, look in the log of the workers for the cause.`,
-});
 
 /**
  * Returns the unpaused work that crashes have interrupted, or nothing if the crashes may have ended. Crashes from
@@ -109,10 +88,7 @@ const culpritFinding = (work: WaitingWork, lacksHooks: boolean): Finding => ({
   ...workFields(work, 'pending'),
   since: work.since,
   waiting: work.waiting,
-  problem: `${workName(work)} crashes its process${lacksHooks ? ', or restarts keep interrupting it' : ''}. That also interrupts all other work.`,
-  advice:
-    (lacksHooks ? `${shutdownHooksAdvice} If there were no restarts, the crashes are real. ` : '') +
-    `Pause ${work.channel === handlersChannel ? 'it' : work.channel}, look in the log for the cause, such as a lack of memory, and resume it after the fix.`,
+  reason: { type: 'culprit', lacksHooks },
   actions: ['pause', 'see'],
 });
 
@@ -125,10 +101,7 @@ export const loopFindings = (facts: Facts): Finding[] =>
       severity: 'warning',
       harm: 'at_risk',
       ...receiverFields({ channel: handlersChannel, lane: handlers[0] }),
-      problem:
-        `${formatList(handlers)} ${handlers.length === 1 ? 'keeps triggering itself' : 'keep triggering each other'}. ` +
-        `For over ${minLoopLength.toLocaleString('en-US')} runs in a row, each run has recorded the event of the next (${type}).`,
-      advice: `Unless that is intended, pause ${handlers[0]}, give it a condition to stop, and resume it.`,
+      reason: { type: 'loop', loop: { handlers, type } },
       messages: { channel: handlersChannel, lane: handlers[0], status: 'pending' },
       actions: ['pause', 'see'],
     }));

@@ -227,12 +227,6 @@ const longFailingFinding = (channel: string, failing: NonEmpty<FailingFacts>): F
   actions: ['see_receivers'],
 });
 
-/** Says that deliveries wait because a storage key is missing or wrong, and what to do. */
-export const undecryptableText = (channel: string): { readonly problem: string; readonly advice: string } => ({
-  problem: `Deliveries of ${channel} wait, because the application can't decrypt them.`,
-  advice: 'Their receivers are not at fault. Give every process the storage keys that encrypted them.',
-});
-
 /** Returns the critical finding about deliveries that wait because a storage key is missing or wrong. */
 const undecryptableFinding = (channel: string, undecryptable: NonEmpty<FailingFacts>): Finding => ({
   kind: 'obstacle',
@@ -240,7 +234,7 @@ const undecryptableFinding = (channel: string, undecryptable: NonEmpty<FailingFa
   channel,
   since: earliest(undecryptable.map(({ since }) => since)),
   ...errorFields(undecryptable),
-  ...undecryptableText(channel),
+  reason: { type: 'undecryptable' },
   waiting: sumBy(undecryptable, ({ waiting }) => waiting),
   messages: { channel, status: 'pending' },
   actions: ['see'],

@@ -3,12 +3,18 @@ import { secondMs } from '../../../../../utils/src';
 import type { Facts } from '../facts/facts';
 import type { Situation } from '../situation';
 import type { ReceiverKey } from '../../../core/receiver';
+import type { Reason } from './reason';
 
-/** One problem that a rule has found. `judge` fills in the remaining fields to make it a {@link Situation}. */
-export type Finding = Pick<Situation, 'kind' | 'severity' | 'actions'> & Partial<Situation>;
+/** A {@link Situation} before `text/` has worded it. It has only facts. */
+export interface Judgement extends Omit<Situation, 'problem' | 'advice' | 'statement' | 'further'> {
+  readonly reason?: Reason;
+  /** Whether a late handler runs as many attempts as its `globalConcurrency` allows. */
+  readonly usesAllSeats?: boolean;
+  readonly further: readonly Judgement[];
+}
 
-/** The sentences of a finding: what is wrong, and what to do about it. */
-export type FindingText = Pick<Finding, 'problem' | 'advice'>;
+/** One problem that a rule has found. `judge` fills in the remaining fields to make it a {@link Judgement}. */
+export type Finding = Pick<Judgement, 'kind' | 'severity' | 'actions'> & Partial<Omit<Judgement, 'further'>>;
 
 /** The `error` of the finding that names the checks that took too long. */
 export const checksOmitted = 'checks_omitted';

@@ -1,12 +1,11 @@
 import { everyChannel, isIncoming } from '../../../../../queue/src';
 import type { Facts } from '../facts/facts';
 import { isNonEmpty } from '../lists';
-import type { Situation } from '../situation';
 import { withRefusedAddressesLast } from '../../../built-in-channels/judging/refused-addresses';
 import { allClearFinding } from './all-clear';
 import { channelFindings } from './channel';
 import { crashFindings, loopFindings } from './crashes-and-loops';
-import { checksOmitted, type Finding, isSameReceiver } from './finding';
+import { checksOmitted, type Finding, isSameReceiver, type Judgement } from './finding';
 import { judgeWebhookFaults } from '../../../built-in-channels/judging/webhook-faults';
 import { flagLostAndLateWork } from './lost-and-late';
 import { allPausedFinding, pauseFindings, selfPauseFindings } from './pauses';
@@ -20,7 +19,7 @@ import { withOverdueTicks } from './overdue-ticks';
 import { expiredEmailFindings, unansweredFindings } from '../../../built-in-channels/judging/emails';
 
 /** Applies all rules to the facts, and returns the worst problem with all others in `further`. It is pure. */
-export function judge(facts: Facts): Situation {
+export function judge(facts: Facts): Judgement {
   const causes = findCauses(facts);
   const withHarm = flagLostAndLateWork(causes, facts);
   const sorted = markPastProblems(withOverdueTicks(withHarm, facts), facts).toSorted(worstFirst);
@@ -29,7 +28,7 @@ export function judge(facts: Facts): Situation {
   const { receiver } = worst;
   const isAnotherFailing = facts.newlyFailing.some((other) => !receiver || !isSameReceiver(receiver, other));
   const isOnly = findings.length === 0 || (others.length === 0 && !isAnotherFailing);
-  const toSituation = (finding: Finding, further: readonly Situation[]): Situation => ({
+  const toJudgement = (finding: Finding, further: readonly Judgement[]): Judgement => ({
     ...situationDefaults,
     ...finding,
     ...excludeScheduled(finding),
@@ -38,8 +37,8 @@ export function judge(facts: Facts): Situation {
     isOnly,
     further,
   });
-  const further = others.map((finding) => toSituation(finding, []));
-  return toSituation(worst, further);
+  const further = others.map((finding) => toJudgement(finding, []));
+  return toJudgement(worst, further);
 }
 
 /** The values of the fields of a situation that its finding doesn't set. */
@@ -61,8 +60,6 @@ export const situationDefaults = {
   backlog: null,
   lastHour: null,
   pausedBy: null,
-  problem: null,
-  advice: null,
   messages: null,
   cause: null,
   title: null,
@@ -72,16 +69,15 @@ export const situationDefaults = {
   running: 0,
   failures: 0,
   place: null,
-} satisfies Partial<Situation>;
+} satisfies Partial<Judgement>;
 
 /** Applies the rules that each recognise one cause. Findings of equal rank keep the order of this list. */
 function findCauses(allFacts: Facts): Finding[] {
   const { findings: webhookFaults, otherFacts: facts } = judgeWebhookFaults(allFacts);
   const globalPauses = facts.pauses.filter(({ channel }) => channel === everyChannel);
   const storedProblems = [...selfPauseFindings(facts), ...facts.senders.map(senderFinding)];
-  const localObstacles = facts.obstacles.filter(
-    ({ isStored, problem }) => !isStored && !storedProblems.some((finding) => finding.problem === problem),
-  );
+  const storedTexts = new Set([...facts.ownPauses, ...facts.senders].map(({ problem }) => problem));
+  const localObstacles = facts.obstacles.filter(({ isStored, problem }) => !isStored && !storedTexts.has(problem));
   const crashes = crashFindings(facts);
   const unattended = crashes.length > 0 ? [] : unattendedFindings(facts);
   const handlerWaits = findPlannedWaits(facts);
@@ -135,8 +131,7 @@ const obstacleFinding = ({ problem, action, isNote, since }: Facts['obstacles'][
   kind: 'obstacle',
   severity: isNote ? 'note' : 'critical',
   since,
-  problem,
-  advice: action,
+  reason: { type: 'reported', problem, action },
   actions: [],
 });
 
@@ -145,7 +140,6 @@ const omittedChecksFinding = (checks: readonly string[]): Finding => ({
   kind: 'obstacle',
   severity: 'warning',
   error: checksOmitted,
-  problem: `Not everything could be checked.\nThe database took too long to look for ${new Intl.ListFormat('en').format(checks)}.`,
-  advice: 'If this lasts, look for locks and long queries in pg_stat_activity.',
+  reason: { type: 'checks_omitted', checks },
   actions: ['reload'],
 });

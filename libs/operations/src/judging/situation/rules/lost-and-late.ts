@@ -1,14 +1,5 @@
-import { causeOf, explainConnectionError, isRefusedAddress, isRelayError } from '../../../../../monitoring/src';
-import {
-  emailHandlersChannel,
-  everyChannel,
-  handlersChannel,
-  queuedEmailHandler,
-  hasHandlers,
-  isHold,
-  preparedOf,
-} from '../../../../../queue/src';
-import { emailChannels, explainEmailError } from '../../../built-in-channels/reading/email-errors';
+import { causeOf, isRelayError } from '../../../../../monitoring/src';
+import { emailHandlersChannel, everyChannel, hasHandlers, isHold, preparedOf } from '../../../../../queue/src';
 import type { Facts, LostWork, WaitingWork, Work } from '../facts/facts';
 import { earliest, sumBy } from '../lists';
 import type { Finding } from './finding';
@@ -17,7 +8,7 @@ import { isRelayOutage } from '../../../built-in-channels/judging/relay-outages'
 
 /**
  * Makes the application's work at least a warning if it was given up or is late, regardless of the cause. A finding
- * that names the cause lends its text. Work without such a finding gets a new one.
+ * that names the cause lends its reason. Work without such a finding gets a new one.
  */
 export function flagLostAndLateWork(causes: readonly Finding[], facts: Facts): Finding[] {
   let findings: Finding[] = causes.map((finding) => ({ handler: affectedHandler(finding, facts), ...finding }));
@@ -25,7 +16,7 @@ export function flagLostAndLateWork(causes: readonly Finding[], facts: Facts): F
   for (const work of lost) findings = flagLostWork(findings, work);
   const late = facts.waiting.filter((work) => isLate(work, facts.now));
   for (const work of late) findings = flagLateWork(findings, work, facts);
-  return findings.map((finding) => ({ ...finding, advice: finding.advice ?? defaultAdvice(finding, facts) }));
+  return findings;
 }
 
 /** Replaces the findings about the failed deliveries of this work by one whose harm is `lost`. */
@@ -54,11 +45,16 @@ function flagLateWork(findings: Finding[], work: WaitingWork, facts: Facts): Fin
       (concernsWork(finding, work) && (finding.messages?.status === 'pending' || finding.blocked)),
   );
   // A warning that the backlog takes too long explains more than a few stuck deliveries beside it.
-  const cause = causes.find(({ kind, advice }) => kind === 'behind' && advice) ?? causes[0];
+  const cause = causes.find(explainsBacklog) ?? causes[0];
   if (cause?.harm === 'lost') return findings;
   const replacement = cause ?? lateFinding(work, facts, findings);
-  return replaceWithWarning(findings, [cause], { ...replacement, harm: 'late' });
+  const isAtLimit = facts.waiting.some((each) => each.handler === replacement.handler && usesAllSeats(each));
+  return replaceWithWarning(findings, [cause], { ...replacement, harm: 'late', usesAllSeats: isAtLimit });
 }
+
+/** Whether a finding knows why a backlog takes too long. */
+const explainsBacklog = ({ kind, reason }: Finding): boolean =>
+  kind === 'behind' && reason !== undefined && (reason.type !== 'planned_backlog' || reason.overrun !== null);
 
 /**
  * Whether the outage of the relay in this finding stands for a handler's late emails. A handler that sets `lateAfter`
@@ -127,7 +123,7 @@ const lostFinding = (work: LostWork): Finding => ({
   actions: ['see', 'retry_all'],
 });
 
-/** Returns the warning about late work that no other finding explains. Its advice may name a pause. */
+/** Returns the warning about late work that no other finding explains. Its reason may be a pause. */
 function lateFinding(work: WaitingWork, { pauses, now, waiting: all }: Facts, others: readonly Finding[]): Finding {
   const { since, next } = work;
   const late: Finding = {
@@ -143,74 +139,17 @@ function lateFinding(work: WaitingWork, { pauses, now, waiting: all }: Facts, ot
       lane === null && !isHold(reason) && [everyChannel, preparedOf(work.channel)].includes(channel),
   );
   if (pause) {
-    const advice = `It waits because ${pausedSubject(pause.channel)} paused.`;
+    const reason = { type: 'waits_for_pause', channel: pause.channel } as const;
     const canResume = pause.reason === 'operator' && pause.channel !== everyChannel;
-    return { ...late, advice, ...(canResume && { receiver: null, actions: ['resume', 'see'] }) };
+    return { ...late, reason, ...(canResume && { receiver: null, actions: ['resume', 'see'] }) };
   }
   const stopsWork = ({ severity, kind, channel, handler, error }: Finding): boolean => {
     if (severity !== 'critical' || kind === 'sender_fails') return false;
     const affectsWholeChannel = !handler && (channel ?? work.channel) === work.channel;
     return error === 'crashed' || affectsWholeChannel;
   };
-  if (others.some(stopsWork)) return { ...late, advice: 'Solve the critical problem first.' };
+  if (others.some(stopsWork)) return { ...late, reason: { type: 'waits_for_critical' } };
   if (next === null || next <= now) return { ...late, ...errorFields(work) };
-  const advice = work.error === null ? 'It was postponed, by its own code or by a rate limit.' : null;
-  return { ...late, ...errorFields(work), nextAttemptAt: next, advice, actions: ['see', 'send_all'] };
-}
-
-/** Returns the subject and verb of a sentence that says that this channel is paused. */
-function pausedSubject(channel: string): string {
-  if (channel === everyChannel) return 'everything is';
-  return channel === handlersChannel ? 'all handlers are' : `the channel ${channel} is`;
-}
-
-/** Sentences for operators about the errors that the queue itself gives a delivery, by error code. */
-const queueErrorExplanations = new Map<string | null | undefined, string>([
-  [
-    'pool_timeout',
-    "It got no connection from the application's database pool. Find what holds the connections, or enlarge the pool.",
-  ],
-  ['timeout', 'It does not finish within its sendTimeout. Find out what it waits for.'],
-  [
-    'crashed',
-    'It crashed its process six times, and will do so again until it is fixed. Without app.enableShutdownHooks(), restarts count as crashes.',
-  ],
-  ['expired', 'It was not done within its maxAge.'],
-  ['no_answer', 'The mailer has not answered. The emails may still be sent, so check the relay before a retry.'],
-]);
-
-/** Returns advice for a finding about the application's work whose rule gave none. */
-function defaultAdvice(finding: Finding, facts: Facts): string | null {
-  if (!finding.harm && !finding.handler) return null;
-  const { channel, error } = finding;
-  const explanation = queueErrorExplanations.get(error) ?? explainIfEmail(channel ?? '', error ?? null);
-  return [explanation, nextStep(finding, facts)].filter(Boolean).join(' ') || null;
-}
-
-/** Explains the error of an email as the page of its delivery does. */
-function explainIfEmail(channel: string, error: string | null): string | undefined {
-  if (error === null || channel === handlersChannel) return undefined;
-  const ofConnection = emailChannels.has(channel) ? explainConnectionError(error) : undefined;
-  return ofConnection ?? explainEmailError(channel, error);
-}
-
-/** Returns the sentence that tells an operator what to do about lost or late work. */
-function nextStep({ kind, harm, error, blocked, channel, handler }: Finding, { waiting }: Facts): string | undefined {
-  if (harm === 'lost' && !blocked && handler === queuedEmailHandler && error === 'invalid_email') {
-    return 'For several addresses in one string, set allowAddressLists and retry. Otherwise send a new email from the application, and cancel this one.';
-  }
-  if (harm === 'lost' && !blocked && isRefusedAddress(channel ?? '', error) && /^\d/.test(error!)) {
-    const ifQueued =
-      handler === queuedEmailHandler ? ' To change a queued email, send a new one from the application.' : '';
-    return `Fix the cause and retry, or cancel what is no longer needed.${ifQueued}`;
-  }
-  if (harm === 'lost') return blocked ? undefined : 'Fix the cause and retry, or cancel what is no longer needed.';
-  if (harm !== 'late') return undefined;
-  if (kind === 'paused') return 'Resume it, or cancel what waits.';
-  if (kind !== 'behind') return undefined;
-  if (error) return `Fix the cause, then ${handler ? 'run' : 'send'} all.`;
-  if (waiting.some((work) => work.handler === handler && usesAllSeats(work))) {
-    return 'Raise its globalConcurrency, make it faster, or raise lateAfter if that is planned.';
-  }
-  return `Raise its concurrency or its rate limit, ${handler ? 'make it faster, ' : ''}or add workers.`;
+  const postponed = work.error === null && ({ reason: { type: 'postponed' } } as const);
+  return { ...late, ...errorFields(work), nextAttemptAt: next, ...postponed, actions: ['see', 'send_all'] };
 }

@@ -1,4 +1,3 @@
-import { missingHandlerAdvice } from '../../../../../monitoring/src';
 import { handlersChannel, type Mismatch, preparedOf } from '../../../../../queue/src';
 import { minuteMs } from '../../../../../utils/src';
 import type { Facts, RunnerFacts, WaitingWork } from '../facts/facts';
@@ -8,36 +7,25 @@ import { groupByHandler, handlerFields, type HandlerWork, workFields } from './h
 
 // Findings from what the processes report about themselves.
 
-/** Returns the advice for due deliveries that no worker claims. */
-export const stoppedWorkersAdvice = (isForHandlers: boolean): string =>
-  `Check that the processes are running, and that one of them ${isForHandlers ? 'runs handlers (options run, workers and handlers.byName)' : 'sends this channel (options run and workers)'}.`;
-
 /** Warns about processes that disagree: a renamed handler, missed events, or two environments on the same tables. */
 export const mismatchFindings = (facts: Facts): Finding[] =>
   facts.mismatches
     .filter((entry) => entry.kind !== 'missing_handler' && !isUnattendedRename(entry, facts))
-    .map(({ kind, channel = null, handler = null, successors, since, problem, action }) => ({
+    .map((mismatch) => ({
       kind: 'obstacle',
       severity: 'warning',
       harm: 'at_risk',
-      channel,
-      handler,
-      since,
-      error: kind,
-      problem: `${mismatchHeadline(kind, handler, successors)}.\n${problem}`,
-      advice: action,
+      channel: mismatch.channel ?? null,
+      handler: mismatch.handler ?? null,
+      since: mismatch.since,
+      error: mismatch.kind,
+      reason: { type: 'mismatch', mismatch },
       actions: [],
     }));
 
 /** Whether deliveries wait for the old name of a renamed handler. Their critical finding then mentions the rename. */
 const isUnattendedRename = ({ kind, handler }: Mismatch, facts: Facts): boolean =>
   kind === 'renamed_handler' && unattendedFindings(facts).some(({ title }) => title === handler);
-
-/** Returns the headline for a disagreement between processes. */
-function mismatchHeadline(kind: Mismatch['kind'], handler: string | null, successors: readonly string[] = []): string {
-  if (kind === 'renamed_handler') return `${handler} seems renamed to ${successors.join(' or ')}`;
-  return kind === 'missed_events' ? `${handler} misses events` : 'Two environments share these tables';
-}
 
 /** Reports each handler whose deliveries wait while no process runs it. */
 export const unattendedFindings = (facts: Facts): Finding[] =>
@@ -61,14 +49,14 @@ function explainUnattendedHandler(works: NonEmpty<HandlerWork>, facts: Facts): F
   } as const;
   // The handler runs, but no longer for these events. Its other deliveries must not be selected for a cancellation.
   if (runner?.state === 'live') {
-    return missing.map(({ destination, since, waiting, action }) => ({
+    return missing.map((mismatch) => ({
       ...common,
-      title: destination!,
-      since,
-      waiting: waiting!,
+      title: mismatch.destination!,
+      since: mismatch.since,
+      waiting: mismatch.waiting!,
       error: 'missing_handler',
-      advice: action,
-      messages: { ...common.messages, destination: destination! },
+      reason: { type: 'unattended', missing: mismatch },
+      messages: { ...common.messages, destination: mismatch.destination! },
     }));
   }
   if (missing.length === 0 && !works.some((entry) => looksAbandoned(entry, facts))) return [];
@@ -77,7 +65,6 @@ function explainUnattendedHandler(works: NonEmpty<HandlerWork>, facts: Facts): F
   // workers.
   const runsHere = lane !== undefined && !lane.declared?.isOff;
   const rename = facts.mismatches.find((entry) => entry.kind === 'renamed_handler' && isAboutHandler(entry));
-  const cause = rename ? `${mismatchHeadline(rename.kind, 'It', rename.successors)}. ` : '';
   const isMissing = missing.length > 0 || runner?.state === 'replaced' || (channel === handlersChannel && !runsHere);
   return [
     {
@@ -85,7 +72,7 @@ function explainUnattendedHandler(works: NonEmpty<HandlerWork>, facts: Facts): F
       ...handlerFields(works),
       title: handler,
       error: isMissing ? 'missing_handler' : null,
-      advice: cause + runnerAdvice(runner, missing[0]),
+      reason: { type: 'unattended', runner, missing: missing[0], rename },
     },
   ];
 }
@@ -98,21 +85,3 @@ const looksAbandoned = ({ channel, dueSince, isActive }: WaitingWork, { channels
   !isActive &&
   ageMs(dueSince, now) > minuteMs &&
   channels.some((entry) => entry.channel === channel && entry.overdue > minuteMs);
-
-/**
- * Returns advice that fits what became of a handler's last worker. It suggests cancelling only if the handler may be
- * gone.
- */
-function runnerAdvice(runner: RunnerFacts | undefined, missing: Mismatch | undefined): string {
-  if (!runner) return missing?.action ?? stoppedWorkersAdvice(true);
-  const { application, host, state } = runner;
-  const worker = `Its last worker, ${application} on ${host},`;
-  if (state === 'stopped') {
-    return `${worker} was shut down. Start it again.`;
-  }
-  if (state === 'silent') {
-    return `${worker} was killed, hangs or has lost the database. Look at its log, and start it again.`;
-  }
-  if (state === 'drained') return `${worker} has not drained for an hour. Check its schedule.`;
-  return `Newer processes of ${application} lack it. ${missing?.action ?? missingHandlerAdvice}`;
-}

@@ -26,16 +26,8 @@ const skippedTickFinding = (tick: OverdueTick): Finding => ({
   ...overdueTickFinding(tick),
   since: tick.skippedAt,
   error: tickSkipped,
-  advice: `It was missed by more than maxAge. This warning ends with the next success. To run the handler now, use "npx nest-deliveries run-now ${tick.handler}".`,
+  reason: { type: 'tick_skipped' },
 });
-
-function overdueTickAdvice({ application, isPaused, mayBeOff }: OverdueTick): string {
-  if (isPaused) return 'It gets no ticks while it is paused. Resume it.';
-  const lead = `No worker of ${application} has recorded it.`;
-  return mayBeOff
-    ? `${lead} The live processes have its schedule off, so start the worker that has it on. If it is meant to be off everywhere, start that worker with the schedule's option disabled instead of handlers.schedules, or pause the handler.`
-    : `${lead} Check that one is running, and that its options run, workers and handlers.byName allow it.`;
-}
 
 const overdueTickFinding = (tick: OverdueTick): Finding => ({
   kind: 'behind',
@@ -44,7 +36,7 @@ const overdueTickFinding = (tick: OverdueTick): Finding => ({
   handler: tick.handler,
   since: tick.since,
   error: tickOverdue,
-  advice: overdueTickAdvice(tick),
+  reason: { type: 'tick_overdue', tick },
   ...receiverFields({ channel: tick.channel, lane: tick.handler }),
   actions: ['see_receiver'],
 });

@@ -9,7 +9,7 @@ import { workFields } from './handler-work';
 import type { PlannedWait } from './planned-waits';
 
 /** The fields that turn the warning about a backlog into a note. */
-const pacedNote = { severity: 'note', advice: 'It is sent as fast as its rate limit allows.' } as const;
+const pacedNote = { severity: 'note', reason: { type: 'paced' } } as const;
 
 /**
  * Finds the backlogs that wait for the rate of emails, or for an endpoint that has asked to slow down.

@@ -9,7 +9,6 @@ export const isDeliberatePause = ({ reason }: PauseView): boolean => !isHold(rea
 
 /** Returns the finding for the pauses that stop all channels at once. */
 export function allPausedFinding(pauses: NonEmpty<PauseView>, channels: readonly ChannelFacts[]): Finding {
-  const problem = explainGlobalPause(pauses.map(({ reason }) => reason));
   const endsMs = pauses.flatMap(({ until }) => until?.getTime() ?? []);
   return {
     kind: 'all_paused',
@@ -18,18 +17,17 @@ export function allPausedFinding(pauses: NonEmpty<PauseView>, channels: readonly
     since: pauses[0].since,
     until: endsMs.length === pauses.length ? new Date(Math.max(...endsMs)) : null,
     pausedBy: pauses.find(({ actor }) => actor)?.actor ?? null,
-    problem,
-    advice: problem && 'Resume only if it may send to real receivers.',
+    ...globalPauseReason(pauses.map(({ reason }) => reason)),
     waiting: sumBy(channels, ({ waiting }) => waiting),
     messages: { status: 'pending' },
     actions: ['resume'],
   };
 }
 
-/** Says why all channels are paused, or returns null if only an operator has paused them. */
-function explainGlobalPause(reasons: readonly string[]): string | null {
-  if (reasons.includes(pausedAsCopy)) return 'This database is a copy, such as a restored dump.';
-  return reasons.includes(pausedByOption) ? 'The option paused is on.' : null;
+/** Returns why all channels are paused, or nothing if only an operator has paused them. */
+function globalPauseReason(codes: readonly string[]): Partial<Finding> {
+  if (codes.includes(pausedAsCopy)) return { reason: { type: 'copied_database' } };
+  return codes.includes(pausedByOption) ? { reason: { type: 'paused_by_option' } } : {};
 }
 
 /**
@@ -48,8 +46,7 @@ export function selfPauseFindings({ ownPauses, channels }: Facts): Finding[] {
       ...singleChannel,
       since: earliest(pauses.map(({ since }) => since)),
       error: first.reason,
-      problem: first.problem,
-      advice: first.advice,
+      reason: { type: 'reported', problem: first.problem!, action: first.advice },
       waiting: sumBy(pausedChannels, ({ waiting }) => waiting),
       messages: { ...singleChannel, status: 'pending' },
       actions: ['see'],
@@ -75,7 +72,7 @@ export function pauseFindings({ pauses, ownPauses, channels, failing }: Facts): 
         since,
         until,
         pausedBy: actor,
-        problem: reason === 'operator' ? null : `The channel paused itself (${reason}).`,
+        ...(reason !== 'operator' && { reason: { type: 'paused_itself', code: reason } }),
         waiting: waiting ?? 0,
         messages: { channel, status: 'pending', ...(lane === null ? {} : { lane }) },
         actions: isFailing ? ['send_one', 'resume'] : ['resume', 'see'],

@@ -6,11 +6,11 @@ import type { Facts, ReplayFacts, WaitingWork } from '../facts/facts';
 import { earliest, sumBy } from '../lists';
 import type { Backlog } from '../situation';
 import type { ReceiverKey } from '../../../core/receiver';
-import { countText, formatDuration } from '../text/line-parts';
 import { lateAfterMs, minBacklog } from '../thresholds';
 import { ageMs, type Finding, isPaused } from './finding';
 import { laneBacklog } from './handler-backlog';
 import { briefAttemptMs, groupByHandler, handlerFields, isLate, usesAllSeats } from './handler-work';
+import type { LimitingOption, Overrun, Pace } from './reason';
 
 // Notes about handlers whose work takes long by design. `flagLostAndLateWork` turns them into warnings once that work
 // is late.
@@ -37,9 +37,6 @@ interface HandlerLoad {
 
 /** The fields of a finding that explain a wait, or undefined if the explanation doesn't apply. */
 type WaitExplanation = Partial<Finding> | undefined;
-
-/** The option that an operator has to raise to make a handler faster. */
-type LimitingOption = 'concurrency' | 'globalConcurrency' | 'perSecond';
 
 /** Finds the handlers whose work waits because of a limit, a replay or a long attempt. */
 export const findPlannedWaits = (facts: Facts): PlannedWait[] =>
@@ -74,7 +71,7 @@ function explainLongAttempt({ works, plan, waiting, running }: HandlerLoad, now:
   if (Math.min(dueForMs, plan.sendTimeout) <= Math.min(longAttemptMs, lateAfterMs(plan))) return undefined;
   const explanation = { since, running, until: addMs(since, plan.sendTimeout) };
   if (!works.some((work) => isLate(work, now))) return explanation;
-  return waiting > running ? undefined : { ...explanation, advice: 'Make it faster, or raise its lateAfter.' };
+  return waiting > running ? undefined : { ...explanation, reason: { type: 'late_attempt' } };
 }
 
 /** Explains a handler's backlog by a replay, its `globalConcurrency`, its rate limit, or a long `lateAfter`. */
@@ -101,7 +98,7 @@ function explainBacklog(load: HandlerLoad, facts: Facts): WaitExplanation {
 
   const { averageMs } = lagging;
   const intervalMs = averageMs && running > 0 ? averageMs / running : 0;
-  return { backlog, averageMs, ...warnIfDrainTooSlow(load, waiting * intervalMs, 'concurrency', now) };
+  return { backlog, averageMs, ...plannedFields(null, drainOverrun(load, waiting * intervalMs, 'concurrency', now)) };
 }
 
 /**
@@ -146,15 +143,14 @@ const causesBacklog = (replay: ReplayFacts, { works, channel, plan, waiting }: H
 
 /** Explains a backlog by `globalConcurrency`. That stays a note until the work is late, unless some would be lost. */
 function explainGlobalLimit(load: HandlerLoad, limit: number, backlog: Backlog | null, now: Date): WaitExplanation {
-  const { plan, waiting, attemptMs } = load;
+  const { waiting, attemptMs } = load;
   const drainMs = (waiting * attemptMs) / (limit * deliveriesPerRun(load));
-  const warning = warnIfDrainTooSlow(load, drainMs, 'globalConcurrency', now);
+  const overrun = drainOverrun(load, drainMs, 'globalConcurrency', now);
   return {
-    problem: `${plan.name} is limited to ${countText(limit, 'run', 'runs')} at once.`,
     // Brief attempts allow no estimate, because the claims between them take too large a part of the time.
     until: attemptMs < briefAttemptMs ? null : addMs(now, drainMs),
     backlog,
-    ...(warning?.harm && warning),
+    ...plannedFields({ type: 'global_limit', runs: limit }, overrun?.limit === 'maxAge' ? overrun : null),
   };
 }
 
@@ -162,10 +158,9 @@ function explainGlobalLimit(load: HandlerLoad, limit: number, backlog: Backlog |
 function explainRateLimit(load: HandlerLoad, perSecond: number, backlog: Backlog | null, now: Date): WaitExplanation {
   const drainMs = load.waiting * rateIntervalMs(load, perSecond);
   return {
-    problem: `${load.plan.name} is limited to ${runRateText(perSecond)}.`,
     until: addMs(now, drainMs),
     backlog,
-    ...warnIfDrainTooSlow(load, drainMs, 'perSecond', now),
+    ...plannedFields({ type: 'rate_limit', perSecond }, drainOverrun(load, drainMs, 'perSecond', now)),
   };
 }
 
@@ -175,7 +170,7 @@ function explainRateLimit(load: HandlerLoad, perSecond: number, backlog: Backlog
  * @param rateLimit the handler's `perSecond`, if that limits its pace
  */
 function explainReplay(load: HandlerLoad, replay: ReplayFacts, rateLimit: number | null, now: Date): WaitExplanation {
-  const { plan, waiting } = load;
+  const { waiting } = load;
   const { queued, left, capped, startedAt } = replay;
   const finished = queued - waiting;
   const measuredIntervalMs = finished > 0 ? ageMs(startedAt, now) / finished : 0;
@@ -188,13 +183,11 @@ function explainReplay(load: HandlerLoad, replay: ReplayFacts, rateLimit: number
   const concurrencyOption = reachedGlobalLimit(load) === null ? 'concurrency' : 'globalConcurrency';
   const option = rateLimit === null ? concurrencyOption : 'perSecond';
 
-  const events = `${capped ? 'at least ' : ''}${countText(queued + left, 'event', 'events')}`;
-  const limit = rateLimit === null ? '' : `, limited to ${runRateText(rateLimit)}`;
+  const pace = { type: 'replay', events: queued + left, capped, perSecond: rateLimit } as const;
   return {
-    problem: `${plan.name} is working through a replay of ${events}${limit}.`,
     until,
     backlog: { due: waiting, perMinute: null, goneAt: until },
-    ...warnIfWaitTooLong(load, Math.max(newestWaitMs, refillWaitMs), option, now),
+    ...plannedFields(pace, waitOverrun(load, Math.max(newestWaitMs, refillWaitMs), option, now)),
   };
 }
 
@@ -202,31 +195,25 @@ function explainReplay(load: HandlerLoad, replay: ReplayFacts, rateLimit: number
 const newestAgeMs = ({ works }: HandlerLoad, now: Date): number =>
   Math.min(...works.map(({ newest }) => ageMs(newest, now)));
 
-/** Returns a warning if a handler's newest delivery, which will run in `drainMs`, will have waited too long by then. */
-const warnIfDrainTooSlow = (load: HandlerLoad, drainMs: number, option: LimitingOption, now: Date): WaitExplanation =>
-  warnIfWaitTooLong(load, newestAgeMs(load, now) + drainMs, option, now);
+/** Returns the limit that a handler's newest delivery, which will run in `drainMs`, will have exceeded by then. */
+const drainOverrun = (load: HandlerLoad, drainMs: number, option: LimitingOption, now: Date): Overrun | null =>
+  waitOverrun(load, newestAgeMs(load, now) + drainMs, option, now);
 
-/** Returns a warning if the longest wait of a delivery, expected or actual, reaches `maxAge` or `lateAfter`. */
-function warnIfWaitTooLong(
+/** Returns the limit that the longest wait of a delivery, expected or actual, reaches: `maxAge` or `lateAfter`. */
+function waitOverrun(
   { works, plan }: HandlerLoad,
   expectedWaitMs: number,
   option: LimitingOption,
   now: Date,
-): WaitExplanation {
+): Overrun | null {
   const waitMs = Math.max(expectedWaitMs, ...works.map(({ since }) => ageMs(since, now)));
-  if (waitMs >= plan.maxAge) {
-    const advice = `At this pace, some will fail at its maxAge of ${formatDuration(plan.maxAge)}. Raise ${option} or maxAge.`;
-    return { severity: 'warning', harm: 'at_risk', advice };
-  }
-  if (waitMs < lateAfterMs(plan)) return undefined;
-  const advice = `At this pace, some wait longer than its lateAfter of ${formatDuration(lateAfterMs(plan))}. Raise ${option}, or lateAfter if that is planned.`;
-  return { severity: 'warning', advice };
+  if (waitMs >= plan.maxAge) return { limit: 'maxAge', limitMs: plan.maxAge, option };
+  return waitMs < lateAfterMs(plan) ? null : { limit: 'lateAfter', limitMs: lateAfterMs(plan), option };
 }
 
-/** Formats a rate limit, such as `10 runs per minute`. */
-function runRateText(perSecond: number): string {
-  const runsPer = (unit: string, seconds: number): string =>
-    `${countText(perSecond * seconds, 'run', 'runs')} per ${unit}`;
-  if (perSecond >= 1) return runsPer('second', 1);
-  return perSecond * 60 >= 1 ? runsPer('minute', 60) : runsPer('hour', 3_600);
-}
+/** Returns the reason for a planned backlog. An overrun makes its finding a warning. */
+const plannedFields = (pace: Pace | null, overrun: Overrun | null): Partial<Finding> => ({
+  reason: { type: 'planned_backlog', pace, overrun },
+  ...(overrun && { severity: 'warning' }),
+  ...(overrun?.limit === 'maxAge' && { harm: 'at_risk' }),
+});

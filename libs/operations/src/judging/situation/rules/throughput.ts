@@ -1,10 +1,8 @@
-import { handlersChannel } from '../../../../../queue/src';
 import { minuteMs, secondMs } from '../../../../../utils/src';
 import type { ChannelFacts, Facts, LaggingFacts } from '../facts/facts';
 import { manyReceivers } from '../thresholds';
 import type { Finding } from './finding';
 import { channelBacklog, laneBacklog } from './handler-backlog';
-import { stoppedWorkersAdvice } from './missing-workers';
 import { laggingFinding } from './delayed-receivers';
 
 /** A channel's workers don't keep up if a due delivery has waited this long for one of them. */
@@ -22,8 +20,8 @@ export function throughputFindings(counts: ChannelFacts, lagging: readonly Laggi
   if (areWorkersBehind && !isSending) {
     if (overdue < stoppedAfterMs) return [];
     const since = new Date(facts.now.getTime() - overdue);
-    const advice = stoppedWorkersAdvice(channel === handlersChannel);
-    return [{ ...common, kind: 'not_sending', severity: 'critical', since, advice, actions: ['see'] }];
+    const reason = { type: 'stopped_workers' } as const;
+    return [{ ...common, kind: 'not_sending', severity: 'critical', since, reason, actions: ['see'] }];
   }
   const receiverFinding = (receiver: LaggingFacts): Finding => ({
     ...laggingFinding(receiver),

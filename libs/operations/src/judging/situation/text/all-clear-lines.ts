@@ -2,7 +2,15 @@ import { durationText, hasHandlers } from '../../../../../queue/src';
 import { hourMs } from '../../../../../utils/src';
 import { sumBy } from '../lists';
 import type { Retries, Situation } from '../situation';
-import { countText, deliveriesText, formatDuration, formatNumber, type Phrasing, waitingText } from './line-parts';
+import {
+  countText,
+  deliveriesText,
+  formatDuration,
+  formatNumber,
+  joinSentences,
+  type Phrasing,
+  waitingText,
+} from './line-parts';
 
 /** Words a queue without problems: what is on the way or being retried, and how the last hour went. */
 export const phraseAllClear: Phrasing = (situation) => {
@@ -26,8 +34,6 @@ export const phraseAllClear: Phrasing = (situation) => {
   if (delivered === 0) return [[done], [joinSentences(older)]];
   return [[done], [joinSentences(`${deliveriesText(delivered)} ${period}`, older)], ':'];
 };
-
-const joinSentences = (...sentences: (string | false)[]): string => sentences.filter(Boolean).join(' ');
 
 /** Returns a text such as `, half of them within 5 min`. */
 function speedText({ lastHour }: Situation): string {

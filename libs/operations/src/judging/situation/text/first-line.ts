@@ -11,6 +11,7 @@ import {
   deliveriesText,
   deliveryStatusText,
   formatNumber,
+  joinSentences,
   type Line,
   otherProblemsText,
   periodText,
@@ -79,15 +80,14 @@ const phrasingByKind: Record<Situation['kind'], Phrasing> = {
     [situation.error ? `${situation.problem} ` : '', 'Deliveries are safe in it.'],
   ],
   not_sending: (situation) => {
-    const { waiting, problem } = situation;
-    if (!problem) {
+    const { waiting, statement } = situation;
+    if (!statement) {
       return [
         [`No worker has ${missedActivity(situation)} since `, startTime(situation)],
         [`${waitingText(waiting)}.`],
       ];
     }
-    const { headline, sentences } = splitHeadline(problem);
-    return [[headline], [[...sentences, `${waitingText(waiting)}.`].join(' ')]];
+    return [[statement.headline], [joinSentences(statement.details, `${waitingText(waiting)}.`)]];
   },
   obstacle: phraseStatedProblem,
   sender_fails: phraseStatedProblem,
@@ -207,20 +207,14 @@ function missedActivity({ title, channel }: Situation): string {
 }
 
 /**
- * Words a situation whose rule has already written its `problem`, of which the first sentence is the headline. Only
- * stored problems have an `error`, and get their start and the number of waiting deliveries appended.
+ * Words a situation that its `statement` describes. Only stored problems have an `error`, and get their start and the
+ * number of waiting deliveries appended.
  */
-function phraseStatedProblem({ problem, advice, error, waiting, since }: Situation): ReturnType<Phrasing> {
-  const { headline, sentences } = splitHeadline(problem!);
+function phraseStatedProblem({ statement, advice, error, waiting, since }: Situation): ReturnType<Phrasing> {
+  const { headline, details } = statement!;
   const waitingSentence = waiting > 0 ? ` ${waitingText(waiting)}.` : '';
   const extent = error && since ? [waitingSentence, ' It began at ', since, '.'] : [];
-  return [[headline], [[...sentences, advice ?? ''].join(' ').trimEnd(), ...extent]];
-}
-
-/** Splits a text into its first sentence, without the full stop, and the remaining sentences. */
-function splitHeadline(text: string): { readonly headline: string; readonly sentences: readonly string[] } {
-  const [first, ...sentences] = text.split(/\n|(?<=\.) (?=[A-Z])/);
-  return { headline: first!.replace(/\.$/, ''), sentences };
+  return [[headline], [joinSentences(details, advice), ...extent]];
 }
 
 /** Returns the headline and the advice for many receivers that fail with an error that has no special advice. */

@@ -8,6 +8,7 @@ import {
   deliveriesText,
   deliveryStatusText,
   formatNumber,
+  joinSentences,
   type Line,
   otherProblemsText,
   periodText,
@@ -91,13 +92,14 @@ const phraseLongAttempt: Phrasing = (situation) => {
     : [[`${handler} has been running since `, since], details];
 };
 
-/** Words a handler's backlog that a limit or a replay causes, which the situation's `problem` names. */
-const phrasePlannedBacklog: Phrasing = ({ handler, harm, problem, waiting, until }) => {
-  const details = [`${waitingText(waiting)}.`, ...(until ? [' It will be done at about ', until, '.'] : [])];
-  return harm === 'late'
-    ? [[`${handler} is late`], [`${problem!.replace(handler!, 'It')} `, ...details]]
-    : [[problem!.replace(/\.$/, '')], details];
-};
+/** Words a handler's backlog that a limit or a replay causes, which the situation's `statement` names. */
+const phrasePlannedBacklog: Phrasing = ({ statement, waiting, until }) => [
+  [statement!.headline],
+  [
+    joinSentences(statement!.details, `${waitingText(waiting)}.`),
+    ...(until ? [' It will be done at about ', until, '.'] : []),
+  ],
+];
 
 const phraseOverdueTick: Phrasing = ({ handler, since }) => [
   [`${handler} is late`],
@@ -135,7 +137,7 @@ const handlerPhrasingByKind: Partial<Record<Situation['kind'], Phrasing>> = {
     if (situation.error === tickOverdue) return phraseOverdueTick(situation);
     if (situation.error === tickSkipped) return phraseSkippedTick(situation);
     if (situation.running) return phraseLongAttempt(situation);
-    if (situation.problem) return phrasePlannedBacklog(situation);
+    if (situation.statement) return phrasePlannedBacklog(situation);
     return phraseBehind(situation, situation.handler ? `${situation.handler} is` : 'The handlers are', 'runs', 'run');
   },
   paused: (situation) => phrasePaused(situation, situation.handler ? `${situation.handler} has` : 'All handlers have'),

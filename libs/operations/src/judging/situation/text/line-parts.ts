@@ -20,6 +20,10 @@ export const deliveriesText = (value: number): string => countText(value, 'deliv
 /** Returns a text such as `1 delivery waits` or `3 deliveries wait`. */
 export const waitingText = (value: number): string =>
   `${pendingText(value)} ${value === 1 ? 'delivery waits' : 'deliveries wait'}`;
+/** Joins the distinct names into an English list, such as `a, b, and c`. */
+export const listText = (names: readonly string[]): string => new Intl.ListFormat('en').format(new Set(names));
+/** Joins the sentences that are not empty. */
+export const joinSentences = (...sentences: (string | false | null)[]): string => sentences.filter(Boolean).join(' ');
 /** Returns a text such as ` by alice`, which is empty without an actor. */
 export const byActor = (actor: string | null): string => (actor === null ? '' : ` by ${actor}`);
 /** Returns the name of the receiver, handler or channel that a situation is about. */
