@@ -49,7 +49,8 @@ describeInBrowser('the command dashboard in a new application without admin', ()
     const env = { DATABASE_URL: fixture.database.url };
     const worker = spawn(process.execPath, ['main.js'], { cwd, env, stdio: ['ignore', 'ignore', 'inherit', 'ipc'] });
     fixture.onCleanup(() => worker.kill('SIGKILL'));
-    await once(worker, 'message');
+    const [first] = await Promise.race([once(worker, 'message'), once(worker, 'exit')]);
+    expect(first).toBe('recorded');
   }
 
   test.each(firstInCi(adapters))(

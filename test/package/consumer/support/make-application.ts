@@ -10,8 +10,9 @@ import { root } from './tarball';
 export interface Combination {
   readonly name: string;
   readonly modules: 'commonjs' | 'esm';
-  /** Versions of the dependencies by name. Those of this repository use its lock file, so npm needn't ask the registry. */
+  /** Versions of the dependencies by name. */
   readonly versions: Readonly<Record<string, string>>;
+  /** Whether to start from this repository's lock file. npm still asks the registry about our optional peers. */
   readonly locked: boolean;
   /** Added to the options of a new Nest application. */
   readonly compilerOptions?: Readonly<Record<string, unknown>>;
@@ -23,11 +24,19 @@ const isGit = (source: string): boolean => source.startsWith('git+');
 /** Installs the dependencies of the application in `cwd`, with the package from a tarball or a git URL. */
 export type Installer = (cwd: string, source: string) => Promise<void>;
 
-const npm: Installer = async (cwd, source) => {
-  // A script builds the package from git.
-  const scripts = isGit(source) ? [] : ['--ignore-scripts'];
-  await run('npm', ['install', '--prefer-offline', ...scripts, '--no-audit', '--no-fund'], { cwd });
-};
+/** By default, npm waits five minutes for an answer before it asks again, which no test has time for. */
+const registryTimeoutMs = 30_000;
+/** Ends npm before Jest ends the test, so that the error names the command and has its last requests. */
+const installTimeoutMs = 480_000;
+
+async function npmInstall(cwd: string, flags: readonly string[]): Promise<void> {
+  const common = ['--prefer-offline', '--no-audit', '--no-fund', '--no-update-notifier', '--loglevel=http'];
+  const options = { cwd, timeout: installTimeoutMs, killSignal: 'SIGKILL', maxBuffer: Infinity } as const;
+  await run('npm', ['install', ...common, `--fetch-timeout=${registryTimeoutMs}`, ...flags], options);
+}
+
+// A script builds the package from git.
+const npm: Installer = (cwd, source) => npmInstall(cwd, isGit(source) ? [] : ['--ignore-scripts']);
 
 /**
  * Installs the package into a new application in its own folder and compiles it.
@@ -53,11 +62,14 @@ export async function makeApplication(
   await compile(process.execPath, [join(own, 'node_modules/typescript/bin/tsc')], folder);
 }
 
-/** Installs the package and its peers into a new folder without sources. */
+/**
+ * Installs the package and the named peers into a new folder without sources. npm doesn't resolve other peers here, so
+ * a locked combination comes from its cache without a request.
+ */
 export async function installPackages(folder: string, tarball: string, combination: Combination): Promise<void> {
   mkdirSync(folder, { recursive: true });
   writeManifest(folder, tarball, combination);
-  await npm(folder, tarball);
+  await npmInstall(folder, ['--ignore-scripts', '--legacy-peer-deps']);
 }
 
 const writeJson = (path: string, content: unknown): void => writeFileSync(path, JSON.stringify(content, null, 2));

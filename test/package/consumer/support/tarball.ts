@@ -6,6 +6,7 @@ import {
   mkdirSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   symlinkSync,
@@ -61,6 +62,11 @@ function hashOfInputs(): string {
 export async function packPackage(): Promise<Tarball> {
   const folder = join(cache, hashOfInputs());
   const resultFile = join(folder, 'tarball.json');
+  if (!existsSync(resultFile)) await packOnce(folder, resultFile);
+  return JSON.parse(readFileSync(resultFile, 'utf8')) as Tarball;
+}
+
+async function packOnce(folder: string, resultFile: string): Promise<void> {
   // All workers of a run take the lock on its first server. Unlike a lock file, it ends with a killed process.
   const [server] = JSON.parse(process.env.TEST_PG_SERVERS!) as [{ url: string }];
   const lock = new Client({ connectionString: server.url });
@@ -74,10 +80,11 @@ export async function packPackage(): Promise<Tarball> {
       rmSync(folder, { recursive: true, force: true });
       mkdirSync(folder, { recursive: true });
       const path = givenTarball ?? (await buildAndPack(folder));
-      writeFileSync(resultFile, JSON.stringify(await unpack(path, folder)));
+      // Other workers read the result without the lock, so it must appear whole.
+      writeFileSync(`${resultFile}.part`, JSON.stringify(await unpack(path, folder)));
+      renameSync(`${resultFile}.part`, resultFile);
       deleteOutdatedPackages();
     }
-    return JSON.parse(readFileSync(resultFile, 'utf8')) as Tarball;
   } finally {
     await lock.end();
   }
