@@ -58,6 +58,7 @@ export {
   isUuid,
   listStart,
   ofTenant,
+  optionalFlag,
   refuseUnknownKeys,
   selectsHandlers,
   selectedStates,

@@ -1,10 +1,18 @@
 import { connect, createServer, type Socket } from 'node:net';
 import { listen } from '../servers/listen';
 
+/** What has passed the proxy while some work ran, and the result of that work. */
+interface Traffic<T> {
+  readonly count: number;
+  readonly result: T;
+  readonly sent: string;
+  readonly receivedBytes: number;
+}
+
 /** A proxy in front of PostgreSQL that counts how often clients wait for an answer. */
 export interface RoundTrips {
   readonly url: string;
-  of<T>(work: () => Promise<T>): Promise<{ readonly count: number; readonly result: T; readonly sent: string }>;
+  of<T>(work: () => Promise<T>): Promise<Traffic<T>>;
   close(): void;
 }
 
@@ -14,6 +22,7 @@ export async function countRoundTrips(databaseUrl: string): Promise<RoundTrips> 
   const sockets: Socket[] = [];
   let count = 0;
   let sent = '';
+  let receivedBytes = 0;
   const server = createServer((client) => {
     const database = connect(target);
     let isWaiting = false;
@@ -21,7 +30,8 @@ export async function countRoundTrips(databaseUrl: string): Promise<RoundTrips> 
       isWaiting = true;
       sent += chunk.toString('latin1');
     });
-    database.on('data', () => {
+    database.on('data', (chunk: Buffer) => {
+      receivedBytes += chunk.length;
       if (isWaiting) count += 1;
       isWaiting = false;
     });
@@ -34,8 +44,9 @@ export async function countRoundTrips(databaseUrl: string): Promise<RoundTrips> 
     async of(work) {
       const before = count;
       sent = '';
+      receivedBytes = 0;
       const result = await work();
-      return { count: count - before, result, sent };
+      return { count: count - before, result, sent, receivedBytes };
     },
     close() {
       for (const socket of sockets) socket.destroy();

@@ -1,9 +1,10 @@
-import { Controller, Get, HttpCode, Inject, Post, Req } from '@nestjs/common';
+import { Controller, ForbiddenException, Get, HttpCode, Inject, Post, Req } from '@nestjs/common';
 import {
   type DeliveryConditions,
   DeliveryOperations,
   explain,
   firstLine,
+  optionalFlag,
   plainLine,
   refuseUnknownKeys,
   withoutPayload,
@@ -52,10 +53,18 @@ export class DeliveriesAdminController {
   @Get('deliveries')
   @documented('Lists matching deliveries, newest first, or by id if they include more than 5,000 pending ones', {
     returns: model.deliveryPageModel,
-    queries: [...conditionQueries, ...pageQueries],
+    queries: [
+      ...conditionQueries,
+      ...pageQueries,
+      { name: 'payloads', enum: ['true', 'false'], description: 'Adds the payloads, if you may see them' },
+    ],
   })
   async list(@Req() request: RouteRequest): Promise<DeliveryPage> {
-    return this.operations.list(await this.requireAllowedConditions(readQuery(request.query), request));
+    const filter = await this.requireAllowedConditions(readQuery(request.query), request);
+    if (optionalFlag(filter.payloads, 'payloads') && !(await this.operators.canSeePayload(request))) {
+      throw new ForbiddenException('You may not see payloads. Leave out `payloads`.');
+    }
+    return this.operations.list(filter);
   }
 
   @Get('count')

@@ -108,9 +108,11 @@ const deliverySummaryFields: FieldsOf<DeliverySummary> = {
   subject: always({ ...orNull(text), example: 'ord_123' }),
   customer: always(orNull(text)),
   receiverName: always(text),
+  handler: always(orNull(text)),
+  payload: optional({ ...hideableJson, description: 'Any JSON; only with `payloads=true`' }),
 };
 
-/** A delivery as lists show it, without its payload and attempts. */
+/** A delivery as lists show it, without its attempts. */
 const deliverySummaryModel = modelOf<DeliverySummary>('DeliverySummaryModel', deliverySummaryFields);
 
 const nextCursor = described(text, 'Pass it as `after` for the next page; missing on the last');

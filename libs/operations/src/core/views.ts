@@ -11,7 +11,7 @@ import {
 import type { MessageView } from './messages';
 import { isIncomingSql, shownChannelSql } from './sql/incoming.sql';
 
-/** A delivery in a list, without payload and recipient. */
+/** A delivery in a list. */
 export interface DeliverySummary {
   readonly id: string;
   readonly eventId: string;
@@ -55,12 +55,16 @@ export interface DeliverySummary {
   readonly customer?: string | null;
   /** The name of its receiver, as in `Receiver`. */
   readonly receiverName?: string;
+  /** The name of its handler. Null for a delivery of another channel. */
+  readonly handler?: string | null;
+  /** The stored payload. A list has it only with `payloads: true`. */
+  readonly payload?: unknown;
 }
 
 /**
  * A page of deliveries, newest first: by the time they ended, and pending ones by their creation. If the list includes
- * more than 5,000 pending deliveries, it is ordered by id only, which starts with the creation time in ms. With `state:
- * 'scheduled'`, the soonest come first.
+ * more than 5,000 pending deliveries, or must search through as many, it is ordered by id only, which starts with the
+ * creation time in ms. With `state: 'scheduled'`, the soonest come first.
  */
 export interface DeliveryPage {
   readonly deliveries: readonly DeliverySummary[];

@@ -6,7 +6,8 @@ import {
   retryLocked,
   sendLocked,
 } from '../../../../queue/src';
-import { cancellable, Parameters, retryable } from '../../reading/list/selection';
+import { Parameters } from '../../core/sql/parameters';
+import { cancellable, retryable } from '../../reading/list/selection';
 import type { OperationKind } from './operation';
 
 /** A batch of deliveries that one statement retries, sends, cancels or restores. */

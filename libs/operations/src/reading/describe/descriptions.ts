@@ -26,7 +26,7 @@ import { withTimeout } from '../../../../utils/src';
 import { isUuid } from '../../core/conditions';
 import { shownChannelSql } from '../../core/sql/incoming.sql';
 import { type StoredSubject, subjectSql } from '../../core/sql/subject.sql';
-import { type DeliveryDetail, type DeliverySummary, summaryColumns } from '../../core/views';
+import { type DeliveryDetail, type DeliverySummary, handlerOf, summaryColumns } from '../../core/views';
 import { ReceiverNames } from './receiver-names';
 import { toContentAndBody } from './body';
 import type { MessageDelivery, MessageView } from '../../core/messages';
@@ -37,6 +37,8 @@ import { previewPayload } from './payload-preview';
 const describeTimeoutMs = 2_000;
 /** The maximum number of deliveries that are shown as one message. An event with more is a broadcast. */
 const maxDeliveriesPerMessage = 100;
+/** How many large payloads are loaded at once for a channel's `describe`. Each may have 256 KiB. */
+const maxLargePayloads = 50;
 
 /** An SQL expression for the status code of the last failure of the delivery `d`, if it is pending or failed. */
 const statusCodeSql = (
@@ -44,12 +46,8 @@ const statusCodeSql = (
 ): string => `CASE WHEN d.status IN ('pending', 'failed') AND d.last_error IS NOT NULL
   THEN (${lastFailureSql(schema, "a.details->'statusCode'")}) END`;
 
-/**
- * An SQL expression for the payload of a handler's delivery `d`, or null if it is above 2,000 bytes. A larger payload
- * is stored outside its row, and would cost further reads.
- */
-const smallPayloadSql = `CASE WHEN ${isHandlerChannelSql('d.channel')} AND pg_column_size(d.payload) <= 2000
-  THEN d.payload END`;
+/** SQL condition: the payload of the delivery `d` is stored outside its row, so it would cost further reads. */
+const hasLargePayloadSql = 'pg_column_size(d.payload) > 2000';
 
 /** The optional columns to read for the description of a delivery. */
 interface ExtraColumns {
@@ -60,7 +58,7 @@ interface ExtraColumns {
 
 /**
  * Selects the stored data from which deliveries are described. It omits the event type of a delivery that was enqueued
- * directly, because that type says nothing.
+ * directly, because that type says nothing, and large payloads.
  *
  * $1 ids · $2 channels that describe their deliveries
  */
@@ -69,16 +67,23 @@ SELECT d.id,
        d.channel,
        d.lane,
        d.tenant,
-       CASE WHEN ${shownChannelSql('d.channel')} = ANY ($2::text[])
-            THEN jsonb_build_array(d.payload, d.recipient) END AS data,
+       CASE WHEN channel.is_described THEN d.recipient END AS recipient,
+       ${hasLargePayloadSql} AS "hasLargePayload",
+       CASE WHEN ${hasLargePayloadSql} THEN NULL
+            WHEN channel.is_described OR ${withPayloads ? isHandlerChannelSql('d.channel') : 'false'}
+            THEN d.payload END AS payload,
        (SELECT nullif(e.type, 'delivery_enqueued') FROM ${schema}.events e WHERE e.id = d.event_id) AS type,
        CASE WHEN d.destination || '' = '${eventDestination(queuedEmailHandler, queuedEmailType)}'
             THEN ${queuedEmailLabelSql('d.payload')} END AS label,
        ${withSubjects ? subjectSql(schema) : 'NULL'} AS subject,
-       ${withStatusCodes ? statusCodeSql(schema) : 'NULL'} AS "statusCode",
-       ${withPayloads ? smallPayloadSql : 'NULL'} AS payload
+       ${withStatusCodes ? statusCodeSql(schema) : 'NULL'} AS "statusCode"
   FROM ${schema}.deliveries d
+ CROSS JOIN LATERAL (SELECT ${shownChannelSql('d.channel')} = ANY ($2::text[]) AS is_described) channel
  WHERE d.id = ANY ($1::uuid[])`;
+
+/** Selects the payloads of deliveries. $1 ids */
+const payloadsSql = (schema: string): string =>
+  `SELECT d.id, d.payload FROM ${schema}.deliveries d WHERE d.id = ANY ($1::uuid[])`;
 
 /** Selects the ids of an event's deliveries, unless they were enqueued directly or are a broadcast. $1 event */
 const eventDeliveryIdsSql = (schema: string): string => `
@@ -107,11 +112,13 @@ interface SourceRow {
   readonly channel: string;
   readonly lane: string;
   readonly tenant: string;
-  readonly data: readonly [payload: unknown, recipient: unknown] | null;
+  readonly recipient: unknown;
+  readonly hasLargePayload: boolean;
   readonly type: string | null;
   readonly label: string | null;
   readonly subject: StoredSubject | null;
   readonly statusCode: number | null;
+  /** Null if it is large, or if nothing needs it. */
   readonly payload: unknown;
 }
 
@@ -169,8 +176,8 @@ export class Descriptions {
     const extras = { withStatusCodes: true, withPayloads: canSeePayload };
     const [{ found, sources }] = await Promise.all([this.read(deliveries, extras), this.names.of(deliveries)]);
     return deliveries.map((delivery) => {
-      const { statusCode = null, payload, data, tenant = null } = sources.get(delivery.id) ?? {};
-      const preview = canSeePayload && hasHandlers(delivery.channel) ? previewPayload(payload ?? data?.[0]) : undefined;
+      const { statusCode = null, payload, tenant = null } = sources.get(delivery.id) ?? {};
+      const preview = canSeePayload && hasHandlers(delivery.channel) ? previewPayload(payload) : undefined;
       const priority = priorityOf(delivery.channel, delivery.lane, tenant);
       return { ...this.withLabels(delivery, found.get(delivery.id)), statusCode, preview, priority };
     });
@@ -193,21 +200,42 @@ export class Descriptions {
     const found = new Map<string, MessageDescription>(rows.map((row) => [row.id, mergeDescription(row)]));
     await Promise.all(
       describing.map(async (channel) => {
-        const toDescribe = deliveries.flatMap((summary) => {
+        const stored = deliveries.flatMap((summary) => {
           const source = summary.channel === channel ? sources.get(summary.id) : undefined;
-          return source ? [{ summary, source }] : [];
+          return source ? [toDelivery(summary, source)] : [];
         });
-        const channelDeliveries = toDescribe.map(({ summary, source }) => toDelivery(summary, source));
-        const described = await this.callDescribe(channel, channelDeliveries, inDetail);
-        for (const [index, { source }] of toDescribe.entries()) {
-          found.set(source.id, mergeDescription(source, described[index]));
+        for await (const part of this.withLargePayloads(channel, stored, sources)) {
+          const described = await this.callDescribe(channel, part, inDetail);
+          for (const [index, { id }] of part.entries()) {
+            found.set(id, mergeDescription(sources.get(id)!, described[index]));
+          }
         }
       }),
     );
     return { found, sources };
   }
 
-  /** Adds the title, subject, customer and receiver name to each delivery of a list. */
+  /**
+   * Yields the deliveries of a channel as its `describe` needs them. If that may read their large payloads, they are
+   * loaded for a part of the deliveries at a time.
+   */
+  private async *withLargePayloads(
+    channel: string,
+    deliveries: readonly Delivery[],
+    sources: ReadonlyMap<string, SourceRow>,
+  ): AsyncGenerator<readonly Delivery[]> {
+    const isLarge = ({ id }: Delivery): boolean => sources.get(id)!.hasLargePayload;
+    if (this.channels.getDescriber(channel)!.isIndexed || !deliveries.some(isLarge)) return yield deliveries;
+    for (let start = 0; start < deliveries.length; start += maxLargePayloads) {
+      const part = deliveries.slice(start, start + maxLargePayloads);
+      const ids = part.map(({ id }) => id);
+      const rows = await this.database.rows<{ id: string; payload: unknown }>(payloadsSql(this.queue.schema), [ids]);
+      const payloads = new Map(rows.map(({ id, payload }) => [id, payload]));
+      yield part.filter(({ id }) => payloads.has(id)).map((each) => ({ ...each, payload: payloads.get(each.id) }));
+    }
+  }
+
+  /** Adds the handler, title, subject, customer and receiver name to each delivery of a list. */
   async summaries(deliveries: readonly DeliverySummary[]): Promise<DeliverySummary[]> {
     const [described] = await Promise.all([this.describeAll(deliveries), this.names.of(deliveries)]);
     return deliveries.map((delivery) => this.withLabels(delivery, described.get(delivery.id)));
@@ -285,7 +313,7 @@ export class Descriptions {
     return newestFirst.toSorted((a, b) => a.receiver.name.localeCompare(b.receiver.name, 'en'));
   }
 
-  /** Returns a copy of a delivery with its title, subject, customer and receiver name. */
+  /** Returns a copy of a delivery with its handler, title, subject, customer and receiver name. */
   private withLabels<T extends DeliverySummary>(
     delivery: T,
     described: MessageDescription & Pick<MessageView, 'label'> = {},
@@ -293,6 +321,7 @@ export class Descriptions {
     const { label, title = null, subject = null, customer = null } = described;
     return {
       ...delivery,
+      handler: handlerOf(delivery) ?? null,
       title,
       ...(label !== undefined && { label }),
       subject,
@@ -352,9 +381,8 @@ function mergeDescription(
 }
 
 /** Builds the `Delivery` that a channel's `describe` receives. */
-function toDelivery(summary: DeliverySummary, { tenant, data }: SourceRow): Delivery {
+function toDelivery(summary: DeliverySummary, { tenant, payload, recipient }: SourceRow): Delivery {
   const { id, eventId, channel, destination, lane, orderingKey, createdAt, retriedAt, deadline } = summary;
-  const [payload, recipient] = data!;
   const stored = { id, eventId, channel, destination, lane, orderingKey, createdAt, retriedAt, deadline };
   return { ...stored, tenant: tenant || null, payload, recipient };
 }

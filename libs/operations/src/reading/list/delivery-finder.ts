@@ -20,15 +20,26 @@ import {
   type Cursor,
   type DeliveryConditions,
   ofTenant,
+  optionalFlag,
   readCursor,
   refuseUnknownKeys,
   formatCursor,
 } from '../../core/conditions';
+import { type Customer, hasDeliveries, isLargerThan } from './customer.sql';
 import { type Hindrance, hindrancesSql } from './hindrances.sql';
-import { countSql, groupsSql, hasTooManyPendingSql, listSql, nextPendingIdSql, listByIdSql } from './list.sql';
+import {
+  countSql,
+  groupsSql,
+  hasTooManyPendingSql,
+  listSql,
+  nextPendingIdSql,
+  listByIdSql,
+  sortedByIdSql,
+} from './list.sql';
+import { readPayloads } from './payloads.sql';
 import { RecipientShapes } from './recipient-shapes';
 import { type OperationScope, Selection } from './selection';
-import { countStates, type StateCounts } from './state-counts';
+import { countStates, maxCheckedRows, type StateCounts } from './state-counts';
 import { numberAsText, read } from '../../core/read';
 
 /** Filter and page of `list`. */
@@ -37,6 +48,11 @@ export interface DeliveryFilter extends DeliveryConditions {
   readonly limit?: number;
   /** The `next` of the previous page. */
   readonly after?: string;
+  /**
+   * Whether each delivery comes with its `payload`. A page then ends after about 16 MiB of payloads, and `next`
+   * continues it. Default: false.
+   */
+  readonly payloads?: boolean;
 }
 
 /** Maximum number of rows to check for a page if no index covers the conditions, which takes about 8 ms. */
@@ -46,6 +62,10 @@ const maxScannedRows = 5_000;
  * id.
  */
 const maxSortedPending = 5_000;
+/** The history up to which a customer's deliveries are all read and sorted for a page. */
+const maxSortedOfCustomer = 500;
+/** How many rows a scan can check for the cost of reading one delivery through the indexes of its customer. */
+const scannedRowsPerLookup = 4;
 /** How long `list` continues a scan by id that has found nothing yet. */
 const emptyScanBudgetMs = 500;
 /** The time that a count of deliveries may take. A count that would take longer is returned as capped. */
@@ -83,8 +103,7 @@ export class DeliveryFinder {
   ): Promise<(more?: DeliveryConditions) => Selection> {
     const conditions = input?.customer === undefined ? input : { ...input, customer: numberAsText(input.customer) };
     checkConditions(conditions);
-    const { customer } = conditions;
-    const recipientPatterns = customer === undefined ? [] : await this.shapes.patternsFor(customer);
+    const customer = conditions.customer === undefined ? undefined : await this.describeCustomer(conditions.customer);
     const fullPurpose = purpose && {
       ...purpose,
       revivable: purpose.kind === 'retry' ? await this.revivable.names() : [],
@@ -92,47 +111,96 @@ export class DeliveryFinder {
     const resolvedConditions = ofTenant in conditions ? conditions : await this.receivers.withResolvedLane(conditions);
     const eventId = conditions.eventId === undefined ? undefined : read.id(conditions.eventId, 'eventId');
     return (more) =>
-      new Selection(this.queue.schema, { ...resolvedConditions, eventId, ...more }, recipientPatterns, fullPurpose);
+      new Selection(this.queue.schema, { ...resolvedConditions, eventId, ...more }, customer, fullPurpose);
   }
 
   /** Reads a page of the deliveries that match a filter, without their descriptions. */
   async list(filter: DeliveryFilter): Promise<Required<DeliveryPage>> {
-    refuseUnknownKeys(filter, [...conditionNames, 'limit', 'after']);
-    const { limit: size, after, ...conditions } = filter;
-    const limit = checkLimit(size, 100, 1_000);
-    const from = readCursor(after);
+    refuseUnknownKeys(filter, [...conditionNames, 'limit', 'after', 'payloads']);
+    const { limit: size, after, payloads, ...conditions } = filter;
+    const request = { limit: checkLimit(size, 100, 1_000), from: readCursor(after) };
+    const withPayloads = optionalFlag(payloads, 'payloads');
     const select = await this.selector(conditions);
     return this.database.read(async (run) => {
       await allowBitmaps(run, conditions);
-      const walked = from?.walked || (await this.hasTooManyToSort(run, select()));
-      // Reads one row more than the page size to find out whether there is another page.
-      const page = async (start: Cursor | undefined): Promise<ScannedPage> => {
-        const selection = select();
-        const text = (walked ? listByIdSql : listSql)(selection, start, limit + 1, maxScannedRows);
-        return toScannedPage(await run<PageRow>(text, selection.values), limit, walked);
-      };
-      let found = await page(from);
-      if (walked && found.rows.length === 0 && found.next) {
-        if (select().statuses.join() === 'pending') {
-          const { us, id } = found.next;
-          const [skip]: { id: string }[] = await run(nextPendingIdSql, {
-            channel: conditions.channel ?? null,
-            stoppedAtUs: us,
-            stoppedAtId: id,
-          });
-          if (!skip) return { deliveries: [], next: undefined, searchedTo: null, asOf: found.asOf };
-          found = await page({ us, id: skip.id });
-        }
-        const until = performance.now() + emptyScanBudgetMs;
-        while (found.rows.length === 0 && found.next && performance.now() < until) found = await page(found.next);
-      }
-      return {
-        deliveries: found.rows,
-        next: found.next && formatCursor(found.next),
-        searchedTo: found.searchedTo ?? null,
-        asOf: found.asOf,
-      };
+      const customer = select().indexedCustomer;
+      const found = customer
+        ? await this.readCustomerPage(run, select, customer, request)
+        : await this.readPage(run, select, request);
+      const { rows, next, searchedTo, asOf } = withPayloads ? await this.addPayloads(run, found) : found;
+      return { deliveries: rows, next: next && formatCursor(next), searchedTo: searchedTo ?? null, asOf };
     });
+  }
+
+  /** Whether a list with this `customer` would have a delivery. It may miss a tenant whose name is also a subject. */
+  async hasCustomer(value: string): Promise<boolean> {
+    const customer = await this.describeCustomer(value);
+    return this.database.read(async (run) => {
+      await allowBitmaps(run, { customer: value });
+      return hasDeliveries(run, this.queue.schema, customer);
+    });
+  }
+
+  private async describeCustomer(value: string): Promise<Customer> {
+    return { value, recipientPatterns: await this.shapes.patternsFor(value) };
+  }
+
+  /** Reads a page by time or, with many pending deliveries, by id. The search may stop before the page is full. */
+  private async readPage(run: SqlRunner, select: () => Selection, { from, limit }: PageRequest): Promise<ScannedPage> {
+    const walked = from?.walked || (await this.hasTooManyToSort(run, select()));
+    const scanFrom = (start: Cursor | undefined): Promise<ScannedPage> =>
+      scanPage(run, select(), { from: start, limit }, walked, maxScannedRows);
+    let found = await scanFrom(from);
+    if (!walked || found.rows.length > 0 || !found.next) return found;
+    const { statuses, channel } = select();
+    if (statuses.join() === 'pending') {
+      const { us, id } = found.next;
+      const [skip]: { id: string }[] = await run(nextPendingIdSql, { channel, stoppedAtUs: us, stoppedAtId: id });
+      if (!skip) return { ...found, next: undefined, searchedTo: undefined };
+      found = await scanFrom({ us, id: skip.id });
+    }
+    const until = performance.now() + emptyScanBudgetMs;
+    while (found.rows.length === 0 && found.next && performance.now() < until) found = await scanFrom(found.next);
+    return found;
+  }
+
+  /**
+   * Reads a page of a customer's deliveries. It scans ever more of the newest deliveries until the page is full, or
+   * until it is cheaper to sort the customer's whole history.
+   */
+  private async readCustomerPage(
+    run: SqlRunner,
+    select: () => Selection,
+    customer: Customer,
+    request: PageRequest,
+  ): Promise<ScannedPage> {
+    const { from, limit } = request;
+    const { statuses, channel, isScheduledOnly } = select();
+    let history = maxSortedOfCustomer;
+    const isLarger = (): Promise<boolean> => isLargerThan(run, this.queue.schema, customer, history);
+    const isLarge = await isLarger();
+    // A scan by time would read all pending deliveries. A later page must keep the order of the first.
+    const hasBacklog = isLarge && statuses.includes('pending') && (await this.hasTooManyPending(run, channel));
+    const walked = from ? from.walked === true : hasBacklog && !isScheduledOnly;
+    if (isLarge && (walked || !hasBacklog)) {
+      do {
+        const page = await scanPage(run, select().scanningCustomer(), request, walked, history * scannedRowsPerLookup);
+        if (!page.searchedTo) return page;
+        history *= 4;
+      } while (await isLarger());
+    }
+    const selection = select();
+    if (!walked) return scanPage(run, selection, request, false, maxScannedRows);
+    return toScannedPage(await run<PageRow>(sortedByIdSql(selection, from, limit + 1), selection.values), limit, true);
+  }
+
+  /** Adds the payloads to a page, and ends the page early if they are large. */
+  private async addPayloads(run: SqlRunner, page: ScannedPage): Promise<ScannedPage> {
+    const ids = page.rows.map(({ id }) => id);
+    const payloads = await readPayloads(run, this.queue.schema, ids);
+    const rows = payloads.flatMap((payload, index) => (payload === undefined ? [] : { ...page.rows[index]!, payload }));
+    if (payloads.length === ids.length) return { ...page, rows };
+    return { ...page, rows, next: page.cursors[payloads.length - 1], searchedTo: undefined };
   }
 
   /**
@@ -208,6 +276,7 @@ export class DeliveryFinder {
     if (!select().isCountable) return undefined;
     return this.database.read(async (run) => {
       await allowBitmaps(run, conditions);
+      if (await this.hasTooLargeCustomer(run, select())) return undefined;
       return countOnce(run, select(), maxCount + 1);
     });
   }
@@ -217,7 +286,8 @@ export class DeliveryFinder {
     const select = await this.selector({ ...conditions, status: undefined, state: undefined });
     return this.database.read(async (run) => {
       await allowBitmaps(run, conditions);
-      return countStates(run, select);
+      if (!(await this.hasTooLargeCustomer(run, select()))) return countStates(run, select);
+      return countStates(run, (group) => select(group).scanningCustomer());
     }, countBudgetMs);
   }
 
@@ -241,7 +311,16 @@ export class DeliveryFinder {
     // Running deliveries are few, and they are the oldest of a backlog, which a scan by id would reach last.
     if (isScheduledOnly || states?.join() === 'running') return false;
     if (states) return (await countOnce(run, selection, maxSortedPending + 1)).capped;
-    if (!readsAllPending) return false;
+    return readsAllPending && this.hasTooManyPending(run, channel);
+  }
+
+  /** Whether the selection would read a customer's history that is longer than what an open page may count. */
+  private async hasTooLargeCustomer(run: SqlRunner, { indexedCustomer }: Selection): Promise<boolean> {
+    return indexedCustomer !== undefined && isLargerThan(run, this.queue.schema, indexedCustomer, maxCheckedRows);
+  }
+
+  /** Whether this channel has too many pending deliveries to sort them. Null stands for all channels. */
+  private async hasTooManyPending(run: SqlRunner, channel: string | null): Promise<boolean> {
     const rows = await run<{ crowd: boolean }>(hasTooManyPendingSql(this.queue.schema), [channel, maxSortedPending]);
     return onlyRow(rows).crowd;
   }
@@ -276,9 +355,35 @@ async function countOnce(run: SqlRunner, selection: Selection, maxRows: number):
   return { count: capped ? count - 1 : count, capped, asOf };
 }
 
+/** The size of a page, and the position after which it begins. */
+interface PageRequest {
+  readonly from: Cursor | undefined;
+  readonly limit: number;
+}
+
+/**
+ * Reads a page with one statement.
+ *
+ * @param walked orders the page by id
+ * @param maxRows how many rows it checks for the conditions that no index covers
+ */
+async function scanPage(
+  run: SqlRunner,
+  selection: Selection,
+  { from, limit }: PageRequest,
+  walked: boolean,
+  maxRows: number,
+): Promise<ScannedPage> {
+  // One row more than the page size shows whether there is another page.
+  const text = (walked ? listByIdSql : listSql)(selection, from, limit + 1, maxRows);
+  return toScannedPage(await run<PageRow>(text, selection.values), limit, walked);
+}
+
 /** A page, the start of the next one, and, if the search stopped early, the time that it reached. */
 interface ScannedPage {
   readonly rows: readonly DeliverySummary[];
+  /** The position after each row. */
+  readonly cursors: readonly Cursor[];
   readonly next: Cursor | undefined;
   readonly searchedTo: Date | undefined;
   readonly asOf: Date;
@@ -307,10 +412,9 @@ function toScannedPage(all: readonly PageRow[], limit: number, walked: boolean):
     .slice(0, limit)
     .map(({ at_us: _1, edge_id: _2, edge_at: _3, edge_us: _4, as_of: _5, ...row }) => row);
   const { edge_us: us, edge_id: id, edge_at: at, as_of: asOf } = all[0]!;
-  const last = found.length > limit ? found[limit - 1] : undefined;
-  if (last) {
-    return { rows, next: { us: last.at_us, id: last.id, walked }, searchedTo: undefined, asOf };
-  }
-  if (us === null || id === null || at === null) return { rows, next: undefined, searchedTo: undefined, asOf };
-  return { rows, next: { us, id, walked }, searchedTo: at, asOf };
+  const cursors = found.map((row) => ({ us: row.at_us, id: row.id, walked }));
+  const page = { rows, cursors, next: undefined, searchedTo: undefined, asOf };
+  if (found.length > limit) return { ...page, next: cursors[limit - 1] };
+  if (us === null || id === null || at === null) return page;
+  return { ...page, next: { us, id, walked }, searchedTo: at };
 }

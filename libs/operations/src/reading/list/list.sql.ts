@@ -115,6 +115,19 @@ export function listByIdSql(
   return pageSql(selection, found, 'id', pageLimit);
 }
 
+/** Builds the statement for a page in the order of ids, which reads and sorts all matching deliveries. */
+export function sortedByIdSql(selection: Selection, after: ListPosition | undefined, limit: number): string {
+  const pageLimit = selection.add(limit, 'bigint');
+  const found = `WITH RECURSIVE ${selection.chosen}, found AS MATERIALIZED (
+  SELECT m.at, m.id, true AS fits, false AS last
+    FROM chosen CROSS JOIN LATERAL (${matchingSql(selection, 'd.created_at AS at, d.id')} OFFSET 0) m
+   WHERE m.id < ${selection.add(after?.id ?? maxUuid, 'uuid')}
+   ORDER BY m.id DESC
+   LIMIT ${pageLimit}
+)`;
+  return pageSql(selection, found, 'id', pageLimit);
+}
+
 /** The SQL column `as_of`: the time of the statement, rounded up to a whole ms because a `Date` is no more precise. */
 const asOfColumn = `date_trunc('milliseconds', statement_timestamp()) + interval '1 ms' AS as_of`;
 

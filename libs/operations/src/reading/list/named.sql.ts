@@ -1,4 +1,4 @@
-import { NamedSql, storedTenantSql, wholeEvent } from '../../../../queue/src';
+import { NamedSql, wholeEvent } from '../../../../queue/src';
 import { summaryColumns } from '../../core/views';
 
 /**
@@ -19,17 +19,6 @@ export const namedDeliveriesSql = (limit: number): NamedSql<'name' | 'digest' | 
    WHERE ${where} AND s.event_id < $before::uuid ORDER BY s.event_id DESC LIMIT ${limit})`;
     return `${newest('s.name = $name')} UNION ALL ${newest(`s.name = $digest AND s.kind = 'ordering_key'`)}`;
   });
-
-/**
- * A query for the ids of the deliveries to which a handler has given this tenant.
- *
- * @param tenant an SQL expression
- */
-export const tenantDeliveryIdsSql = (schema: string, tenant: string): string => `
-  SELECT d.id FROM ${schema}.delivery_subjects s CROSS JOIN LATERAL (
-    SELECT d.id FROM ${schema}.deliveries d
-     WHERE d.id = s.delivery_id AND d.tenant = ${storedTenantSql('d.lane', tenant)} LIMIT 1) d
-   WHERE s.name = ${tenant} AND s.kind = 'account'`;
 
 /** Has a row if a delivery from before migration 18 is left, which has no names. Ids begin with their time in ms. */
 export const hasUnnamedDeliverySql = (schema: string): string => `

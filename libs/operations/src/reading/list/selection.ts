@@ -17,7 +17,8 @@ import { eventTreeSql } from '../../core/sql/event-tree.sql';
 import { idsBetween } from '../../core/id-range';
 import { storedChannels } from '../../core/sql/incoming.sql';
 import { endedPairsSql, waitingChannelsSql } from '../../core/sql/pairs.sql';
-import { tenantDeliveryIdsSql } from './named.sql';
+import { Parameters } from '../../core/sql/parameters';
+import { addCustomer, type Customer, isOfCustomerSql, mayBeOfCustomerSql } from './customer.sql';
 import { type PendingRange, pendingRanges, withErrorRange } from '../../core/sql/pending.sql';
 
 /** Restricts a selection to the deliveries that an operation can change, and already could at `asOf`. */
@@ -46,18 +47,6 @@ const defaultStatuses = (
 function selectedChannels({ channel, handler }: DeliveryConditions): readonly string[] | undefined {
   if (channel !== undefined) return [channel];
   return handler === undefined ? undefined : handlerChannels;
-}
-
-/** Collects the values of a statement's parameters. */
-export class Parameters {
-  /** The values of the statement's parameters, in the order of their placeholders. */
-  readonly values: unknown[] = [];
-
-  /** Adds a parameter, and returns its placeholder with a cast to `type`. */
-  add(value: unknown, type: string): string {
-    this.values.push(value);
-    return `$${this.values.length}::${type}`;
-  }
 }
 
 /** The condition whose index a selection uses; `none` for the index on all ended deliveries. */
@@ -104,27 +93,32 @@ export class Selection extends Parameters {
   /**
    * Chooses the index for the conditions, and turns their values into parameters.
    *
-   * @param recipientPatterns JSON values, one of which a recipient must contain to match the condition `customer`
+   * @param customer must be given with the condition `customer`
+   * @param scansCustomer checks that condition row by row, instead of using its indexes
    */
   constructor(
     readonly schema: string,
     private readonly conditions: DeliveryConditions,
-    recipientPatterns: readonly string[] = [],
-    purpose?: OperationScope,
+    private readonly customer?: Customer,
+    private readonly purpose?: OperationScope,
+    scansCustomer = false,
   ) {
     super();
     const { from, until, place } = conditions;
     this.states = selectedStates(conditions, purpose?.kind);
     const status = this.states ? 'pending' : conditions.status;
     this.statuses = status === undefined ? defaultStatuses(conditions, purpose) : [status];
-    this.indexedCondition = chooseIndexedCondition(conditions, this.statuses);
+    this.indexedCondition = chooseIndexedCondition(
+      scansCustomer ? { ...conditions, customer: undefined } : conditions,
+      this.statuses,
+    );
     this.channelPlaceholders = selectedChannels(conditions)
       ?.flatMap(storedChannels)
       .map((channel) => this.add(channel, 'text'))
       .join();
     this.from = from && this.add(from, 'timestamptz');
     this.until = until && this.add(until, 'timestamptz');
-    const fits = this.indexableConditions(recipientPatterns);
+    const fits = this.indexableConditions();
     const indexed = fits.get(this.indexedCondition) ?? 'true';
     const tenant = (conditions as { readonly [ofTenant]?: string })[ofTenant];
     const others = [
@@ -141,6 +135,16 @@ export class Selection extends Parameters {
     const checksAll = this.indexedCondition === 'eventId' && others.length > 0;
     this.coveredSql = checksAll ? `${indexed} AND (${others.join(' AND ')}) IS TRUE` : indexed;
     this.uncoveredSql = checksAll ? [] : others;
+  }
+
+  /** Returns a new selection of the same deliveries, which checks the condition `customer` row by row. */
+  scanningCustomer(): Selection {
+    return new Selection(this.schema, this.conditions, this.customer, this.purpose, true);
+  }
+
+  /** The customer through whose indexes the deliveries are found, if any. */
+  get indexedCustomer(): Customer | undefined {
+    return this.indexedCondition === 'customer' ? this.customer : undefined;
   }
 
   /** Whether it selects only scheduled deliveries, which are listed soonest first. */
@@ -352,8 +356,8 @@ export class Selection extends Parameters {
   }
 
   /** Builds the SQL for each given condition that an index could cover, by the condition's name. */
-  private indexableConditions(recipientPatterns: readonly string[]): Map<IndexedCondition, string> {
-    const { channel, handler, lane, orderingKey, destination, error, ids, eventId, customer } = this.conditions;
+  private indexableConditions(): Map<IndexedCondition, string> {
+    const { channel, handler, lane, orderingKey, destination, error, ids, eventId } = this.conditions;
     const fits = new Map<IndexedCondition, string>();
     const equal = (name: IndexedCondition, column: string, value: string | undefined): void => {
       if (value !== undefined) fits.set(name, `d.${column} = ${this.add(value, 'text')}`);
@@ -380,10 +384,10 @@ export class Selection extends Parameters {
         this.indexedCondition === 'eventId' ? `d.id = ANY (ARRAY (${tree}))` : `(d.id IN (${tree})) IS TRUE`,
       );
     }
-    if (customer !== undefined) {
-      const any = recipientPatterns.map((pattern) => `d.recipient @> ${this.add(pattern, 'jsonb')}`);
-      const asTenant = `d.id = ANY (ARRAY (${tenantDeliveryIdsSql(this.schema, this.add(customer, 'text'))}))`;
-      fits.set('customer', `(${[...any, asTenant].join(' OR ')})`);
+    if (this.customer) {
+      const customer = addCustomer(this, this.customer);
+      const candidates = this.indexedCondition === 'customer' ? mayBeOfCustomerSql(this.schema, customer) : 'true';
+      fits.set('customer', `${candidates} AND ${isOfCustomerSql(customer)}`);
     }
     return fits;
   }

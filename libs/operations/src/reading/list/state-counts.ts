@@ -29,7 +29,7 @@ const stateGroups: readonly StateGroup[] = [
  * The maximum number of rows that one statement of a count by state checks. Open pages repeat the counts every few
  * seconds, also during an outage.
  */
-const maxCheckedRows = 5_000;
+export const maxCheckedRows = 5_000;
 
 /** Builds the statement that counts a selection's deliveries by state. Rows that don't match are counted under null. */
 function countsSql(selection: Selection): string {

@@ -226,8 +226,8 @@ export class Search {
 
   /** Returns a `customer` hit if the recipient of any delivery contains this value. */
   private async findByRecipient(customer: string): Promise<SearchHit[]> {
-    const { deliveries } = await this.finder.list({ customer, limit: 2 });
-    return deliveries.length === 0 ? [] : [{ kind: 'customer', value: customer, conditions: { customer } }];
+    const isFound = await this.finder.hasCustomer(customer);
+    return isFound ? [{ kind: 'customer', value: customer, conditions: { customer } }] : [];
   }
 }
 

@@ -74,7 +74,8 @@ export interface ChannelDescriber<Payload = unknown, Recipient = unknown> {
   findByHost?(text: string, limit: number): Promise<readonly { readonly lane: string; readonly isExact: boolean }[]>;
 
   /**
-   * Whether the subjects, keys and customers that `describe` returns are all stored as names.
+   * Whether the subjects, keys and customers that `describe` returns are all stored as names. Such a `describe` gets
+   * null instead of a large payload, so that lists don't load it.
    *
    * @internal
    */
