@@ -1,4 +1,3 @@
-import { Injectable, Scope } from '@nestjs/common';
 import {
   cancelled,
   type ChannelHandler,
@@ -216,14 +215,6 @@ describe('transactional handlers', () => {
 });
 
 describe('startup', () => {
-  @Injectable({ scope: Scope.REQUEST })
-  class PerRequest {}
-  @Injectable()
-  class NeedsRequest {
-    constructor(readonly request: PerRequest) {}
-    @DeliveryHandler(orderPaid, { name: 'a' })
-    handle() {}
-  }
   class Twin {
     @DeliveryHandler(orderPaid, { name: 'a' })
     handle() {}
@@ -232,7 +223,6 @@ describe('startup', () => {
   it.each<[unknown[], string]>([
     [[Twin, handlerOf(orderPaid, { name: 'a' })], 'Provider.handle and Twin.handle are both handlers named "a"'],
     [[Twin, { provide: 'again', useClass: Twin }], 'Twin.handle is declared twice'],
-    [[PerRequest, NeedsRequest], 'NeedsRequest has a @DeliveryHandler and is request-scoped'],
     [[handlerOf(orderPaid, undefined as never)], 'Provider.handle: name must be 1 to 100'],
     [[handlerOf(orderPaid, { name: 'a'.repeat(101) })], 'name must be 1 to 100'],
     [[handlerOf(orderPaid, { name: 'a/b' })], 'name must be 1 to 100'],

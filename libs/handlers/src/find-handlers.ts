@@ -23,8 +23,8 @@ import {
   type HandlerKind,
   handlerOptions,
   declaredHandlers,
-  type Handling,
 } from './handler.decorator';
+import { callerOf, isSingleton, type MethodCall, type ProviderWrapper } from './handler-instance';
 import { ReactionEvent, readReactionEvent } from './reaction-event';
 import { readSchedule, Scheduled } from './scheduled';
 
@@ -82,16 +82,13 @@ export interface Handler {
   /** Returns a delivery's own subject, beside that of its event. Only a built-in handler can have it. */
   readonly subject?: ((payload: any) => string | undefined) | undefined;
   readonly module: string | undefined;
-  readonly call: (payload: unknown, handling: Handling<unknown>) => unknown;
+  readonly call: MethodCall;
 }
 
 /** A handler that a library brings. It is no provider, so it exists as soon as the library has registered it. */
 export interface BuiltInHandler extends HandlerDeclaration, Pick<Handler, 'subject'> {
   readonly instance: object;
 }
-
-/** Nest's wrapper of a provider or controller, as `DiscoveryService` returns it. */
-type ProviderWrapper = ReturnType<DiscoveryService['getProviders']>[number];
 
 /**
  * Finds and validates the handlers of one kind that belong to a `DeliveriesModule`, and returns them by name.
@@ -118,9 +115,14 @@ export function findHandlers(
     if (!prototype || provider.isAlias || (provider.instance && seen.has(provider.instance))) continue;
     seen.add(provider.instance);
     const className = prototype.constructor.name;
-    requireSingleton(provider, className, kind);
     for (const declared of declaredHandlers(prototype, kind)) {
-      const handler = buildHandler(declared, className, provider.instance as object, kind);
+      const handler = buildHandler(
+        declared,
+        className,
+        (provider.instance as object | null) ?? prototype,
+        kind,
+        provider,
+      );
       if (!modules.includes(handler.module)) throw unknownModuleError(handler, kind);
       if (handler.module !== module) continue;
       const other = found.get(handler.name);
@@ -132,24 +134,17 @@ export function findHandlers(
 }
 
 /**
- * Returns the prototype on which a provider declares handlers: that of its instance, or of the class that Nest
- * instantiates later. A mock has neither, and so has no handlers.
+ * Returns the prototype on which a provider declares handlers: that of its instance, of the class that Nest
+ * instantiates later, or of the token for which a factory runs in each request. A mock has none of these, and so has no
+ * handlers.
  */
-function decoratedPrototypeOf({ instance, metatype }: ProviderWrapper, kind: HandlerKind): object | undefined {
+function decoratedPrototypeOf(provider: ProviderWrapper, kind: HandlerKind): object | undefined {
+  const { instance, metatype, token } = provider;
+  const isDecorated = (candidate: unknown): candidate is object =>
+    typeof candidate === 'object' && !!candidate && declaredHandlers(candidate, kind).length > 0;
   const candidates: unknown[] = [instance && Object.getPrototypeOf(instance), metatype?.prototype];
-  return candidates.find(
-    (candidate): candidate is object =>
-      typeof candidate === 'object' && !!candidate && declaredHandlers(candidate, kind).length > 0,
-  );
-}
-
-/** Throws if a provider with handlers is transient or request-scoped. */
-function requireSingleton(provider: ProviderWrapper, className: string, { decorator }: HandlerKind): void {
-  if (!provider.isTransient && provider.isDependencyTreeStatic()) return;
-  throw new HandlerDefinitionError(
-    `${className} has a @${decorator} and is ${provider.isTransient ? 'transient' : 'request-scoped (or depends on something that is)'}, ` +
-      'but handlers run outside requests. Make it and its dependencies singletons, and put data of a request into the payload.',
-  );
+  const ofToken: unknown = provider.isFactory && typeof token === 'function' && token.prototype;
+  return candidates.find(isDecorated) ?? (isDecorated(ofToken) && !isSingleton(provider) ? ofToken : undefined);
 }
 
 /** Pairs of options that contradict each other, with the reason and what to do. */
@@ -174,6 +169,7 @@ function buildHandler(
   className: string,
   instance: object,
   kind: HandlerKind,
+  provider?: ProviderWrapper,
 ): Handler {
   const options: Partial<DeliveryHandlerOptions<never>> = declaredOptions ?? {};
   const place = `${className}.${String(method)}`;
@@ -230,8 +226,7 @@ function buildHandler(
     }
   }
   if (kind === deliveryHandlerKind) requireBatchRetries(read, subject);
-  const methods = instance as Record<string | symbol, Handler['call']>;
-  if (typeof methods[method] !== 'function') {
+  if (typeof Reflect.get(instance, method) !== 'function') {
     throw new HandlerDefinitionError(`${subject}: this is not a method. Move the decorator to one.`);
   }
   // With one call at a time, the deliveries that arrive during a call form the next batch.
@@ -253,8 +248,7 @@ function buildHandler(
       place: optionPath,
       settings: { ...Object.fromEntries(laneSettingNames.map((name) => [name, options[name]])), ...laneDefaults },
     },
-    // Looked up for each call, so that spies and decorators that wrap the method later take effect.
-    call: (payload, handling) => methods[method]!(payload, handling),
+    call: callerOf(instance, method, provider),
   };
 }
 
