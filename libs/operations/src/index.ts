@@ -49,6 +49,7 @@ export type { JobStatus, WaitOptions } from './reading/wait/job-status';
 export { withoutPayload } from './core/hide-payload';
 export {
   conditionNames,
+  type ConditionSql,
   conditionTexts,
   type DeliveryConditions,
   conditionKinds,
@@ -57,6 +58,7 @@ export {
   readConditions,
   isUuid,
   listStart,
+  matchesSql,
   ofTenant,
   optionalFlag,
   refuseUnknownKeys,

@@ -138,6 +138,12 @@ export function optionalDuration(value: unknown, path: string): number | null {
  */
 export const ofTenant = Symbol('tenant');
 
+/** The key of an internal condition that a channel's library writes in SQL. Its value is a {@link ConditionSql}. */
+export const matchesSql = Symbol('SQL condition');
+
+/** Returns an SQL condition on the delivery `d`. `add` adds a parameter of a type, and returns its placeholder. */
+export type ConditionSql = (add: (value: unknown, type: string) => string) => string;
+
 /** The value of the condition `place` that selects errors that were not thrown, and so have no place in the code. */
 export const noPlace = 'none';
 

@@ -12,7 +12,15 @@ import {
   runningSince,
   unfinished,
 } from '../../../../queue/src';
-import { type DeliveryConditions, noPlace, ofTenant, optionalDuration, selectedStates } from '../../core/conditions';
+import {
+  type ConditionSql,
+  type DeliveryConditions,
+  matchesSql,
+  noPlace,
+  ofTenant,
+  optionalDuration,
+  selectedStates,
+} from '../../core/conditions';
 import { eventTreeSql } from '../../core/sql/event-tree.sql';
 import { idsBetween } from '../../core/id-range';
 import { storedChannels } from '../../core/sql/incoming.sql';
@@ -121,6 +129,7 @@ export class Selection extends Parameters {
     const fits = this.indexableConditions();
     const indexed = fits.get(this.indexedCondition) ?? 'true';
     const tenant = (conditions as { readonly [ofTenant]?: string })[ofTenant];
+    const ownSql = (conditions as { readonly [matchesSql]?: ConditionSql })[matchesSql];
     const others = [
       ...(tenant === undefined ? [] : [`d.tenant = ${this.add(tenant, 'text')}`]),
       ...[...fits].filter(([name]) => name !== this.indexedCondition).map(([, sql]) => sql),
@@ -128,6 +137,7 @@ export class Selection extends Parameters {
         ? []
         : [`coalesce(${lastErrorPlaceSql(schema)}, '${noPlace}') = ${this.add(place, 'text')}`]),
       ...this.ageConditions(),
+      ...(ownSql ? [ownSql((value, type) => this.add(value, type))] : []),
       ...(purpose ? this.changeableConditions(purpose) : []),
     ];
     // All deliveries of an event are read anyway, so a page checks them all. IS TRUE keeps the planner on the primary

@@ -3,7 +3,7 @@ import { endpointByIdSql } from '../message/endpoint-by-id.sql';
 import type { CurrentRow } from '../endpoint/endpoint-store';
 import { healthSql } from '../endpoint/health.sql';
 import type { SealedEndpointColumns } from './opened-endpoints';
-import { subscribesSql } from '../endpoint/subscription';
+import { subscribesSql } from '../catalog/subscription';
 
 /** Everything that one attempt reads from the database: the sealed endpoint and the sealed message. */
 export interface Shipment extends SealedEndpointColumns, Pick<CurrentRow, 'per_second' | 'health' | 'now'> {

@@ -7,7 +7,7 @@ import type { EndpointChanges } from './endpoint-views';
 import { readHeaders } from './read-headers';
 import { readUrl, type UrlRules } from './read-url';
 import type { EndpointScheme } from './secrets';
-import { isPattern, patternsMatchingAny } from './subscription';
+import { isPattern, patternsMatchingAny } from '../catalog/subscription';
 
 /** The module's options against which an endpoint's settings are validated. */
 export interface EndpointRules extends UrlRules {

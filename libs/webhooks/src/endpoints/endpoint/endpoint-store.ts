@@ -17,7 +17,7 @@ import type { DisabledReason, WebhookEndpoint } from './endpoint-views';
 import { type CustomerAction, type Health, isRepair, nextHealth } from './health';
 import { changeHealthSql, healthSql } from './health.sql';
 import { endOfOverlap, type EndpointScheme, type StoredSecret } from './secrets';
-import { shownSubscription } from './subscription';
+import { shownSubscription } from '../catalog/subscription';
 
 /** An endpoint's row in the table. */
 export interface EndpointRow {

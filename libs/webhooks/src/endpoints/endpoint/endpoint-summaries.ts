@@ -6,7 +6,7 @@ import type { TenantTables } from '../message/tenant-tables';
 import { deriveCondition, type PastRequest } from './condition';
 import { toEndpointView, type StoredEndpoint } from './endpoint-store';
 import type { EndpointSummary } from './endpoint-views';
-import { subscribesSql } from './subscription';
+import { subscribesSql } from '../catalog/subscription';
 
 /** How many of an endpoint's newest attempts its summary is based on. */
 const maxSummarizedAttempts = 1_000;

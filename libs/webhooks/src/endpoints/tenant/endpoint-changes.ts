@@ -24,7 +24,7 @@ import {
   type ShownSecrets,
   revealSecret,
 } from '../endpoint/secrets';
-import { storedSubscription } from '../endpoint/subscription';
+import { storedSubscription } from '../catalog/subscription';
 import { WebhookInputError, WebhookStateError } from '../../core/errors';
 import { read } from '../../core/read';
 import { idempotentCallDigest, hashValues } from './repeats';
