@@ -122,7 +122,7 @@ async function readDeliveries(
 async function msUntilTicksResume({ database, schema }: QueueSeam): Promise<number> {
   const text = `SELECT ceil(extract(epoch FROM min(until) - now()) * 1000)::float8 AS ms
        FROM ${schema}.delivery_pauses WHERE until > now() AND EXISTS (SELECT FROM ${schema}.stored_schedules())`;
-  const [next] = await database.transaction((run) => run<{ ms: number | null }>(text));
+  const [next] = await database.poll<{ ms: number | null }>(text);
   return next!.ms ?? Infinity;
 }
 

@@ -20,12 +20,19 @@ interface TimeColumns {
  */
 const thousandYearsSql = `interval '9000000 hours'`;
 
+/** Joins updates of different tables into one statement, because a drain moves the clock for almost every attempt. */
+const inOneStatement = (updates: readonly string[]): string =>
+  `WITH ${updates.map((update, index) => `update_${index} AS (${update})`).join(',\n')} SELECT`;
+
 /**
  * Simulates the passage of time by moving all times in the queue's tables into the past: when deliveries were recorded,
  * are due, expire, were leased, paused and settled. This works for all processes, while the clocks of the machine,
  * PostgreSQL and timers are unchanged. The application's own tables are not changed.
  */
 export class TestClock {
+  /** The tables that have times. They are kept once the clock has moved, because the schema is complete then. */
+  private tables: readonly TimeColumns[] | undefined;
+
   /** @param quotedSchema schema of the queue's tables */
   constructor(
     private readonly database: Database,
@@ -50,43 +57,53 @@ export class TestClock {
     }
   }
 
-  /** Subtracts `ms` from every timestamp in the queue's tables. */
+  /** Subtracts `ms` from every timestamp in the queue's tables, and from the expiries of queued emails. */
   private async shiftTimestamps(run: RunStatement, ms: number): Promise<void> {
     // Workers lock the tables in other orders. Giving way before `deadlock_timeout` keeps their statements from
     // failing.
     await run('SET LOCAL lock_timeout = 200');
-    for (const { table, columns, unique } of await this.timeColumns(run)) {
-      const update = `UPDATE ${this.quotedSchema}."${table}" SET`;
-      // A unique time could collide with that of a row that is moved later, so it is first moved far into the past.
-      const moved = columns.map((name) => {
-        const detour = unique.includes(name) ? ` - ${thousandYearsSql}` : '';
-        return `"${name}" = "${name}" - $1::float8 * interval '1 ms'${detour}`;
-      });
-      // A schedule's expression names calendar times, which can't be moved. So the schedule stores how far its clock is
-      // ahead.
-      if (table === 'delivery_schedules') {
-        moved.push(`clock_ahead = clock_ahead + $1::float8 * interval '1 ms'`, 'version = version + 1');
-      }
-      await run(`${update} ${moved.join(', ')}`, [ms]);
-      // Move the unique times back. The condition skips rows that were inserted meanwhile.
-      for (const name of unique) {
-        await run(
-          `${update} "${name}" = "${name}" + ${thousandYearsSql} WHERE "${name}" < now() - ${thousandYearsSql} / 2`,
-          [],
-        );
-      }
-    }
-    await this.shiftEmailExpiries(run, ms);
+    const tables = this.tables ?? (await this.timeColumns(run));
+    await run(inOneStatement(tables.map((table) => this.shiftSql(table))), [ms]);
+    // A statement can change each row only once, so these updates need a second one.
+    const laterUpdates = [
+      ...tables.flatMap((table) => this.endDetourSql(table)),
+      this.shiftExpirySql('deliveries', 'destination = $2'),
+      this.shiftExpirySql('events', 'type = $3'),
+    ];
+    const destination = eventDestination(queuedEmailHandler, queuedEmailType);
+    await run(inOneStatement(laterUpdates), [ms, destination, queuedEmailType]);
+    this.tables = tables;
   }
 
-  /** Subtracts `ms` from the `expiresAt` of queued emails, which is in the payloads of their deliveries and events. */
-  private async shiftEmailExpiries(run: RunStatement, ms: number): Promise<void> {
-    const shift = (table: string, column: string): string => `
+  /** Returns an update that subtracts `$1` ms from the times of a table. */
+  private shiftSql({ table, columns, unique }: TimeColumns): string {
+    // A unique time could collide with that of a row that is moved later, so it is first moved far into the past.
+    const moved = columns.map((name) => {
+      const detour = unique.includes(name) ? ` - ${thousandYearsSql}` : '';
+      return `"${name}" = "${name}" - $1::float8 * interval '1 ms'${detour}`;
+    });
+    // A schedule's expression names calendar times, which can't be moved. So the schedule stores how far its clock is
+    // ahead.
+    if (table === 'delivery_schedules') {
+      moved.push(`clock_ahead = clock_ahead + $1::float8 * interval '1 ms'`, 'version = version + 1');
+    }
+    return `UPDATE ${this.quotedSchema}."${table}" SET ${moved.join(', ')}`;
+  }
+
+  /** Returns the update that moves a table's unique times back, if it has any. It skips rows inserted meanwhile. */
+  private endDetourSql({ table, unique }: TimeColumns): string[] {
+    if (unique.length === 0) return [];
+    const moved = unique.map((name) => `"${name}" = "${name}" + ${thousandYearsSql}`);
+    const isOnDetour = unique.map((name) => `"${name}" < now() - ${thousandYearsSql} / 2`);
+    return [`UPDATE ${this.quotedSchema}."${table}" SET ${moved.join(', ')} WHERE ${isOnDetour.join(' OR ')}`];
+  }
+
+  /** Returns an update that subtracts `$1` ms from the `expiresAt` of queued emails, which is in a table's payloads. */
+  private shiftExpirySql(table: string, isQueuedEmail: string): string {
+    return `
       UPDATE ${this.quotedSchema}.${table}
          SET payload = jsonb_set(payload, '{expiresAtMs}', to_jsonb((payload->'expiresAtMs')::numeric - $1::numeric))
-       WHERE ${column} = $2 AND payload ? 'expiresAtMs'`;
-    await run(shift('deliveries', 'destination'), [ms, eventDestination(queuedEmailHandler, queuedEmailType)]);
-    await run(shift('events', 'type'), [ms, queuedEmailType]);
+       WHERE ${isQueuedEmail} AND payload ? 'expiresAtMs'`;
   }
 
   /**
@@ -94,22 +111,18 @@ export class TestClock {
    * is waiting.
    */
   async untilNext(): Promise<number | undefined> {
-    const [next] = await this.database.transaction((run) =>
-      run<{ ms: number | null }>(`SELECT ceil(extract(epoch FROM min(moment) - clock_timestamp()) * 1000)::float8 AS ms
+    const [next] = await this.database.poll<{ ms: number | null }>(`
+       SELECT ceil(extract(epoch FROM min(moment) - clock_timestamp()) * 1000)::float8 AS ms
          FROM (SELECT due_at AS moment FROM ${this.quotedSchema}.deliveries WHERE status = 'pending'
                UNION ALL SELECT lease_expires_at FROM ${this.quotedSchema}.deliveries WHERE ordering_key IS NOT NULL
                UNION ALL SELECT until FROM ${this.quotedSchema}.delivery_pauses
                UNION ALL SELECT unnest(ARRAY[turn_at, held_until]) FROM ${this.quotedSchema}.delivery_lanes) AS moments
         WHERE moment > clock_timestamp()
-          AND EXISTS (SELECT FROM ${this.quotedSchema}.deliveries WHERE status = 'pending')`),
-    );
+          AND EXISTS (SELECT FROM ${this.quotedSchema}.deliveries WHERE status = 'pending')`);
     return next?.ms == null ? undefined : Math.max(1, next.ms);
   }
 
-  /**
-   * Lists the timestamp columns of all tables in the schema, including those of other libraries. It uses the system
-   * catalog, which takes a tenth of the time of information_schema, because a drain runs this query at each step.
-   */
+  /** Lists the timestamp columns of all tables in the schema, including those of other libraries. */
   private timeColumns(run: RunStatement): Promise<TimeColumns[]> {
     return run<TimeColumns>(
       `SELECT t.relname AS "table", jsonb_agg(c.attname) AS columns,

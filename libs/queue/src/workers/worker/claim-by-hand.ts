@@ -1,12 +1,13 @@
 import type { Channel } from '../../channels/registry/channel-registry';
 import { tuning } from '../../channels/registry/tuning';
+import { waitingSql } from '../claim/claim.sql';
 import type { Claimer, ScanResult } from '../claim/claimer';
 import type { StoredLane } from '../claim/floor-ranges';
 import { type Limits, noLimits } from '../claim/limits';
 import { oldestLanesSql } from '../claim/oldest-lanes.sql';
 import { ScanCursor } from '../claim/scan-cursor';
 import type { WorkerDatabase } from '../../database/connections/worker-database';
-import type { Claim } from '../../core/delivery/row';
+import { type Claim, type ClaimPath, claimPaths } from '../../core/delivery/row';
 import type { LaneHolds } from '../../channels/pause/lane-holds';
 import { doChores } from './chores';
 import { probeSchedule } from '../limits/probing';
@@ -27,6 +28,14 @@ export class ClaimByHand {
     private readonly database: WorkerDatabase,
     private readonly schema: string,
   ) {}
+
+  /** Returns the channels that may have a due delivery. One statement replaces five empty claims for each of them. */
+  async withDueWork(channels: readonly Channel[]): Promise<Channel[]> {
+    const names = channels.map(({ name }) => name);
+    const sql = waitingSql(this.schema);
+    const rows = await this.database.query<Record<ClaimPath, boolean>>('deliveries_waiting_by_hand', sql, [names]);
+    return channels.filter((_, index) => claimPaths.some((path) => rows[index]![path]));
+  }
 
   /**
    * Claims the channel's delivery that has been due longest, preferring those without a lane. It never takes one with

@@ -29,11 +29,23 @@ export class SendByHand {
       const round = await inOwnContext(() => this.preparer.round(channels.map(({ name }) => name)));
       hasIncoming = round.hasMore;
     }
-    for (const channel of channels) {
+    for (const channel of await inOwnContext(() => this.withDueWork(channels))) {
       const delivered = await this.sendOne(channel, () => this.claims.claimAny(channel));
       if (delivered) return delivered;
     }
     return undefined;
+  }
+
+  /** Returns those of the channels in which this process may send, and in which a delivery may be due. */
+  private async withDueWork(channels: readonly Channel[]): Promise<Channel[]> {
+    const allowed = channels.filter((channel) => this.maySend(channel));
+    if (allowed.length === 0) return [];
+    await this.parts.claimer.copyCheck.run();
+    return this.claims.withDueWork(allowed);
+  }
+
+  private maySend({ name }: Channel): boolean {
+    return !this.isStopping() && !this.parts.handlers.standby.leavesChannel(name);
   }
 
   /**
@@ -42,7 +54,7 @@ export class SendByHand {
    */
   private sendOne(channel: Channel, claimOne: () => Promise<Claim | undefined>): Promise<DeliveredByHand | undefined> {
     return inOwnContext(async () => {
-      if (this.isStopping() || this.parts.handlers.standby.leavesChannel(channel.name)) return undefined;
+      if (!this.maySend(channel)) return undefined;
       await this.parts.claimer.copyCheck.run();
       const holder = this.parts.gate.enter();
       try {
