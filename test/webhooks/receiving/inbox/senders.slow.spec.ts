@@ -116,12 +116,16 @@ it.each([
   expect((await ended('keyed')).at(-1)).toMatchObject({ status: 'succeeded' });
 });
 
-it('refuses a body over a limit that was set, and has none by default', async () => {
+it('refuses a body over a limit that was set, and by default one over 32 MiB', async () => {
   const store = (source: string, size: number) =>
     inbox.store({ source, id: `${size}`, body: Buffer.from(jsonOf(size)) });
   await expect(store('small', 1_001)).rejects.toMatchObject({
     isTemporary: false,
     message: expect.stringContaining('1001 bytes, and the limit is 1000'),
+  });
+  await expect(inbox.store({ source: 'orders', id: 'huge', body: Buffer.alloc(33_554_433) })).rejects.toMatchObject({
+    isTemporary: false,
+    message: expect.stringContaining('33554433 bytes, and the limit is 33554432'),
   });
   expect([await store('small', 1_000), await store('orders', 1_100_000)]).toEqual([
     { state: 'stored' },

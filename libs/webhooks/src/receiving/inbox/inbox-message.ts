@@ -56,7 +56,7 @@ export function checkMessage(message: InboxMessage, limit: number): CheckedMessa
   storableText(id, 'id', refuse);
   if (!ArrayBuffer.isView(message.body)) refuse('body', 'must be a Buffer or a Uint8Array');
   const size = message.body.byteLength;
-  if (size > limit) refuse('body', `has ${size} bytes, and the limit is ${limit}`);
+  if (size > limit) refuse('body', `has ${size} bytes, and the limit is ${limit}. Raise the sender's limit in receive`);
   for (const field of ['kind', 'routingKey', 'queue', 'contentType', 'orderingKey'] as const) {
     if (typeof (message[field] ?? '') !== 'string') refuse(field, 'must be text');
   }

@@ -120,8 +120,7 @@ export class WebhookInbox implements OnModuleInit, OnApplicationShutdown {
     const { log } = receivers;
     try {
       const handlers = this.requireHandlers(source);
-      const { hasLimit, limit } = receivers.get(source);
-      const checked = checkMessage(message, hasLimit ? limit : Infinity);
+      const checked = checkMessage(message, receivers.get(source).storeLimit);
       const state = await this.write(handlers, checked);
       log.record(source, state === 'ignored' ? 'unknown_kind' : state, { kind: checked.kind });
       return { state };

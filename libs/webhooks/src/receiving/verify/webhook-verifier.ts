@@ -90,7 +90,7 @@ export const verifierOptions = {
   broker: byDefault(false, flag),
   /** Maximum difference between the timestamp and this server's clock, in whole seconds: 1 to 300. Default: 300. */
   tolerance: byDefault(300, count(1, 300)),
-  /** Maximum size of a body in bytes. Default: 1 MiB, and none for your own calls of `store`. */
+  /** Maximum size of a body in bytes. Default: 1 MiB, and 32 MiB for your own calls of `store`. */
   limit: like<number>(
     (value) => Number.isInteger(value) && value >= 1,
     'must be a whole number of bytes, above 0',
@@ -144,8 +144,8 @@ export class WebhookVerifier extends Redacted {
   readonly tolerance: number;
   /** The maximum size of a body, in bytes. */
   readonly limit: number;
-  /** Whether the option `limit` was given. @internal */
-  readonly hasLimit: boolean;
+  /** The maximum size of a body that the application passes to `store` itself, in bytes. @internal */
+  readonly storeLimit: number;
   /**
    * Consumes the sender's broker, if it has one.
    *
@@ -195,7 +195,8 @@ export class WebhookVerifier extends Redacted {
     this.tolerance = tolerance;
     this.limit = limit ?? 1_048_576;
     this.from = messageSourceOf(read.from);
-    this.hasLimit = limit !== undefined;
+    // The application has already accepted such a body, so only a size that endangers its workers is refused.
+    this.storeLimit = limit ?? 32 * 1_048_576;
     this.path = path && `/${path.replaceAll(/^\/|\/$/g, '')}`;
     this.methods = verify ? ['post', 'put', 'get'] : ['post'];
     this.#rullst = new Map(rullst.map((key) => [key.id, key]));
