@@ -97,6 +97,7 @@ export {
   timingTexts,
 } from './judging/handlers/handler-text';
 export { type DeliveryRow, Descriptions } from './reading/describe/descriptions';
+export { Processes } from './changing/immediate/processes';
 export { HandlerList, type ListedHandler } from './reading/processes/handler-list';
 export { type ProcessView, unsubscribedText, processWorkload } from './reading/processes/process';
 export type { Unsubscribed } from '../../queue/src';

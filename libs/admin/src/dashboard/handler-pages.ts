@@ -12,6 +12,7 @@ import {
   HandlerList,
   HandlerTable,
   type HandlerView,
+  Processes,
   read,
   type ReplayRequest,
 } from '../../../operations/src';
@@ -73,6 +74,7 @@ export class HandlerPages {
     private readonly finder: DeliveryFinder,
     private readonly descriptions: Descriptions,
     private readonly charts: Charts,
+    private readonly processList: Processes,
   ) {}
 
   /** Renders the table of all handlers, filtered by name or event type. */
@@ -126,7 +128,11 @@ export class HandlerPages {
         operations.replays({ handler: name, limit: 5 }).catch(ignoreMissingPrivilege),
         [],
       ),
-      slow.fallBackOnTimeout('the processes', operations.processes().catch(ignoreMissingPrivilege), undefined),
+      slow.fallBackOnTimeout(
+        'the processes',
+        this.processList.list({ onlyLive: true }).catch(ignoreMissingPrivilege),
+        undefined,
+      ),
     ]);
     // The page can also be opened under a receiver's URL, which accepts other periods, so its links use the handler's.
     const here = `${handlerHref(key)}${window === '1h' ? '' : `&window=${window}`}`;

@@ -53,7 +53,7 @@ export interface HandlerFacts {
   readonly stepsWithoutWorker: readonly Date[];
   /** The handler's latest deliveries. Missing if the query timed out. */
   readonly latest: readonly DeliveryRow[] | undefined;
-  /** The processes of all applications. Missing if the query timed out or was not permitted. */
+  /** The live processes of all applications. Missing if the query timed out or was not permitted. */
   readonly processes: readonly ProcessView[] | undefined;
   readonly window: ChartWindow;
   readonly hindrances: Hindrances;
@@ -158,9 +158,8 @@ const chartCards = (view: View, { handler, chart }: HandlerFacts): HtmlValue =>
 
 /** Renders the card with the live processes that run a handler. */
 function processesCard(view: View, { channel, name }: HandlerView, all: readonly ProcessView[]): Html {
-  const running = all.filter(
-    ({ status, handlers }) =>
-      status === 'live' && handlers.some((each) => each.runs && each.channel === channel && each.name === name),
+  const running = all.filter(({ handlers }) =>
+    handlers.some((each) => each.runs && each.channel === channel && each.name === name),
   );
   const line = ({ application, version, host, pid, startedAt }: ProcessView): Html =>
     html`<li><span>${host}:${pid}<br /><small class="dim">${bidiIsolated(application)} ${version}, since ${view.clock.timeAndAge(startedAt)}</small></span></li>`;

@@ -28,8 +28,8 @@ export class Processes {
   ) {}
 
   /** Lists the processes that use these tables, the live ones first. */
-  list(): Promise<ProcessView[]> {
-    return this.database.rows<ProcessView>(processesSql(this.queue.schema));
+  list(options: { readonly onlyLive?: boolean } = {}): Promise<ProcessView[]> {
+    return this.database.rows<ProcessView>(processesSql(this.queue.schema, options));
   }
 
   /** Ends the subscriptions of a handler that no live process declares, cancels their deliveries, and audits that. */

@@ -2,7 +2,7 @@
 const maxProcesses = 1_000;
 
 /** Selects the processes that have reported, as `ProcessView`: the live ones first, then the most recently seen. */
-export const processesSql = (schema: string): string => `
+export const processesSql = (schema: string, { onlyLive = false } = {}): string => `
 SELECT p.id, p.application, p.host, p.pid, p.version, p.library_version AS "libraryVersion",
        p.application_schema AS "applicationSchema",
        state.status, p.started_at AS "startedAt", p.seen_at AS "seenAt", to_jsonb(p.channels) AS channels,
@@ -18,5 +18,6 @@ SELECT p.id, p.application, p.host, p.pid, p.version, p.library_version AS "libr
     SELECT CASE WHEN p.stopped_at IS NOT NULL THEN 'stopped'
                 WHEN p.live_until > now() THEN 'live'
                 ELSE 'silent' END AS status) state
+ WHERE ${onlyLive ? `state.status = 'live'` : 'true'}
  ORDER BY CASE state.status WHEN 'live' THEN 'infinity' ELSE p.seen_at END DESC, p.application, p.started_at DESC
  LIMIT ${maxProcesses}`;
