@@ -18,7 +18,7 @@ import { acceptMultipart, emailModules, linkTokensProvider } from './account-ema
 import { PasswordResets } from './account-emails/password-resets';
 import { UnsubscribeController } from './account-emails/unsubscribe.controller';
 
-// Runs the code of docs/email/account-emails.md. The test sends what is due, so that it can change accounts and keys
+// Runs the code of docs/email/templates.md. The test sends what is due, so that it can change accounts and keys
 // before that.
 
 const stage = useHandlers();

@@ -1,16 +1,19 @@
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { checkTemplateFolder } from 'nest-deliveries/email';
 import packageJson from '../../package.json';
 import { type Result, runsOf } from '../bench/report/result';
 import { diskCells, walCells } from '../bench/report/sizing';
 import { checkout, lastRelease } from '../support/releases/checkout';
-import { adminFilterCells, adminRouteCells } from './admin-routes';
+import { commandCells } from './command-table';
 import { messageKinds } from './email/message-kinds';
+import { generatedTable } from './generated-table';
 import { applyBlock, fileOf, guideBlocks, guidePages, withoutIndent } from './guide-blocks';
 import { handlerOptionCells } from './handler-options';
-import { cellsOf, headlineFigures, headlineLines } from './headline-figures';
+import { headlineFigures, headlineLines } from './headline-figures';
 import { documentedOptions, optionRows, uncommented } from './option-tables';
+import { returnedFieldCells } from './returned-fields';
+import { adminFilterCells, adminRouteCells, webhookRouteCells } from './route-tables';
 
 const root = resolve(__dirname, '../..');
 const pages = ['.', '.github', 'docs', 'examples', 'libs', 'migrations', 'scripts', 'src', 'test'].flatMap((folder) =>
@@ -25,25 +28,6 @@ function markdownIn(folder: string): string[] {
 }
 
 const read = (page: string): string => readFileSync(join(root, page), 'utf8');
-
-/** Cells of the table after a marker, with its head. */
-function table(page: string, marker: string): string[][] {
-  const text = read(page);
-  const part = text.split(`<!-- ${marker}:begin -->`)[1]?.split(`<!-- ${marker}:end -->`)[0];
-  if (!part) throw new Error(`${page} has no table "${marker}"`);
-  return cellsOf(part);
-}
-
-/** Reads a generated table. If it is outdated, run `npm run docs:tables`, which writes the given cells first. */
-function generatedTable(page: string, marker: string, [head, ...rows]: string[][]): string[][] {
-  if (process.env.WRITE_DOCS) {
-    const [begin, end] = [`<!-- ${marker}:begin -->`, `<!-- ${marker}:end -->`];
-    const lines = [head!, head!.map(() => '---'), ...rows].map((cells) => `| ${cells.join(' | ')} |\n`);
-    const [before, rest] = read(page).split(begin) as [string, string];
-    writeFileSync(join(root, page), `${before}${begin}\n\n${lines.join('')}\n${end}${rest.split(end)[1]}`);
-  }
-  return table(page, marker);
-}
 
 test('there are pages to check', () => {
   expect(pages).toEqual(expect.arrayContaining(['README.md', 'CHANGELOG.md', 'docs/reference/options.md']));
@@ -99,7 +83,7 @@ test('the pages and sections that messages, comments and alerts name exist', () 
       .map((name) => read(join(folder, name))),
   );
   const links = sources.flatMap((text) => text.match(/docs\/[a-z/-]+\.md(#[a-z0-9-]+)?/g) ?? []);
-  expect(links).toContain('docs/operations/rights.md');
+  expect(links).toContain('docs/handlers/several-applications.md#undo-a-rename');
   expect(links.filter(leadsNowhere)).toEqual([]);
 });
 
@@ -121,21 +105,25 @@ test('every npm script that a page names exists', () => {
   expect(missing).toEqual([]);
 });
 
-test.each(documentedOptions)('the options table of $page ($name) is generated from the code', (options) => {
+test.each(documentedOptions)('the options table of $name is generated from the code', (options) => {
   const cells = [['Option', 'Default', 'What it does'], ...optionRows(options)];
-  expect(generatedTable(options.page, options.marker, cells)).toEqual(cells);
+  expect(generatedTable('docs/reference/options.md', options.marker, cells)).toEqual(cells);
 });
 
 test('the table of handler options is generated from the code', () => {
   const cells = handlerOptionCells();
-  expect(generatedTable('docs/reference/handler-options.md', 'handler-options', cells)).toEqual(cells);
+  expect(generatedTable('docs/reference/options.md', 'handler-options', cells)).toEqual(cells);
 });
 
-test('the tables of admin routes and filters are generated from the controller', async () => {
-  const routes = await adminRouteCells();
-  expect(generatedTable('docs/operations/admin-api.md', 'routes', routes)).toEqual(routes);
-  const filters = adminFilterCells();
-  expect(generatedTable('docs/operations/admin-api.md', 'filters', filters)).toEqual(filters);
+test.each([
+  ['commands', commandCells],
+  ['routes', adminRouteCells],
+  ['filters', adminFilterCells],
+  ['webhook-routes', webhookRouteCells],
+  ['fields', returnedFieldCells],
+])('the table of %s is generated from the code', async (marker, generate) => {
+  const cells = await generate();
+  expect(generatedTable('docs/reference/commands-routes-errors.md', marker, cells)).toEqual(cells);
 });
 
 test('the table of figures in the README is generated from one run of the benchmark', () => {
@@ -149,9 +137,9 @@ test('the table of figures in the README is generated from one run of the benchm
 test.each([
   ['disk', diskCells],
   ['wal', walCells],
-])('the table of %s in the sizing guide is generated from the benchmark', (marker, cellsFrom) => {
+])('the table of %s on the page about the database is generated from the benchmark', (marker, cellsFrom) => {
   const cells = cellsFrom(JSON.parse(read('docs/performance/result.json')) as Result);
-  expect(generatedTable('docs/operations/sizing.md', marker, cells)).toEqual(cells);
+  expect(generatedTable('docs/operations/database.md', marker, cells)).toEqual(cells);
 });
 
 test.each(documentedOptions)('editors show a comment for each option of $name', (options) => {
@@ -160,7 +148,7 @@ test.each(documentedOptions)('editors show a comment for each option of $name', 
 
 test('the first page of the docs links to all others', () => {
   const linked = [...read('docs/README.md').matchAll(/\]\(([a-z/-]+\.md)/g)].map((match) => match[1]!);
-  const unlisted = /^README\.md$|^(generated|observability)\//;
+  const unlisted = /^README\.md$|^generated\//;
   const own = markdownIn('docs')
     .map((page) => page.slice('docs/'.length))
     .filter((name) => !unlisted.test(name));

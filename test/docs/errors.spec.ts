@@ -1,4 +1,4 @@
-import { readFileSync, readdirSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import * as deliveries from 'nest-deliveries';
 import * as backchannelLogout from 'nest-deliveries/backchannel-logout';
@@ -8,8 +8,13 @@ import * as migrations from 'nest-deliveries/migrations';
 import * as outboundHttp from 'nest-deliveries/outbound-http';
 import * as testing from 'nest-deliveries/testing';
 import * as webhooks from 'nest-deliveries/webhooks';
+import * as ts from 'typescript';
+import { commentOf, sourceFiles, statementsOf } from './declarations';
+import { code, generatedTable } from './generated-table';
 
 const root = resolve(__dirname, '../..');
+const page = 'docs/reference/commands-routes-errors.md';
+const sources = new Map(sourceFiles.map((file) => [file, readFileSync(join(root, file), 'utf8')]));
 
 const doors: Record<string, object> = {
   'nest-deliveries': deliveries,
@@ -89,7 +94,7 @@ const made: Record<string, Coded[]> = {
   'nest-deliveries/outbound-http': [
     new outboundHttp.InvalidOptionsError(words),
     ...(Object.keys(requestCodes) as outboundHttp.InvalidRequestCode[]).map(
-      (code) => new outboundHttp.InvalidRequestError(code, words),
+      (each) => new outboundHttp.InvalidRequestError(each, words),
     ),
   ],
   'nest-deliveries/backchannel-logout': [
@@ -110,22 +115,28 @@ const made: Record<string, Coded[]> = {
   'nest-deliveries/migrations': [new migrations.SchemaNameError(words)],
 };
 
-interface Row {
-  readonly code: string;
-  readonly name: string;
+/** The first sentence of the comment of an error class. Two entry points have an `InvalidRequestError`. */
+function descriptionOf(error: Coded, door: string): string {
+  const isOutbound = (file: string): boolean => file.includes('outbound-http');
+  const file = sourceFiles.find(
+    (each) => isOutbound(each) === isOutbound(door) && sources.get(each)!.includes(`export class ${error.name} `),
+  )!;
+  const declaration = statementsOf(file)
+    .filter(ts.isClassDeclaration)
+    .find(({ name }) => name?.text === error.name)!;
+  return commentOf(declaration).split(/\.(?: |$)/)[0]!;
 }
 
-/** Rows of the page's tables, by the entry point in the heading above. */
-function documented(): Record<string, Row[]> {
-  const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8');
-  const parts = page.split('<!-- errors:begin -->')[1]!.split('<!-- errors:end -->')[0]!.split('\n## ').slice(1);
-  return Object.fromEntries(
-    parts.map((part) => {
-      const rows = part.split('\n').filter((line) => line.startsWith('| `'));
-      const cells = rows.map((row) => row.split('|').map((cell) => cell.trim().replace(/^`(.*)`$/s, '$1')));
-      return [/^`(.+)`/.exec(part)![1], cells.map(([, code, name]) => ({ code: code!, name: name! }))];
+/** The table of errors with its head. A class with several codes has one row. */
+function errorCells(): string[][] {
+  const rows = Object.entries(made).flatMap(([door, errors]) =>
+    [...new Set(errors.map(({ name }) => name))].map((name) => {
+      const ofClass = errors.filter((error) => error.name === name);
+      const codes = ofClass.map((error) => code(error.code)).join(', ');
+      return [code(name), door.replace(/^nest-deliveries\/?/, ''), codes, descriptionOf(ofClass[0]!, door)];
     }),
   );
+  return [['Class', 'Subpath', 'Code', 'When'], ...rows];
 }
 
 const errorsOf = (door: object): string[] =>
@@ -133,17 +144,14 @@ const errorsOf = (door: object): string[] =>
     .filter(([name, value]) => typeof value === 'function' && value.prototype instanceof Error && !bases.includes(name))
     .map(([name]) => name);
 
-test('the page lists the errors of every entry point with their codes', () => {
-  const listed = documented();
-  expect(Object.keys(listed)).toEqual(Object.keys(doors));
+test('the table of errors is generated from the classes of every entry point', () => {
   for (const [door, exported] of Object.entries(doors)) {
-    expect([...new Set(listed[door]!.map(({ name }) => name))].toSorted()).toEqual(errorsOf(exported).toSorted());
-    expect(listed[door]!.map(({ code, name }) => [code, name])).toEqual(
-      made[door]!.map((error) => [error.code, error.constructor.name]),
-    );
+    expect(new Set(made[door]!.map(({ name }) => name))).toEqual(new Set(errorsOf(exported)));
   }
-  const codes = Object.values(listed).flatMap((rows) => rows.map(({ code }) => code));
-  expect(codes.filter((code, index) => codes.indexOf(code) !== index)).toEqual([]);
+  const codes = Object.values(made).flatMap((errors) => errors.map((error) => error.code));
+  expect(codes).toEqual([...new Set(codes)]);
+  const cells = errorCells();
+  expect(generatedTable(page, 'errors', cells)).toEqual(cells);
 });
 
 test.each(Object.keys(doors))('errors of %s are named after their class, and have a message', (door) => {
@@ -155,12 +163,8 @@ test.each(Object.keys(doors))('errors of %s are named after their class, and hav
 });
 
 test('the page lists every error code', () => {
-  const page = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8');
-  const codes = ['libs', 'migrations'].flatMap((folder) =>
-    (readdirSync(join(root, folder), { recursive: true }) as string[])
-      .filter((path) => path.endsWith('.ts'))
-      .flatMap((path) => readFileSync(join(root, folder, path), 'utf8').match(codePattern) ?? []),
-  );
+  const text = readFileSync(join(root, page), 'utf8');
+  const codes = [...sources.values()].flatMap((source) => source.match(codePattern) ?? []);
   expect(codes.length).toBeGreaterThan(30);
-  expect(codes.filter((code) => !page.includes(`\`${code}\``))).toEqual([]);
+  expect(codes.filter((each) => !text.includes(code(each)))).toEqual([]);
 });

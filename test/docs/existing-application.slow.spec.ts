@@ -29,7 +29,7 @@ import { WelcomeEmail } from './existing-application/welcome-email';
 import { CronController } from './fragments/serverless';
 import { Account } from './quick-start/account.entity';
 
-// Runs the code that docs/start/existing-application.md shows.
+// Runs the code that docs/adopting.md shows.
 
 let database: TestDatabase;
 let relay: TestRelay;
@@ -211,7 +211,7 @@ test('MikroORM’s injected entity manager works in a request context, and joins
   }
 });
 
-// This route is in docs/operations/hosts.md.
+// This route is in docs/guide/deployment.md.
 test.each(['Express', 'Fastify'])(
   'the cron route on %s drains for GET and POST, only with its secret',
   async (name) => {

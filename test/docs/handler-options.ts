@@ -1,5 +1,3 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import type { DiscoveryService } from '@nestjs/core';
 import {
   type BatchHandlerOptions,
@@ -13,6 +11,7 @@ import * as ts from 'typescript';
 import { HandlerDefinitionError } from '../../libs/handlers/src/errors';
 import { findHandlers } from '../../libs/handlers/src/find-handlers';
 import { moduleNameToken } from '../../libs/queue/src';
+import { commentOf, statementsOf } from './declarations';
 
 type Option = keyof BatchHandlerOptions;
 
@@ -63,11 +62,6 @@ function isAccepted(event: Handled, option: Option): boolean {
   }
 }
 
-function statementsOf(file: string): readonly ts.Statement[] {
-  const text = readFileSync(join(__dirname, '../..', file), 'utf8');
-  return ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true).statements;
-}
-
 /** The table of handler options with its head, from the comments of their types. */
 export function handlerOptionCells(): string[][] {
   const members = statementsOf('libs/handlers/src/handler.decorator.ts')
@@ -80,8 +74,9 @@ export function handlerOptionCells(): string[][] {
     .getText();
   const rows = members.map((member) => {
     const option = member.name!.getText() as Option;
-    const comment = ts.getTextOfJSDocComment(ts.getJSDocCommentsAndTags(member)[0]!.comment)!.replaceAll(/\s+/g, ' ');
-    const [text, stated] = comment.split(' Default: ').map((part) => part.replace(/\.$/, ''));
+    const [text, stated] = commentOf(member)
+      .split(' Default: ')
+      .map((part) => part.replace(/\.$/, ''));
     const applies = {
       emails: pickedForEmails.includes(`'${option}'`),
       inbox: isAccepted(received('stripe'), option),

@@ -14,7 +14,7 @@ import { refundWithPg, refundWithTypeOrm } from './moving/once-per-id';
 import { productEdited, ProductIndex } from './moving/product-index';
 import { Reminders, reminderSet } from './moving/reminders';
 
-// Runs the examples of docs/start/from-another-queue.md. More with an outbox table are in guides.slow.spec.ts.
+// Runs the examples of docs/adopting.md. More with an outbox table are in guides.slow.spec.ts.
 
 let database: TestDatabase;
 let app: DeliveriesApp;

@@ -6,7 +6,6 @@ import type { Shape } from '../../libs/options/src';
 
 /** An options table of the docs, and the declaration that it comes from. */
 export interface DocumentedOptions {
-  readonly page: string;
   /** The table is between the comments `<!-- marker:begin -->` and `<!-- marker:end -->`. */
   readonly marker: string;
   readonly file: string;
@@ -18,62 +17,52 @@ export interface DocumentedOptions {
 
 export const documentedOptions: readonly DocumentedOptions[] = [
   {
-    page: 'docs/reference/options.md',
     marker: 'options',
     file: 'libs/deliveries/src/deliveries.options.ts',
     name: 'deliveriesOptions',
   },
   {
-    page: 'docs/reference/options.md',
     marker: 'admin-options',
     file: 'libs/admin/src/admin-options.ts',
     name: 'adminOptions',
   },
   {
-    page: 'docs/reference/options.md',
     marker: 'channel-settings',
     file: 'libs/queue/src/core/options/channel-settings.ts',
     name: 'settingsOfChannel',
     inherited: 'commonSettings',
   },
   {
-    page: 'docs/reference/email.md',
     marker: 'email-options',
     file: 'libs/email/src/email.options.ts',
     name: 'emailOptions',
   },
   {
-    page: 'docs/reference/webhooks-api.md',
     marker: 'webhooks-options',
     file: 'libs/webhooks/src/webhooks.options.ts',
     name: 'webhooksOptions',
   },
   {
-    page: 'docs/webhooks/portal.md',
     marker: 'webhook-portal-options',
     file: 'libs/webhook-portal/src/webhook-portal.options.ts',
     name: 'webhookPortalOptions',
   },
   {
-    page: 'docs/channels/outbound-http.md',
-    marker: 'options',
+    marker: 'outbound-http-options',
     file: 'libs/outbound-http/src/options.ts',
     name: 'outboundHttpOptions',
   },
   {
-    page: 'docs/channels/backchannel-logout.md',
     marker: 'logout-options',
     file: 'libs/backchannel-logout/src/backchannel-logout.options.ts',
     name: 'backchannelLogoutOptions',
   },
   {
-    page: 'docs/reference/options.md',
     marker: 'rabbitmq-options',
     file: 'libs/brokers/src/rabbitmq/rabbitmq.ts',
     name: 'rabbitMqOptions',
   },
   {
-    page: 'docs/reference/options.md',
     marker: 'jetstream-options',
     file: 'libs/brokers/src/jetstream/jetstream.ts',
     name: 'jetStreamOptions',

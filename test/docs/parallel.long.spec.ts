@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { createTestDatabase } from '../support/test-database';
 
-test('two Jest workers share a database with the set-up of docs/handlers/testing.md', async () => {
+test('two Jest workers share a database with the set-up of docs/guide/testing.md', async () => {
   const database = await createTestDatabase({ empty: true });
   const config = {
     ...require('../../jest.config.cjs').projects[0],

@@ -11,7 +11,7 @@ const result = JSON.parse(read('performance/result.json')) as Result;
 const words = (text: string): string => text.replaceAll(/-{3,}/g, '---').replaceAll(/\s+/g, ' ');
 
 test('the performance page matches the benchmark results', () => {
-  expect(words(read('reference/benchmarks.md'))).toBe(words(page(result)));
+  expect(words(read('../test/bench/benchmarks.md'))).toBe(words(page(result)));
 });
 
 test('the page of further results matches the benchmark results', () => {

@@ -2,9 +2,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runInNewContext } from 'node:vm';
 
-// Runs the script with which docs/webhooks/portal.md embeds the portal, on a stand-in for the page.
+// Runs the script with which docs/webhooks/customers.md embeds the portal, on a stand-in for the page.
 
-const guide = readFileSync(join(__dirname, '../../docs/webhooks/portal.md'), 'utf8');
+const guide = readFileSync(join(__dirname, '../../docs/webhooks/customers.md'), 'utf8');
 const script = /<script type="module">(.*?)<\/script>/s.exec(guide)![1]!;
 const origin = 'https://acme.example';
 

@@ -5,12 +5,12 @@ import { Crm } from './quick-start/crm';
 
 // Runs the files that other pages add to the application of the guide's first handler.
 
-test('the unit test in docs/handlers/testing.md passes with Node’s test runner', async () => {
+test('the unit test in docs/guide/testing.md passes with Node’s test runner', async () => {
   const unit = await runTs('test/docs/quick-start/accounts.service.test.ts', {});
   expect(unit).toMatchObject({ code: 0, stdout: expect.stringMatching(/^(#|ℹ) pass 1$/m) as string });
 }, 60_000);
 
-test("the command line of docs/operations/commands.md cleans up with the application's retention", async () => {
+test("the command line of docs/reference/commands-routes-errors.md cleans up with the application's retention", async () => {
   const database = await createTestDatabase();
   const app = await startDeliveriesApp(database.url, [Crm], { workers: 0, retention: { events: '90d' } });
   await app.recorder.emit([{ type: 'old' }, { type: 'expired' }]);

@@ -13,7 +13,7 @@ import { createTestDatabase, type TestDatabase } from '../support/test-database'
 import * as documented from './fragments/recording';
 import { Account } from './quick-start/account.entity';
 
-// Runs the call that docs/handlers/database-clients.md names for each database client.
+// Runs the call that docs/guide/transactions.md names for each database client.
 
 let database: TestDatabase;
 let app: DeliveriesApp;

@@ -17,7 +17,7 @@ import { Invoices, Orders } from './fragments/readme';
 import { type eventTypes, publishPayment, Receipts, webhookImports } from './fragments/readme-senders';
 import { accountCreated } from './quick-start/events';
 
-// Runs the first and the last stage of docs/start/existing-application.md, and the README's handler, email and webhook.
+// Runs the first and the last stage of docs/adopting.md, and the README's handler, email and webhook.
 
 describe('seed scripts', () => {
   const { database, keep } = useApp();

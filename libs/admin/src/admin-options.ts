@@ -81,7 +81,7 @@ export const adminOptions = {
   dashboard: byDefault(true, flag),
   /**
    * Whether the dashboard has a sign-in page, for guards that accept only `Authorization: Bearer`, which browsers don't
-   * send. See [signing in](../operations/dashboard.md#signing-in).
+   * send. See [signing in](../guide/operating.md#with-the-admin-controller).
    */
   signInPage: byDefault(false, flag),
 };

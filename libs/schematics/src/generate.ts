@@ -52,7 +52,7 @@ function generate(
     if (spec) write(`example.${type}.test.ts`, `${name}.${type}.spec.ts`);
     if (spec && !isEsm) {
       context.logger.info(
-        'If Jest reports "Must use import to load ES Module", see "With Jest" in node_modules/nest-deliveries/docs/handlers/testing.md.',
+        'If Jest reports "Must use import to load ES Module", see "Jest and Vitest" in node_modules/nest-deliveries/docs/guide/testing.md.',
       );
     }
 

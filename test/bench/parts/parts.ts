@@ -29,7 +29,7 @@ import { subscribedPart } from './subscribed';
 import { webhooksPart } from './webhooks';
 import { wholeWayPart } from './whole-way';
 
-/** The parts that docs/reference/benchmarks.md and test/bench/results.md show. */
+/** The parts that test/bench/benchmarks.md and test/bench/results.md show. */
 export const publishedParts: readonly Part[] = [
   ...realWorkParts,
   everydayPart,

@@ -37,7 +37,7 @@ const retentions = [
 const gigabytes = (bytesPerJob: number, digits: number): string =>
   `${((bytesPerJob * jobsPerDay) / 1e9).toFixed(digits)} GB`;
 
-/** The table of disk space in docs/operations/sizing.md, with its head. */
+/** The table of disk space in docs/operations/database.md, with its head. */
 export function diskCells(result: Result): string[][] {
   const sizes = [bytesOnDisk(result, 'handlers'), bytesOnDisk(result, 'webhooks')];
   const rows = retentions.map(({ label, succeeded, events, keep }) => [
@@ -56,14 +56,14 @@ export function diskCells(result: Result): string[][] {
   ];
 }
 
-/** The table of WAL in docs/operations/sizing.md, with its head. */
+/** The table of WAL in docs/operations/database.md, with its head. */
 export function walCells(result: Result): string[][] {
   const walOf = (work: Work['kind'], contender: string): string =>
     gigabytes(mediansIn(result.measured)(wholeLife(work), contender, 'WAL'), 1);
   return [
     ['A million a day', `WAL a day (measured on ${versionsOf(result, wholeLife('handlers'))})`],
     ['Jobs', walOf('handlers', 'ours')],
-    ['Jobs [without a history](#many-small-jobs)', walOf('handlers', withoutHistory)],
+    ['Jobs without a history', walOf('handlers', withoutHistory)],
     ['Webhooks', walOf('webhooks', 'ours')],
     ['Webhooks, with `wal_compression = lz4`', walOf('webhooks', compressed)],
   ];

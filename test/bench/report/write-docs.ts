@@ -14,7 +14,7 @@ const root = join(__dirname, '../../../../..');
  */
 export function writeDocs(result: Result): string[] {
   const contents = {
-    'docs/reference/benchmarks.md': page(result),
+    'test/bench/benchmarks.md': page(result),
     'test/bench/results.md': resultsPage(result),
     'docs/performance/result.json': JSON.stringify(result),
   };

@@ -1,4 +1,4 @@
-// The set-up of docs/email/self-hosted.md. test/email/hosted.slow.spec.ts starts it.
+// The set-up of docs/email/providers-and-failures.md. test/email/hosted.slow.spec.ts starts it.
 import { hkdfSync } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Injectable } from '@nestjs/common';

@@ -1,4 +1,4 @@
-// The recipe for staging in docs/email/queued-emails.md. test/email/staging.slow.spec.ts sends through it.
+// The recipe for staging in docs/guide/email.md. test/email/staging.slow.spec.ts sends through it.
 import { MAILER_OPTIONS, MAILER_TRANSPORT_FACTORY, type MailerOptions } from '@nestjs-modules/mailer';
 import { createTransport, type Transporter } from 'nodemailer';
 

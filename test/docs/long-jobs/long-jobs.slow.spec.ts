@@ -110,7 +110,11 @@ describe('the export', () => {
 
 describe('the import', () => {
   const lines = Array.from({ length: 550 }, (_, n) => `lamp ${n}`);
-  beforeAll(() => stage.database.query(`${/```sql\n(.*?)```/s.exec(page)![1]} CREATE TABLE products (name text)`));
+  beforeAll(() =>
+    stage.database.query(`
+      CREATE TABLE imports (id uuid PRIMARY KEY, lines text[] NOT NULL, done integer NOT NULL DEFAULT 0);
+      CREATE TABLE products (name text)`),
+  );
 
   it('commits each line once, although a step fails and two processes then run it', async () => {
     const { app } = await start();

@@ -6,7 +6,7 @@ import { compileDeliveriesApp } from '../../support/deliveries-app';
 import { InvoiceFiles, InvoiceProcessor, orderPlaced } from './invoice.processor';
 import { Orders } from './orders';
 
-// Runs the first example of docs/start/from-another-queue.md.
+// Runs the first example of docs/adopting.md.
 
 const stage = useHandlers();
 

@@ -1,6 +1,4 @@
 import { randomUUID } from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { Injectable } from '@nestjs/common';
 import {
   deliveryEvent,
@@ -22,10 +20,11 @@ import { until } from '../../support/until';
 import { askForImport, callOff, failedRowsOf, followImport } from './calls';
 import { ContactImports, importAsked, rowRead } from './contact-imports';
 
-// Runs the examples of docs/handlers/progress.md.
+// Runs the examples of docs/handlers/long-jobs.md.
 
-const page = readFileSync(join(__dirname, '../../../docs/handlers/progress.md'), 'utf8');
-const tablesSql = /```sql\n(.*?)```/s.exec(page)![1]!;
+const tablesSql = `
+  CREATE TABLE imports (id uuid PRIMARY KEY, lines text[] NOT NULL, status text, failed_rows integer);
+  CREATE TABLE contacts (address text NOT NULL);`;
 const options: TestOptions = { ...rarePolls, imports: [DeliveriesTestingModule], sendTimeout: '30s', lease: '40s' };
 const by = { actor: 'ada' };
 const rowHandler = { channel: 'handlers', lane: 'import-row' };

@@ -1,15 +1,12 @@
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { BadRequestException } from '@nestjs/common';
 import { DeliveriesTester, DeliveriesTestingModule } from 'nest-deliveries/testing';
 import { handlerOf } from '../../support/handlers/handlers';
 import { rarePolls } from '../../support/deliveries-app';
 import { useApp } from '../../support/fixture';
-import { CustomerReports, reportDue } from './customer-reports';
+import { CustomerReports, reportTablesSql, reportDue } from './customer-reports';
 
-// Runs the example "Schedules that customers choose" of docs/handlers/schedules.md.
+// Runs the example of schedules that customers choose, from docs/handlers/schedules.md.
 
-const page = readFileSync(join(__dirname, '../../../docs/handlers/schedules.md'), 'utf8');
 const stage = useApp({ database: 'shared' });
 const year = new Date().getUTCFullYear() + 1;
 const hourMs = 3_600_000;
@@ -22,7 +19,7 @@ function lastSundayOf(month: number): number {
 
 const reported: { accountId: string; dueAt: string }[] = [];
 const sharedApp = stage.share(async () => {
-  await stage.database.query(/```sql\n(CREATE TABLE report_schedules.*?)```/s.exec(page)![1]!);
+  await stage.database.query(reportTablesSql);
   const report = handlerOf(reportDue, { name: 'report' }, (payload) => void reported.push(payload));
   return stage.start([CustomerReports, report], { ...rarePolls, imports: [DeliveriesTestingModule] });
 });

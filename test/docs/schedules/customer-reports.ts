@@ -1,7 +1,13 @@
+// Schedules that customers choose. The new times and the events commit together, so a crash neither loses nor repeats a
+// report. This uses `cron-parser` 5, because `cron` runs a daily time twice on the day when the clocks go back.
 import { BadRequestException, Injectable } from '@nestjs/common';
 import { CronExpressionParser } from 'cron-parser';
 import { deliveryEvent, DeliveryHandler, DeliveryRecorder, type Handling, scheduled } from 'nest-deliveries';
 import type { EntityManager } from 'typeorm';
+
+export const reportTablesSql = `
+  CREATE TABLE report_schedules (account_id text PRIMARY KEY, cron text NOT NULL, time_zone text NOT NULL, next_at timestamptz NOT NULL);
+  CREATE INDEX ON report_schedules (next_at);`;
 
 export const reportDue = deliveryEvent<{ accountId: string; dueAt: string }>('report_due');
 

@@ -15,7 +15,7 @@ import { gate, type Gate, until } from '../../support/until';
 import { publish } from '../../support/webhooks/ordered-messages';
 import { type Customer, SenderApp } from '../../support/webhooks/sender-app';
 
-const manual = readFileSync(join(__dirname, '../../../docs/reference/states.md'), 'utf8');
+const manual = readFileSync(join(__dirname, '../../../docs/reference/guarantees.md'), 'utf8');
 
 const tableOf = (marker: string): string[][] =>
   manual

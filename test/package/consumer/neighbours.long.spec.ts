@@ -171,7 +171,7 @@ describe.each(Object.keys(installations) as Installation[])('@nestjs/cache-manag
 });
 
 it('the manual lists each neighbour', () => {
-  const page = readFileSync(join(root, 'docs/start/existing-application.md'), 'utf8');
+  const page = readFileSync(join(root, 'docs/adopting.md'), 'utf8');
   const table = page
     .split('\n')
     .filter((line) => line.startsWith('|'))

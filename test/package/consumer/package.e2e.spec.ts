@@ -41,7 +41,7 @@ describe('the tarball', () => {
     const groups: [string, RegExp][] = [
       [
         'documentation',
-        /^(README|CHANGELOG|CONTRIBUTING|SECURITY)\.md$|^LICENSE$|^docs\/((guide|start|handlers|email|channels|webhooks|operations|reference|generated|observability)\/)?[a-z-]+\.md$/i,
+        /^(README|CHANGELOG|CONTRIBUTING|SECURITY)\.md$|^LICENSE$|^docs\/((guide|handlers|email|channels|webhooks|operations|reference|generated|observability)\/)?[a-z-]+\.md$/i,
       ],
       ['manifest', /^package\.json$/],
       ['command', /^libs\/commands\/bin\.js$/],
@@ -66,7 +66,12 @@ describe('the tarball', () => {
     const readme = readFileSync(join(root, 'README.md'), 'utf8');
     const linked = [...readme.matchAll(/\]\((?!https?:|#)([^)#]+)/g)].map((match) => match[1]!);
     const missing = linked.filter((path) => !tarball.files.includes(path));
-    expect(missing).toEqual(['docs/images/story.png', 'examples/README.md', 'src/README.md']);
+    expect(missing).toEqual([
+      'docs/images/story.png',
+      'examples/README.md',
+      'src/README.md',
+      'test/bench/benchmarks.md',
+    ]);
   });
 
   test('contains exactly the declaration files that the entry points need', () => {
@@ -192,8 +197,8 @@ test('the peer ranges are those that were tested', () => {
   expect(packageJson.peerDependencies).toEqual(testedPeers);
 });
 
-describe('docs/reference/dependencies.md', () => {
-  const page = readFileSync(join(root, 'docs/reference/dependencies.md'), 'utf8');
+describe('docs/reference/versions-and-speed.md', () => {
+  const page = readFileSync(join(root, 'docs/reference/versions-and-speed.md'), 'utf8');
   const { dependencies, peerDependencies, peerDependenciesMeta } = packageJson;
   const rows = (marker: string): string[][] =>
     page

@@ -9,7 +9,7 @@ const run = promisify(execFile);
 
 /** The lines of the manual that add the package from a clone. */
 function documentedLines(clone: string): string {
-  const manual = readFileSync(join(root, 'docs/start/install.md'), 'utf8');
+  const manual = readFileSync(join(root, 'docs/reference/versions-and-speed.md'), 'utf8');
   return /^url=.*\npnpm add .*$/m.exec(manual)![0].replaceAll('/path/to/nest-deliveries', clone);
 }
 

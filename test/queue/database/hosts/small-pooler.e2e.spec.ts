@@ -1,4 +1,4 @@
-// The set-ups of docs/operations/databases.md, behind PgBouncer with the limit of Supabase's small sizes.
+// The set-ups of docs/operations/database.md, behind PgBouncer with the limit of Supabase's small sizes.
 /* oxlint-disable jest/no-standalone-expect -- `testWithPgBouncer` declares the tests */
 import { writeFileSync } from 'node:fs';
 import { chmod, mkdtemp, rm } from 'node:fs/promises';

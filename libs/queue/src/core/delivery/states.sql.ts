@@ -2,7 +2,7 @@ import { laneConditions, unfinished } from './row';
 import { incomingOfSql, isLatestOnly } from './handler-rows';
 
 /*
- * The states of a pending delivery, as SQL conditions on the alias `d`. `docs/reference/states.md` has their diagram,
+ * The states of a pending delivery, as SQL conditions on the alias `d`. `docs/reference/guarantees.md` has their diagram,
  * and the table that every reader is tested against. Pauses and holds are states of a channel or a lane; see
  * `channels/pause/`.
  */

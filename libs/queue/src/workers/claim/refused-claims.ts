@@ -103,7 +103,7 @@ const generalObstacles: Record<string, ((error: unknown) => Obstacle) | undefine
   // insufficient_privilege: the message names a table, a schema or a function, never values.
   '42501': (error) => ({
     problem: `Deliveries are not sent: ${String(propertyOf(error, 'message'))}.`,
-    action: 'Grant the privileges listed in docs/operations/rights.md to the role of the workers.',
+    action: 'Grant the privileges listed in docs/operations/database.md to the role of the workers.',
   }),
   // undefined_table, invalid_schema_name, undefined_column
   '42P01': tablesMissing,

@@ -18,7 +18,7 @@ type Counts = EventProgress<(typeof steps)[number]>['counts'];
 const fixture = useApplications();
 const roundTimeoutMs = 150_000;
 
-/** Creates a role with the grants of a block in docs/operations/rights.md, and returns its URL. */
+/** Creates a role with the grants of a block in docs/operations/database.md, and returns its URL. */
 async function roleUrl(marker: string, documentedName: string): Promise<string> {
   const { database } = fixture;
   const role = `${documentedName}_${randomBytes(4).toString('hex')}`;
@@ -107,7 +107,7 @@ async function expectOneLastStep(importId: number, fault: Fault): Promise<void> 
   expect(notesOf('picture') + notesOf('address')).toBeGreaterThanOrEqual(recordingRows);
 }
 
-/** Each round runs one import for each fault. All processes have the roles of docs/operations/rights.md. */
+/** Each round runs one import for each fault. All processes have the roles of docs/operations/database.md. */
 export async function runImports({ rounds, isPooled }: { rounds: number; isPooled: boolean }): Promise<void> {
   const { database } = fixture;
   await database.query('CREATE TABLE notes (import_id integer, step text, counts jsonb, at timestamptz)');

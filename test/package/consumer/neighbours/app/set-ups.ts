@@ -1,4 +1,4 @@
-// Each neighbour as its own manual sets it up, with what docs/start/existing-application.md adds. The packages aren't
+// Each neighbour as its own manual sets it up, with what docs/adopting.md adds. The packages aren't
 // dependencies of this repository, so they are loaded with `require`, and have no types here.
 import { join } from 'node:path';
 import {
