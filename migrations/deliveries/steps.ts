@@ -59,6 +59,7 @@ import { oldRowsStep } from './0066-old-rows';
 import { oldestReleaseStep } from './0067-oldest-release';
 import { retentionsStep } from './0068-retentions';
 import { knownApplicationsStep } from './0069-known-applications';
+import { endedKeysStep } from './0070-ended-keys';
 import { sharedChecksStep } from './0053-shared-checks';
 import { freshStatisticsStep } from './0054-fresh-statistics';
 import { pacedEndpointsStep } from '../webhooks/0055-paced-endpoints';
@@ -142,6 +143,7 @@ export const migrationSteps: readonly MigrationStep[] = [
   oldestReleaseStep,
   retentionsStep,
   knownApplicationsStep,
+  endedKeysStep,
 ];
 
 /** The schema version that this release requires. */

@@ -60,7 +60,7 @@ describe('an option of another queue', () => {
     );
     await recorder.transaction(async (tx) => {
       await expect(loose.record(tx, order, { jobId: 'a' })).rejects.toThrow(
-        /^record\(…\) has no option "jobId".*latestOnly/,
+        /^record\(…\) has no option "jobId".*dedupeUntil/,
       );
       await recorder.record(tx, order);
     });

@@ -81,6 +81,7 @@ const frozen: string[] = [
   '67 DeliveriesRequireRecentProcesses1770422400000 3843d7f663f47f91709463d284127f1e',
   '68 DeliveriesReportRetentions1770508800000 f22226b1d863640f98598976811104e9',
   '69 DeliveriesRememberApplications1770595200000 aeb8b937699dc479035542d8b5771009',
+  '70 DeliveriesFreeEndedKeys1770681600000 306bbaa47c20a1e9677786e52cbea615',
 ];
 
 it('no migration has changed, and each is frozen', () => {

@@ -61,6 +61,7 @@ const toLocalHandler = (channel: string, handler: Handler, { options }: Queue): 
     tenant: handler.tenant && true,
     priority: handler.priority && true,
     batchSize: handler.batchSize,
+    dedupeUntil: handler.dedupeKey && (handler.dedupeUntil ?? 'deleted'),
   },
   sources: handler.sources.map((source) => ({
     destination: source.destination,

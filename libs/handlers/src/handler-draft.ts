@@ -1,7 +1,7 @@
 import {
+  dedupeDigests,
   type DeliveryDraft,
   type DeliveryEvent,
-  firstWinsDigest,
   handlerTenantOf,
   type Names,
   plainKey,
@@ -63,7 +63,7 @@ export function handlerDraft(
   { key, dedupeKey, tenant, priority = priorities.usual, notBefore }: Placement,
   occurredAt?: Date,
 ): DeliveryDraft {
-  const { name, delay } = handler;
+  const { name, delay, dedupeUntil = 'deleted' } = handler;
   const keyOption = handler.latestOnly ? 'latestOnly' : 'orderingKey';
   const recordedAt = occurredAt?.getTime() ?? Date.now();
   const dueAt = delay ? new Date(recordedAt + delay) : notBefore;
@@ -72,7 +72,10 @@ export function handlerDraft(
     payload,
     lane: name,
     ...(key !== undefined && { orderingKey: storedKey(name, keyOption, key, source.messages !== undefined) }),
-    ...(dedupeKey !== undefined && { dedupeKey: storedDedupeKey(name, dedupeKey), dedupeDigest: firstWinsDigest }),
+    ...(dedupeKey !== undefined && {
+      dedupeKey: storedDedupeKey(name, dedupeKey),
+      dedupeDigest: dedupeDigests[dedupeUntil],
+    }),
     ...(tenant !== undefined && { tenant: storedTenant(name, tenant) }),
     ...(handler.priority && { tenant: storedLevel(name, priority) }),
     // Only a delivery without a time wakes the workers. Preparation also needs a time that has passed since the event.

@@ -235,6 +235,10 @@ const table: Record<Row, Record<Column, Cell>> = {
     ...usual,
     story: tells({ deliveries: [], repeats: [{ name: 'dedupeKey', firstDeliveryId: expect.any(String) }] }, marker),
   },
+  dedupeUntil: {
+    ...usual,
+    story: tells({ deliveries: [], repeats: [{ name: 'dedupeUntil', firstDeliveryId: expect.any(String) }] }, marker),
+  },
   batchSize: usual,
   subscription: { ...usual, purge: erasesAtPreparation },
   schedule: {

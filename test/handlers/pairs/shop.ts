@@ -32,6 +32,7 @@ export const optionsByRow = {
   latestOnly: { ...common, latestOnly: keyOf, notBefore: () => new Date(Date.now() + 600_000) },
   delay: { ...common, delay: '1h', priority: () => 1 },
   dedupeKey: { ...common, dedupeKey: keyOf },
+  dedupeUntil: { ...common, dedupeKey: keyOf, dedupeUntil: 'ended' },
   batchSize: { ...common, batchSize: 10, batchRetries: false },
 } satisfies Record<string, Options>;
 
@@ -124,6 +125,7 @@ export function useShop() {
     delay: async () => (await recordJobs('delay', 1))[0]!,
     // The repeat
     dedupeKey: async () => (await recordJobs('dedupeKey', 2))[1]!,
+    dedupeUntil: async () => (await recordJobs('dedupeUntil', 2))[1]!,
     // The event that joins the batch of another
     batchSize: async () => (await recordJobs('batchSize', 2))[1]!,
     subscription: async () => (await recordJobs('subscription', 1))[0]!,

@@ -233,6 +233,10 @@ export const deliveryDetailModel = modelOf<ShownDelivery>('DeliveryDetailModel',
   /** The last value that the delivery's handler passed to `setOutput`. */
   output: always(hideableJson),
   priority: optional(described(number, 'From 1 (first) to 10, if its handler has that option')),
+  dedupeUntil: optional(described(oneOf(['ended']), 'Set while it has a dedupe key that is free once it has ended')),
+  dedupeKeyTakenBy: optional(
+    described(uuid, 'The newer delivery that has its dedupe key, so that it can’t be retried'),
+  ),
   crashes: number,
   leaseExpiresAt: orNull(time),
   /** All attempts except successful sends, oldest first. */

@@ -94,6 +94,7 @@ function deliveryFields(delivery: DeliveryDetail, withPayload: boolean): [string
   const run: [string, unknown][] = [
     ['handler', handlerOf(delivery) ?? null],
     ['priority', delivery.priority ?? null],
+    ['key taken by', delivery.dedupeKeyTakenBy ?? null],
     ['started', delivery.startedAt],
     ['waited', formatDuration(delivery.waitedMs)],
     ['took', formatDuration(delivery.durationMs)],

@@ -88,6 +88,10 @@ export interface DeliveryDetail extends DeliverySummary {
   readonly output?: unknown;
   /** What its handler's `priority` returned, from 1 to 10. Missing without that option. */
   readonly priority?: number;
+  /** Set while it has a `dedupeKey` that is free again once it has ended. */
+  readonly dedupeUntil?: 'ended';
+  /** The id of the newer delivery that has taken its `dedupeKey` after it had ended. It can't be retried then. */
+  readonly dedupeKeyTakenBy?: string;
   readonly crashes: number;
   /**
    * Until when the last attempt may still reach the receiver. Set for deliveries that are in flight or were cancelled

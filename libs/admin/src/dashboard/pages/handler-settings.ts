@@ -2,6 +2,12 @@ import { type HandlerSettings, type HandlerView, rateText, settingText } from '.
 import { card, type Fact, facts, html, type Html, type HtmlValue } from '../../../../pages/src';
 import { bidiIsolated, numberText } from '../view/text';
 
+/** What a handler's `dedupeKey` does, by its option `dedupeUntil`. */
+const dedupeTexts = {
+  ended: 'Repeats are ignored until the delivery has ended',
+  deleted: 'Repeats are ignored until the delivery is deleted',
+} as const;
+
 /** Describes a handler's retry delays: an exponential backoff or a fixed list. */
 function retryText(retry: NonNullable<HandlerSettings['retry']>): string {
   if ('first' in retry) return `Within ${settingText(retry.first)}, doubling up to ${settingText(retry.max)}`;
@@ -25,6 +31,7 @@ export function settingsCard({ application, schedule, subscribed, settings }: Ha
     isolation: settings.isolation,
     orderingKey: settings.orderingKey && 'Events of a key run in order',
     latestOnly: settings.latestOnly && !schedule && 'Only the newest of a key runs',
+    dedupeKey: settings.dedupeUntil && dedupeTexts[settings.dedupeUntil],
     delay: delay && settingText(delay),
     notBefore: settings.notBefore && 'A time from the event',
     tenant: settings.tenant && 'Tenants share its slots',

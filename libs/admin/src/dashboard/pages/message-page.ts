@@ -221,6 +221,10 @@ function deliveryButtons(view: View, facts: MessageFacts): HtmlValue[] {
       ? form(view, 'cancel', { id }, html`<button class="danger">Cancel</button>`)
       : orderedCancelMenu(view, facts));
   if (whyEndpointRefuses(facts.receiverState)) return [cancel];
+  if (delivery.dedupeKeyTakenBy && status !== 'succeeded') {
+    const newer = `${view.root}${messageHref(delivery.dedupeKeyTakenBy)}`;
+    return [html`<a class="button" href="${newer}">See the newer one</a>`, cancel];
+  }
   if (status === 'failed' || (status === 'cancelled' && orderingKey === null)) {
     return [form(view, 'retry', { id }, html`<button class="key">Retry now</button>`), cancel];
   }
@@ -316,7 +320,10 @@ function detailFacts(view: View, facts: MessageFacts): Fact[] {
       wasFiltered(delivery) ? 'Reason' : 'Last error',
       lastError !== null && all(lastError, { channel, error: lastError }),
     ],
-    [hasHandlers(channel) ? 'Run before' : 'Send before', deadline && view.clock.time(deadline)],
+    [
+      hasHandlers(channel) ? 'Run before' : 'Send before',
+      deadline && !delivery.dedupeKeyTakenBy && view.clock.time(deadline),
+    ],
     ['Message id', message && message.id !== id && html`<code>${message.id}</code>`],
     [
       'Event id',

@@ -117,6 +117,12 @@ const handlerHeadlines = (
   waits: state === 'scheduled' ? `${name} runs in ${spanText(now, dueAt)}` : `${name} is due to run`,
 });
 
+/** Says why a failed or cancelled delivery has no button for a retry, under `dedupeUntil: 'ended'`. */
+const keyTakenText = 'A newer delivery has taken its dedupeKey, so it can’t be retried.';
+
+/** Names the one reason to wait that only a delivery with `dedupeUntil: 'ended'` has. */
+const openRepeatText = ' It doesn’t start while a transaction that has repeated its dedupeKey is open.';
+
 /**
  * Returns the headline of a delivery's page, which gives its state, and the details that say why and what happens next.
  *
@@ -155,7 +161,12 @@ export function explainDelivery(
     return { headline: ['This delivery was filtered', ...at], details: [why] };
   }
   if (wasSkipped(delivery)) return { headline: ['This delivery was skipped', ...at], details: [] };
-  if (status === 'cancelled') return { headline: ['This delivery was cancelled', ...at], details: meaning };
+  if (status === 'cancelled') {
+    return {
+      headline: ['This delivery was cancelled', ...at],
+      details: delivery.dedupeKeyTakenBy ? [...meaning, keyTakenText] : meaning,
+    };
+  }
   const thrown = lastThrowingAttempt(delivery);
   const threw = thrown && `${name} threw ${errorName(thrown)}`;
   if (status === 'failed') {
@@ -163,9 +174,10 @@ export function explainDelivery(
       orderingKey === null || hasLatestOnlyKey(delivery)
         ? ''
         : ` Later deliveries of ${orderingKeyText(delivery)} wait for it.`;
+    const next = delivery.dedupeKeyTakenBy ? keyTakenText : 'It won’t be retried automatically.';
     return {
       headline: [threw ?? headlines.failed],
-      details: [...meaning, `${lastFailureSentence(lastError, attempts)} It won’t be retried automatically.${behind}`],
+      details: [...meaning, `${lastFailureSentence(lastError, attempts)} ${next}${behind}`],
     };
   }
   if (state === 'running') return { headline: [headlines.running], details: [] };
@@ -192,7 +204,7 @@ export function explainDelivery(
     details:
       dueAt > now
         ? ['The first attempt is ', ...upcomingTime(dueAt, now), '.']
-        : ['It has been due since ', dueAt, '.'],
+        : ['It has been due since ', dueAt, '.', ...(delivery.dedupeUntil ? [openRepeatText] : [])],
   };
 }
 

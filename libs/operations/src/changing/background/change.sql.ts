@@ -1,6 +1,7 @@
 import {
   cancelLocked,
   type Channel,
+  dedupeKeyTakenBySql,
   lockByIds,
   restartAgeBehindSql,
   retryLocked,
@@ -45,7 +46,8 @@ export interface Statement {
 export const isChangeableSql = (kind: OperationKind, asOf: string): string =>
   ({
     retry: retryable(asOf),
-    restore: `(d.status = 'cancelled' AND d.ordering_key IS NULL AND d.settled_at <= ${asOf})`,
+    restore: `(d.status = 'cancelled' AND d.ordering_key IS NULL AND d.settled_at <= ${asOf}
+               AND ${dedupeKeyTakenBySql} IS NULL)`,
     send: `(d.status = 'pending' AND d.created_at <= ${asOf})`,
     cancel: cancellable(asOf),
   })[kind].replaceAll('d.status', `(d.status || '')`);

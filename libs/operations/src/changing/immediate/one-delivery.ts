@@ -42,7 +42,8 @@ const changeOneDeliverySql = (
   more = '',
 ): string => `
 WITH target AS MATERIALIZED (
-  SELECT ${lockedColumns}, d.deadline FROM ${schema}.deliveries d WHERE d.id = $id FOR UPDATE
+  SELECT ${lockedColumns}, d.deadline, d.dedupe_key, d.dedupe_digest
+    FROM ${schema}.deliveries d WHERE d.id = $id FOR UPDATE
 ), judged AS MATERIALIZED (
   SELECT d.*, ${refusal} AS refusal FROM target d
 ), locked AS (SELECT * FROM judged WHERE refusal IS NULL), ${change},
@@ -202,6 +203,7 @@ const refusalMessages = {
   cancelled_in_order:
     'It has an ordering key, and later deliveries may already have been sent. Record it again if it is still needed.',
   cancelled_for_good: 'Its channel is unknown or has revivesCancelled: false. Record it again instead.',
+  key_taken: 'A newer delivery has taken its dedupeKey, and runs instead. Record it again if it is still needed.',
   past_deadline: 'Its deadline has passed. Record it again with a later one.',
 } as const;
 

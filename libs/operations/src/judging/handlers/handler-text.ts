@@ -65,6 +65,7 @@ export function timingTexts({ settings }: HandlerView): string[] {
     notBefore && 'at a time from the event',
     orderingKey && 'in order',
     latestOnly && 'latest only',
+    settings.dedupeUntil === 'ended' && 'one pending per key',
     priority && 'by priority',
     perSecond && `at most ${rateText(perSecond)}`,
     globalConcurrency && `at most ${globalConcurrency} at once`,

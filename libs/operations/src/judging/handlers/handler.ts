@@ -67,6 +67,8 @@ export interface HandlerSettings {
   readonly isolation?: string;
   readonly orderingKey?: boolean;
   readonly latestOnly?: boolean;
+  /** How long a delivery keeps its `dedupeKey`. Missing if the handler has none. */
+  readonly dedupeUntil?: 'ended' | 'deleted';
   readonly delay?: number;
   readonly notBefore?: boolean;
   readonly tenant?: boolean;

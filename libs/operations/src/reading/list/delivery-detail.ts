@@ -1,4 +1,12 @@
-import { headSql, DeliveryNotFoundError, onlyRow, type OwnDatabase, type SqlRunner } from '../../../../queue/src';
+import {
+  dedupeKeyTakenBySql,
+  headSql,
+  isDedupedUntilEndedSql,
+  DeliveryNotFoundError,
+  onlyRow,
+  type OwnDatabase,
+  type SqlRunner,
+} from '../../../../queue/src';
 import { operationsOfDeliverySql } from '../../core/sql/audit.sql';
 import { eventColumns, runColumns, summaryColumns, type DeliveryDetail, parseDetailTimes } from '../../core/views';
 import { isUuid } from '../../core/conditions';
@@ -10,6 +18,8 @@ import { isUuid } from '../../core/conditions';
 export const showSql = (schema: string): string => `
 SELECT ${summaryColumns}, ${runColumns}, d.payload, d.output, d.recipient, d.crashes,
        d.lease_expires_at AS "leaseExpiresAt",
+       json_strip_nulls(json_build_object('dedupeUntil', CASE WHEN ${isDedupedUntilEndedSql} THEN 'ended' END,
+                                          'dedupeKeyTakenBy', ${dedupeKeyTakenBySql})) AS dedupe,
        (SELECT coalesce(json_agg(json_strip_nulls(to_json(a)) ORDER BY a.number), '[]')
           FROM (SELECT a.number, a.started_at AS "startedAt", a.ended_at AS "endedAt", a.outcome, a.error,
                        a.error_class AS "errorClass", a.place, a.details->>'message' AS message,
@@ -30,6 +40,11 @@ SELECT ${summaryColumns}, ${runColumns}, d.payload, d.output, d.recipient, d.cra
          WHERE d.status = 'pending') AS "blockedBy"
   FROM ${schema}.deliveries d
  WHERE d.id = $1`;
+
+/** A row of {@link showSql}. The optional fields are in an object, which omits those that don't apply. */
+interface DetailRow extends DeliveryDetail {
+  readonly dedupe: Pick<DeliveryDetail, 'dedupeUntil' | 'dedupeKeyTakenBy'>;
+}
 
 /** Finds out why no delivery has an id: clean-up abandoned its ordering key, or the id belongs to an event. $1 id */
 export const wasAbandonedSql = (schema: string): string => `
@@ -68,7 +83,9 @@ export async function throwNotFound(run: SqlRunner, schema: string, id: string):
 export async function readDetail(database: OwnDatabase, schema: string, id: string): Promise<DeliveryDetail> {
   if (!isUuid(id)) throw new DeliveryNotFoundError(String(id), false);
   return database.read(async (run) => {
-    const [row] = await run<DeliveryDetail>(showSql(schema), [id]);
-    return row ? parseDetailTimes(row) : throwNotFound(run, schema, id);
+    const [row] = await run<DetailRow>(showSql(schema), [id]);
+    if (!row) return throwNotFound(run, schema, id);
+    const { dedupe, ...detail } = row;
+    return parseDetailTimes({ ...detail, ...dedupe });
   });
 }

@@ -48,6 +48,7 @@ interface ShownSettings extends Partial<Pick<Channel, 'concurrency' | 'maxAttemp
   readonly tenant: true | undefined;
   readonly priority: true | undefined;
   readonly batchSize?: number | undefined;
+  readonly dedupeUntil?: 'ended' | 'deleted' | undefined;
 }
 
 /** The option that switches a schedule off: `disabled` of `scheduled`, or `handlers.schedules` of the module. */

@@ -207,14 +207,31 @@ export const isLatestOnly = (alias: string): string =>
 /** Returns the column `dedupe_key` for a handler's key. It contains the handler's name, as an ordering key does. */
 export const storedDedupeKey = (handler: string, key: string): string => storedKey(handler, 'orderingKey', key, false);
 
-/** The column `dedupe_digest` of a handler's delivery. It is constant, because a repeat may have any content. */
-export const firstWinsDigest = 'first wins';
+/**
+ * The column `dedupe_digest` of a handler's delivery, by its option `dedupeUntil`. It is constant, because a repeat may
+ * have any content.
+ */
+export const dedupeDigests = { deleted: 'first wins', ended: 'until ended' } as const;
 
-/** Whether a draft's dedupe key comes from a handler's option `dedupeKey`, so that a repeat is never a conflict. */
-export const hasHandlerDedupeKey = (draft: {
+/** The fields of a draft that say how its dedupe key is compared. */
+interface DedupedDraft {
   readonly channel: string;
   readonly dedupeDigest: string | null;
-}): boolean => draft.dedupeDigest === firstWinsDigest && handlerChannels.includes(draft.channel);
+}
+
+/** Whether a draft's dedupe key comes from a handler with the default `dedupeUntil`, so that a repeat is no conflict. */
+export const isDedupedUntilDeleted = (draft: DedupedDraft): boolean =>
+  draft.dedupeDigest === dedupeDigests.deleted && handlerChannels.includes(draft.channel);
+
+/** Whether a draft's dedupe key comes from a handler with `dedupeUntil: 'ended'`. */
+export const isDedupedUntilEnded = (draft: DedupedDraft): boolean =>
+  draft.dedupeDigest === dedupeDigests.ended && handlerChannels.includes(draft.channel);
+
+/** SQL condition: the delivery `d` has its dedupe key until it ends, like {@link isDedupedUntilEnded}. */
+export const isDedupedUntilEndedSql = `(d.dedupe_digest = '${dedupeDigests.ended}' AND ${isHandlerChannelSql('d.channel')})`;
+
+/** SQL for the id of the newer delivery that has taken the dedupe key of the ended delivery `d`, or null. */
+export const dedupeKeyTakenBySql = '(CASE WHEN d.dedupe_key IS NULL THEN d.dedupe_digest END)';
 
 // Tenants
 

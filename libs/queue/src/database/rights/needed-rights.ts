@@ -84,6 +84,7 @@ export const neededFunctions: Readonly<Record<'recording' | 'features', readonly
     'failure_streaks',
     'hashed_recipient',
     'is_paced',
+    'lock_or_free_keys',
     'longest_event_retention',
     'longest_retentions',
     'mark_schedules',
@@ -186,7 +187,7 @@ export const comparingRights: readonly RecordingRights[] = [
         'SELECT (id, channel, destination, recipient, dedupe_key, dedupe_digest, payload), INSERT (dedupe_key, dedupe_digest), DELETE',
       delivery_removals: 'INSERT',
     },
-    functions: ['record_repeats'],
+    functions: ['lock_or_free_keys', 'record_repeats'],
   },
   {
     purpose: 'draftsFrom, together with the rights for dedupeKey',

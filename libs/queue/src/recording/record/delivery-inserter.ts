@@ -2,12 +2,13 @@ import { Injectable } from '@nestjs/common';
 import { DedupeConflictError, DedupeUnsettledError, DeliveriesError } from '../../core/errors';
 import type { CallerTransaction, Shortcut } from '../../database/transaction/caller-transaction';
 import type { GuardedStatement } from '../../database/connections/guarded-statement';
-import { hasHandlerDedupeKey } from '../../core/delivery/handler-rows';
+import { isDedupedUntilDeleted, isDedupedUntilEnded } from '../../core/delivery/handler-rows';
 import { toArrayLiteral } from '../../core/delivery/row';
 import { takeOrdinals } from '../../channels/order/ordinals.sql';
 import { Queue } from '../../database/queue';
 import type { Names } from '../story/names';
 import type { StoryCall } from '../story/story.sql';
+import { type HeldKey, keyedDraftsJson, lockOrFreeKeys } from './ended-keys.sql';
 import { hasOne } from './has-one';
 import {
   dedupedValues,
@@ -54,9 +55,10 @@ export interface NewDelivery extends DeliveryRow {
 }
 
 /**
- * How often the insert of a delivery with a dedupe key is tried. It is repeated if the conflicting delivery was deleted
- * before its id could be read. Only a concurrent clean-up of the same keys can make that happen repeatedly. The
- * repeated insert locks its key out of order, so a deadlock (40P01) is possible in this case.
+ * How often the insert of a delivery with a dedupe key is tried. It is repeated once this call has freed the key of an
+ * ended delivery, and if the conflicting delivery was deleted before its id could be read. Only a concurrent clean-up
+ * of the same keys can make that happen repeatedly. The insert then locks its key out of order, so a deadlock (40P01)
+ * is possible after a deletion.
  */
 export const maxDedupeTries = 20;
 
@@ -89,6 +91,8 @@ export class DeliveryInserter {
   private readonly insertDeduped: GuardedStatement;
   /** The statement that finds the existing deliveries with the same dedupe keys. */
   private readonly dedupeHolders: GuardedStatement;
+  /** The statement that applies `dedupeUntil: 'ended'` to the deliveries whose key is taken. */
+  private readonly lockOrFreeKeys: GuardedStatement;
   /** The statement that finds the events that no savepoint's rollback has removed. */
   private readonly survivingEvents: GuardedStatement;
   /** The statement that stores which delivery each repeat of a dedupe key points to. */
@@ -116,6 +120,7 @@ export class DeliveryInserter {
     this.insertOrdered = insertOrdered(schema);
     this.insertDeduped = insertDeduped(schema);
     this.dedupeHolders = dedupeHolders(schema);
+    this.lockOrFreeKeys = lockOrFreeKeys(schema);
     this.survivingEvents = survivingEvents(schema);
     this.recordRepeats = recordRepeats(schema);
     this.deleteDeliveries = deleteDeliveries(schema);
@@ -238,7 +243,28 @@ export class DeliveryInserter {
     const ids = new Set(inserted.map((row) => row.id));
     for (const { id, recorded } of deliveries) if (ids.has(id)) recorded.state = 'inserted';
     const refused = deliveries.filter(({ id }) => !ids.has(id));
-    return refused.length > 0 ? this.resolveDuplicates(tx, refused) : [];
+    const untilDeleted = refused.filter(({ draft }) => !isDedupedUntilEnded(draft));
+    const untilEnded = refused.filter(({ draft }) => isDedupedUntilEnded(draft));
+    // A conflict must throw before a key is freed, because the caller may still commit.
+    const deleted = untilDeleted.length > 0 ? await this.resolveDuplicates(tx, untilDeleted) : [];
+    const freed = untilEnded.length > 0 ? await this.resolveUntilEnded(tx, untilEnded) : [];
+    return [...deleted, ...freed];
+  }
+
+  /**
+   * Marks deliveries with `dedupeUntil: 'ended'` as duplicates, unless the delivery with their key has ended.
+   *
+   * @returns the deliveries whose key is free again
+   */
+  private async resolveUntilEnded(tx: CallerTransaction, refused: NewDelivery[]): Promise<NewDelivery[]> {
+    // The insert gives a key to the lowest id.
+    const drafts = keyedDraftsJson(refused.toSorted((a, b) => (a.id < b.id ? -1 : 1)));
+    const held = await tx.query<HeldKey>(this.lockOrFreeKeys, [tx.token, drafts]);
+    const holderIds = new Map(held.map((row) => [row.draft_id, row.holder_id]));
+    for (const { id, recorded } of refused) {
+      if (holderIds.has(id)) Object.assign(recorded, { id: holderIds.get(id), state: 'duplicate' });
+    }
+    return refused.filter(({ id }) => !holderIds.has(id));
   }
 
   /**
@@ -255,7 +281,7 @@ export class DeliveryInserter {
     return refused.filter(({ id, draft, recorded }) => {
       const holder = holdersByDraftId.get(id);
       if (!holder) return true;
-      const isConflict = !holder.same && !hasHandlerDedupeKey(draft);
+      const isConflict = !holder.same && !isDedupedUntilDeleted(draft);
       if (isConflict) throw new DedupeConflictError(draft.channel, draft.dedupeKey!, holder.id);
       Object.assign(recorded, { id: holder.id, state: 'duplicate' });
       return false;

@@ -6,6 +6,7 @@ const retryAdvice =
 const delayAdvice = 'Write delay or notBefore in @DeliveryHandler';
 const latestOnlyAdvice = 'To keep one waiting job per key, write latestOnly: (event) => event.id in @DeliveryHandler';
 const oncePerIdAdvice = 'To run once per id, write dedupeKey: (event) => event.id in @DeliveryHandler';
+const oneUnfinishedAdvice = "To ignore repeats only until the job has ended, add dedupeUntil: 'ended'";
 const retentionAdvice = 'Set retention in the options of DeliveriesModule';
 const scheduleAdvice = "Pass scheduled('0 6 * * *') to @DeliveryHandler instead of an event";
 const scheduleOptionAdvice =
@@ -14,7 +15,7 @@ const scheduleOptionAdvice =
 /** What to write instead of the common options of BullMQ, pg-boss and `@Cron()`. */
 const adviceByJobOption = new Map(
   Object.entries({
-    attempts: 'Write maxAttempts in @DeliveryHandler',
+    attempts: 'Write maxAttempts in @DeliveryHandler, or maxAge for the time that the attempts should last',
     retryLimit: 'Write maxAttempts, and add 1 for the first attempt, in @DeliveryHandler',
     backoff: retryAdvice,
     retryDelay: retryAdvice,
@@ -24,16 +25,18 @@ const adviceByJobOption = new Map(
     delay: delayAdvice,
     startAfter: delayAdvice,
     priority: 'Write priority: (event) => (event.isUrgent ? 1 : 5) in @DeliveryHandler',
-    jobId: `${oncePerIdAdvice}. ${latestOnlyAdvice}`,
+    jobId: `${oncePerIdAdvice}. ${oneUnfinishedAdvice}`,
     dedupeKey: oncePerIdAdvice,
+    dedupeUntil: 'Write it beside dedupeKey in @DeliveryHandler',
     singletonKey: latestOnlyAdvice,
-    deduplication: latestOnlyAdvice,
+    deduplication:
+      "Write dedupeKey: (event) => event.id and dedupeUntil: 'ended' in @DeliveryHandler. To debounce, write latestOnly and delay",
     debounce: `${latestOnlyAdvice}, together with delay`,
     limiter: 'Write perSecond in @DeliveryHandler',
     localConcurrency: 'Write concurrency in @DeliveryHandler',
     group:
       'Write tenant for fair shares, with perSecondPerTenant for a rate, or orderingKey for an order, in @DeliveryHandler',
-    removeOnComplete: retentionAdvice,
+    removeOnComplete: `${retentionAdvice}. To free a job's id when it has ended, write dedupeUntil: 'ended'`,
     removeOnFail: retentionAdvice,
     deadLetter: 'Give another handler the event gaveUp(event, name)',
     parent: 'Let each handler record the event for the next step',

@@ -1,7 +1,7 @@
 import { byId, unfinished } from '../../core/delivery/row';
 import { endHolds } from '../../channels/pause/lane-holds.sql';
 import { plannedAt } from './send-now.sql';
-import { isLatestOnly } from '../../core/delivery/handler-rows';
+import { dedupeKeyTakenBySql, isLatestOnly } from '../../core/delivery/handler-rows';
 import { replaceOlderSql } from '../../channels/order/latest-only.sql';
 
 /*
@@ -78,6 +78,7 @@ export const retryRefusal = (revivable = 'ARRAY[d.channel]'): string => `
   CASE WHEN d.status NOT IN ('failed', 'cancelled') THEN 'not_ended_badly'
        WHEN d.status = 'cancelled' AND d.ordering_key IS NOT NULL THEN 'cancelled_in_order'
        WHEN d.status = 'cancelled' AND d.channel <> ALL (${revivable}) THEN 'cancelled_for_good'
+       WHEN ${dedupeKeyTakenBySql} IS NOT NULL THEN 'key_taken'
        WHEN d.deadline <= clock_timestamp() THEN 'past_deadline' END`;
 
 /** The options of the SQL with which an operator retries deliveries. */

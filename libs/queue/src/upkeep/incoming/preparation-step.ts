@@ -1,9 +1,10 @@
 import type { Channel } from '../../channels/registry/channel-registry';
 import type { LocalHandler, StoredHandler } from '../../channels/registry/known-handlers';
-import { hasLatestOnlyKey } from '../../core/delivery/handler-rows';
+import { hasLatestOnlyKey, isDedupedUntilEnded } from '../../core/delivery/handler-rows';
 import { takeOrdinals } from '../../channels/order/ordinals.sql';
 import type { ReactionCause, Reactions } from '../../recording/reactions/reactions';
 import { assignOrdinals, type NewDelivery } from '../../recording/record/delivery-inserter';
+import { keyedDraftsJson, lockOrFreeKeysSql } from '../../recording/record/ended-keys.sql';
 import { checkAndNameDraft, newDelivery } from '../../recording/record/fan-out';
 import { classOf } from '../../core/thrown/describe-thrown';
 import { storyAloneSql, storyCall } from '../../recording/story/story.sql';
@@ -173,8 +174,16 @@ export class PreparationStep {
   /** Applies the handler's `dedupeKey` to prepared deliveries, such as those of a replay. */
   private async dropRepeats(deliveries: readonly NewDelivery[]): Promise<void> {
     const keyed = deliveries.filter(({ draft }) => draft.dedupeKey !== null);
-    const keys = keyed.map(({ draft }) => draft.dedupeKey);
-    await this.run(takeDedupeKeysSql, { channel: this.handler.channel, ids: toIds(keyed), keys });
+    const [first] = keyed;
+    if (!first) return;
+    if (isDedupedUntilEnded(first.draft))
+      await this.run(lockOrFreeKeysSql(this.schema, '$1'), [keyedDraftsJson(keyed)]);
+    await this.run(takeDedupeKeysSql, {
+      channel: this.handler.channel,
+      ids: toIds(keyed),
+      keys: keyed.map(({ draft }) => draft.dedupeKey),
+      digest: first.draft.dedupeDigest,
+    });
   }
 
   /**

@@ -1,5 +1,5 @@
 import { eraseSql } from '../clean-up/purge.sql';
-import { firstWinsDigest, incomingOfSql, isLatestOnly, replacedError } from '../../core/delivery/handler-rows';
+import { dedupeDigests, incomingOfSql, isLatestOnly, replacedError } from '../../core/delivery/handler-rows';
 import { byId } from '../../core/delivery/row';
 import { inBacklog, pendingIndexes } from '../../core/delivery/states.sql';
 import { purgedSinceSql } from '../../recording/reactions/reactions.sql';
@@ -129,14 +129,15 @@ UPDATE ${schema}.deliveries d
 
 /**
  * Gives each free dedupe key to its first prepared delivery, and turns the deliveries whose key belongs to another
- * event into repeats. So a replay with `again` runs only the event that has the key. If a recorder takes a key
- * meanwhile, the unique index fails the step.
+ * event into repeats. So a replay with `again` runs only the event that has the key. Under `dedupeUntil: 'ended'`, that
+ * event is a repeat too, because its delivery is still pending. If a recorder takes a key meanwhile, the unique index
+ * fails the step.
  */
 export const takeDedupeKeysSql = new NamedSql(
-  ['channel', 'ids', 'keys'],
+  ['channel', 'ids', 'keys', 'digest'],
   (schema) => `
 WITH given AS MATERIALIZED (
-  SELECT n.id, n.dedupe_key, holder.event_id = own.event_id AS has_own_key,
+  SELECT n.id, n.dedupe_key, holder.event_id = own.event_id AND $digest::text = '${dedupeDigests.deleted}' AS has_own_key,
          coalesce(holder.id, first_value(n.id) OVER (PARTITION BY n.dedupe_key ORDER BY n.place)) AS first_id
     FROM unnest($ids::uuid[], $keys::text[]) WITH ORDINALITY AS n (id, dedupe_key, place)
    CROSS JOIN LATERAL (SELECT d.event_id FROM ${schema}.deliveries d WHERE d.id = n.id OFFSET 0) own
@@ -145,7 +146,7 @@ WITH given AS MATERIALIZED (
        WHERE d.channel = $channel AND d.dedupe_key = n.dedupe_key OFFSET 0) holder ON true
 ), taken AS (
   UPDATE ${schema}.deliveries d
-     SET dedupe_key = given.dedupe_key, dedupe_digest = '${firstWinsDigest}'
+     SET dedupe_key = given.dedupe_key, dedupe_digest = $digest::text
     FROM given
    WHERE ${byId('d', 'given.id')} AND given.id = given.first_id
 ), repeat AS (
