@@ -43,7 +43,7 @@ jobs:
       # Tests use the first PostgreSQL on the path.
       - run: echo /usr/lib/postgresql/${{ matrix.postgresql }}/bin >> "$GITHUB_PATH"
       - run: .ci/run ${{ matrix.shard }}/4
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: coverage-${{ matrix.node }}-shard-${{ matrix.shard }}
           path: .data/coverage/shards
@@ -67,7 +67,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: npm ci --ignore-scripts
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with:
           pattern: coverage-${{ matrix.node }}-shard-*
           merge-multiple: true

@@ -27,7 +27,7 @@ jobs:
       # In a container the checkout belongs to another user, and git would refuse to read it.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: npm run release:check
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v6
         with:
           name: package
           path: .data/release
@@ -46,10 +46,10 @@ jobs:
       # For provenance, and to log in to npm.
       id-token: write
     steps:
-      - uses: actions/download-artifact@v5
+      - uses: actions/download-artifact@v7
         with:
           name: package
-      - name: Publish the tested tarball, a release candidate as "next"
+      - name: Publish the tested tarball, a release candidate as "next" and a fix for an older line as "previous"
         shell: bash
         run: |
           version=${GITHUB_REF_NAME#v}
@@ -57,5 +57,7 @@ jobs:
             echo "Version $version is on npm already, as the first version is when its tag is pushed."
             exit 0
           fi
-          if [[ $version == *-* ]]; then tag=next; else tag=latest; fi
+          latest=$(npm view nest-deliveries dist-tags.latest)
+          newest=$(printf '%s\n' "${latest%%-*}" "$version" | sort --version-sort | tail -n 1)
+          if [[ $version == *-* ]]; then tag=next; elif [[ $version == "$newest" ]]; then tag=latest; else tag=previous; fi
           npm publish "./nest-deliveries-$version.tgz" --ignore-scripts --provenance --tag "$tag"
