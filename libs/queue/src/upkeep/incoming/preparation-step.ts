@@ -176,8 +176,9 @@ export class PreparationStep {
     const keyed = deliveries.filter(({ draft }) => draft.dedupeKey !== null);
     const [first] = keyed;
     if (!first) return;
-    if (isDedupedUntilEnded(first.draft))
+    if (isDedupedUntilEnded(first.draft)) {
       await this.run(lockOrFreeKeysSql(this.schema, '$1'), [keyedDraftsJson(keyed)]);
+    }
     await this.run(takeDedupeKeysSql, {
       channel: this.handler.channel,
       ids: toIds(keyed),
