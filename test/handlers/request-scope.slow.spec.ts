@@ -79,7 +79,7 @@ class OrdersModule {}
 
 // This provider has the token of a handler's class in another module.
 const app = fixture.share(() =>
-  fixture.start([{ provide: 'token', useValue: {} } as never], { ...rarePolls, imports: [OrdersModule] }),
+  fixture.start([{ provide: 'token', useValue: {} }], { ...rarePolls, imports: [OrdersModule] }),
 );
 
 it.each(['dependency', 'scoped', 'transient', 'controller', 'token', 'factory', 'batch'])(

@@ -7,8 +7,9 @@ import {
   type OnModuleInit,
   type Provider,
 } from '@nestjs/common';
-import { DeliveriesLifecycleModule } from '../../queue/src';
+import { DeliveriesLifecycleModule, emailHandlersChannel, rateLimitRights } from '../../queue/src';
 import { Dispatcher } from './channel/dispatcher';
+import { EmailChannel } from './channel/email-channel';
 import { EmailRates } from './channel/email-rates';
 import { EmailSender } from './channel/email-sender';
 import { LateAnswers } from './channel/late-answers';
@@ -173,8 +174,16 @@ const providers: Provider[] = [
   {
     provide: EmailRates,
     inject: [queueToken, optionsToken, Transports],
-    useFactory: ({ seam, obstacles }: Queue, options: ResolvedEmailOptions, transports: Transports) =>
-      new EmailRates(seam, obstacles, options, transports.isSingle),
+    useFactory: ({ seam, obstacles }: Queue, options: ResolvedEmailOptions, transports: Transports) => {
+      if (options.perSecond !== undefined) {
+        seam.requireRights({
+          ...rateLimitRights,
+          purpose: 'the option perSecond of EmailModule',
+          isNeededBy: ({ name, instance }) => name === emailHandlersChannel || instance instanceof EmailChannel,
+        });
+      }
+      return new EmailRates(seam, obstacles, options, transports.isSingle);
+    },
   },
   {
     provide: EmailSender,

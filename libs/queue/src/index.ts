@@ -200,7 +200,15 @@ export { OwnDatabase } from './database/connections/own-database';
 export { QueueSchema } from './database/connections/schema';
 export { grantsScript } from './database/rights/grants-script';
 export { missingGrants } from './database/rights/missing-grants';
-export { neededFunctions, neededRights, ownerOnlyTables, type Part, partNames } from './database/rights/needed-rights';
+export {
+  neededFunctions,
+  neededRights,
+  ownerOnlyTables,
+  type Part,
+  partNames,
+  partOf,
+} from './database/rights/needed-rights';
+export { rateLimitRights } from './database/rights/required-rights';
 export {
   checkServer,
   encodingObstacle,

@@ -15,18 +15,13 @@ const startupTables = [
   'webhook_places',
 ];
 
-/**
- * The tables that a reset leaves alone if the role may not truncate them. An application without `EmailQueue` needs no
- * rights on its table, no reader finds a repeat whose event is gone, and a known application only passes a check.
- */
-const optionalTablesSql = `'queued_emails', 'delivery_repeats', 'delivery_applications'`;
-
 /** Empties the existing tables of all libraries. If the application has started, it keeps those filled at startup. */
 export function emptyTables({ database, schema }: QueueSeam, isStarted: boolean): Promise<void> {
   return database.transaction(async (run) => {
+    // A role that got its rights with the last release lacks those on the known applications, which only pass a check.
     const existing = await run<{ name: string }>(
       `SELECT name FROM unnest($1::text[]) name, to_regclass($2 || '.' || name) found
-        WHERE found IS NOT NULL AND (name NOT IN (${optionalTablesSql}) OR has_table_privilege(found, 'TRUNCATE'))`,
+        WHERE found IS NOT NULL AND (name <> 'delivery_applications' OR has_table_privilege(found, 'TRUNCATE'))`,
       [ownTables(), schema],
     );
     const tables = existing.map(({ name }) => name).filter((name) => !isStarted || !startupTables.includes(name));

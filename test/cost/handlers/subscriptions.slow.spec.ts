@@ -156,15 +156,12 @@ it('preparing a latestOnly event reads only its own key', async () => {
   expect(read[0]!.keys).toBeLessThan(100);
 });
 
-describe('roles without the rights on processes and handlers', () => {
+describe('roles with the documented rights', () => {
   async function roleWith(marker: string, documented: string): Promise<string> {
     const name = `${documented}_${randomBytes(4).toString('hex')}`;
     await fixture.database.query(`CREATE ROLE ${name} LOGIN PASSWORD 'test'`);
     fixture.onCleanup(() => fixture.database.query(`DROP OWNED BY ${name}; DROP ROLE ${name}`));
     for (const grant of grantsOf(marker, documented, name)) await fixture.database.query(grant);
-    await fixture.database.query(
-      `REVOKE ALL ON deliveries.delivery_processes, deliveries.delivery_handlers FROM ${name}`,
-    );
     return Object.assign(new URL(fixture.database.url), { username: name, password: 'test' }).href;
   }
 

@@ -269,7 +269,7 @@ describe('a role without rights on the table', () => {
 
   it('gets the GRANT from doctor once an application has EmailQueue', async () => {
     const action = `GRANT SELECT, INSERT ON deliveries.queued_emails TO ${role};`;
-    const app = await fixture.startAt(urlOfRole(), [], { migrate: false, imports: queueImports() });
+    const app = await fixture.startAt(urlOfRole(), [], { migrate: false, imports: queueImports(), run: [] });
     expect(await rightsFindings(app)).toMatchObject([{ status: 'problem', action }]);
     const other = await fixture.startAt(urlOfRole(), [], { migrate: false });
     expect(await rightsFindings(other)).toMatchObject([{ status: 'note', action }]);

@@ -413,7 +413,7 @@ it('stores the failure of a handler without a reaction in one statement, also af
   ]);
 });
 
-it("needs only the guide's rights, and does without those on stories", async () => {
+it('needs only the documented rights', async () => {
   const url = new URL(fixture.database.url);
   const role = (url.username = url.password = `${url.pathname.slice(1)}_app`);
   await fixture.database.query(
@@ -424,11 +424,7 @@ it("needs only the guide's rights, and does without those on stories", async () 
   await ask();
   await tester.drain();
 
-  await fixture.database.query(`REVOKE ALL ON deliveries.delivery_subjects, deliveries.delivery_causes FROM ${role}`);
-  await ask();
-  await tester.drain();
-
-  expect(errors()).toEqual(['no_account', 'no_account']);
+  expect(errors()).toEqual(['no_account']);
 });
 
 testWithPgBouncer('reacts behind PgBouncer', async () => {

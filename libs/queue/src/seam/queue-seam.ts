@@ -22,6 +22,7 @@ import type { EventWithRow, RowKind } from '../recording/rows/row-kind';
 import { RowRecorder } from '../recording/rows/row-recorder';
 import type { QueuedEmailAccess } from '../core/built-in-channels/email-rows';
 import { Queue } from '../database/queue';
+import type { ChannelRights } from '../database/rights/required-rights';
 import { AttemptObserver } from '../workers/attempt/attempt-observer';
 import { DeliveryWorkers } from '../workers/worker/delivery-workers';
 import type { Sql, SqlValues } from '../database/connections/named-sql';
@@ -179,6 +180,11 @@ export class QueueSeam {
    */
   checkAtStart(check: () => Promise<void>): void {
     this.queue.start.checks.push(check);
+  }
+
+  /** Refuses to start or to drain without these rights, if this process sends a channel that needs them. */
+  requireRights(rights: ChannelRights): void {
+    this.queue.channelRights.push(rights);
   }
 
   /** Whether this process has workers for the channel. */

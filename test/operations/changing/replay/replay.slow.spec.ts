@@ -1,8 +1,5 @@
 import { DeliveryDrainer, deliveryEvent, failed, InvalidRequestError } from 'nest-deliveries';
 import { handlerOf, orders } from '../../../support/handlers/handlers';
-import { changeAll } from '../../../support/change-all';
-import { startDeliveriesApp } from '../../../support/deliveries-app';
-import { grantsOf } from '../../../support/documented-grants';
 import { record } from '../../../support/fixture';
 import { gate, until } from '../../../support/until';
 import { by, changed, changes, upTo, useReplays } from './support';
@@ -222,21 +219,4 @@ it('is completed by drains alone', async () => {
     50_000,
   );
   expect(sorted()).toEqual(upTo(1_100));
-});
-
-it('leaves operations working for a role without rights on replays', async () => {
-  const role = `${fixture.database.name}_role`;
-  await fixture.database
-    .query(`CREATE ROLE ${role} LOGIN PASSWORD 'x'; ${grantsOf('rights', 'application', role).join(';')};
-    REVOKE ALL ON deliveries.delivery_replays FROM ${role}`);
-  const { href } = Object.assign(new URL(fixture.database.url), { username: role, password: 'x' });
-  const app = await startDeliveriesApp(href, [fixture.index()], { migrate: false, workers: 0 });
-  try {
-    await record(app, ...changes(2));
-    await changeAll(app.operations, 'cancel', lane);
-    expect(await app.module.get(DeliveryDrainer).drain()).toMatchObject({ succeeded: 0, complete: true });
-  } finally {
-    await app.close();
-    await fixture.database.query(`DROP OWNED BY ${role}; DROP ROLE ${role}`);
-  }
 });

@@ -120,7 +120,7 @@ describe("an application's own events of these types", () => {
   });
 });
 
-it('works with the documented rights, and logs an error if the role may not read causes', async () => {
+it('works with the documented rights', async () => {
   const role = `events_${randomUUID().slice(0, 8)}`;
   await database.query(
     [`CREATE ROLE ${role} LOGIN PASSWORD 'secret'`, ...grantsOf('rights', 'application', role)].join(';'),
@@ -140,10 +140,4 @@ it('works with the documented rights, and logs an error if the role may not read
   await api.webhooks.forget(await fail());
   expect(heard).toHaveLength(2);
   expect(await database.query(storedEventsSql)).toMatchObject([{ type: 'webhook_endpoint_disabled' }]);
-
-  await database.query(`REVOKE SELECT ON deliveries.delivery_causes FROM ${role}`);
-  await api.webhooks.forget(await fail());
-  expect(heard).toHaveLength(2);
-  expect(fixture.logged('was not recorded')).toHaveLength(1);
-  expect(fixture.logged('were not erased')).toHaveLength(1);
 });

@@ -1,14 +1,6 @@
 import { Injectable } from '@nestjs/common';
 import { v7 as uuidv7 } from 'uuid';
-import {
-  incomingOf,
-  isMissingRight,
-  onlyRow,
-  OwnDatabase,
-  Queue,
-  type SqlRunner,
-  WakeUps,
-} from '../../../../queue/src';
+import { incomingOf, onlyRow, OwnDatabase, Queue, type SqlRunner, WakeUps } from '../../../../queue/src';
 import { addSkips, judgeEvents, nextEvents, type EventRange } from './event-range';
 import type { ReplaySkips } from './replay';
 import { advanceSql, lockEventsSql, queueSql, lockDueReplaySql, postponeReplaySql } from './replay.sql';
@@ -63,9 +55,6 @@ export class ReplaySteps {
       if (failedReplay) {
         // Unless it is postponed, the failing replay comes first again and blocks the others.
         await this.database.transaction((run) => this.postpone(run, failedReplay, minDelaysMs.failure), stepTimeoutMs);
-      } else if (isMissingRight(error)) {
-        // A role without rights on replays still continues operations.
-        return undefined;
       }
       throw error;
     }

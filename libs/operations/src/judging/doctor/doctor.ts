@@ -11,10 +11,12 @@ import {
   isIncoming,
   isSubscribed,
   missingGrants,
+  neededRights,
   onlyRow,
   OwnDatabase,
   type Part,
   partNames,
+  partOf,
   pausedAsCopy,
   Queue,
   QueueSchema,
@@ -168,22 +170,32 @@ export class Doctor {
 
   /** Reports the grants that the role lacks. They are only a note for features that this process doesn't use. */
   private async checkRights(hasTables: boolean): Promise<Verdicts> {
-    const missing = await missingGrants(this.database, this.schema.name);
+    const missing = await this.database.read((run) => missingGrants(run, this.schema.name, { tables: neededRights }));
     const lacks = (part: Part, isUsed: boolean): Verdict[] => {
-      const grants = missing.filter((grant) => grant.part === part).map(({ grant }) => grant);
+      const grants = missing.filter(({ name }) => partOf(name) === part).map(({ grant }) => grant);
       const obstacle = { problem: `The role lacks rights that ${partNames[part]} needs.`, action: grants.join(' ') };
       return grants.length === 0 ? [] : [(isUsed ? problem : noteVerdict)(obstacle)];
     };
-    const mayLackEmailRights = missing.some(({ part }) => part === 'emails') && (await this.queuesEmails());
+    const mayLackEmailRights = missing.some(({ name }) => partOf(name) === 'emails') && (await this.queuesEmails());
+    const lacksRates = missing.some(({ name }) => partOf(name) === 'rates');
     const found = [
       ...lacks('queue', this.hasWorkers),
       ...(mayLackEmailRights ? lacks('emails', this.hasWorkers && this.queue.queuedEmails !== undefined) : []),
-      ...lacks('rates', this.hasWorkers && this.channels.names().includes(webhooksChannel)),
+      ...lacks('rates', this.hasWorkers && lacksRates && (await this.usesRates())),
       ...lacks('webhooks', this.hasWorkers && this.channels.names().includes(webhooksChannel)),
       ...lacks('inbox', false),
       ...(await checkFunctionRights(this.database, this.schema.name)),
     ];
     return hasTables ? verdictsOrOk(found, 'The role has all rights.') : found;
+  }
+
+  /** Whether this process has webhooks or a limit for emails, or a handler of any process has a rate limit. */
+  private async usesRates(): Promise<boolean> {
+    if (this.channels.names().includes(webhooksChannel)) return true;
+    if (this.queue.channelRights.some(({ tables }) => 'webhook_paces' in tables)) return true;
+    const stored = await this.handlers.refresh().catch(() => []);
+    const handlers = [...this.handlers.local, ...stored.map(({ settings }) => settings)];
+    return handlers.some(({ perSecond, perSecondPerTenant }) => perSecond ?? perSecondPerTenant);
   }
 
   /** Whether this or another process on the database has `EmailQueue`. Others need no rights on its table. */

@@ -1,6 +1,6 @@
 import { Injectable, type OnApplicationBootstrap } from '@nestjs/common';
 import { DeliveriesLogger } from '../../../../options/src';
-import { ChannelRegistry, codeOf, isMissingRight, OwnDatabase, Queue } from '../../../../queue/src';
+import { ChannelRegistry, codeOf, OwnDatabase, Queue } from '../../../../queue/src';
 
 /** The timeout for storing the channels' `revivesCancelled` at startup. */
 const storeTimeoutMs = 2_000;
@@ -47,13 +47,9 @@ export class RevivableChannels implements OnApplicationBootstrap {
 
   /** Returns the names of the channels, in any process, whose cancelled deliveries may be retried. */
   async names(): Promise<string[]> {
-    const stored = await this.database
-      .rows<{ channel: string }>(otherRevivableChannelsSql(this.queue.schema), [this.channels.names()])
-      .catch((error: unknown) => {
-        // The role may have its rights from before the table existed. 42P01: a command runs before the migration.
-        if (isMissingRight(error) || codeOf(error) === '42P01') return [];
-        throw error;
-      });
+    const stored = await this.database.rows<{ channel: string }>(otherRevivableChannelsSql(this.queue.schema), [
+      this.channels.names(),
+    ]);
     return [...this.channels.revivableNames(), ...stored.map(({ channel }) => channel)];
   }
 }

@@ -109,7 +109,6 @@ SELECT ${epochSecondsSql('now()')} AS now,
                  WHERE settings->>'latestOnly' = 'true') h) AS "latestOnly",
        (SELECT coalesce(json_agg(h), '[]')
           FROM (SELECT channel, destination FROM ${schema}.delivery_handlers WHERE settings ? 'timing') h) AS timed,
-       has_table_privilege('${schema}.delivery_replays', 'SELECT') AS "mayReadReplays",
        (SELECT coalesce(json_agg(u), '[]') FROM (SELECT channel, destination FROM unattended) u) AS "leftBehind",
        (SELECT coalesce(json_agg(u ORDER BY u.since), '[]') FROM unattended u
          WHERE u.is_left_waiting AND NOT u.is_running AND NOT ${laneHeld(schema, 'u.channel', 'u.lane')}
@@ -181,8 +180,6 @@ export interface MismatchFacts {
   readonly latestOnly: readonly HandlerDestination[];
   /** The handlers with `orderingKey`, `delay` or `notBefore`. */
   readonly timed: readonly HandlerDestination[];
-  /** Whether the role may read `delivery_replays`. */
-  readonly mayReadReplays: boolean;
   /** The handlers that no live process has, and that have pending deliveries, due or not. */
   readonly leftBehind: readonly HandlerDestination[];
   /** The handlers that no live process has, and whose deliveries a worker would have taken by now. */

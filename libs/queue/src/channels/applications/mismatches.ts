@@ -42,7 +42,7 @@ export const deploymentOverlapSeconds = 15 * 60;
 
 /** SQL condition: the role may call {@link findMismatches}. */
 export const mayReadProcesses = (schema: string): string =>
-  ['delivery_processes', 'delivery_handlers', 'deliveries', 'delivery_pauses', 'delivery_lanes']
+  ['delivery_processes', 'delivery_handlers', 'deliveries', 'delivery_pauses', 'delivery_lanes', 'delivery_replays']
     .map((table) => `has_table_privilege('${schema}.${table}', 'SELECT')`)
     .join(' AND ');
 
@@ -61,7 +61,7 @@ export async function findMismatches(run: SqlRunner, schema: string): Promise<Mi
   const rows = await run<MismatchFacts>(factsSql(schema));
   const facts = rows[0]!;
   const isReplayed = async ({ handler: { channel, name, type }, first, last }: MissedPeriod): Promise<boolean> => {
-    if (!facts.mayReadReplays || last === Infinity) return false;
+    if (last === Infinity) return false;
     const replays = await run(coveringReplaySql, {
       channel,
       handler: name,
@@ -71,7 +71,7 @@ export async function findMismatches(run: SqlRunner, schema: string): Promise<Mi
     });
     return replays.length > 0;
   };
-  const gaps = facts.mayReadReplays ? findSubscriptionGaps(facts) : [];
+  const gaps = findSubscriptionGaps(facts);
   const gapMisses = gaps.map((gap): MissedEvents => ({ period: gap, mismatch: describeSubscriptionGap(gap, facts) }));
   const misses: Mismatch[] = [];
   for (const { period, mismatch } of [...findMissedEvents(facts), ...gapMisses]) {

@@ -16,11 +16,13 @@ import { Loop } from '../../core/process/loop';
 import { hasShutdownHooks } from '../../core/process/shutdown-hooks';
 import { Queue } from '../../database/queue';
 import { NamedSql, type SqlRunner } from '../../database/connections/named-sql';
+import { requireRights } from '../../database/rights/required-rights';
 import { describeInterruptedWork } from './interrupted-work';
 import { findMismatches, mayReadProcesses, type Mismatch } from './mismatches';
 import { type Entry, PeerCheck } from './peer-check';
 import type { Workload } from './workloads';
 import { Retentions } from './retentions';
+import { sendingRights } from './sending-rights';
 
 /**
  * The time between two reports of a process in ms, unless `pollInterval` is longer. A process counts as live for three
@@ -85,7 +87,7 @@ SELECT ${schema}.stored_handlers() AS stored, ${mayReadProcesses(schema)} AS may
 
 /**
  * Sends this process's heartbeat to `delivery_processes`, with what it runs and records, and logs mismatches with other
- * applications. Only the refusal of a newcomer stops the process, and a failed report doesn't.
+ * applications. Only a missing right or the refusal of a newcomer stops the process, and a failed report doesn't.
  */
 @Injectable()
 export class ProcessReports implements BeforeApplicationShutdown {
@@ -149,7 +151,7 @@ export class ProcessReports implements BeforeApplicationShutdown {
     // A command doesn't report, unless it drains.
     if (queue.options.passive) return;
     // This comes first, so that a newcomer is refused before anything is written.
-    queue.start.checks.unshift(() => database.read((run) => this.peers.compare(run, this.workload(), 'start')));
+    queue.start.checks.unshift(() => this.admit('start', this.sentChannels()));
     queue.start.beforeWork = () => this.reportStart();
   }
 
@@ -160,6 +162,20 @@ export class ProcessReports implements BeforeApplicationShutdown {
   /** Time since the start of this process, in ms. */
   get age(): number {
     return performance.now() - this.startedAt;
+  }
+
+  /**
+   * Checks that this process may begin to send these channels. The testing kit starts no workers by default.
+   *
+   * @throws DeliveriesOptionsError for a role that lacks a right, and for a newcomer that would share its work
+   */
+  private admit(entry: Entry | undefined, channels: readonly Channel[]): Promise<void> {
+    return this.database.read(async (run) => {
+      if (channels.length > 0 && !(entry === 'start' && this.inTests)) {
+        await requireRights(run, this.queue.options.schema, sendingRights(this.queue, channels, this.handlers.local));
+      }
+      if (entry) await this.peers.compare(run, this.workload(channels.map(({ name }) => name)), entry);
+    });
   }
 
   /**
@@ -200,12 +216,15 @@ export class ProcessReports implements BeforeApplicationShutdown {
    * Reports that this process drains these channels. It then counts as running them for an hour, even after it has
    * stopped.
    *
-   * @throws DeliveriesOptionsError for a newcomer that would share its work; the driver's error
+   * @throws DeliveriesOptionsError for a missing right, and for a newcomer that would share its work; the driver's
+   *   error
    */
   async reportDrain(channels: readonly string[]): Promise<void> {
     const isFirstDrain = !this.hasDrained;
     // A report may fail without an error, but a drain must not begin without the comparison.
-    if (isFirstDrain) await this.database.read((run) => this.peers.compare(run, this.workload(channels), 'drain'));
+    const isNew = ({ name }: Channel): boolean => channels.includes(name) && !this.drainedChannels.has(name);
+    const added = this.channels.all().filter(isNew);
+    if (isFirstDrain || added.length > 0) await this.admit(isFirstDrain ? 'drain' : undefined, added);
     for (const channel of channels) this.drainedChannels.add(channel);
     const refusal = await this.queueReport({ drains: true, isFirstDrain });
     if (refusal) {

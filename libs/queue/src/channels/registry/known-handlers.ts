@@ -234,12 +234,6 @@ export class KnownHandlers {
     return this.storedHandlers.some((stored) => stored.type === type && (stored.subscribed || stored.may_have_backlog));
   }
 
-  /** Whether a handler of any application listens to an event of the package, as far as this process knows. */
-  get hasHandlersOfBuiltIns(): boolean {
-    const isLocal = this.local.some(({ sources }) => sources.some(({ isBuiltInEvent }) => isBuiltInEvent));
-    return isLocal || this.storedHandlers.some(({ settings }) => settings.isBuiltInEvent);
-  }
-
   /** Returns the handlers of this process that listen to an event of the package. */
   localHandlersOfBuiltIn(type: string): Reaction[] {
     return this.local.filter(({ sources }) => sources.some((source) => source.isBuiltInEvent && source.type === type));

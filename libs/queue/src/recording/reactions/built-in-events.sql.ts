@@ -3,11 +3,6 @@ import { incomingOfSql } from '../../core/delivery/handler-rows';
 /** How many events one transaction erases. */
 export const eraseBatchSize = 1_000;
 
-/** SQL condition: the role may read names and causes. */
-export const mayReadStoriesSql = (schema: string): string =>
-  `has_table_privilege('${schema}.delivery_subjects', 'SELECT')
-   AND has_table_privilege('${schema}.delivery_causes', 'SELECT')`;
-
 /** Checks that the role may call the functions of {@link isWantedSql}. A condition in that statement would come too late. */
 export const mayReadSubscriptionsSql = (schema: string): string => `
 SELECT has_function_privilege('${schema}.has_subscribers(text)', 'EXECUTE')
@@ -18,8 +13,7 @@ SELECT has_function_privilege('${schema}.has_subscribers(text)', 'EXECUTE')
  * old. $1 event type · $2 whether this process has a handler
  */
 export const isWantedSql = (schema: string): string => `
-SELECT ${mayReadStoriesSql(schema)} AS may_read_stories,
-       CASE WHEN $2::boolean THEN true
+SELECT CASE WHEN $2::boolean THEN true
             WHEN ${schema}.has_subscribers($1) THEN EXISTS (
               SELECT FROM jsonb_to_recordset(${schema}.stored_handlers())
                        AS h (type text, subscribed boolean, settings jsonb)

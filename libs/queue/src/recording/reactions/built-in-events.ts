@@ -1,6 +1,5 @@
 import { Injectable } from '@nestjs/common';
 import { NIL, v7 as uuidv7 } from 'uuid';
-import { DeliveriesLogger } from '../../../../options/src';
 import { KnownHandlers, type Reaction } from '../../channels/registry/known-handlers';
 import type { BuiltInEvent, BuiltInEventSource } from '../../core/delivery/built-in-event';
 import { DueWorkSum } from '../../core/delivery/due-work';
@@ -17,20 +16,14 @@ import {
   eraseBatchSize,
   insertEventsSql,
   isWantedSql,
-  mayReadStoriesSql,
   mayReadSubscriptionsSql,
   ownedEventsSql,
   recordStoriesSql,
 } from './built-in-events.sql';
 
-const missingRightsText =
-  'because the database role may not read delivery_subjects and delivery_causes. Grant SELECT on both tables.';
-
 /** Records the package's own events, in transactions on its own connections, and only for handlers. See README.md. */
 @Injectable()
 export class BuiltInEvents {
-  private readonly logger = new DeliveriesLogger();
-  private hasLoggedMissingRights = false;
   /** Whether {@link mayReadSubscriptions} has found the rights. A refusal isn't kept, so that a later grant counts. */
   private hasFunctionRights = false;
 
@@ -71,12 +64,8 @@ export class BuiltInEvents {
     const { schema } = this.queue;
     const local = this.handlers.localHandlersOfBuiltIn(type);
     if (local.length === 0 && !(await this.mayReadSubscriptions(run))) return;
-    const [check] = await run<{ is_wanted: boolean; may_read_stories: boolean }>(isWantedSql(schema), [
-      type,
-      local.length > 0,
-    ]);
+    const [check] = await run<{ is_wanted: boolean }>(isWantedSql(schema), [type, local.length > 0]);
     if (!check!.is_wanted) return;
-    if (!check!.may_read_stories) return this.logMissingRights(type);
     const events = await describe();
     if (events.length === 0) return;
     const rows = events.map(({ id, payload, traceparent }) => ({
@@ -127,14 +116,6 @@ export class BuiltInEvents {
   /** Erases the next events of an owner. Returns the id of the last one, or undefined if no more are left. */
   private async eraseBatch(run: WorkerStatement, owner: string, after: string): Promise<string | undefined> {
     const { schema } = this.queue;
-    const [role] = await run<{ may_read: boolean }>(`SELECT ${mayReadStoriesSql(schema)} AS may_read`);
-    if (!role!.may_read) {
-      // An error would break applications that lack these rights, and have none of these events.
-      if (this.handlers.hasHandlersOfBuiltIns) {
-        this.logger.error(`The package's own events were not erased, ${missingRightsText}`);
-      }
-      return undefined;
-    }
     const owned = await run<{ id: string }>(ownedEventsSql(schema), [ownerName(owner), after]);
     if (owned.length === 0) return undefined;
     const ids = owned.map(({ id }) => id);
@@ -145,12 +126,6 @@ export class BuiltInEvents {
     await run(deleteDeliveriesSql(schema), [reactionIds]);
     await run(deleteEventsSql(schema), [[...ids, ...reactionIds]]);
     return ids[eraseBatchSize - 1];
-  }
-
-  private logMissingRights(type: string): void {
-    if (this.hasLoggedMissingRights) return;
-    this.hasLoggedMissingRights = true;
-    this.logger.error(`The event ${type} has a handler, but was not recorded, ${missingRightsText}`);
   }
 }
 

@@ -69,15 +69,14 @@ WITH cause AS MATERIALIZED (
          ${schema}.next_incoming_ordinal(), f.traceparent, now(), now(), now(), now()
     FROM cause f, json_to_recordset(f.reactions) AS r (id uuid, channel text, name text, destination text)
 )
-SELECT has_table_privilege('${schema}.delivery_subjects', 'SELECT') AS reads_subjects,
-       set_config('enable_sort', 'off', true)`;
+SELECT set_config('enable_sort', 'off', true)`;
 
 /**
  * Stores the delivery as the cause of each new event, and copies its subject. It runs after {@link
  * recordReactionsSql},
  * because `record_story` must see the events.
  */
-export function linkCausesSql(schema: string, readsSubjects: boolean): string {
+export function linkCausesSql(schema: string): string {
   // With wrong statistics, the planner may walk through the index of names. Only the primary key has this order, and
   // the previous statement has turned sorting off for this one.
   const subject = `(
@@ -87,7 +86,7 @@ export function linkCausesSql(schema: string, readsSubjects: boolean): string {
      WHERE s.event_id = d.event_id AND s.delivery_id <= '${wholeEvent}' AND s.kind = 'subject'
      ORDER BY s.delivery_id LIMIT 1)`;
   return `
-SELECT ${schema}.record_story('', ${readsSubjects ? subject : 'NULL'},
+SELECT ${schema}.record_story('', ${subject},
                               ARRAY[n.event_id]::text, d.event_id::text, d.id::text),
        set_config('enable_sort', 'on', true)
   FROM ${endedDeliveriesSql(schema)}`;

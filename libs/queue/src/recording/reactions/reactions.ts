@@ -128,8 +128,8 @@ export class Reactions {
     if (ofHandlers.length === 0) return;
     const { schema } = this.queue;
     const values = [JSON.stringify(ofHandlers.map(toCauseRow))];
-    const [row] = await run<{ reads_subjects: boolean }>(recordReactionsSql(schema), values);
-    await run(linkCausesSql(schema, row!.reads_subjects), values);
+    await run(recordReactionsSql(schema), values);
+    await run(linkCausesSql(schema), values);
   }
 
   /** Wakes the processes that prepare the reactions. */

@@ -21,7 +21,6 @@ import {
   handlerChannels,
   handlersChannel,
   isHold,
-  isMissingRight,
   type OwnDatabase,
   preparedOf,
   RequestTimeoutError,
@@ -192,27 +191,27 @@ export class FactsReading {
         if (hasAny('failed')) facts.recovered = await run(recoveredSql(schema));
         if (hasAny('waiting')) facts.leftoverRetries = await this.backlogRunner(run)(leftoverRetriesSql(schema));
       }),
-      this.optionalCheck('endless loops', async (run) => {
+      this.check('endless loops', async (run) => {
         const mayLoop = facts.channels.some(
           ({ channel, waiting }) => preparedOf(channel) === handlersChannel && waiting > 0,
         );
         if (mayLoop) facts.loops = await run(loopsSql(schema));
       }),
-      this.optionalCheck('stopped processes', async (run) => {
+      this.check('stopped processes', async (run) => {
         if (facts.waiting.some(({ handler }) => handler)) facts.runners = await run(runnersSql(schema));
         if (facts.waiting.some(({ crashes }) => crashes > 0)) {
           facts.areProcessesDying = (await run(dyingProcessesSql(schema))).length > 0;
           facts.withoutHooks = await run(withoutHooksSql(schema));
         }
       }),
-      this.optionalCheck('replays', async (run) => {
+      this.check('replays', async (run) => {
         const queues = facts.waiting.filter(({ handler, queuedSince }) => handler && this.ageMs(queuedSince) > 0);
         if (queues.length > 0) {
           facts.replays = await run(replaysSql(schema), [earliest(queues.map(({ since }) => since))]);
         }
       }),
-      this.optionalCheck(stuckCheckName, (run) => this.readStuck(run)),
-      this.optionalCheck('places of errors', (run) => this.readErrorPlaces(run)),
+      this.check(stuckCheckName, (run) => this.readStuck(run)),
+      this.check('places of errors', (run) => this.readErrorPlaces(run)),
       this.check('unsent emails', async (run) => {
         const hasEmails = facts.channels.some(({ channel, isEmpty }) => channel === emailHandlersChannel && !isEmpty);
         if (hasEmails) facts.unsentEmails = await run(unsentEmailsSql(schema));
@@ -227,12 +226,6 @@ export class FactsReading {
       this.facts.omitted.push(name);
     };
     return { read, onError };
-  }
-
-  /** Defines a check that is skipped if the database role lacks the rights for it. */
-  private optionalCheck(name: string, read: Part['read']): Part {
-    const { onError } = this.check(name, read);
-    return { read, onError: (error) => (isMissingRight(error) ? undefined : onError(error)) };
   }
 
   /**
